@@ -45,19 +45,19 @@ import { levelCommand } from "./state/levels.ts";
 import { restartsDue } from "./state/loss-commands.ts";
 
 const checkEveryMs = 100;
-/** Plans are reviewed at least this often, because some steps become due just with time. */
+/** The planner runs at least this often, because some steps become due by time alone. */
 const reviewEveryMs = 1000;
-/** The most views changed in one planning round. The rest follow in the next. */
+/** The most shard views changed in one planning round. The rest follow in the next. */
 const changesMax = 64;
-/** The most keepalives that wait for one quorum round. Further ones are dropped, and sent again. */
+/** The most keepalives queued for one Raft quorum check. Excess ones are dropped; bricks retry. */
 const pendingMax = 4096;
 
 interface LeaderDeps {
   host: Host;
-  /** This brick and its boot. */
+  /** This brick's number, and its boot number, which increases at each start. */
   self: { readonly brick: BrickNumber; readonly boot: number };
   timing: MembershipTiming;
-  /** The feature levels that this brick supports. */
+  /** The range of feature levels (cluster format versions) that this brick's build supports. */
   levels: LevelRange;
   raft(): RaftPort;
   state(): ClusterState;
@@ -87,23 +87,23 @@ export class Leadership {
   readonly #deps: LeaderDeps;
   readonly #tracker: BrickTracker;
   readonly #snapshots: SnapshotKeeper;
-  /** The cluster time was `atMs` when this brick's clock was `fromMs`. Set by `begin`. */
+  /** The base for computing cluster time: it was `atMs` when the local clock was `fromMs`. */
   #clusterTime: { atMs: number; fromMs: number } | null = null;
   #pending: PendingKeepalive[] = [];
   #answering = false;
-  /** Bricks whose arrival is being committed. */
+  /** Bricks for which a command to record a restart, or to mark them up, is in flight. */
   readonly #admitting = new Set<BrickNumber>();
   #planning = false;
   #planAgain = false;
   #changingVoters = false;
-  /** The inputs of the last review. */
+  /** The inputs of the last planning round, kept to detect changes. */
   #reviewed: Review = { state: null, reportsVersion: 0, heard: "", atMs: 0 };
   /** True if the last plan had steps, which may have failed and need a retry. */
   #unfinished = false;
-  /** Views that their primaries should release, by shard. */
+  /** By shard: the view whose primary is being asked to stop serving, for a handover. */
   #releases = new Map<number, { view: number; primary: BrickNumber }>();
   #timer: TimerHandle | null = null;
-  /** Since when, in cluster time, deleted volumes have coexisted with a space shortage; or null. */
+  /** The cluster time since which space has been short while deleted volumes exist; or null. */
   #shortSinceMs: number | null = null;
   #ended = false;
 
@@ -137,7 +137,7 @@ export class Leadership {
     this.#checkBricks();
   }
 
-  /** Completes a forced quorum, before any brick gets a lease. */
+  /** Removes the bricks that `endisk force-quorum` expelled. Runs before any lease is granted. */
   async #removeExpelled(): Promise<void> {
     const { raft, state, decide, host } = this.#deps;
     const command = {
@@ -156,7 +156,7 @@ export class Leadership {
     this.#pending = [];
   }
 
-  /** The cluster's time by this leader's clock; 0 while unknown. */
+  /** The current cluster time, extrapolated with this leader's clock; 0 while unknown. */
   timeMs(): number {
     if (this.#clusterTime === null || this.#ended) return 0;
     const { atMs, fromMs } = this.#clusterTime;
@@ -220,7 +220,7 @@ export class Leadership {
     return result.ok ? null : refusal(result.fault.code, result.fault.message);
   }
 
-  /** Answers all pending keepalives after one quorum round that begins after they arrived. */
+  /** Answers all pending keepalives, after a Raft quorum confirms that this brick still leads. */
   #answerPending(): void {
     if (this.#answering) return;
     this.#answering = true;
@@ -266,7 +266,7 @@ export class Leadership {
     this.#changeVoters();
   }
 
-  /** Whether any input has changed since the last review, or the review interval has passed. */
+  /** Whether to plan again: an input has changed, or `reviewEveryMs` has passed. */
   #isReviewDue(state: ClusterState): boolean {
     const { host } = this.#deps;
     const nowMs = host.clock.nowMs();
@@ -319,8 +319,8 @@ export class Leadership {
   }
 
   /**
-   * Withholds leases from the brick until the command's outcome is certain, because an entry still
-   * in flight could mark it down right after a grant.
+   * Marks a brick down. It gets no lease until the command's outcome is certain, because a Raft
+   * entry still in flight could mark it down right after a grant.
    */
   async #markDown(command: CommandOf<"brickDown">): Promise<void> {
     while (!this.#ended) {
@@ -354,7 +354,7 @@ export class Leadership {
     }
   }
 
-  /** Returns whether the state has changed. */
+  /** Carries out one planned change, and returns whether the cluster state has changed. */
   async #carryOut(change: PlannedChange): Promise<boolean> {
     if (change.type === "release") {
       this.#releases.set(change.shard, { view: change.view, primary: change.primary });
@@ -367,7 +367,7 @@ export class Leadership {
     return this.#decideIfValid(change);
   }
 
-  /** Keeps commands that would be refused out of the log. */
+  /** Proposes the command only if a dry run succeeds, to keep refused ones out of the Raft log. */
   async #decideIfValid(command: Command): Promise<boolean> {
     if (!previewCommand(this.#deps.state(), command).ok) return false;
     return (await this.#deps.decide(command)).ok;

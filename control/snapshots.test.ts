@@ -51,7 +51,7 @@ test("the leader takes hourly snapshots, and deletes those beyond the retention 
   assert.notEqual(cluster.snapshots()[0]!.id, first!.id);
 });
 
-test("a failed scheduled snapshot is retried after a minute, and blocks no other", async () => {
+test("a failed scheduled snapshot is retried after a minute, without blocking others", async () => {
   const cluster = new KeeperScene(2);
   const [sick, well] = (await cluster.begin(2)) as [string, string];
   cluster.stuck.add(sick);
@@ -66,7 +66,7 @@ test("a failed scheduled snapshot is retried after a minute, and blocks no other
   await cluster.world.runUntil(() => cluster.snapshots().length === 2, 30 * second);
 });
 
-test("changed volumes get each recovery point together, at the cost of two commands", async () => {
+test("all changed volumes share one recovery point, which takes two Raft commands", async () => {
   const cluster = new KeeperScene(3);
   const uuids = await cluster.begin(5);
   for (const volume of uuids) await cluster.submit({ type: "setJournal", uuid: volume, journal });

@@ -18,7 +18,7 @@ import { snapshotIdsMax, snapshotVolumesMax } from "./state/snapshot-schema.ts";
 /** Takes a snapshot, from `beginSnapshot` to `endSnapshot`. */
 export type TakeSnapshot = (request: SnapshotRequest) => Promise<SnapshotTaken>;
 
-/** The result from a brick that cannot take snapshots yet. */
+/** The failure that a brick returns while it is not yet able to take snapshots. */
 export const snapshotNotTaken: SnapshotTaken = {
   ok: false,
   fault: { code: "unavailable", message: "the brick that should take the snapshot is starting" },
@@ -45,11 +45,11 @@ const scheduleAgainMs = 60_000;
 const reportsLateMs = 3000;
 /** The most snapshots that the leader takes concurrently. */
 const takesMax = 16;
-/** A lower limit for retries of single volumes whose recovery point failed, which may be slow. */
+/** The concurrency limit for retrying failed recovery points one volume at a time. */
 const takesAloneMax = takesMax / 2;
 /** Interval between scans for expired snapshots. */
 const tidyEveryMs = 60_000;
-/** Journals scanned per review, so that thousands of recovery points do not stall the leader. */
+/** The most journals scanned per `review` call, so that large journals do not stall the leader. */
 const journalsAtOnce = 8;
 
 /** The Raft leader's automatic snapshots: schedules, backups, recovery points and expiry. */
@@ -67,7 +67,7 @@ export class SnapshotKeeper {
    */
   readonly #alone = new Set<string>();
   #takes = 0;
-  /** Since when the bricks have counted all their garbage; null while they have not. */
+  /** Since when the bricks' garbage figures have been complete; null while they are incomplete. */
   #countedSinceMs: number | null = null;
   #tidiedMs = Number.NEGATIVE_INFINITY;
   /** The uuid of the journal that was scanned last. */
@@ -77,7 +77,7 @@ export class SnapshotKeeper {
     this.#deps = deps;
   }
 
-  /** Call about once a second. */
+  /** Takes and deletes the automatic snapshots that are due. Call it about once a second. */
   review(): void {
     const { decide, host, timeMs } = this.#deps;
     const state = this.#deps.state();
@@ -94,7 +94,7 @@ export class SnapshotKeeper {
     if (ids.length > 0) decide({ type: "deleteSnapshots", ids, why: "expired" });
   }
 
-  /** Frees space by dropping recovery points and backup snapshots, once garbage is counted. */
+  /** Drops recovery points and backup snapshots if space is short even after counting garbage. */
   #makeSpace(state: ClusterState): void {
     const { decide, timeMs } = this.#deps;
     const nowMs = timeMs();
@@ -121,7 +121,7 @@ export class SnapshotKeeper {
     }
   }
 
-  /** Begins runs that are due, and takes the snapshots that runs wait for. */
+  /** Starts the backup runs that are due, and takes the snapshots that they need. */
   #followBackups(state: ClusterState): void {
     const { decide, host } = this.#deps;
     const wallMs = host.clock.wallMs();

@@ -8,7 +8,7 @@ const take = (names: string, path: string) => `import ${names} from ${JSON.strin
 const join = (code: string, packages = {}) =>
   joinModules(new Map([["a.ts", code]]), "a.ts", packages);
 
-test("joined modules have separate scopes, and each runs once, after its imports", async () => {
+test("bundled modules have separate scopes, and each runs once, after its imports", async () => {
   const modules = new Map([
     [
       "start.ts",
@@ -26,12 +26,12 @@ globalThis.joined = [first(), b, own];`,
   assert.deepEqual((globalThis as { joined?: unknown }).joined, [4, 2, 1]);
 });
 
-test("a package is imported by its URL instead of being joined", () => {
+test("a package is imported by its URL instead of being bundled", () => {
   const joined = join(`${take("{ h }", "preact")}h();`, { preact: "/p.js" });
   assert.match(joined, /^import \* as module1 from "\/p.js";/m);
 });
 
-test("unsupported import and export forms fail with the file's name", () => {
+test("bundling fails on unsupported import or export syntax, and reports the file", () => {
   assert.throws(() => join(`export * from ${'"./b.ts"'};`), /a\.ts: cannot join `export \* from/);
   assert.throws(() => join(take("b", "./b.ts")), /a\.ts: cannot join `import b/);
 });

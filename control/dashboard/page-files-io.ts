@@ -24,9 +24,9 @@ const placePattern = /^\/(?:[\w-][\w.%:-]*(?:\/[\w-][\w.%:-]*)*)?\/?$/;
 let packed: Promise<ReadonlyMap<string, PageFile>> | null = null;
 
 /**
- * Returns the file at a path without query, or null. A path that is no file gets index.html, so the
- * caller must try its own paths first. The first call packs the files, which takes a few tenths of
- * a second.
+ * Returns the dashboard file at a URL path (without query), or null. Page routes get index.html, so
+ * the caller must match its own routes first. The first call bundles the files, which takes a few
+ * tenths of a second.
  */
 export async function pageFile(path: string): Promise<PageFile | null> {
   packed ??= packPage();
@@ -34,7 +34,7 @@ export async function pageFile(path: string): Promise<PageFile | null> {
   try {
     files = await packed;
   } catch (error) {
-    // The next request retries, because memory or processes may have been short.
+    // Do not cache the failure: it may come from a temporary shortage of memory or processes.
     packed = null;
     throw error;
   }

@@ -29,7 +29,7 @@ test("every file that the page refers to exists, and the first load is below 300
   assert.ok(bytes < sentBytesMax, `${bytes} bytes`);
 });
 
-test("page routes get index.html, and missing or outside files get nothing", async () => {
+test("page routes get index.html; files that are missing or outside the folder get null", async () => {
   const page = textOf(await pageFile("/"));
   for (const place of ["/volumes", "/volumes/disk0/attach", "/bricks/"]) {
     assert.equal(textOf(await pageFile(place)), page);

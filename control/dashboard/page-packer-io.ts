@@ -8,11 +8,11 @@ import { joinModules } from "./join-modules.ts";
 
 /**
  * Prepares the dashboard's files for browsers and prints them as JSON: types are stripped, modules
- * joined, and everything is compressed. page-files-io.ts runs this as a process of its own, because
+ * bundled, and everything is compressed. page-files-io.ts runs this in a child process, because
  * Node's TypeScript parser would keep 13 MiB of a brick's memory.
  */
 
-/** A packed file: its type and its bytes in base64, compressed by gzip. */
+/** Maps each URL path to the file's content type and its gzipped bytes in base64. */
 export type PackedFiles = Record<string, { readonly type: string; readonly gzip: string }>;
 
 const pageFolder = fileURLToPath(new URL("page/", import.meta.url));
@@ -25,7 +25,7 @@ const types: Readonly<Record<string, string>> = {
   ".svg": "image/svg+xml",
 };
 
-/** The only module from outside the folder. It must import nothing but types. */
+/** The only bundled module from outside page/. It must import nothing but types. */
 const apiClient = "../../api/client/api-call.ts";
 const firstModule = "main.ts";
 /** A classic script, not a module, so that it runs before the first paint. */
@@ -56,7 +56,7 @@ function readPackages(): Map<string, string> {
   return new Map(Object.entries(packages).map(([name, path]) => [path, textOf(name)]));
 }
 
-/** The folder's name is a hash of all files, so browsers may cache them for ever. */
+/** Puts the assets in a folder named after their hash, so that browsers may cache them for ever. */
 function pack(page: ReadonlyMap<string, string>, packed: ReadonlyMap<string, string>): PackedFiles {
   const hash = createHash("sha256");
   for (const [path, text] of [...page, ...packed]) hash.update(`${path}\0${text}\0`);

@@ -9,7 +9,7 @@ import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
 /** Reports stalled, failed, overdue and damaged backups, and unconfirmed recovery keys. */
 export function backupProblems(facts: HealthInput): Finding[] {
   const old = oldBackups(facts.state, facts.wallMs).map(oldBackup);
-  // A stalled run comes first, because it is the cause of the overdue backups.
+  // Stalled backup runs are listed first, because they are the cause of overdue backups.
   return [
     ...stuckRuns(facts),
     ...givenUp(facts),
@@ -25,7 +25,7 @@ function stuckRuns({ state }: HealthInput): Finding[] {
     if (obstacle === null) return [];
     const { name, brick } = repositoryById(state, run.repository)!;
     const what = `${volumesText(state, run.uuids)} cannot be backed up to ${name}: ${obstacle.why}`;
-    // A run contacts the repository only after it has taken its snapshot.
+    // A run that failed before it took its snapshot has not contacted the repository yet.
     const lacksSnapshot = obstacle.why === run.fault && !snapshotById(state, run.snapshot);
     // A store that is full, or denies only some calls, may still pass `repository test`.
     const advice = lacksSnapshot

@@ -92,7 +92,7 @@ export function backupJobs({ state, stats }: HealthInput): Job[] {
   return Object.values(state.backupRuns).map((run) => {
     const repository = repositoryById(state, run.repository)!;
     const { uuids } = run;
-    // Volumes that the run has not reached yet have no progress.
+    // A run backs up its volumes in turn, and only those that it has started report progress.
     const begun = progressIn(stats, run, uuids);
     const which = uuids.length === 1 ? "" : `, number ${begun.length || 1} of ${uuids.length}`;
     return {

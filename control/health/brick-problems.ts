@@ -42,7 +42,8 @@ function olderCopies(facts: HealthInput): Finding[] {
 }
 
 /**
- * A brick that was started from a copied folder and refused has exited, so only its event is left.
+ * Reports processes that were started from a copy of a running brick's folder. Such a process
+ * exits, so only the event log shows it.
  */
 function refusedClones({ events, wallMs }: HealthInput): Finding[] {
   // The difference is absolute, because the clock may have been set back since the event.
@@ -59,16 +60,16 @@ function refusedClones({ events, wallMs }: HealthInput): Finding[] {
   }));
 }
 
-/** Damage is a warning until it is repaired. Then it is a note, because the disk may be failing. */
+/** Reports disk damage: a warning until repaired, then info, as the disk may still be failing. */
 function damagedDisk(facts: HealthInput, brick: BrickRecord, stats: BrickStats): Finding[] {
   const { number } = brick;
   const { corruptChunks, healedChunks, damagedRanges, chunksInDoubt } = stats;
   const subject = `brick ${number}`;
   const cause = [diskOf(number)];
   const findings: Finding[] = [];
-  // A brick started from an older copy also heals chunks, but its disk is not at fault.
+  // A brick started from an older disk copy also refetches chunks, but its disk is not damaged.
   if (corruptChunks > 0 || (stats.healingChunks > 0 && !isRefilling(brick))) {
-    // Missing chunks are healed too, although they were never counted as corrupt.
+    // Repairs also cover missing chunks, which `corruptChunks` does not include.
     const found = Math.max(corruptChunks, healedChunks + stats.healingChunks);
     const rest =
       healedChunks < found ? "; the others were not in use, unless they are named as lost" : "";
@@ -141,7 +142,7 @@ function differentBuilds({ stats, build }: HealthInput): Finding[] {
   ];
 }
 
-/** Compares each clock with the reporting brick's. If that one is wrong, all others are listed. */
+/** Reports clock skew against this brick's clock. If that clock is wrong, all others are listed. */
 function differentClocks({ stats, wallMs }: HealthInput): Finding[] {
   const skewMs = ({ wallMs: theirs }: BrickStats) => Math.abs(theirs - wallMs);
   const others = [...stats].filter(([, report]) => skewMs(report) > clockDifferenceMsMax);

@@ -20,7 +20,7 @@ import {
 
 /** Tests that problems with one cause are merged into one problem with effects. */
 
-/** Each problem's code, with those of its effects. */
+/** Returns, for each problem, its code followed by the codes of its effects. */
 function codes(facts: HealthInput): string[][] {
   return problemsOf(facts).map(({ code, effects }) => [
     code,
@@ -42,7 +42,7 @@ test("a brick that is down is one problem, with its consequences as effects", ()
   );
 });
 
-test("a brick that is down with a shard's only replica is critical", () => {
+test("it is a critical problem if the brick with a shard's only replica is down", () => {
   const facts = withShards(downFor(without(healthyInput(), 3), 90_000), {
     members: [3],
     primary: 3,
@@ -55,7 +55,7 @@ test("a brick that is down with a shard's only replica is critical", () => {
   assert.match(problem!.advice, /^start it again, by .*; without it, some data cannot be reached$/);
 });
 
-test("bricks that went down together are one problem, and an older loss is another", () => {
+test("bricks that went down together are one problem, separate from an earlier outage", () => {
   const down = (facts: HealthInput, number: number, agoMs: number) =>
     withBrick(without(facts, number), number, {
       status: "down",
@@ -92,13 +92,13 @@ test("a full cluster, or a damaged disk, is one problem with several effects", (
   ]);
 });
 
-test("a clock that is wrong at the reporting brick is one problem", () => {
+test("a wrong clock on the brick that reports the status gives only one problem", () => {
   const facts = { ...healthyInput(), wallMs: wallMs + 3_600_000 };
   assert.match(problemsOf(facts)[0]!.what, /^the clocks of bricks 1, 2, 3 are up to 1 h off/);
   assert.equal(problemsOf(facts).length, 1);
 });
 
-test("a blocked drain names the volume that blocks it, even a deleted one", () => {
+test("a blocked drain reports the volume that blocks it, even a deleted volume", () => {
   const { state } = healthyInput();
   const disk0 = { ...state.volumes.disk0!, copies: 3 };
   const draining = moving(healthyInput(), { status: "draining" });
@@ -114,7 +114,7 @@ test("a blocked drain names the volume that blocks it, even a deleted one", () =
   assert.match(because!.advice, new RegExp(`endisk volume delete ${disk0.uuid} --now`));
 });
 
-test("a full cluster says how much is in deleted volumes", () => {
+test("the problem of a full cluster reports the space held by deleted volumes", () => {
   const { state } = healthyInput();
   const disk0 = state.volumes.disk0!;
   const record: DeletedVolume = { ...disk0, deletedMs: 1, endsMs: 2, attachment: null };
@@ -127,7 +127,7 @@ test("a full cluster says how much is in deleted volumes", () => {
   assert.match(problem!.advice, /`endisk volume delete UUID --now`/);
 });
 
-test("the advice for an unrecoverable shard names 8 volumes and counts the rest", () => {
+test("the advice for an unrecoverable shard lists 8 volumes and counts the rest", () => {
   const well = healthyInput();
   const names = Array.from({ length: 11 }, (_, at) => `disk${at}`);
   const [model] = Object.values(well.state.volumes);
@@ -139,7 +139,7 @@ test("the advice for an unrecoverable shard names 8 volumes and counts the rest"
 
 const olderCopy = { setBack: { boot: 1, isRefilled: false } };
 
-test("chunks healed on a brick started from an older copy are not reported as damage", () => {
+test("chunks refetched by a brick started from an older disk copy are not disk damage", () => {
   const older = withBrick(healthyInput(), 2, olderCopy);
   const fetching = { healedChunks: 27, healingChunks: 453, chunksInDoubt: true };
   assert.deepEqual(codes(withStats(older, 2, fetching)), [["older_copy"]]);
@@ -147,7 +147,7 @@ test("chunks healed on a brick started from an older copy are not reported as da
   assert.deepEqual(codes(damaged), [["older_copy"], ["chunks_damaged"]]);
 });
 
-test("data may be unreachable while one brick is down and another is an older copy", () => {
+test("data may be unreachable with one brick down and one started from an older copy", () => {
   const down = downFor(without(healthyInput(), 3), 90_000);
   assert.ok(!codes(down).flat().includes("data_unreachable"));
   assert.ok(
@@ -157,7 +157,7 @@ test("data may be unreachable while one brick is down and another is an older co
   );
 });
 
-test("a problem that quotes an event names the brick's machine once", () => {
+test("a problem that quotes an event does not repeat the brick's machine name", () => {
   const onMachines = [1, 2, 3].reduce(
     (facts, number) =>
       withBrick(facts, number, {
@@ -174,7 +174,7 @@ test("a problem that quotes an event names the brick's machine once", () => {
   }
 });
 
-test("a refused copy of a brick is reported for an hour, even if the clock was ahead", () => {
+test("a refused duplicate brick is reported for an hour, even if the clock is set back", () => {
   const draft = {
     severity: "warning",
     kind: "clone_refused",
@@ -202,7 +202,7 @@ test("a rebuild without free space advises adding a brick instead of waiting", (
   assert.match(problem!.advice, /or add one$/);
 });
 
-test("an under-replicated shard does not advise starting bricks while all are up", () => {
+test("if all bricks are up, an under-replicated shard's advice is to keep them running", () => {
   const short = { members: [1], candidates: [3], shortSinceMs };
   assert.match(
     problemsOf(withShards(healthyInput(), short))[0]!.advice,

@@ -46,13 +46,13 @@ export function copyLimit(state: ClusterState): CopyLimit | null {
   return { what, advice: `${add}, or destroy it now: ${destroyText(first)}` };
 }
 
-/** Says "deleted", because operators easily forget that such volumes still hold data. */
+/** Lists deleted volumes as such, because operators easily forget that they still hold data. */
 function deletedText([first, ...others]: readonly VolumeRecord[]): string {
   const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
   return `deleted volume ${first!.name}${more} keeps`;
 }
 
-/** The command uses the uuid, because another volume may have the name now. */
+/** The command that destroys a deleted volume, by uuid because its name may have been reused. */
 function destroyText({ uuid }: VolumeRecord): string {
   return `\`endisk volume delete ${uuid} --now\``;
 }

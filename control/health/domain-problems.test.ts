@@ -34,7 +34,7 @@ test("a failure domain with all copies of a chunk or of a shard is reported", ()
   assert.deepEqual(told(withShards(facts, { members: [1, 4] })), named);
 });
 
-test("a cluster on one machine gets a note, unless it uses loopback addresses", () => {
+test("a cluster on one machine is reported as info, unless it uses loopback addresses", () => {
   let facts = factsOf("aaa");
   assert.deepEqual(told(facts), ["one_machine: machine a has all data"]);
   for (const number of [1, 2, 3]) facts = withBrick(facts, number, { peerAddress: "127.0.0.1:1" });

@@ -24,7 +24,7 @@ export function domainProblems(facts: HealthInput): Finding[] {
   ];
 }
 
-/** Notes a cluster on one machine, except a trial on loopback addresses. */
+/** Reports that all data is on one machine, unless it is a test cluster on loopback addresses. */
 function oneMachine(state: ClusterState, bricks: readonly BrickRecord[]): Finding[] {
   const [rackOf, machineOf] = domainsOf(state).levels;
   const holders = bricks.filter(({ spare }) => !spare);
@@ -47,7 +47,7 @@ function oneMachine(state: ClusterState, bricks: readonly BrickRecord[]): Findin
 
 function votesTogether(state: ClusterState, bricks: readonly BrickRecord[]): Finding[] {
   const voters = bricks.filter(({ voter }) => voter);
-  // voter-problems.ts reports a single voter.
+  // A cluster with a single Raft voter is reported by voter-problems.ts instead.
   if (voters.length < 2) return [];
   const [rackOf, machineOf] = domainsOf(state).levels;
   const numbers = bricks.map(({ number }) => number);
@@ -114,7 +114,7 @@ function groupsOf(bricks: readonly BrickRecord[], domainOf: DomainOf): BrickReco
   return [...Map.groupBy(bricks, ({ number }) => domainOf(number)).values()];
 }
 
-/** "domain rack1", "machine node-a". */
+/** The display name of the bricks' failure domain, such as "domain rack1" or "machine node-a". */
 function nameOf(state: ClusterState, [first]: readonly BrickRecord[], domainOf: DomainOf): string {
   const text = domainOf(first!.number);
   return text.startsWith("machine ") ? `machine ${machineName(state, first!)}` : text;

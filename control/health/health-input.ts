@@ -5,13 +5,13 @@ import type { EventKind } from "../state/event-kinds.ts";
 import type { EventLog } from "../state/events.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
-/** One brick's view of the cluster at one time, from which problems and jobs are derived. */
+/** The cluster's condition as one brick gathered it. Problems and jobs are derived from this. */
 export interface HealthInput {
   readonly state: ClusterState;
   readonly events: EventLog;
   /** The reports of the bricks that answered, by brick number. */
   readonly stats: ReadonlyMap<number, BrickStats>;
-  /** Wall clock of the brick that gathered this, when `stats` had arrived. */
+  /** The wall-clock time on the gathering brick, taken after all `stats` had arrived. */
   readonly wallMs: number;
   readonly build: string;
   readonly permanentAfterMs: number;
@@ -21,15 +21,15 @@ export interface HealthInput {
 /** A problem before it is merged with others that have the same cause. */
 export interface Finding extends Omit<Problem, "code" | "severity" | "since" | "effects"> {
   readonly code: ProblemCode;
-  /** Wall clock at which it began; 0 if that is not known. */
+  /** The wall-clock time at which the problem began; 0 if unknown. */
   readonly sinceMs: number;
-  /** The causes that this problem represents, as "brick 3". Other findings can be its effects. */
+  /** Labels, such as "brick 3", by which other findings name this one as their cause. */
   readonly isCause?: readonly string[];
-  /** Possible causes. If another problem represents one, this finding becomes its effect. */
+  /** Labels of possible causes. If another finding lists one in `isCause`, this is its effect. */
   readonly because?: readonly string[];
 }
 
-/** Returns the cause names of bricks, for `isCause` and `because`. */
+/** Returns the labels ("brick 3") that identify these bricks in `isCause` and `because`. */
 export function causesOf(bricks: Iterable<number>): string[] {
   return [...bricks].map((number) => `brick ${number}`);
 }
@@ -47,8 +47,8 @@ export function linkOf(brick: number): string {
 }
 
 /**
- * Converts cluster time to wall time. Cluster time stops while the whole cluster is off, so the
- * conversion starts from the newest event before that time, or from now if there is none.
+ * Converts cluster time, which stops while the whole cluster is off, to wall-clock time. The
+ * reference is the newest earlier event, which records both times, or else the present.
  */
 export function wallOf({ state, events, wallMs }: HealthInput, clusterMs: number): number {
   const before = events.records.findLast(

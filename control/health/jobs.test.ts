@@ -24,7 +24,7 @@ test("a healthy cluster has no jobs", () => {
   assert.deepEqual(jobsOf(healthyInput()), []);
 });
 
-test("a drain reports its progress only after every primary has counted its data", () => {
+test("a drain reports progress only after every primary has counted the data to move", () => {
   const draining = moving(healthyInput(), { status: "draining" });
   const [job] = jobsOf(draining);
   assert.deepEqual([job!.kind, job!.brick, job!.waitsFor], ["drain", 3, undefined]);
@@ -83,7 +83,7 @@ test("rebalancing reports its progress, or why it is waiting", () => {
   const moves = withStats(withNewBrick(), 1, { fillBytesPerSecond: MiB });
   const [job] = jobsOf(moves);
   assert.deepEqual([job!.kind, job!.brick, job!.waitsFor], ["rebalance", 3, undefined]);
-  // 5 % of the capacity less than the others.
+  // The others are 50 % full, and the new brick is filled to 5 percentage points below that.
   assert.equal(job!.totalBytes, Math.round(0.45 * GiB));
   assert.equal(job!.doneBytes, 100 * MiB);
   const waits = (facts: HealthInput) => jobsOf(facts)[0]!.waitsFor!;
@@ -117,7 +117,7 @@ test("a crypto erase waits for bricks that are down and still have the old key",
   assert.match(jobsOf(downFor(facts, 5000))[0]!.waitsFor!, /^brick 3 must be up/);
 });
 
-test("a volume that gets more copies is a job with its progress, not a problem", () => {
+test("raising a volume's copy count shows as a job with progress, not as a problem", () => {
   const well = healthyInput();
   const disk0 = { ...well.state.volumes.disk0!, copies: 3, copiesMade: 2 };
   const facts = withStats(withState(well, { volumes: { disk0 } }), 1, {

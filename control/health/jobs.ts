@@ -35,13 +35,13 @@ export function jobsOf(facts: HealthInput): Job[] {
   return [...jobs, ...missingCopies(facts), ...ofVolumes, ...started];
 }
 
-/** The jobs that callers have started, including those that ended recently. */
+/** The jobs started through the API, including those that ended recently. */
 export function startedJobs(stats: HealthInput["stats"]): Job[] {
   const reported = [...stats.values()].flatMap(({ jobs }) => jobs);
   return reported.flatMap((job) => jobSchema.safeParse(job).data ?? []);
 }
 
-/** `waitsFor` is empty unless the job is stalled. */
+/** Builds a running job. `waitsFor` says what stalls it, and is empty if nothing does. */
 function running(job: Omit<Job, "state">, progress: Progress, waitsFor: string): Job {
   return { ...job, state: "running", ...progressView(progress, waitsFor) };
 }
@@ -116,7 +116,7 @@ function restores(facts: HealthInput): Job[] {
   });
 }
 
-/** A brick that is down still has the old key, and the erase completes only once that is gone. */
+/** What stalls a crypto erase: bricks that are down still hold the old key, and must delete it. */
 function oldKeyWaitsFor({ bricks }: ClusterState): string {
   const away = Object.values(bricks).filter(
     (brick) => brick.status !== "removed" && !isReachable(brick),
@@ -152,8 +152,8 @@ export function copyHindrance({ state, stats }: HealthInput): CopyLimit | null {
 }
 
 /**
- * The progress of rebuilding the copies of a draining or lost brick. With `brick` 0, the progress
- * of the copies that were never made.
+ * The progress of re-replicating the data of a draining or lost brick. If `brick` is 0, it covers
+ * data that was written with too few copies instead.
  */
 export function copyProgress(facts: HealthInput, brick: number): Progress {
   const { stats } = facts;

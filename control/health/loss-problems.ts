@@ -115,7 +115,7 @@ function lostChunks({ state }: HealthInput): Finding[] {
   });
 }
 
-/** Describes what a volume's snapshots and journal have lost; null if nothing. */
+/** Describes the data lost from a volume's snapshots and journal; null if there is none. */
 function pastLoss(state: ClusterState, uuid: string, byBranch: Map<number, BranchLoss[]>) {
   const hit = new Set<BranchLoss>();
   const lacks = (branch: number, isHit: (loss: BranchLoss) => boolean) => {
@@ -151,7 +151,7 @@ function pastLoss(state: ClusterState, uuid: string, byBranch: Map<number, Branc
   return { names: names.join(" and "), ranges: text, advice };
 }
 
-/** "bytes 0 to 4095, 65536 to 69631", with "and others" if they add up to less than `bytes`. */
+/** Lists ranges as "bytes 0 to 4095, 65536 to 69631". Adds "and others" if some are left out. */
 function rangesText(ranges: readonly ByteRange[], bytes: number): string {
   const joined = joinedRanges(ranges);
   const named = joined.slice(0, rangesNamedMax);

@@ -30,7 +30,7 @@ export const gcStuckAfterMs = 15 * 60_000;
 
 const volumesNamedMax = 8;
 
-/** Problems of the address map, and of the copies of mapped data. */
+/** Reports problems of the address map's shards, and of the replication of volume data. */
 export function mapProblems(facts: HealthInput): Finding[] {
   return [
     ...damaged(facts),
@@ -69,7 +69,8 @@ function unavailable(facts: HealthInput): Finding[] {
         what: `${of(shards.length, facts)} unavailable, so some reads and writes wait: no complete replica is running`,
         doing: `hosts get BUSY and retry; ${outlook}`,
         advice,
-        // With a disk as its cause, this advice would be hidden behind a promise of repair.
+        // If the shard is beyond repair, do not list damaged disks as causes: merging into their
+        // problem would replace the advice to restore with a promise of automatic repair.
         because: [
           ...doomed.map(({ uuid }) => `loss in ${uuid}`),
           ...(doomed.length > 0 && needed.length === 0 ? [] : causesIn(state, shards)),
@@ -149,7 +150,7 @@ function damaged(facts: HealthInput): Finding[] {
   return [onMap(problem, notedAt(facts, "replica_damaged", `brick ${bricks[0]}`))];
 }
 
-/** While a brick is draining or lost, its own problem reports the shortage of bricks. */
+/** Reports too few bricks for a volume's copies, unless a drain or rebuild reports it already. */
 function tooFewBricks({ state }: HealthInput): Finding[] {
   const limit = copyLimit(state);
   if (limit === null || Object.values(state.bricks).some(({ moving }) => moving)) return [];
@@ -167,9 +168,7 @@ function tooFewBricks({ state }: HealthInput): Finding[] {
   ];
 }
 
-/**
- * Reports under-replicated data, except that of draining or lost bricks, which report their own.
- */
+/** Reports under-replicated data, except what a brick's drain or rebuild reports already. */
 function missingCopies(facts: HealthInput): Finding[] {
   const { state, stats } = facts;
   const progress = copyProgress(facts, 0);
@@ -192,7 +191,7 @@ function missingCopies(facts: HealthInput): Finding[] {
     ],
   } as const;
   if (leftBytes > 0) {
-    // An operator has raised a volume's copies, and a job reports that progress.
+    // An operator has raised a volume's copy count, which is shown as a job, not as a problem.
     if (widenedVolumes(state).length > 0) return [];
     return [
       {

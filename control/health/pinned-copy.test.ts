@@ -10,7 +10,7 @@ const well = healthyInput();
 const disk0 = { ...well.state.volumes.disk0!, pin: 3 };
 const shards = shardsOfFamily(well.state, disk0.family);
 
-/** A health input in which the shards' primaries report this about the pinned copy. */
+/** Builds a health input with the given progress reports about disk0's pinned copy. */
 function factsWith(...pins: Partial<BrickStats["pins"][number]>[]) {
   const usual = { volume: disk0.uuid, doneBytes: 0, leftBytes: 0, counted: [], complete: [] };
   const told = pins.map((pin, at) => {

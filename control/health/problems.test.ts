@@ -543,7 +543,7 @@ for (const { code, severity = "warning", broken, healed, agoMs, what, doing, adv
   });
 }
 
-test("an overdue backup is an effect of its stalled run, and that of a brick down", () => {
+test("a brick that is down causes a stalled backup run, which causes an overdue backup", () => {
   const old = stuckRun(backedUpAgo(healthyInput(), 3 * hourMs), "access denied");
   const [stuck, ...others] = problemsOf(old);
   assert.deepEqual([stuck!.code, others], ["backup_stuck", []]);
@@ -556,7 +556,7 @@ test("an overdue backup is an effect of its stalled run, and that of a brick dow
   assert.match(effects.find(({ code }) => code === "backup_stuck")!.what, /brick 3, which alone/);
 });
 
-test("problems are sorted worst first, and notes alone leave the cluster healthy", () => {
+test("problems are sorted worst first, and info-level ones leave the cluster healthy", () => {
   const draining = withBrick(healthyInput(), 3, { status: "draining" });
   assert.ok(isHealthy(problemsOf(draining)));
   assert.match(healthText(problemsOf(draining), wallMs), /^health {2}OK\n\n {2}note: brick 3/);
@@ -566,7 +566,7 @@ test("problems are sorted worst first, and notes alone leave the cluster healthy
   assert.equal(isHealthy(problemsOf(worse)), false);
 });
 
-test("the start of a problem is given in wall time, even if the cluster was off in between", () => {
+test("a problem's start is reported in wall-clock time, even across a cluster shutdown", () => {
   // The brick went down a day ago by wall time; the cluster was off for most of it.
   const facts = downFor(healthyInput(), 5000);
   const draft = { severity: "warning", kind: "brick_down", subject: "brick 3", text: "x" } as const;
@@ -589,7 +589,7 @@ test("free space on only one brick does not hide that the cluster is nearly full
   assert.equal(problem?.what, "the cluster is 95 % full: 20B free");
 });
 
-test("a volume is not reported as nearly full before its data is counted", () => {
+test("a volume is not reported as nearly full while its used space is still unknown", () => {
   const full = withStats(healthyInput(), 1, { mapped: [[1, 2 ** 30]] });
   assert.equal(problemsOf(full).length, 1);
   assert.deepEqual(problemsOf(withStats(full, 2, { mappedGuesses: [1] })), []);

@@ -20,7 +20,7 @@ import { spaceProblems } from "./space-problems.ts";
 import { starvationProblems } from "./starvation-problems.ts";
 import { voterProblems } from "./voter-problems.ts";
 
-/** These problems quote an event, whose text names the machines already. */
+/** Problems that get no machine names added, because they quote an event that has them. */
 const quotingCodes: ReadonlySet<string> = new Set(["clone_refused", "split_brain"]);
 
 /**
@@ -84,7 +84,7 @@ function rankOf({ severity }: Pick<Problem, "severity">): number {
   return severities.indexOf(severity);
 }
 
-/** Whether nothing needs the operator. */
+/** Whether no problem needs action from the operator. */
 export function isHealthy(problems: readonly Pick<Problem, "severity">[]): boolean {
   return problems.every(({ severity }) => severity === "info");
 }

@@ -4,12 +4,12 @@ import { askStats } from "../node/brick-stats.ts";
 import { bricksText, capital } from "../state/counted-text.ts";
 import { starvationAdvice, starvationText } from "./starvation-problems.ts";
 
-/** Long enough for a starting cluster to elect a leader. */
+/** How often to check for a missing leader. A starting cluster has time to elect one first. */
 const checkEveryMs = 10_000;
 
 /**
- * Why the control plane has no leader, and what to do: names the voters and which of them answer. A
- * brick that has just joined may not know the voters; then it names all bricks that it knows.
+ * Explains why there is no Raft leader and what to do, listing the voters and which of them
+ * respond. A newly joined brick may not know the voters, and then lists all bricks that it knows.
  */
 export async function noQuorumText({ control, calls, number }: BrickNode): Promise<string> {
   const peers = control.peers();

@@ -52,7 +52,7 @@ export function isDataSafe(facts: Facts, problems: readonly Problem[]): boolean 
   );
 }
 
-/** Whether these bricks could hold all copies of a chunk that is properly placed. */
+/** Whether all copies of a correctly placed chunk could be on just these bricks. */
 function mayHoldAll(state: ClusterState, bricks: readonly number[], copies: number): boolean {
   return bricks.length >= copies && !areTogether(state, bricks, copies);
 }
@@ -63,8 +63,8 @@ export function unreachableProblems(facts: HealthInput): Finding[] {
   const away = downBricks(state);
   if (away.length === 0) return [];
   const isKnown = hasDataOnlyOn(facts, away);
-  // Fully replicated chunks are not tracked, so any of them may be on just these bricks. A brick
-  // that was started from an older copy is up, but may lack its copy.
+  // Only under-replicated chunks are tracked, so any other may be on just the down bricks. Bricks
+  // started from an older disk copy count too, because they may lack chunks.
   const older = Object.values(state.bricks)
     .filter((brick) => isReachable(brick) && isRefilling(brick))
     .map(({ number }) => number);
@@ -96,7 +96,7 @@ export function removalRisk(
   const { state, stats } = facts;
   const isAuditing = state.shards.some((_, shard) => isAuditDue(state, shard));
   if (isGone(state, number)) {
-    // It counts as lost already, but its chunks would serve again if it came back.
+    // The brick is already declared lost, but if it came back its chunks could still be read.
     if (shardLosses(state).some(({ chunks }) => chunks > 0)) {
       return { why: "some data has no copy on any other brick", isFinal: true };
     }
@@ -127,7 +127,7 @@ export function downBricks({ bricks }: ClusterState): number[] {
     .map(({ number }) => number);
 }
 
-/** Whether every shard has a primary that has counted its copies since bricks last left. */
+/** Whether every shard's primary has checked for missing copies since a brick last left. */
 export function isCounted({ state, stats }: Facts): boolean {
   const reports = [...stats.values()];
   const led = reports.reduce((sum, { shardsLed }) => sum + shardsLed, 0);
@@ -135,8 +135,8 @@ export function isCounted({ state, stats }: Facts): boolean {
 }
 
 /**
- * Whether the brick started with a damaged log or from an older copy, and is not known to be
- * restored. It learns which chunks it lacks only in the next epoch of garbage collection.
+ * Whether the brick may lack chunks because it started with a damaged log or from an older disk
+ * copy, and is not yet known to be repaired. Only the next GC epoch reveals which chunks it lacks.
  */
 export function mayLackChunks({ state, stats }: Facts, record: BrickRecord): boolean {
   if (isRefilling(record)) return true;
@@ -157,7 +157,7 @@ export function hasDamagedLog({ damagedRanges, logLoss }: BrickStats): boolean {
 function hasDataOnlyOn({ state, stats }: Facts, bricks: readonly number[]): boolean {
   const isAmongThem = (holders: readonly number[]) => {
     const left = holders.filter((holder) => !isGone(state, holder));
-    // An empty list means that the holders are unknown, so they may be these bricks.
+    // An empty list means that the chunk's location is unknown, so assume the worst.
     return (
       holders.length === 0 || (left.length > 0 && left.every((holder) => bricks.includes(holder)))
     );

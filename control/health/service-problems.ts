@@ -8,7 +8,7 @@ import { causesOf, type Finding, type HealthInput, processorOf } from "./health-
  * be up and all shards fully replicated while nothing is served.
  */
 
-/** A change of the leader interrupts leases for less than this. */
+/** A missing lease is reported after this time, which is longer than a Raft leader change takes. */
 const unleasedMsMax = 3000;
 const volumesNamedMax = 8;
 
@@ -16,7 +16,7 @@ export function serviceProblems(facts: HealthInput): Finding[] {
   return [...unleased(facts), ...stalled(facts)];
 }
 
-/** Reports bricks that the leader hears, but whose state lags too far for a valid lease. */
+/** Reports bricks that reach the leader, but have no lease because their cluster state lags. */
 function unleased({ state, stats }: HealthInput): Finding[] {
   const bricks = [...stats]
     .filter(

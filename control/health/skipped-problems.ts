@@ -2,7 +2,7 @@ import { skippedKind } from "../state/committed-entry.ts";
 import { eventText } from "../state/events.ts";
 import type { Finding, HealthInput } from "./health-input.ts";
 
-/** Nothing needs repair, so the status shows it for a day only; the event log keeps it. */
+/** How long such an event is shown as a problem. It needs no repair, and stays in the event log. */
 const reportedForMs = 24 * 3_600_000;
 
 /** The texts for problems that exist only as events, not in the cluster state. */
@@ -20,7 +20,7 @@ const reportedEvents = [
   },
 ] as const;
 
-/** Reports a committed command that no brick could apply, or an expelled brick that ran again. */
+/** Reports a Raft command that no brick could apply, or a brick running after its expulsion. */
 export function skippedProblems({ state, events }: HealthInput): Finding[] {
   const sinceMs = state.clusterTimeMs - reportedForMs;
   return reportedEvents.flatMap((texts) => {

@@ -7,7 +7,7 @@ import { type Finding, type HealthInput, wallOf } from "./health-input.ts";
 const lateMs = 10 * 60_000;
 /** Journals that were shortened to free space are reported for a day. */
 const reportedForMs = 24 * 3_600_000;
-/** Shortening frees some space itself, so the shortage is over only with this share free. */
+/** The free share at which a shortage is over. It is high, as shortening journals frees some. */
 const relievedFreeShare = 1 / 4;
 
 /** Reports overdue scheduled snapshots, and journals that were shortened to free space. */

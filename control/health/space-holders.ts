@@ -9,16 +9,16 @@ import type { HealthInput } from "./health-input.ts";
  */
 
 export interface SpaceHolders {
-  /** Clauses that each begin with a semicolon; empty if nothing else holds space. */
+  /** Text to append to a message, each clause starting with ";". Empty if nothing holds space. */
   readonly what: string;
   /** How the operator can free space. */
   readonly advice: string;
 }
 
-/** The most volumes that a message names. */
+/** The most volumes that one message lists by name. */
 const namedMax = 3;
 
-/** `mapped` has the written bytes of each branch. */
+/** Describes what holds space. `mapped` has the written bytes per branch (volume history line). */
 export function spaceHolders(
   facts: HealthInput,
   mapped: ReadonlyMap<number, number>,
@@ -47,7 +47,7 @@ function heldByDeleted(
   };
 }
 
-/** Names the volumes whose snapshots hold the most space, each with its oldest snapshots. */
+/** Lists the volumes whose snapshots hold the most space, and the oldest snapshots of each. */
 function heldBySnapshots({ state, stats }: HealthInput): SpaceHolders | null {
   const pastBytes = new Map<number, number>();
   for (const { branch, bytes } of [...stats.values()].flatMap(({ past }) => past.branches)) {
@@ -61,7 +61,7 @@ function heldBySnapshots({ state, stats }: HealthInput): SpaceHolders | null {
     const own = byVolume.get(uuid) ?? [];
     const branches = [...new Set(own.map(({ branch }) => branch))];
     const bytes = branches.reduce((sum, branch) => sum + (pastBytes.get(branch) ?? 0), 0);
-    // After a rollback, the count includes data that the volume itself still uses.
+    // After a rollback the volume shares data with its snapshots, so `bytes` is an overestimate.
     const isExact = !origins.some(({ branch }) => branches.includes(branch));
     const snapshots = own.map((point) => point.name);
     return own.length === 0 ? [] : [{ name, snapshots, bytes, isExact }];

@@ -10,7 +10,7 @@ import { usualCopies } from "../state/free-space.ts";
 import { type Finding, type HealthInput, notedAt } from "./health-input.ts";
 import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
 
-/** A volume is reported when this share of its size is written. */
+/** A volume is reported as nearly full once this percentage of its size is written. */
 const volumePercentMax = 90;
 
 /** Reports low space in the cluster, on single bricks and in volumes. */
@@ -25,7 +25,7 @@ export function spaceProblems(facts: HealthInput): Finding[] {
   ];
 }
 
-/** Reports volumes whose writes find too few bricks with free space; null if there are none. */
+/** Reports volumes that cannot be written because too few bricks have space; null if none. */
 function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | null {
   const { state } = facts;
   const bricks = Object.values(state.bricks).filter(isLasting);
@@ -68,7 +68,7 @@ function lowSpace({ state, stats }: HealthInput, holders: SpaceHolders): Finding
   const used = all.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
   const withSpace = all.filter(({ capacityBytes }) => capacityBytes > 0);
   const copies = Math.min(usualCopies(Object.values(state.volumes)), withSpace.length);
-  // Free space counts only if other bricks have space for the remaining copies.
+  // A brick's free space is usable only if other bricks have space for the data's other copies.
   const free = copies * writableBytesBy(state, stats, copies);
   if (used + free === 0) return [];
   const percent = Math.floor((used / (used + free)) * 100);

@@ -31,7 +31,7 @@ export function voterProblems(facts: HealthInput): Finding[] {
   ];
 }
 
-/** Two bricks have a single voter by design, but the operator should know. */
+/** Reports a single Raft voter. That is by design with two bricks, but the operator should know. */
 function singleVoter({ bricks }: ClusterState, voters: readonly BrickRecord[]): Finding[] {
   const up = Object.values(bricks).filter((brick) => isReachable(brick));
   if (voters.length !== 1 || up.length < 2) return [];

@@ -24,10 +24,10 @@ const sendMs = 50;
 /** An expelled brick that keeps running is reported at this interval. */
 const reportEveryMs = 10 * 60_000;
 
-/** The JSON body of an expulsion notice: the expelled bricks. There is no reply. */
+/** The JSON body of the message that tells bricks of their expulsion: their numbers. No reply. */
 const notice = z.array(z.int().min(1));
 
-/** This brick was expelled, and must not take part again. */
+/** Thrown when this brick was expelled by `endisk force-quorum`, and must never rejoin. */
 export class ExpelledError extends Error {
   override readonly name = "ExpelledError";
 
@@ -56,7 +56,7 @@ interface ExpulsionDeps {
 export class Expulsion {
   readonly #deps: ExpulsionDeps;
   #expelled: readonly BrickNumber[] = [];
-  /** Expelled bricks that have sent a message since the last round of notices. */
+  /** Expelled bricks that have sent a message since expulsion notices were last sent. */
   readonly #heard = new Set<BrickNumber>();
   readonly #reportedMs = new Map<BrickNumber, number>();
   #timer: TimerHandle | null = null;
@@ -90,7 +90,7 @@ export class Expulsion {
     const { host, calls, peers, report } = this.#deps;
     this.#timer = host.clock.after(noticeEveryMs, () => this.#sendNotices());
     const body = [Buffer.from(JSON.stringify(this.#expelled))];
-    // A brick that changed its address is not a known peer, but is reachable while connected.
+    // Also notify recent senders: a brick whose address has changed is missing from `peers()`.
     for (const brick of new Set([...peers(), ...this.#heard])) {
       if (this.#expelled.includes(brick)) calls.tell(brick, messageType.expelled, body);
     }
@@ -111,7 +111,7 @@ export class Expulsion {
   async #stop(sender: BrickNumber, body: Buffer): Promise<void> {
     const { host, calls, self, peers } = this.#deps;
     this.#isStopping = true;
-    // Forward the notice, so that other expelled bricks stop and survivors learn that this one ran.
+    // Forward the notice: other expelled bricks then stop, and the rest learn that this one ran.
     for (const peer of new Set([sender, ...peers()])) {
       calls.tell(peer, messageType.expelled, [Buffer.from(body)]);
     }

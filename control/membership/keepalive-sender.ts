@@ -11,7 +11,7 @@ import {
 import type { MembershipTiming } from "./membership.ts";
 import type { PeerAddress } from "./peers.ts";
 
-/** Minimum interval before an unscheduled keepalive. */
+/** The minimum time between the last keepalive and an extra one sent by `nudge`. */
 const nudgeGapMs = 20;
 const retryAfterMs = 50;
 
@@ -24,7 +24,7 @@ interface KeepaliveDeps {
   leader(): BrickNumber;
   peers(): readonly BrickNumber[];
   onAnswer(answer: Exclude<KeepaliveAnswer, { type: "elsewhere" }>): void;
-  /** Another brick has reported the leader and its address. */
+  /** Called when another brick reports who the Raft leader is, and its address. */
   onLeaderAt(leader: BrickNumber, place: PeerAddress): void;
 }
 
@@ -93,7 +93,7 @@ export class KeepaliveSender {
     });
   }
 
-  /** The destination: the leader known to Raft, else the hinted one, else the next peer in turn. */
+  /** The recipient: the leader known to Raft, else the one a peer named, else the next peer. */
   #target(): BrickNumber {
     const known = this.#deps.leader() || this.#hint;
     if (known !== 0) return known;

@@ -15,11 +15,11 @@ const shardStatusMax = 4096;
 const counter = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
 const text = z.string().max(255);
 
-/** A replica's report on its view. Absent fields mean that there is nothing to report. */
+/** A replica's status in its shard's current view. Fields with nothing to report are absent. */
 const shardStatus = z.object({
   shard: counter,
   view: counter,
-  /** Set by a candidate that has caught up. */
+  /** Set by a candidate (a replica being added) once it has caught up with the primary. */
   complete: z.boolean().optional(),
   /** Set by a primary that has stopped serving this view. */
   released: z.boolean().optional(),
@@ -49,16 +49,15 @@ const keepalive = z.object({
   usedBytes: counter,
   full: z.boolean(),
   pressure: spacePressure.optional(),
-  /** The brick's log had a torn tail, which was truncated at startup. */
+  /** True if the brick's log had a torn tail, which was truncated at startup. */
   cut: z.boolean(),
-  /** See `Lineage.setBackBoot`. Absent if the brick never ran from an older copy. */
+  /** Present if the brick ever ran from an older copy of its disk; see `Lineage.setBackBoot`. */
   setBackBoot: counter.optional(),
   /** The brick was declared lost, and has since discarded its map replicas. */
   discarded: z.boolean(),
   shards: z.array(shardStatus).max(shardStatusMax),
-  /** The feature levels that the brick's build supports. */
+  /** The range of feature levels (cluster format versions) that the brick's build supports. */
   levels: z.object({ oldest: counter, newest: counter }),
-  /** The brick's view of its own health. */
   health: brickHealth,
   /** Garbage that waits for collection. Absent if there is too little to collect. */
   garbage: z
@@ -69,13 +68,13 @@ const keepalive = z.object({
       urgent: z.boolean(),
     })
     .optional(),
-  /** Uuids of volumes written since their last recovery point, in shards that the brick leads. */
+  /** Uuids of volumes written since their last recovery point, in shards where it is primary. */
   changed: z.array(text).max(journalsMax).optional(),
 });
 export type Keepalive = Omit<z.infer<typeof keepalive>, "version">;
 
 const answer = z.discriminatedUnion("type", [
-  /** The lease runs from `sentMs`, once the brick's own state has reached `stateVersion`. */
+  /** Grants a lease starting at `sentMs`, usable once the brick has applied `stateVersion`. */
   z.object({
     type: z.literal("lease"),
     version: z.literal(keepaliveVersion),
@@ -83,10 +82,10 @@ const answer = z.discriminatedUnion("type", [
     boot: counter,
     leaseMs: z.number().min(0).max(60_000),
     stateVersion: counter,
-    /** Shards that the brick should release: it must stop serving as primary in these views. */
+    /** Shards whose primary this brick must stop being, each with the view that this applies to. */
     release: z.array(z.object({ shard: counter, view: counter })).max(shardStatusMax),
   }),
-  /** This brick is not the leader. `leader` is 0 if unknown. */
+  /** A redirect: the answering brick is not the Raft leader. `leader` is 0 if unknown. */
   z.object({
     type: z.literal("elsewhere"),
     version: z.literal(keepaliveVersion),
@@ -94,7 +93,7 @@ const answer = z.discriminatedUnion("type", [
     /** The leader's address; null if the answering brick does not know it. */
     at: z.object({ address: text, boot: counter }).nullable(),
   }),
-  /** No lease is granted: the brick is still being admitted, or may not take part. */
+  /** No lease is granted: the brick is not marked up yet, or is not allowed in the cluster. */
   z.object({
     type: z.literal("refused"),
     version: z.literal(keepaliveVersion),

@@ -6,7 +6,7 @@
  */
 interface Lease {
   untilMs: number;
-  /** The newest grant that waits for the brick's state to catch up. */
+  /** The newest lease grant that is deferred until the brick's cluster state has caught up. */
   waiting: { untilMs: number; stateVersion: number } | null;
 }
 
@@ -35,7 +35,7 @@ export function takeGrant(lease: Lease, grant: LeaseGrant, ownVersion: number): 
   return false;
 }
 
-/** Called when the brick's state reaches a version. Returns whether that extended the lease. */
+/** Activates a deferred grant if the state has caught up. Returns whether the lease grew. */
 export function reachVersion(lease: Lease, ownVersion: number): boolean {
   const { waiting } = lease;
   if (waiting === null || ownVersion < waiting.stateVersion) return false;

@@ -47,10 +47,10 @@ import {
  */
 
 const tickMs = 250;
-/** Reports are sent, and progress is counted, once per this many ticks. */
+/** The number of ticks between two progress reports to the peers. */
 const ticksPerBeat = 4;
 const inquiryTimeoutMs = 1000;
-/** Sightings are saved at most this often, unless a peer has restarted. */
+/** The peers' last reported states are saved at most this often, unless a peer has restarted. */
 const saveEveryMs = 5000;
 const sightingsFile = { name: "sightings.json", schema: sighting };
 
@@ -59,7 +59,7 @@ export interface LineageGuardDeps {
   readonly inquiries: Inquiries;
   /** This brick's address for other bricks. */
   readonly address: string;
-  /** null while the control plane is not open yet. */
+  /** Returns the control plane, or null while it is not open yet. */
   control(): {
     leaseValid(nowMs: number): boolean;
     term(): number;
@@ -74,20 +74,20 @@ export interface LineageGuardDeps {
 }
 
 interface Peer {
-  /** True once this brick has checked the peer's last sighting of it. */
+  /** True once the peer's record of this brick has ruled out an older copy or a duplicate. */
   isChecked: boolean;
-  /** True while an inquiry is in flight. */
+  /** True while a request for the peer's record of this brick is in flight. */
   isAsked: boolean;
-  /** The address of the last inquiry; null if there was none. */
+  /** The address at which the peer was last queried; null if it never was. */
   askedAt: string | null;
   silentTicks: number;
-  /** When the peer's newest sighting arrived; null if before this start. */
+  /** When the peer last reported its own state; null if not since this process started. */
   seenMs: number | null;
 }
 
-/** Wraps the network, and blocks each peer until its sighting of this brick has been checked. */
+/** Wraps the network. Blocks each peer until it confirms that this brick is not a stale copy. */
 export class LineageGuard implements Network {
-  /** The sightings of peers that are durable. */
+  /** Each peer's last reported state, as saved on this brick's disk. */
   saved: ReadonlyMap<BrickNumber, Sighting> = new Map();
   readonly #deps: LineageGuardDeps;
   readonly #peers = new NumberMap<Peer>();
@@ -96,14 +96,14 @@ export class LineageGuard implements Network {
   #store: Store | null = null;
   #ticks = 0;
   #beat = 0;
-  /** The last durable progress, with a fingerprint (`written`) of the log and Raft at that time. */
+  /** The last persisted progress counter. `written` changes with any log or Raft write. */
   #counted = { progress: 0, written: "", tick: 0 };
   /** The expelled bricks at the last check; undefined while the control plane is not open. */
   #expelled: string | undefined;
   #counting: Promise<void> | null = null;
   #saving: Promise<void> | null = null;
   #saveAtMs = Number.POSITIVE_INFINITY;
-  /** Set if this brick was seen at another address: when that was learned, and when it expires. */
+  /** Set if a peer saw this brick at another address. This process is silent until `untilMs`. */
   #elsewhere: { readonly sinceMs: number; readonly untilMs: number } | null = null;
   #timer: TimerHandle | null = null;
   /** Set once the process is ending. It never resolves. */
@@ -138,7 +138,7 @@ export class LineageGuard implements Network {
     this.#tick();
   }
 
-  /** Also checks the boot in the cluster state, in case all peers have lost their sightings. */
+  /** Detects an older disk copy from the cluster state, in case peers lost their records. */
   onState(state: ClusterState): void {
     const { brick, boot, lineage } = this.#store!.superblock;
     const known = brickOf(state, brick);
@@ -164,7 +164,7 @@ export class LineageGuard implements Network {
       if (message.type === messageType.lineage) this.#takeReport(from, Buffer.concat(message.body));
       if (!this.#isOpenTo(from)) return;
       const peer = this.#peer(from);
-      // A peer that was silent may have been resumed from a snapshot, so send it the report first.
+      // A long-silent peer may be a resumed VM snapshot. Send it our record of it, so it can tell.
       if (peer.silentTicks > 2 * ticksPerBeat) this.#sendReport(from);
       peer.silentTicks = 0;
       if (message.type !== messageType.lineage) receiver(from, message);
@@ -175,7 +175,7 @@ export class LineageGuard implements Network {
     const before = this.#addresses;
     this.#addresses = addresses;
     for (const brick of before.keys()) if (!addresses.has(brick)) this.#sightings.delete(brick);
-    // A new peer needs no check during this store's first boot, or if it has only just joined.
+    // A new peer can have no record of this brick if either has only just joined: skip its check.
     const isUnknown = this.#store!.superblock.boot === 1 || this.#hasLease();
     for (const [brick, address] of addresses) {
       if (isUnknown && !before.has(brick)) this.#peer(brick).isChecked = true;
@@ -208,13 +208,13 @@ export class LineageGuard implements Network {
     return this.#deps.control()?.leaseValid(this.#deps.host.clock.nowMs()) === true;
   }
 
-  /** Passes on only the checked peers, because the network dials every address that it is given. */
+  /** Gives the network only the addresses of checked peers, because it dials every one it gets. */
   #connect(): void {
     const open = [...this.#addresses].filter(([brick]) => this.#isOpenTo(brick));
     this.#deps.host.network.setPeers(new Map(open));
   }
 
-  // Reports.
+  // Exchanging reports with peers.
 
   async #ask(brick: BrickNumber, address: string): Promise<void> {
     const peer = this.#peer(brick);
@@ -236,7 +236,8 @@ export class LineageGuard implements Network {
     const { boot, lineage } = this.#store!.superblock;
     const { seenMs } = this.#peer(brick);
     let own: Sighting | null = null;
-    // Send our own state only when checked and leased, so that a copy never replaces a sighting.
+    // Omit our own state until we are checked and have a lease, or a stale copy of this brick could
+    // overwrite the peer's record of the real one.
     if (this.#isOpenTo(brick) && this.#hasLease()) {
       this.#beat += 1;
       const mark = { start: lineage.starts.at(-1)!.id, progress: this.#counted.progress };
@@ -278,9 +279,12 @@ export class LineageGuard implements Network {
     this.#saveAtMs = Math.min(this.#saveAtMs, nowMs + afterMs);
   }
 
-  // Verdicts.
+  // Handling a duplicate or an older copy of this brick.
 
-  /** Detects a clone: unlike a moved brick, a running original is seen again after this start. */
+  /**
+   * Handles a report that this brick was seen at another address. If it is still seen there after
+   * this process started, the brick has not moved: this process is a duplicate, and exits.
+   */
   #noteElsewhere(witness: BrickNumber, { seen, seenAgoMs }: LineageReport): void {
     const { host, inquiries, address, refuse } = this.#deps;
     const nowMs = host.clock.nowMs();
@@ -296,7 +300,7 @@ export class LineageGuard implements Network {
     this.#end(Promise.resolve(notified), () => refuse(why));
   }
 
-  /** Durably marks the store as an older copy, and restarts the brick. */
+  /** Records on disk that this brick runs from an older copy of its data, and restarts it. */
   #setBack(evidence: string, seen: Pick<Sighting, "boot"> & Partial<Sighting>): void {
     if (this.#ending !== null) return;
     const { host, control, restart } = this.#deps;
@@ -309,7 +313,7 @@ export class LineageGuard implements Network {
     this.#end(store.changeSuperblock({ boot, damaged: true, lineage }), restart);
   }
 
-  /** A forced quorum also changes the term, so `#countProgress` will persist the new lineage. */
+  /** Records a forced quorum in the superblock. The new term makes `#countProgress` save it. */
   #followForcedQuorum(): void {
     const members = this.#deps.control()?.members();
     const before = this.#expelled;

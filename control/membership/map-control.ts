@@ -10,17 +10,17 @@ export interface MapControl {
   /** The replicas' reports on their current views; see ShardStatus. */
   shardStatus(): ShardStatus[];
   /**
-   * Permanently stops serving reads and commits as primary of this view. `shardStatus` then reports
-   * `released` until a newer view arrives. Idempotent.
+   * Permanently stops serving reads and commits as the shard's primary in this view. `shardStatus`
+   * then reports `released` until a newer view arrives. Idempotent.
    */
   release(shard: number, view: number): void;
   /** Durably drops all replicas, because the brick was declared lost and they are stale. */
   discardReplicas(): Promise<void>;
-  /** Durably promises the view, then reports what the replica holds. Null if it cannot promise. */
+  /** Durably promises to reject views before `view`, then reports the log. Null if it cannot. */
   report(shard: number, view: number): Promise<Buffer | null>;
   /** Plans the merge of logs, if the reports suffice (docs/internals/replication.md). */
   planMerge(request: MergeRequest): MergePlan;
-  /** Merges the logs durably under the promised view, so that this replica may lead it. */
+  /** Durably merges the replicas' logs, so that this replica can be primary of `view`. */
   mergeLogs(shard: number, view: number, plan: Buffer): Promise<boolean>;
 }
 
@@ -28,12 +28,12 @@ interface MergeRequest {
   /** Bricks that have lost data since they joined, so that their reports may lack entries. */
   readonly damaged: readonly BrickNumber[];
   readonly shard: number;
-  /** The promised view, which will begin with the merged log. */
+  /** The new view that the replicas have promised to join. It will begin with the merged log. */
   readonly view: number;
-  /** The shard's chain of earlier views, followed by the current view. */
+  /** The shard's earlier views whose replicas may hold needed log entries, then the current one. */
   readonly chain: readonly ShardView[];
   readonly reports: ReadonlyMap<BrickNumber, Buffer>;
-  /** True if every brick of the chain has reported or is lost, so that waiting cannot help. */
+  /** True if every brick in `chain` has reported or is lost, so that waiting cannot help. */
   readonly everyoneReported: boolean;
 }
 

@@ -28,7 +28,7 @@ import {
   shouldCommitTime,
 } from "./membership.ts";
 
-/** A leader that is not itself a brick of the state. */
+/** A leader that is not in the cluster state, so that it does not affect the bricks under test. */
 const nobody = { brick: 99, boot: 1 };
 const day = defaultTiming.permanentAfterMs;
 
@@ -114,7 +114,7 @@ test("a leader that was suspended restarts its count of missed keepalives", () =
   assert.equal(checkUntil(tracker, cluster, 91_200, 91_200).length, 1);
 });
 
-test("a brick gets no lease while going down, while down, or under another boot", () => {
+test("no lease goes to a brick that is down, being marked down, or has another boot number", () => {
   const cluster = new TestCluster(2);
   const tracker = createTracker(defaultTiming, 0, nobody);
   assert.equal(mayGrant(tracker, cluster.state, 2, 1), true);
@@ -134,7 +134,7 @@ test("a brick gets no lease while going down, while down, or under another boot"
   assert.equal(mayGrant(tracker, cluster.state, 2, 1), true);
 });
 
-test("a keepalive of an older boot is ignored", () => {
+test("a keepalive from before a brick's latest restart is ignored", () => {
   const cluster = new TestCluster(2);
   const tracker = createTracker(defaultTiming, 0, nobody);
   assert.equal(recordKeepalive(tracker, 2, keepalive(2, 3), 10), true);
@@ -189,7 +189,7 @@ test("used space is committed in coarse steps, and a full disk immediately", () 
   assert.equal(report(step + 5, true).length, 1);
 });
 
-test("cluster time is committed when a record expires, and each minute until then", () => {
+test("cluster time is committed each minute while an expiry is pending, and when it is due", () => {
   const sizes = { sizeBytes: 2 ** 30, copies: 1, degradedWrites: true };
   const disk = uuid(7);
   const create = { type: "createVolume", name: "disk", uuid: disk, ...sizes } as const;
@@ -220,7 +220,7 @@ test("cluster time is committed while writes may wait for a destroyed volume's s
   assert.deepEqual([20_000, 21_000].map(isWorthNotingAt), [true, false]);
 });
 
-test("shard reports count only for the current view and from the right replica", () => {
+test("a shard report is ignored unless it is for the current view, from the right replica", () => {
   const cluster = new TestCluster(2, 1);
   const tracker = createTracker(defaultTiming, 0, nobody);
   cluster.ok({
@@ -265,7 +265,7 @@ test("shard reports count only for the current view and from the right replica",
   assert.equal(shardReports(tracker, cluster.state).get(0)?.released, true);
 });
 
-test("a shard whose only member is damaged is recovered, not given a new view", () => {
+test("a shard whose only replica is damaged goes through recovery, not a plain view change", () => {
   const cluster = new TestCluster(1);
   const tracker = createTracker(defaultTiming, 0, nobody);
   recordKeepalive(tracker, 1, keepalive(1, 1, [{ shard: 0, view: 1, damaged: true }]), 0);
@@ -390,7 +390,7 @@ test("when one of three bricks drains, all three vote until it is drained", () =
   assert.deepEqual(planVoters(cluster.state, start, new Set([2])), { type: "demote", brick: 2 });
 });
 
-test("a brick counts as drained after two leases without replicas or pending repair", () => {
+test("a brick is drained after two lease periods without replicas or pending repair", () => {
   const cluster = new TestCluster(3);
   cluster.ok({ type: "drainBrick", number: 2, drain: true });
   const { state } = cluster;
@@ -411,7 +411,7 @@ test("a brick counts as drained after two leases without replicas or pending rep
   }
 });
 
-test("a draining brick is demoted only after its replacement has been promoted", () => {
+test("a draining brick loses its Raft vote only after its replacement has become a voter", () => {
   const cluster = new TestCluster(4);
   const start = settleVoters(cluster, { voters: [1], learners: [] });
   assert.deepEqual(start, { voters: [1, 2, 3], learners: [4] });

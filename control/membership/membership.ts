@@ -46,11 +46,11 @@ export interface MembershipTiming {
    * Meanwhile these records are under-replicated (docs/failures.md).
    */
   readonly transferAfterMs: number;
-  /** Replicas move for speed or balance only after the reason has persisted this long. */
+  /** How long conditions must be stable before replicas are moved for performance or balance. */
   readonly stableAfterMs: number;
   /** Minimum interval between the starts of two garbage collection epochs. */
   readonly gcEveryMs: number;
-  /** The minimum interval instead of `gcEveryMs` while a brick with garbage is short of space. */
+  /** Replaces `gcEveryMs` while a brick that has garbage is short of space. */
   readonly gcUrgentEveryMs: number;
 }
 
@@ -66,11 +66,11 @@ export const defaultTiming: MembershipTiming = {
   gcUrgentEveryMs: 500,
 };
 
-/** Repair progress is committed in this many steps over all shards. */
+/** Repair progress is committed to the cluster state in this many steps, to limit Raft traffic. */
 const repairSteps = 8;
 /** The most that the committed cluster time may lag while a timer depends on it. */
 const timeStepMs = 5000;
-/** The allowed lag while only long timers depend on it, such as those of deleted volumes. */
+/** The most that the committed cluster time may lag for long timers, such as volume retention. */
 const slowTimeStepMs = 60_000;
 
 /**
@@ -79,7 +79,7 @@ const slowTimeStepMs = 60_000;
  */
 export interface BrickTracker {
   readonly timing: MembershipTiming;
-  /** This leader's own brick and boot. */
+  /** The leader's own brick number and boot number. */
   readonly self: { readonly brick: BrickNumber; readonly boot: number };
   /** When this leader was elected. An earlier leader may have granted leases until then. */
   readonly sinceMs: number;
@@ -91,9 +91,9 @@ export interface BrickTracker {
   reportsVersion: number;
   /** Bricks whose `brickDown` is in flight. They get no lease until its outcome is known. */
   readonly goingDown: Set<BrickNumber>;
-  /** By volume uuid: the gateway, and since when this leader has seen it serve the volume. */
+  /** By volume uuid: its gateway brick, and when this leader first saw it as the gateway. */
   readonly served: Map<string, { readonly brick: BrickNumber; readonly sinceMs: number }>;
-  /** null while the cluster is not quiescent. */
+  /** The current period in which the cluster is healthy and moves no data; null if it is not. */
   quiescence: Quiescence | null;
   /** Since when each draining or lost brick has appeared drained. */
   readonly drainedSinceMs: Map<BrickNumber, number>;
@@ -135,7 +135,7 @@ function leaseSpanMs(timing: MembershipTiming): number {
   return timing.leaseMs * (1 + timing.clockDriftPercent / 100);
 }
 
-/** Why a keepalive is refused as not from the store that the cluster knows; null if it is. */
+/** Why a keepalive's sender is not the brick that the cluster state records; null if it is. */
 export function identityMismatch(
   state: ClusterState,
   number: BrickNumber,
@@ -168,7 +168,7 @@ export function mismatchCode(
   return known && isRemoved(state, number) ? "removed" : "stranger";
 }
 
-/** Records a keepalive. Ignores it and returns false if a newer boot was already heard from. */
+/** Records a keepalive. Returns false and ignores it if it predates the brick's latest restart. */
 export function recordKeepalive(
   tracker: BrickTracker,
   from: BrickNumber,
@@ -188,7 +188,7 @@ export function recordKeepalive(
   return true;
 }
 
-/** Whether the brick may get a lease under this boot. */
+/** Whether the brick's process with this boot number may get a lease. */
 export function mayGrant(
   tracker: BrickTracker,
   state: ClusterState,
@@ -199,7 +199,7 @@ export function mayGrant(
   return isReachable(brick) && brick!.boot === boot && !tracker.goingDown.has(number);
 }
 
-/** Called right before a lease is sent. */
+/** Records the time of a grant. Must be called right before the lease is sent. */
 export function recordGrant(tracker: BrickTracker, number: BrickNumber, nowMs: number): void {
   const known = tracker.heard.get(number);
   assert(known !== undefined && !tracker.goingDown.has(number));
@@ -225,7 +225,7 @@ export function membershipCommands(
   for (const brick of Object.values(state.bricks)) {
     const { number } = brick;
     const newest = tracker.heard.get(number);
-    // A keepalive of a newer, unannounced boot does not keep the recorded boot alive.
+    // Keepalives from a restarted process do not count until its new boot number is committed.
     const heard = newest?.boot === brick.boot ? newest : undefined;
     if (isReachable(brick)) {
       if (!tracker.goingDown.has(number) && isGone(tracker, heard, nowMs)) {
@@ -243,7 +243,7 @@ export function membershipCommands(
   return commands;
 }
 
-/** The command that a keepalive requires at once: to announce a new boot, or mark a brick up. */
+/** The command to commit at once for a keepalive: one that records a restart or marks it up. */
 export function arrivalCommand(
   tracker: BrickTracker,
   state: ClusterState,
@@ -279,8 +279,8 @@ export function arrivalCommand(
 }
 
 /**
- * Whether to delay announcing a new boot. A brick that kept running may yet send a keepalive, and
- * so witness that the cluster did not lose power (see afterPowerLoss in unit-commands.ts).
+ * Whether to delay recording a brick's restart. Another brick that kept running may yet send a
+ * keepalive, which would rule out a cluster-wide power loss (afterPowerLoss in unit-commands.ts).
  */
 export function awaitsWitness(tracker: BrickTracker, state: ClusterState, nowMs: number): boolean {
   const { keepaliveEveryMs, missedRounds } = tracker.timing;
@@ -289,13 +289,13 @@ export function awaitsWitness(tracker: BrickTracker, state: ClusterState, nowMs:
   const ranBefore = Object.values(state.bricks).filter(
     (brick) => isReachable(brick) && !brick.unwitnessed && brick.number !== tracker.self.brick,
   );
-  // A brick that was heard under another boot has restarted, so it cannot be a witness.
+  // Wait only for bricks not heard from yet. Any that was heard from has restarted too.
   return ranBefore.some((brick) => !tracker.heard.has(brick.number));
 }
 
 /**
- * Whether a cluster-wide power loss is ruled out: this leader, or a brick that it has heard from,
- * still runs under a boot that is itself witnessed.
+ * Whether a cluster-wide power loss is ruled out. That takes a witness: a brick (this leader, or
+ * one that sent a keepalive) that has not restarted since a power loss was last ruled out.
  */
 function hasWitness(tracker: BrickTracker, state: ClusterState): boolean {
   const heard = [...tracker.heard].map(([brick, { boot }]) => ({ brick, boot }));
@@ -311,7 +311,7 @@ export function shouldCommitTime(state: ClusterState, clusterNowMs: number): boo
   const sinceMs = clusterNowMs - clusterTimeMs;
   const ending = [...Object.values(deleted), ...orphans, ...Object.values(pendingKeys)];
   if (sinceMs >= slowTimeStepMs && (ending.length > 0 || countsTime(state))) return true;
-  // A record expires only once the committed time has reached its deadline.
+  // Commit at once when a deadline has passed, because only committed time expires records.
   if (ending.some(({ endsMs }) => clusterTimeMs < endsMs && endsMs <= clusterNowMs)) return true;
   if (sinceMs < timeStepMs) return false;
   return (
@@ -334,7 +334,7 @@ export function downSettled(tracker: BrickTracker, number: BrickNumber): void {
   tracker.goingDown.delete(number);
 }
 
-/** Bricks with a recent keepalive under the boot that the state records. */
+/** Bricks with a recent keepalive whose boot number matches the cluster state. */
 export function heardBricks(
   tracker: BrickTracker,
   state: ClusterState,
@@ -348,7 +348,7 @@ export function heardBricks(
   return bricks;
 }
 
-/** The latest keepalives' reports on the current views, by shard. */
+/** By shard: what the replicas last reported in their keepalives about the current view. */
 export function shardReports(tracker: BrickTracker, state: ClusterState): Map<number, ShardReport> {
   const reports = new Map<number, ShardReport>();
   for (const { from, status } of statuses(tracker, state)) {
@@ -357,8 +357,8 @@ export function shardReports(tracker: BrickTracker, state: ClusterState): Map<nu
     const leads = from === shard.primary && brickOf(state, from)?.boot === shard.primaryBoot;
     const report = known ?? { view: shard.view, complete: [], released: false, empty: false };
     const candidate = status.complete === true && shard.candidates.includes(from);
-    // A damaged primary has stopped serving, which counts as a release once the state records the
-    // damage. Any earlier, the planner would make it the primary of the next view again.
+    // A damaged primary has stopped serving. Treat it as having stepped down only once the damage
+    // is committed, or the planner would choose it as primary again.
     const stopped = status.damaged === true && isDamaged(shard, from);
     const released = leads && (status.released === true || stopped);
     reports.set(status.shard, {
@@ -393,7 +393,7 @@ export function findStableVolumes(
   return stable;
 }
 
-/** Whether the cluster has been quiescent for `stableAfterMs`. Must be called for every plan. */
+/** Whether the cluster has been healthy and idle for `stableAfterMs`. Call it for every plan. */
 export function hasLongBeenQuiescent(
   tracker: BrickTracker,
   state: ClusterState,
@@ -431,7 +431,7 @@ export function drainedBricks(
   return drained;
 }
 
-/** Volumes that were given more copies and have appeared fully replicated for two leases. */
+/** Volumes whose raised copy count has appeared to be met for two lease periods. */
 export function completedVolumes(
   { completeSinceMs, timing }: BrickTracker,
   state: ClusterState,
@@ -541,7 +541,7 @@ function spaceCommands(state: ClusterState, heard: HeardBrick): Command[] {
   return [{ type: "brickSpace", number: brick.number, ...notedSpace(keepalive), health }];
 }
 
-/** Repair progress is committed when it begins, when it ends, and in steps in between. */
+/** Whether to commit a health report: at the start and end of a repair, and in steps between. */
 function isHealthWorthNoting(
   state: ClusterState,
   brick: BrickRecord,

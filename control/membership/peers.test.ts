@@ -9,7 +9,7 @@ const numbers = (peers: ReadonlyMap<BrickNumber, PeerAddress>) => [...peers.keys
 const placesOf = (bricks: readonly BrickNumber[], address: string, boot: number) =>
   new Map(bricks.map((number) => [number, { address, boot }]));
 
-test("a brick that replays history keeps the addresses of bricks that joined later", () => {
+test("a brick replaying old cluster states keeps the addresses of bricks that joined later", () => {
   const old = new TestCluster(3);
   const seeds = placesOf([8, 9], "elsewhere:1", 0);
   const peers = peersOf(10, old.state, seeds);
@@ -20,7 +20,7 @@ test("a brick that replays history keeps the addresses of bricks that joined lat
   assert.deepEqual(numbers(peersOf(10, old.state, peers)), [1, 2, 3, 4, 8, 9]);
 });
 
-test("the cluster state drops removed peers and updates the addresses of the others", () => {
+test("a new cluster state removes departed peers and updates the others' addresses", () => {
   const cluster = new TestCluster(4);
   const elsewhere = placesOf([1, 2, 3, 4, 5], "elsewhere:1", 0);
   cluster.down(3);
@@ -32,7 +32,7 @@ test("the cluster state drops removed peers and updates the addresses of the oth
   assert.equal(peersOf(5, cluster.state, elsewhere).has(5), false);
 });
 
-test("a learned address is used until its brick announces a later boot", () => {
+test("a peer address learned outside Raft is used until that peer's next restart", () => {
   const cluster = new TestCluster(3);
   const { boot } = cluster.state.bricks[2]!;
   const moved = placesOf([2], "elsewhere:1", boot);

@@ -4,7 +4,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 /** A peer's network address. */
 export interface PeerAddress {
   readonly address: string;
-  /** The peer's newest known boot when this address was learned. */
+  /** The peer's boot number when this address was learned. A later boot's address replaces it. */
   readonly boot: number;
 }
 

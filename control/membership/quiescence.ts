@@ -7,7 +7,7 @@ import { mayHoldChunks } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { replicasNow } from "../state/shard-commands.ts";
 
-/** A period of quiescence: when it began, and the sum of all boot numbers at that time. */
+/** A period in which the cluster is healthy and idle. `bootSum` changes if any brick restarts. */
 export interface Quiescence {
   readonly sinceMs: number;
   readonly bootSum: number;
@@ -36,7 +36,7 @@ function isQuiescent(state: ClusterState, heard: ReadonlySet<BrickNumber>): bool
   );
 }
 
-/** Continues the period of quiescence, or starts a new one. Null if not quiescent. */
+/** Continues or starts a period in which the cluster is healthy and idle; null if it is not. */
 export function nextQuiescence(
   period: Quiescence | null,
   state: ClusterState,

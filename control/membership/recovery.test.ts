@@ -19,7 +19,7 @@ async function loggedWith(reachable: boolean): Promise<string[]> {
   return lines;
 }
 
-test("a recovery that fails is logged, unless a complete replica has returned", async () => {
+test("a failed shard recovery is logged, unless an up-to-date replica has returned", async () => {
   assert.deepEqual(await loggedWith(false), [
     "map: shard 0 cannot be recovered yet: no brick has reported",
   ]);

@@ -13,7 +13,7 @@ import type { MapControl } from "./map-control.ts";
 const recoveriesMax = 8;
 const reportTimeoutMs = 3000;
 const mergeMsMax = 120_000;
-/** A merge request is retried after this time. The brick continues the merge that it has begun. */
+/** A request to merge logs is retried after this time. A retry does not restart the merge. */
 const mergeRetryMs = 3000;
 const retryAfterMs = 300;
 const reportHeaderBytes = 16;
@@ -29,9 +29,10 @@ interface RecoveryDeps {
 }
 
 /**
- * The requests of a recovery, version 1, big-endian, 16 bytes, then the plan (shardMerge only):
+ * Encodes a shard recovery request. Field sizes in bytes, big-endian:
  *   version[1]=1 zero[3] shard[4] view[8]
- * The replies: one byte, 1 = done, 0 = cannot; then the report (shardReport only).
+ * A shardMerge request appends the merge plan. The reply is one byte (1 = done, 0 = failed), to
+ * which shardReport appends the replica's report.
  */
 function encodeRecoveryRequest(shard: number, view: number): Buffer {
   const header = Buffer.alloc(reportHeaderBytes);
@@ -76,7 +77,7 @@ export class Recoveries {
   readonly #deps: RecoveryDeps;
   /** Shards in recovery, or in the back-off after a failed one. */
   readonly #busy = new Set<number>();
-  /** The last reason logged per shard, so that each is logged once. */
+  /** The last failure reason logged for each shard, to avoid logging it repeatedly. */
   readonly #logged = new Map<number, string>();
 
   constructor(deps: RecoveryDeps) {

@@ -2,33 +2,33 @@ import { z } from "zod";
 import { descendsFrom, type Lineage } from "../../brick/store/lineage.ts";
 import { decodeJson } from "./keepalive.ts";
 
-/** The reports that bricks exchange about their stores, and their evaluation (lineage-guard.ts). */
+/** The reports by which bricks detect a stale or duplicate copy of a brick (lineage-guard.ts). */
 
 const counter = z.int().min(0);
 const address = z.string().max(255);
 
-/** The state of a brick's process at one point in time, while it held a lease. */
+/** A sighting: the state that a brick reported to a peer at one time, while it held a lease. */
 export const sighting = z.object({
   address,
   boot: counter,
-  /** `start` and `progress` together identify the state of its store (lineage.ts). */
+  /** The id of the brick's latest start. With `progress`, it identifies its on-disk state. */
   start: z.string().max(16),
   progress: counter,
-  /** Counts reports, in memory only. It goes backwards if a memory snapshot is resumed. */
+  /** The number of reports sent, kept in memory. It goes backwards if a VM snapshot is resumed. */
   beat: counter,
-  /** Its Raft term. */
+  /** The brick's Raft term. */
   term: counter,
 });
 export type Sighting = z.infer<typeof sighting>;
 
 const report = z.object({
-  /** The sender's own state; null while it has no lease or has not yet checked the receiver. */
+  /** The sender's own state; null until it has a lease and the receiver's record of it matches. */
   own: sighting.nullable(),
-  /** The sender's last sighting of the receiver; null if it has none. */
+  /** The last state that the receiver reported to the sender; null if there is none. */
   seen: sighting.nullable(),
   /** The age of `seen`; null if it dates from before the sender's start. */
   seenAgoMs: z.number().nullable(),
-  /** Set if the sender is a clone of its brick, running at this address, and is stopping. */
+  /** Set if the sender found that it is a duplicate of a running brick, and exits: its address. */
   refusedAt: address.optional(),
 });
 export type LineageReport = z.infer<typeof report>;
@@ -45,8 +45,8 @@ export function decodeReport(bytes: Buffer): LineageReport | null {
 export const aliveMs = 3000;
 
 /**
- * Judges the receiving process by a report. `elsewhere`: its brick was just seen at another
- * address. `older`: its brick was seen in a later state than this process has.
+ * Compares this process with a peer's record of its brick. `elsewhere` means that the brick was
+ * just seen at another address, and `older` that this process runs from an outdated copy.
  */
 export function judge(
   own: { readonly lineage: Lineage; readonly address: string; readonly beat: number },
@@ -59,7 +59,7 @@ export function judge(
   return descendsFrom(own.lineage, seen) ? "sound" : "older";
 }
 
-/** Whether a sighting is newer than the known one. Reports may arrive out of order. */
+/** Whether a peer's reported state is newer than the known one. Reports may be reordered. */
 export function isNewer(seen: Sighting, known: Sighting | undefined): boolean {
   if (known === undefined || seen.progress > known.progress) return true;
   return seen.progress === known.progress && seen.beat > known.beat;

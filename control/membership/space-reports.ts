@@ -8,7 +8,7 @@ import type { Keepalive } from "./keepalive.ts";
 
 /** Used space is committed in steps of this share of the capacity. */
 const usedStepShare = 1 / 64;
-/** Steps for garbage: this share of the unused space, but at least a share of the capacity. */
+/** Garbage sizes are committed in steps of 1/32 of the unused space, at least 1/512 of capacity. */
 const garbageStepShare = 1 / 32;
 const garbageStepShareMin = 1 / 512;
 
@@ -23,7 +23,7 @@ export function shouldCommitSpace(brick: BrickRecord, report: SpaceReport): bool
   return brick.pressure === undefined || hasChanged(brick.pressure, pressure, capacityBytes);
 }
 
-/** The report as it is committed, with used space rounded down to a step. */
+/** Returns the space report as it is committed, with used space rounded down to a whole step. */
 export function notedSpace({ capacityBytes, usedBytes, full, pressure }: SpaceReport): SpaceReport {
   const stepBytes = usedStepBytes(capacityBytes);
   const coarseBytes = Math.floor(usedBytes / stepBytes) * stepBytes;
@@ -42,7 +42,7 @@ function hasChanged(known: SpacePressure, reported: SpacePressure, capacityBytes
     garbageStepShareMin * capacityBytes,
   );
   const sizes = ["reserveBytes", "storedBytes", "releasedBytes", "hiddenBytes"] as const;
-  // Always commit a drop to zero, or a remainder below one step would stay in an idle cluster.
+  // Always commit a drop to zero, or an idle cluster would keep showing a small stale value.
   const isGone = (size: (typeof sizes)[number]) => reported[size] === 0 && known[size] > 0;
   if (reported.throttled && Math.abs(known.lastSweptBytes - reported.lastSweptBytes) >= stepBytes)
     return true;

@@ -25,7 +25,7 @@ const retryAfterMs = 50;
 
 type Answer =
   | { type: "result"; result: CommandResult }
-  /** Retry at the brick `leader`, or later if that is 0 (unknown). */
+  /** A redirect: retry at the brick `leader`, or wait and retry if that is 0 (unknown). */
   | { type: "elsewhere"; leader: BrickNumber };
 
 interface SubmitterDeps {
@@ -89,7 +89,7 @@ export class Submitter {
     );
   }
 
-  /** For the leader's own decisions: proposed once, and only if this brick leads. */
+  /** Proposes a command that the leader itself decided on. It is neither forwarded nor retried. */
   async decide(command: Command): Promise<CommandResult> {
     const id = this.#beginId();
     if (id === null) return fault("limit", "too many commands are in flight");
@@ -106,7 +106,7 @@ export class Submitter {
     this.#closed = true;
   }
 
-  /** Planning repeats constantly, so a repeated refusal is logged only once. */
+  /** Logs a refusal unless it repeats the last one: the planner retries its commands constantly. */
   #logOnce({ message }: CommandFault): void {
     if (this.#logged === message) return;
     this.#logged = message;
@@ -116,7 +116,7 @@ export class Submitter {
   async #askLeader(leader: BrickNumber, envelope: Envelope): Promise<Answer> {
     const body = encodeEnvelope(envelope);
     if (leader === this.#deps.self.brick || this.#deps.raft().isLeader()) {
-      // The leader treats its own brick's commands like those of others.
+      // This brick is the leader, so handle its command as if another brick had sent it.
       const answer = await this.#answer(this.#deps.self.brick, body);
       return answer ?? { type: "elsewhere", leader: 0 };
     }
@@ -148,7 +148,7 @@ export class Submitter {
       return { type: "result", result: fault("leader_only", message) };
     }
     const timeMs = this.#deps.timeMs();
-    // A new leader has not yet applied what was committed before its term.
+    // The time is 0 until a new leader has applied all earlier commits. Make the sender retry.
     if (timeMs === 0) return { type: "elsewhere", leader: 0 };
     const refusal = this.#deps.refusal(id, command);
     if (refusal !== null) return { type: "result", result: { ok: false, fault: refusal } };
@@ -187,7 +187,7 @@ function decodeAnswer(body: Buffer): Answer | null {
     if (answer?.type === "elsewhere" && Number.isInteger(answer.leader)) return answer;
     if (answer?.type === "result" && typeof answer.result?.ok === "boolean") return answer;
   } catch {
-    // Treat an unreadable answer as none.
+    // Treat a malformed reply as if no reply had arrived.
   }
   return null;
 }

@@ -5,7 +5,7 @@ import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-cal
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { slotCount, type TrafficMeter } from "./traffic.ts";
 
-/** Reports the connected hosts and the I/O of one brick to another, for the dashboard. */
+/** The call by which the dashboard's brick fetches another brick's connected hosts and I/O. */
 
 const timeoutMs = 1500;
 /** One brick reports at most this many pairs of host and volume. */
@@ -22,7 +22,7 @@ const sums = z.object({
 });
 
 const activitySchema = z.object({
-  /** The I/O of each volume that was used in the last tick, by uuid. */
+  /** By volume uuid: the I/O totals of the last sampling interval. Idle volumes are omitted. */
   traffic: z.array(z.tuple([z.string().max(32), sums])),
   /** The hosts that are logged in at this brick, and the volumes that each uses. */
   hosts: z.array(
@@ -83,7 +83,7 @@ export function askActivity(calls: Calls, brick: BrickNumber): Promise<BrickActi
   return sendRequest(calls, activityCall, brick, {});
 }
 
-/** `volume` is a uuid, or null for all volumes. Resolves to null if the brick does not answer. */
+/** Fetches a brick's traffic history for one volume uuid, or all if null. Null if no reply. */
 export function askHistory(
   calls: Calls,
   brick: BrickNumber,

@@ -52,7 +52,7 @@ import { serveVolumeUsers } from "./volume-users.ts";
 
 /** The memory budget of the process, its division among the parts, and the resident size. */
 export interface MemoryUse {
-  /** 0 means no limit. */
+  /** The most memory that the process may use; 0 means no limit. */
   readonly budgetBytes: number;
   readonly parts: MemoryParts;
   residentBytes(): number;
@@ -71,12 +71,12 @@ export interface KeyOptions {
 export interface NodeOptions {
   readonly self: BrickNumber;
   readonly capacityBytes: number;
-  /** Used only for a new store. */
+  /** The identity to give a newly created store. Ignored if the store exists. */
   readonly identity?: NonNullable<StoreOptions["identity"]>;
   readonly segmentBytes?: number;
   readonly addresses: { readonly peer: string; readonly portal: string; readonly api: string };
   readonly domain?: string;
-  /** If omitted, the brick counts as a machine of its own. */
+  /** Identifies the physical machine. If omitted, the brick is assumed to be alone on one. */
   readonly machine?: MachineFacts;
   /** Set for the first brick, which creates the cluster. */
   readonly bootstrap?: Bootstrap;
@@ -87,9 +87,9 @@ export interface NodeOptions {
   readonly gcOptions?: Partial<GcOptions>;
   readonly healOptions?: Partial<HealOptions>;
   readonly copyRates?: Partial<CopyRates>;
-  /** Overrides the build's feature levels. */
+  /** Overrides the range of feature levels (cluster format versions) that the brick supports. */
   readonly levels?: FeatureLevels;
-  /** Version and commit to report. The default has no commit, which would change simulations. */
+  /** The version to report. The default omits the commit hash, to keep simulations reproducible. */
   readonly build?: string;
   readonly defragOptions?: Partial<DefragOptions>;
   readonly hooks?: VolumeHooks;
@@ -97,7 +97,7 @@ export interface NodeOptions {
   readonly backups?: BackupSource;
   readonly keys: KeyOptions;
   readonly inquiries: Inquiries;
-  /** Restarts the process at once. Called when the store turns out to be an older copy. */
+  /** Restarts the process at once. Called when its data turns out to be an older disk copy. */
   restart(): void;
   /** Exits without a restart. Called when the same brick is running elsewhere. */
   refuse(why: string): void;
@@ -109,7 +109,7 @@ export interface NodeOptions {
   readonly onStoreOpen: (boot: number) => Promise<void> | void;
 }
 
-/** For the simulator, where all bricks share one process. */
+/** No memory budget: the default for the simulator, where all bricks share one process. */
 const unbounded: MemoryUse = {
   budgetBytes: 0,
   parts: memoryPartsDefault,
@@ -142,7 +142,7 @@ export interface BrickNode
 export async function openBrickNode(machine: Host, options: NodeOptions): Promise<BrickNode> {
   const { self } = options;
   await refuseIfExpelled(machine, self);
-  // Each step calls back into the later ones, which are null until they have started.
+  // Parts that start early call back into parts that start later, which are null until then.
   let control: Control | null = null;
   let started: Started | null = null;
   const services = (): Service[] => Object.values(started?.services ?? {});
@@ -171,7 +171,7 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
     onState: (state) => {
       calls.level = state.level;
       guard.onState(state);
-      // Garbage collection comes first: everything stored from now on belongs to the new epoch.
+      // Notify GC first, so that all chunks stored from now on belong to the new GC epoch.
       started?.gc.onState(state);
       map.onState(state);
       for (const service of services()) service.onState?.(state);
@@ -231,7 +231,7 @@ async function openStorage(machine: Host, options: NodeOptions, control: () => C
     memory: memory.parts,
   });
   const cut = store.tornTail || store.damaged;
-  // From here on, the map replicas record which of their entries the log may have lost.
+  // Attaching makes each map replica record whether a damaged log may have lost its entries.
   await map.log.attach(store);
   serveChunks(calls, store, self);
   const { masterKey, random } = options.keys;
@@ -314,8 +314,8 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
 }
 
 /**
- * The garbage collection epoch to request from the leader. A brick that started from an older copy
- * needs new epochs urgently, because their marks reveal which chunks it lacks.
+ * The GC epoch to request from the leader. A brick that started from an older disk copy needs new
+ * epochs urgently, because GC marking reveals which chunks it lacks.
  */
 function epochWanted(refill: Refill, store: Store, control: Control, { gc, heal }: Started) {
   const { brick, boot } = store.superblock;

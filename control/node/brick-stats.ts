@@ -19,7 +19,7 @@ import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
 import { type StartedJobs, startedJobsMax } from "./started-jobs.ts";
 
-/** A report names at most this many volumes whose keys are missing. */
+/** The most volumes that a report lists as missing their encryption keys. */
 const keysNamedMax = 8;
 const count = z.number().min(0);
 
@@ -42,13 +42,13 @@ const statsSchema = z.object({
   shardsCandidate: count,
   /** Version of the cluster state on which the report is based. */
   stateVersion: count,
-  /** Shards led by this brick that may still need chunks copied from leaving bricks. */
+  /** How many shards led by this brick may still have data on draining or lost bricks. */
   repairPending: count,
-  /** Shards led here that repair has not scanned since a brick last left or was lost. */
+  /** How many shards led by this brick await a repair scan since a brick last left or was lost. */
   uncountedShards: count,
   /** Under-replicated extents that repair cannot fix until bricks return or have free space. */
   repairStuck: count,
-  /** For each leaving brick, the bytes already copied to other bricks, and the bytes left. */
+  /** For each draining or lost brick: the bytes already re-replicated, and the bytes left. */
   moves: z.array(z.object({ brick: count, doneBytes: count, leftBytes: count })),
   /** The copy rates of repair and of rebalancing. */
   repairBytesPerSecond: count,
@@ -72,9 +72,9 @@ const statsSchema = z.object({
   healingChunks: count,
   /** Some chunk is damaged here, and no good copy of it has been found yet. */
   chunksInDoubt: z.boolean(),
-  /** Each set of bricks that holds all copies of an under-replicated or single-copy chunk. */
+  /** For chunks that are under-replicated or have one copy: the sets of bricks that hold them. */
   thinHolders: z.array(z.array(count)),
-  /** The log may lack acknowledged records, until other replicas have restored them. */
+  /** True while the log may lack acknowledged records that other replicas must restore. */
   logLoss: z.boolean(),
   /**
    * The brick started from an older copy of its data, and cannot vote until a leader is elected.
@@ -84,7 +84,7 @@ const statsSchema = z.object({
   fileSystemFull: z.boolean(),
   /** Names of encrypted volumes whose keys this brick lacks. */
   keysLacking: z.array(z.string()).max(keysNamedMax),
-  /** The last entry of the Raft log, and whether the log is undamaged up to that entry. */
+  /** The Raft log's last entry. `isWhole` is true if no entry up to it is damaged. */
   raftLog: z.object({ lastTerm: count, lastIndex: count, isWhole: z.boolean() }),
   /** How long the brick has been without a lease. */
   unleasedMs: count,
@@ -95,17 +95,17 @@ const statsSchema = z.object({
   /** The running build, and the wall clock at the time of the report. */
   build: z.string().max(64),
   wallMs: count,
-  /** Feature levels that the build supports. */
+  /** The range of feature levels (cluster format versions) that the build supports. */
   levels: z.object({ oldest: count, newest: count }),
   /** The memory budget of the process (0 means no limit), and its resident size. */
   memoryBytes: count,
   residentBytes: count,
-  /** Mapped bytes of each branch, in the shards led by this brick. */
+  /** Pairs of a branch (one line of a volume's history) and its mapped bytes in shards led here. */
   mapped: z.array(z.tuple([count, z.number()])),
-  /** How many shards `mapped` covers, and the branches for which it is still an estimate. */
+  /** How many shards `mapped` covers. `mappedGuesses` lists its entries that are only estimates. */
   mappedShards: count,
   mappedGuesses: z.array(count),
-  /** Jobs that callers started here. The API checks their form. */
+  /** Jobs that were started through this brick's API. The API layer validates their schema. */
   jobs: z.array(z.unknown()).max(startedJobsMax),
   /** The progress of the backups that this brick is running, by repository id and volume uuid. */
   backups: z.array(
@@ -121,7 +121,7 @@ const statsSchema = z.object({
       }),
     }),
   ),
-  /** Space held by snapshots and recovery points in the shards led here, by branch. */
+  /** The space that snapshots and recovery points hold in the shards that this brick leads. */
   past: z.object({
     shards: z.array(count),
     branches: z.array(
@@ -129,7 +129,7 @@ const statsSchema = z.object({
         branch: count,
         bytes: count,
         recoveryPointBytes: count,
-        /** Pairs of a snapshot's generation and its bytes. */
+        /** The bytes held by each snapshot, as pairs of its generation number and the bytes. */
         snapshotBytes: z.array(z.tuple([count, count])),
       }),
     ),
@@ -256,8 +256,8 @@ export async function askAllStats(
 }
 
 /**
- * Whether the reports give the branch's mapped bytes. Right after a start they do not: shards have
- * no primary yet, and the data of clones has not been counted.
+ * Whether the reports give the mapped bytes of a branch (one line of a volume's history). Right
+ * after a start they do not: shards have no primary, and clones are not counted yet.
  */
 export function isMappedKnown(
   { shards }: ClusterState,
@@ -279,7 +279,7 @@ export function writableBytesBy(
   return writableBytesOn(state, free, copies);
 }
 
-/** Sums the mapped bytes of each branch over all bricks. */
+/** Sums the mapped bytes over all bricks, by branch (one line of a volume's history). */
 export function mappedBytes(stats: ReadonlyMap<number, BrickStats>): Map<number, number> {
   const mapped = new Map<number, number>();
   for (const report of stats.values()) {

@@ -6,8 +6,8 @@ import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { timeOf } from "../api/resources/fields.ts";
 import type { AdminReply } from "../api/api.ts";
+import { timeOf } from "../api/resources/fields.ts";
 import type { Control } from "../control.ts";
 import { members } from "../raft/configuration.ts";
 import { bricksText, listText } from "../state/counted-text.ts";
@@ -22,7 +22,7 @@ import { askStats } from "./brick-stats.ts";
  * becomes leader. It leaves no flag behind that could force the quorum a second time.
  */
 
-/** Bricks may have joined that no survivor knows of, so the next few numbers are expelled too. */
+/** This many unused brick numbers are expelled too: bricks may have joined unseen by survivors. */
 const unseenBricks = 8;
 const volumesNamedMax = 8;
 
@@ -61,7 +61,7 @@ export function serveForceQuorum(node: ForceParts): void {
   });
 }
 
-/** Resolves once the lost bricks are removed. Without `acceptLoss` it only lists the risks. */
+/** Forces a quorum and removes the lost bricks. Without `acceptLoss` it only lists the risks. */
 export async function forceQuorum(
   node: ForceParts,
   request: ForceRequest,
@@ -117,7 +117,7 @@ async function findSurvivors(
   const survivors = logs.map(({ brick }) => brick);
   const running = lost.filter((brick) => survivors.includes(brick));
   if (running.length > 0) return refusal("conflict", `${bricksText(running)} can still be reached`);
-  // Compare logs as an election does (Raft §5.4.1). The sort is stable, so all pick one brick.
+  // Compare logs as an election does (Raft §5.4.1). The stable sort makes all survivors agree.
   const [best] = logs
     .filter(({ isWhole }) => isWhole)
     .sort((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex);
@@ -143,7 +143,7 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
   );
   const unmapped = volumesIn(state, gone);
   const holders = lost.filter((brick) => state.bricks[brick]?.spare === false).length;
-  // Writes made while bricks were down may have fewer copies.
+  // While a repair is pending, some data may have only one copy, so assume the worst.
   const isRepairing = Object.values(state.bricks).some(({ health }) => health.repairPending > 0);
   const thin = keptVolumes(state).filter(
     (volume) =>

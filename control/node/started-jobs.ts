@@ -1,7 +1,7 @@
 import type { Clock } from "../../brick/host/host.ts";
 import type { Job } from "../api/resources/cluster-resources.ts";
 
-/** Jobs that one brick keeps, whether they run or have ended. */
+/** The most jobs that one brick keeps, running or finished. */
 export const startedJobsMax = 16;
 /** How long the result of a job can be fetched, unless newer jobs displace it. */
 const retentionMs = 3_600_000;
@@ -19,7 +19,7 @@ export class StartedJobs {
     this.#clock = clock;
   }
 
-  /** Oldest first. */
+  /** Returns the running and recently finished jobs, oldest first. */
   list(): Job[] {
     for (const [id, { expiresMs }] of this.#jobs) {
       if (expiresMs <= this.#clock.nowMs()) this.#jobs.delete(id);
@@ -31,7 +31,7 @@ export class StartedJobs {
     this.#jobs.clear();
   }
 
-  /** `work` resolves to how the job ended, and must not reject. False if too many jobs run. */
+  /** Starts a job, or returns false if too many run. `work` yields its result and never rejects. */
   start(id: string, job: Job, work: () => Promise<Partial<Job>>, onEnd: () => void): boolean {
     const jobs = this.list();
     if (jobs.length >= startedJobsMax) {

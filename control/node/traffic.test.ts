@@ -12,7 +12,7 @@ function run(meter: TrafficMeter, untilMs: number, each: (atMs: number) => void 
   }
 }
 
-test("the current traffic is that of the last complete tick", () => {
+test("the current traffic rates come from the last complete sampling interval", () => {
   const meter = new TrafficMeter();
   meter.tick(startMs);
   meter.answered("read", 3, "a", 4096);
@@ -26,7 +26,7 @@ test("the current traffic is that of the last complete tick", () => {
   assert.deepEqual([...meter.now()], []);
 });
 
-test("the history has a sum for each completed slot, for one volume or for all", () => {
+test("the traffic history has a total per 10 s slot, for one volume or for all", () => {
   const meter = new TrafficMeter();
   meter.tick(startMs);
   run(meter, 3 * slotMs, (atMs) => {

@@ -7,7 +7,7 @@
 export const tickMs = 2000;
 export const slotMs = 10_000;
 export const slotCount = 90;
-/** The ring has one extra slot for the current, incomplete one. */
+/** The size of the history's ring buffer, with an extra slot for the interval in progress. */
 const ringSlots = slotCount + 1;
 
 /** I/O totals of one time interval. */
@@ -22,7 +22,7 @@ export interface Sums {
 
 const noSums = (): Sums => ({ readBytes: 0, writeBytes: 0, reads: 0, writes: 0, busyMs: 0 });
 
-/** Totals for slots of 10 s. Slots are numbered by the wall clock, so they align across bricks. */
+/** A history of I/O totals in 10 s slots, aligned to the wall clock so that all bricks match. */
 export interface SlotSums {
   /** The number of the newest complete slot. */
   readonly slot: number;
@@ -87,7 +87,7 @@ class VolumeMeter {
 }
 
 export class TrafficMeter {
-  /** By volume uuid. A volume is evicted after 15 minutes without I/O. */
+  /** The meter of each volume, by uuid. It is evicted after 15 minutes without I/O. */
   readonly #volumes = new Map<string, VolumeMeter>();
   #slot = 0;
 
@@ -101,7 +101,7 @@ export class TrafficMeter {
       sums.readBytes += doneBytes;
     } else {
       sums.writes += 1;
-      // An unmap writes nothing, however long its range is.
+      // Unmaps add no written bytes, however long their range is.
       if (kind === "write") sums.writeBytes += doneBytes;
     }
   }

@@ -16,7 +16,7 @@ const usersCall = {
 /** After a portal stops, its hosts log in again within this time, there or at another portal. */
 export const hostsReturnMs = 10_000;
 
-/** While `usersOf` returns null, because the users are not known yet, requests get no reply. */
+/** Answers queries for a volume's initiators. Sends no reply while they are unknown (null). */
 export function serveVolumeUsers(
   calls: Calls,
   usersOf: (uuid: string) => readonly string[] | null,

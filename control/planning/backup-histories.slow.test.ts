@@ -24,7 +24,7 @@ const history = fc.record({
   copies: fc.constantFrom(2, 2, 2, 3),
 });
 
-test("after any history backup replicas stop moving, and then a reboot moves none", () => {
+test("replica balancing converges after random events, and a reboot then moves nothing", () => {
   fc.assert(
     fc.property(history, ({ bricks, more, domains, sizes, before, gateways, after, copies }) => {
       const cluster = emptyModel(bricks, volumeCount * span, span);

@@ -36,7 +36,7 @@ export function backupsDue(state: ClusterState, wallMs: number): DueBackup[] {
   });
 }
 
-/** Periods count from when the schedule was set, so its time of day is the operator's choice. */
+/** Periods start when the schedule was set, which lets the operator choose the time of day. */
 function isBackupDue(schedule: BackupScheduleRecord, wallMs: number): boolean {
   const { everyMs, setMs, begunMs } = schedule;
   const periodAt = (atMs: number) => Math.floor((atMs - setMs) / everyMs);
@@ -45,11 +45,11 @@ function isBackupDue(schedule: BackupScheduleRecord, wallMs: number): boolean {
 }
 
 export interface SnapshotToTake {
-  /** The run's id. `id` is the id of its snapshot. */
+  /** The id of the backup run that needs the snapshot. */
   readonly run: string;
   readonly id: string;
   readonly name: string;
-  /** Empty if all volumes of the run were deleted, so that it must be abandoned. */
+  /** The volumes to snapshot. Empty if all were deleted, in which case the run is abandoned. */
   readonly uuids: readonly string[];
 }
 
@@ -75,8 +75,8 @@ function freeName({ snapshots }: ClusterState, wanted: string): string {
 }
 
 /**
- * The snapshots of finished backups to delete when space is short. They only save the next run from
- * reading the whole volume, and they retain all data that hosts have overwritten or trimmed since.
+ * The snapshots of finished backups, to be deleted when space is short. They only make the next
+ * backup incremental, but keep alive all data that hosts have overwritten or trimmed since.
  */
 export function backupSnapshotsGivenUp(state: ClusterState): string[] {
   if (state.backedUp.length === 0 || !isShortOfSpace(state, earlyFreeShareMin)) return [];

@@ -17,7 +17,7 @@ function countAt(orders: readonly number[][], position: number): Map<number, num
   return counts;
 }
 
-test("equal bricks are ranked first equally often, and second equally often", () => {
+test("bricks of equal weight get equal shares of the first and of the second ranks", () => {
   const holders = [1, 2, 3, 4, 5].map((number) => ({ number, weight: 100, domain: "" }));
   const orders = balancedOrders(new Placement(holders), holders, keys(20));
   assert.deepEqual(new Set(countAt(orders, 0).values()), new Set([4]));
@@ -36,7 +36,7 @@ test("a brick is ranked first in proportion to its weight", () => {
   ]);
 });
 
-test("the second brick is in another failure domain than the first, if there is one", () => {
+test("the two top-ranked bricks are in different failure domains whenever possible", () => {
   const holders = [1, 2, 3, 4].map((number) => {
     return { number, weight: 100, domain: number < 4 ? "a" : "b" };
   });

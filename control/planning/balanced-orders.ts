@@ -11,8 +11,8 @@ interface Holder {
 }
 
 /**
- * The preferred bricks for each shard when every brick is up. The shards of a family share their
- * bricks, and the families are spread evenly over all bricks.
+ * The preferred bricks for each shard when every brick is up. The shards of one family (a volume
+ * and its clones) get the same bricks, and families are spread evenly over all bricks.
  */
 export function shardOrders(
   { shards, shardSpan }: ClusterState,
@@ -27,9 +27,9 @@ export function shardOrders(
 }
 
 /**
- * Ranks the bricks for each key, so that each brick is first, and second, in proportion to its
- * weight. The rest keep the order of `placement`. Hashing alone is too uneven for so few keys: some
- * bricks would hold the backup replicas of several busy volumes, and others none.
+ * Ranks the bricks for each placement key, so that each brick's share of first and second ranks is
+ * proportional to its weight. Lower ranks follow `placement`. Hashing alone is too uneven for so
+ * few keys: some bricks would hold the backup replicas of several busy volumes, and others none.
  */
 export function balancedOrders(
   placement: Placement,
@@ -52,8 +52,8 @@ export function balancedOrders(
 }
 
 /**
- * Picks the brick used least for its weight; ties go to the lowest number. So neighbouring keys,
- * which belong to volumes created together, get different bricks.
+ * Picks the brick chosen least often relative to its weight, the lowest number on a tie. So
+ * consecutive keys, which belong to volumes created together, get different bricks.
  */
 function pickLeastUsed(
   from: readonly BrickNumber[],
@@ -71,7 +71,7 @@ function pickLeastUsed(
   return best;
 }
 
-/** Spreads neighbouring families; the placement mixes it further. */
+/** The placement key of a volume family. A multiplicative hash scatters consecutive numbers. */
 function familyKey(number: number): Buffer {
   const key = Buffer.alloc(8);
   key.writeUInt32BE(Math.imul(number + 1, 0x9e3779b1) >>> 0, 0);

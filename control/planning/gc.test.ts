@@ -14,7 +14,7 @@ function round(cluster: TestCluster, between: () => void = () => {}): void {
 const before = (cluster: TestCluster, brick: number, boot = 1) =>
   sweepBefore(cluster.state, brick, boot);
 
-test("a brick that was up for two whole epochs may sweep garbage older than both", () => {
+test("a brick that was up for two whole GC epochs may sweep garbage from before them", () => {
   const cluster = new TestCluster(3);
   assert.equal(before(cluster, 1), null);
   round(cluster);
@@ -22,7 +22,7 @@ test("a brick that was up for two whole epochs may sweep garbage older than both
   round(cluster);
   assert.equal(before(cluster, 1), 1);
   cluster.ok({ type: "beginGc", expect: 2 });
-  // The current epoch is not marked yet, so the previous bound still applies.
+  // Marking in epoch 3 is unfinished, so the brick still sweeps only chunks from before epoch 1.
   assert.equal(before(cluster, 1), 1);
   cluster.ok({ type: "finishGc", epoch: 3 });
   assert.equal(before(cluster, 1), 2);
@@ -65,7 +65,7 @@ test("a GC epoch begins only after the previous one has finished, and finishes o
   assert.equal(cluster.refused({ type: "finishGc", epoch: 1 }), "no_change");
 });
 
-test("a GC epoch begins on a brick's request, and ends when every shard is marked", () => {
+test("a GC epoch begins on a brick's request, and ends when all shards finish marking", () => {
   const cluster = new TestCluster(3, 2);
   const timing = { gcEveryMs: 1000, gcUrgentEveryMs: 10 };
   const seen = { nowMs: 0, timing, marked: new Set<number>(), garbage: [] };
@@ -90,7 +90,7 @@ test("a GC epoch begins on a brick's request, and ends when every shard is marke
   assert.equal(planGc(cluster.state, done), null);
 });
 
-test("the GC fence accepts a lag of one epoch, but not of two", () => {
+test("a chunk stored one GC epoch ago may gain references, but not one from two ago", () => {
   assert.equal(isTooOld(5, 5), false);
   assert.equal(isTooOld(5, 6), false);
   assert.equal(isTooOld(5, 7), true);

@@ -58,7 +58,7 @@ test("changed volumes are due for a recovery point together, every ten seconds",
   assert.deepEqual(cluster.due(), [green], "the other one is in a snapshot just now");
 });
 
-test("recovery points thin to one a minute after an hour, one in ten minutes after a day", () => {
+test("recovery points are thinned to one per minute after 1 h, one per 10 min after 1 day", () => {
   const cluster = new JournalScene(2 * day);
   cluster.pass(2 * day, 600 * second);
   cluster.pass(day - 2 * hour, 60 * second);

@@ -12,7 +12,7 @@ import { snapshotObstacle } from "../state/snapshot-commands.ts";
 
 /** Decides when journals get recovery points, and when they are shortened to free space. */
 
-/** The share of its time span that a journal loses at once, unless writes are about to fail. */
+/** The share of its time span that is cut from a journal per step, unless space is critical. */
 const shortenedShare = 1 / 4;
 
 /**
@@ -52,7 +52,7 @@ export function journalsShortened(
   if (!isShortOfSpace(state, earlyFreeShareMin)) return null;
   const isUrgent = isShortOfSpace(state);
   if (!isUrgent && isSpaceComing(state.journalSpaceFreed, nowMs)) return null;
-  // A journal's oldest recovery point is dropped once the cutoff reaches its second-oldest.
+  // The cutoff must reach a journal's second-oldest recovery point before the oldest is dropped.
   const seconds = Object.entries(state.journals).flatMap(([uuid, { lines }]) => {
     const [, second] = lines
       .slice(0, 2)

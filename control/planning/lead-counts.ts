@@ -17,7 +17,7 @@ export class LeadCounts {
     this.#add(to, 1);
   }
 
-  /** The brick that leads the fewest shards, the first among equals; null when there are none. */
+  /** The brick that leads the fewest shards (the first on a tie); null if `bricks` is empty. */
   fewest(bricks: readonly BrickNumber[]): BrickNumber | null {
     let best: BrickNumber | null = null;
     for (const brick of bricks) {

@@ -43,7 +43,7 @@ test("a shard shared by several volumes has a replica on each of their pinned br
   }
 });
 
-test("a pinned brick that is down for long is replaced, and rejoins its shards on return", () => {
+test("a pinned brick's replicas are replaced during a long outage, and restored on return", () => {
   const cluster = modelWithPin(4);
   const whole = cluster.shardsOf("disk").map(({ view }) => view);
   cluster.down(4);
@@ -61,7 +61,7 @@ test("a pinned brick that is down for long is replaced, and rejoins its shards o
   }
 });
 
-test("shards stop awaiting a pinned brick once it is unpinned or declared lost", () => {
+test("shards stop keeping tombstones for a down pinned brick once it is unpinned or lost", () => {
   for (const isLost of [true, false]) {
     const cluster = modelWithPin(4);
     cluster.down(4);

@@ -35,7 +35,7 @@ test("backup replicas spread evenly when a cluster grows from two bricks to eigh
   cluster.assertWhole();
 });
 
-test("a sole gateway keeps its replicas, and the other bricks share the backup replicas", () => {
+test("if one brick serves all volumes, the others share the backup replicas evenly", () => {
   const cluster = grownModel(5, 8);
   for (let at = 0; at < 8; at += 1) cluster.attach(`v${at}`, 1);
   makeStable(cluster);
@@ -120,7 +120,7 @@ const disturbances: { [name: string]: (cluster: Model) => () => void } = {
   },
 };
 
-test("backup replicas move only after long quiescence, and a disturbance resets the wait", () => {
+test("backup replicas move only after a long healthy period, which any disturbance resets", () => {
   for (const [name, disturb] of Object.entries(disturbances)) {
     const cluster = grownModel(5, 8);
     const before = membersOf(cluster);

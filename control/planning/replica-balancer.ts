@@ -16,12 +16,12 @@ interface BackupMove {
 /** Whether the other placement rules allow the shard's replica to move. */
 type MayMove = (shard: number, from: BrickNumber, to: BrickNumber) => boolean;
 
-/** The shards that hold the map of a volume. Volumes may share them. */
+/** The shards that hold the address map of a volume and its clones. Other volumes may use them. */
 interface Family {
   readonly shards: number[];
   /** How many of these shards each brick replicates. */
   readonly held: Map<BrickNumber, number>;
-  /** The stable gateway that leads all of these shards, or null. */
+  /** The long-standing gateway that is primary of all these shards, or null if there is none. */
   gateway: BrickNumber | null;
 }
 
@@ -38,7 +38,7 @@ interface Family {
 export class ReplicaBalancer {
   readonly #state: ClusterState;
   readonly #families = new Map<number, Family>();
-  /** Replicas of used shards that each brick has. */
+  /** How many replicas each brick holds, counting only shards that a volume uses. */
   readonly #held = new Map<BrickNumber, number>();
 
   constructor(state: ClusterState, gateways: ShardGateways) {
@@ -49,7 +49,7 @@ export class ReplicaBalancer {
     }
   }
 
-  /** Sorts bricks by the load that each would have with the shard's whole family, lowest first. */
+  /** Sorts bricks by the load that each would have if it took all of the volume's shards. */
   ranked(shard: number, bricks: readonly BrickNumber[]): BrickNumber[] {
     const family = this.#families.get(this.#familyOf(shard));
     if (family === undefined) return [...bricks];
@@ -67,7 +67,7 @@ export class ReplicaBalancer {
     return this.#balancingMove(settled, mayMove);
   }
 
-  /** Unites a family's split backup replicas, from the most loaded brick to the least loaded. */
+  /** A move that gathers a volume's scattered backup replicas, towards a less loaded brick. */
   #unitingMove(family: Family, mayMove: MayMove): BackupMove | null {
     const [first] = family.shards;
     const backups = this.ranked(
@@ -111,7 +111,7 @@ export class ReplicaBalancer {
     return this.#shareWith(family, to) <= without;
   }
 
-  /** The family's shards on `from`, if all of them may move to `to`. */
+  /** The volume's shards with a replica on `from`, provided that all of them may move to `to`. */
   #movable(
     { shards }: Family,
     from: BrickNumber,

@@ -29,7 +29,7 @@ class ScheduleScene extends SnapshotScene {
     return snapshotsDue(this.state, this.state.wallTimeMs);
   }
 
-  /** The days and hours of the volume's snapshots, newest first: "24T12". */
+  /** Lists the volume's snapshots, newest first, by day of the month and hour, such as "24T12". */
   kept(volume: string): string[] {
     return this.state.snapshots
       .filter(({ volumes }) => volumes[volume] !== undefined)
@@ -87,7 +87,7 @@ test("a clock that was temporarily ahead does not stall a schedule", () => {
   assert.equal(cluster.due().length, 1);
 });
 
-test("snapshots dated in the future do not expire the newest ones", () => {
+test("snapshots with future timestamps do not cause the newest real ones to expire", () => {
   const cluster = new ScheduleScene([red], { hourly: 2 });
   cluster.state = { ...cluster.state, wallTimeMs: firstWallMs + 365 * day };
   cluster.pass(3 * hour);
@@ -121,7 +121,7 @@ test("hourly snapshots of different schedules are staggered over the hour", () =
   }
 });
 
-test("named and locked snapshots never expire, nor do those of a removed schedule", () => {
+test("manual and locked snapshots never expire, nor do those of a removed schedule", () => {
   const cluster = new ScheduleScene([red], { hourly: 1 });
   const named = cluster.take("monday", [red]);
   cluster.pass(10 * minute);

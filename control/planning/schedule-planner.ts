@@ -17,7 +17,7 @@ interface ScheduledSnapshot {
   readonly uuids: readonly string[];
 }
 
-/** A schedule takes a snapshot in each of its shortest periods, and one for all missed ones. */
+/** The snapshots due now: one per shortest retention period. One covers all missed periods. */
 export function snapshotsDue(state: ClusterState, wallMs: number): ScheduledSnapshot[] {
   const busy = new Set(
     Object.values(state.cuts).flatMap(({ kind, volumes }) =>
@@ -46,7 +46,7 @@ function offsetOf([first]: readonly string[]): number {
   return (Number.parseInt(first!.slice(0, 8), 16) / 2 ** 32) * hour;
 }
 
-/** "auto-2026-12-24T13:05:07Z": the prefix, and the time in UTC. */
+/** Builds a snapshot name from a prefix and the UTC time, such as "auto-2026-12-24T13:05:07Z". */
 export function nameAt(prefix: string, wallMs: number): string {
   return `${prefix}${new Date(wallMs).toISOString().slice(0, 19)}Z`;
 }

@@ -38,7 +38,7 @@ function membersOf(cluster: Model): (readonly number[])[] {
   return cluster.state.shards.map(({ members }) => members);
 }
 
-test("a family's address ranges rotate over its own shards, and the next family's follow", () => {
+test("a volume is striped over its group of shards, and the next volume uses the next group", () => {
   const { state } = model(1, 8, 2);
   const runBytes = 1024;
   assert.deepEqual(shardsOfFamily(state, 1), [2, 3]);
@@ -47,7 +47,7 @@ test("a family's address ranges rotate over its own shards, and the next family'
   for (let run = 0; run < 6; run += 1) {
     assert.equal(shardOf(state, 1, run * runBytes + 7), 2 + (run % 2));
   }
-  // The largest possible branch number.
+  // Even the largest possible family number must map to valid shards.
   for (const shard of shardsOfFamily(state, 2 ** 53 - 1)) assert.ok(shard >= 0 && shard < 8);
 });
 
@@ -70,7 +70,7 @@ test("a new volume's gateway leads all its shards, with all backup replicas on o
   }
 });
 
-test("non-empty shards move to a new gateway only once the attachment is stable", () => {
+test("shards with data move to a new gateway only after it has served for a while", () => {
   const cluster = servedModel(5, 1);
   const [keepers] = replicasOf(cluster, "disk").members;
   const elsewhere = [2, 3, 4, 5].find((brick) => !keepers!.includes(brick))!;
@@ -88,7 +88,7 @@ test("non-empty shards move to a new gateway only once the attachment is stable"
   cluster.assertWhole();
 });
 
-test("after failover to a backup replica's brick, the old gateway's return moves nothing", () => {
+test("after a failover to a backup replica, no shard moves when the old gateway returns", () => {
   const cluster = servedModel(5, 2);
   const before = membersOf(cluster);
   const partner = replicasOf(cluster, "disk").members[0]!.find((brick) => brick !== 2)!;
@@ -125,7 +125,7 @@ test("an added brick takes no shards of attached volumes", () => {
   assert.ok(idle.state.shards.some(({ members }) => members.includes(4)));
 });
 
-test("shards leave much fuller bricks, even the gateway, and return once usage is even", () => {
+test("shards move off overfull bricks, even the gateway, and return once usage is even", () => {
   const cluster = servedModel(4, 1);
   makeStable(cluster);
   const [keepers] = replicasOf(cluster, "disk").members;
@@ -166,7 +166,7 @@ test("the gateway and the backup replica are in different failure domains", () =
   }
 });
 
-test("a shared shard is led by the gateway with most volumes, and stays put on a tie", () => {
+test("a shared shard's primary is the gateway of most of its volumes, unchanged on a tie", () => {
   const cluster = emptyModel(5, 4, 4);
   cluster.attach("a", 1);
   cluster.settle();
@@ -184,7 +184,7 @@ test("a shared shard is led by the gateway with most volumes, and stays put on a
   assert.deepEqual(replicasOf(cluster, "a").primaries, [2]);
 });
 
-test("a deleted volume's gateway attracts no shards", () => {
+test("no shards move to the former gateway of a deleted volume", () => {
   const cluster = emptyModel(3, 8, 4);
   cluster.attach("disk", 3);
   cluster.ok(deletion(uuid(Number.parseInt("disk", 36)), 1000));

@@ -8,9 +8,9 @@ import { spreadOverDomains } from "../../brick/cluster/failure-domain.ts";
 import { type Crowd, clusterUsedShare, isCrowded } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 
-/** The usage at which a brick that holds a replica of the shard counts as crowded. */
+/** Replicas leave a brick that is over 5/8 full and also 1/8 above the cluster's average. */
 const crowdedHolder: Crowd = { least: 5 / 8, above: 1 / 8 };
-/** A lower threshold for other bricks, so that a new replica does not soon move away again. */
+/** Stricter limits for adding a replica to a brick, so that it does not soon move away again. */
 const crowdedOther: Crowd = { least: 1 / 2, above: 1 / 16 };
 
 /** The brick that serves most of the volumes whose map is in a shard. */
@@ -57,9 +57,9 @@ export class ShardGateways {
   }
 
   /**
-   * Ranks the bricks of `order` for a shard: its gateway, then its `holders` in their order, so
+   * Ranks the bricks of `order` for a shard: its gateway, then those with a replica (`holders`), so
    * that nothing moves needlessly, then the others. Each failure domain gets one brick before any
-   * gets a second, and crowded bricks come last. A shard that no volume uses keeps `order`.
+   * gets a second, and overfull bricks come last. An unused shard keeps `order`.
    */
   orderFor(
     shard: number,
@@ -95,7 +95,7 @@ export class ShardGateways {
     }
   }
 
-  /** Small writes are stored on their shard's bricks, which must not fill up before the others. */
+  /** Whether the brick is much fuller than average. A replica would add small writes to it. */
   #isCrowded(number: BrickNumber, isHolder: boolean): boolean {
     const brick = brickOf(this.#state, number)!;
     return isCrowded(brick, this.#usedShare, isHolder ? crowdedHolder : crowdedOther);

@@ -22,7 +22,7 @@ test("a new cluster spreads replicas and primaries over its bricks", () => {
   for (const count of led.values()) assert.ok(count >= 4 && count <= 12, `${[...led]}`);
 });
 
-test("a substitute for a down brick logs new ops at once, and older ones after a delay", () => {
+test("a replica that replaces a down brick gets new writes at once, old data after a delay", () => {
   const cluster = model(3, 8);
   writeAll(cluster);
   cluster.down(1);
@@ -52,7 +52,7 @@ test("a substitute for a down brick logs new ops at once, and older ones after a
   cluster.assertWhole();
 });
 
-test("a substitute gets older ops at once if the down brick is being drained", () => {
+test("a replacement replica gets old data at once if the down brick is being drained", () => {
   const cluster = model(3, 8);
   writeAll(cluster);
   cluster.down(1);
@@ -63,7 +63,7 @@ test("a substitute gets older ops at once if the down brick is being drained", (
   assert.ok(growing.length > 0 && growing.every(({ transfer }) => transfer));
 });
 
-test("a returning brick rejoins beside its substitute, catches up and replaces it", () => {
+test("a returning brick catches up, and then displaces its temporary replacement", () => {
   const cluster = model(3, 8);
   const before = cluster.state.shards.map((shard) => shard.members);
   writeAll(cluster);
@@ -101,7 +101,7 @@ test("a restarted primary hands over at once, and the shard's members stay the s
   );
 });
 
-test("a single brick leads again after each restart, with an empty chain", () => {
+test("the only brick is primary again after each restart, and keeps no earlier views", () => {
   const cluster = model(1, 2);
   for (let boot = 2; boot < 50; boot += 1) {
     writeAll(cluster);
@@ -111,7 +111,7 @@ test("a single brick leads again after each restart, with an empty chain", () =>
   }
 });
 
-test("a member becomes primary only after the Raft leader has heard from it", () => {
+test("a replica becomes primary only after its brick has sent the Raft leader a keepalive", () => {
   const cluster = model(2, 1);
   const [shard] = cluster.state.shards;
   const other = shard!.members.find((brick) => brick !== shard!.primary)!;
@@ -144,7 +144,7 @@ test("a view is under-replicated only if the cluster state shows too few bricks 
   }
 });
 
-test("a recovered shard has candidates at once, even without the rest of its chain", () => {
+test("a recovered shard gets a new replica at once, even if its old ones are unreachable", () => {
   const cluster = model(4, 8);
   for (const [number, { primary, members }] of cluster.state.shards.entries()) {
     const other = members.find((brick) => brick !== primary)!;
@@ -197,7 +197,7 @@ test("a full brick leaves its shards immediately, and rejoins once it has space"
   const led = ledBy(cluster, 1);
   assert.ok(led > handoversMax);
   cluster.setFull(1, true);
-  // One step adds candidates and releases its primaries, and the next removes the brick.
+  // The first step adds new replicas and makes the brick step down; the next removes it.
   for (let step = 0; step < 3; step += 1) cluster.plan();
   for (const [number, shard] of cluster.state.shards.entries()) {
     if (!before[number]!.includes(1)) continue;

@@ -47,19 +47,19 @@ export interface PlanInput {
   /** The leader's estimate of the cluster's time. */
   readonly nowMs: number;
   readonly transferAfterMs: number;
-  /** Bricks with a recent keepalive under the boot that the state records. */
+  /** Bricks with a recent keepalive whose boot number matches the cluster state. */
   readonly heard: ReadonlySet<BrickNumber>;
   /** The replicas' reports on each shard's current view. */
   readonly reports: ReadonlyMap<number, ShardReport>;
   /** Uuids of volumes that this leader has seen served by the same brick for `stableAfterMs`. */
   readonly stableVolumes: ReadonlySet<string>;
-  /** The cluster has been quiescent (quiescence.ts) for `stableAfterMs`. */
+  /** True if the cluster has been healthy and idle (quiescence.ts) for `stableAfterMs`. */
   readonly quiescent: boolean;
 }
 
 export interface ShardReport {
   readonly view: number;
-  /** Candidates that have caught up. */
+  /** The candidates (replicas being added) that have caught up with the primary. */
   readonly complete: readonly BrickNumber[];
   /** True if the primary has stopped serving this view. */
   readonly released: boolean;
@@ -72,7 +72,7 @@ export type PlannedChange =
   | CommandOf<"setTransfer">
   /** Asks the primary to stop serving this view, so that another member may lead. */
   | { readonly type: "release"; shard: number; view: number; primary: BrickNumber }
-  /** No complete member is reachable, so the logs of these bricks must be merged. */
+  /** Recovers a shard with no up-to-date replica reachable, by merging these bricks' logs. */
   | { readonly type: "recover"; shard: number; view: number; bricks: readonly BrickNumber[] };
 
 interface Planning {
@@ -83,7 +83,7 @@ interface Planning {
   /** The preferred bricks for a shard when every brick is up. */
   orderOf(number: number): readonly BrickNumber[];
   readonly gateways: ShardGateways;
-  /** Computed on first use, because most plans move no backup replicas. */
+  /** Returns the replica balancer. It is built on first use, because most plans do not need it. */
   spread(): ReplicaBalancer;
   readonly leadCounts: LeadCounts;
   /** Bricks that are out of space. They are replaced in their views as if they were down. */
@@ -117,8 +117,8 @@ export function planViews(state: ClusterState, input: PlanInput): PlannedChange[
 }
 
 /**
- * The candidates to join a recovered shard's primary: bricks that hold part of the shard, then
- * others up to the wanted number. `transfer` is true if they get the older records immediately.
+ * The replicas to add to a recovered shard: first bricks that hold part of its data, then others up
+ * to the wanted count. `transfer` is true if they get the existing records at once.
  */
 export function replicasAfterRecovery(
   state: ClusterState,
@@ -152,7 +152,7 @@ function beginPlanning(state: ClusterState, input: PlanInput): Planning {
     .map((brick) => {
       const { number, capacityBytes } = brick;
       const domain = domainsOf(state).of(number);
-      // Only `isOutOfSpace` lowers the weight, not `full`, which may flap.
+      // Avoid bricks that are out of space. The `full` flag is not used, because it may flap.
       return { number, weight: isOutOfSpace(brick) ? 1 : Math.max(1, capacityBytes), domain };
     });
   let growing = 0;
@@ -191,7 +191,7 @@ function planShard(planning: Planning, number: number, shard: ShardRecord): Plan
       : { type: "recover", shard: number, view: shard.view, bricks };
   }
   const mayLead = !report.released && primaryMayLead(state, shard);
-  // A member may have gone down together with the last leader: wait until this leader hears it.
+  // A replica may have failed along with the last Raft leader, so require a recent keepalive.
   const leaders = live.filter((brick) => input.heard.has(brick));
   if (!mayLead && leaders.length === 0) return null;
   const desired = desiredReplicas(planning, number, shard, report);
@@ -228,7 +228,7 @@ function desiredReplicas(
   const staying = members.filter(
     (brick) => !isDraining(state, brick) && !planning.leaving.has(brick),
   );
-  // Damaged members restart as candidates, and get what they lack from the primary.
+  // Damaged replicas become candidates again, and fetch what they lack from the primary.
   const candidates = [...shard.candidates, ...shard.members].filter(
     (brick) =>
       !members.includes(brick) &&
@@ -244,7 +244,7 @@ function desiredReplicas(
     handsOver: false,
   };
   if (leaves(shard.primary) && !report.released && primaryMayLead(state, shard)) {
-    // The leaving primary keeps logging new writes until it has handed over.
+    // The primary must leave, but stays a replica until it has handed its role over.
     desired.members = sorted([...members, shard.primary]);
     desired.handsOver = true;
   }
@@ -259,7 +259,7 @@ function desiredReplicas(
   const mayLead = !report.released && primaryMayLead(state, shard);
   desired.members = sorted(kept);
   if (mayLead && !kept.includes(shard.primary)) {
-    // The primary is a surplus member, but stays until it has handed over.
+    // The primary's replica is no longer needed, but stays until it has handed its role over.
     desired.members = sorted([...kept, shard.primary]);
     desired.handsOver = true;
   }
@@ -318,13 +318,13 @@ function holdersOf(
     // There is one backup replica too many, so the most loaded brick loses its replica.
     return spread().ranked(number, replicasOf(shard));
   }
-  // A brick that is briefly down ranks above its substitutes. A candidate of a fully replicated
-  // shard is kept, so that its transfer completes.
+  // Rank the last healthy view's replicas first, so that a brick that was briefly down displaces
+  // its replacement. Keep a replica that is being added, so that its copy completes.
   const groups = [whole.members, shard.members, more];
   return groups.flatMap((group) => order.filter((brick) => group.includes(brick)));
 }
 
-/** Candidates for an under-replicated shard: current ones, then returning bricks, then new ones. */
+/** Picks replicas to add: those already catching up, then former replicas, then new bricks. */
 function chooseCandidates(
   planning: Planning,
   number: number,
@@ -345,9 +345,9 @@ function chooseCandidates(
   for (const brick of chainBricks(state.shards[number]!)) {
     if (mayJoin(planning, brick) && fits(brick)) chosen.push(brick);
   }
-  // Prefer bricks with space, then full ones, then those without a recent keepalive. The last are
-  // needed because a view may lack replicas only if the state shows that bricks are down. Nothing
-  // commits until such a brick responds or is marked down.
+  // Prefer bricks with space, then full ones, then those without a recent keepalive. The last must
+  // be included, because a view may be under-replicated only if bricks are marked down. Writes then
+  // wait until such a brick responds or is marked down.
   const heard = order.filter((brick) => mayJoin(planning, brick));
   const spacious = heard.filter((brick) => !isOutOfSpace(brickOf(state, brick)));
   // Add an extra replica if needed, so that this view's writes survive a failure domain's loss.
@@ -394,7 +394,7 @@ function nextStep(
   const settled =
     isFullyReplicated(shard, planning.wantedOf(number)) &&
     (shard.chain.length > 0 || awaitsInVain(state, number));
-  // A damaged candidate must start over, and a replica can start only with a new view.
+  // A damaged or interrupted replica must restart its catch-up, which requires a new view.
   const anew = shard.damaged.length > 0 || shard.interrupted;
   if (!mayLead || !sameReplicas(shard, desired) || settled || anew) {
     assert(desired.members.includes(desired.primary));
@@ -422,8 +422,8 @@ function nextStep(
 }
 
 /**
- * Older records are copied at once, unless a new candidate substitutes for a brick that is expected
- * back. That brick already has them, so copying waits for `transferAfterMs`.
+ * Whether to copy the shard's existing records to new replicas now. If they only replace a brick
+ * that is expected back with those records, copying waits for `transferAfterMs`.
  */
 function isTransferDue(
   planning: Planning,
@@ -491,7 +491,7 @@ function planHandovers(planning: Planning, changes: readonly PlannedChange[]): P
   return handovers;
 }
 
-/** Adds the candidates that rebalance backup replicas, for one volume at a time. */
+/** Starts moving backup replicas to less loaded bricks, for one volume at a time. */
 function planSpread(planning: Planning): PlannedChange[] {
   const { state, wantedOf, growthLeft } = planning;
   const spread = planning.spread();

@@ -54,7 +54,7 @@ test("with three or more machines or racks, none ends up with half of the votes"
   fc.assert(property, { numRuns: 150, seed: 44 });
 });
 
-test("five bricks vote unless only a smaller set would survive the loss of a machine", () => {
+test("five bricks all vote, unless that would let one machine's loss break the quorum", () => {
   for (const machines of ["aaabbcc", "aaaaa", "aaabb", "aaaabbbbc"]) {
     assert.equal(settled(stateOf(machines), 1).length, 5, machines);
   }

@@ -9,7 +9,7 @@ import { raftLimits } from "../raft/raft-limits.ts";
 import type { Configuration, MembershipChange } from "../raft/raft-types.ts";
 import type { Command } from "../state/commands.ts";
 
-/** Two voters survive no more failures than one, so there are 1, 3 or 5. */
+/** The number of Raft voters: 1, 3 or 5, since an even number tolerates no more failures. */
 export function votersWanted(brickCount: number): number {
   if (brickCount < 3) return 1;
   return brickCount < 5 ? 3 : 5;
@@ -22,9 +22,9 @@ export interface VoteSpread {
 }
 
 /**
- * No failure domain should have half of the votes. That needs three domains, and may need fewer
- * voters: five cannot be split safely over machines with three, one and one brick. With too few
- * racks, the votes are at least spread over machines.
+ * Plans the Raft voters so that no failure domain has half of the votes. That needs three domains,
+ * and may need fewer voters: five are unsafe on machines with three, one and one brick. With too
+ * few racks, the votes are at least spread over machines.
  */
 export function voteSpread(state: ClusterState, bricks: readonly BrickNumber[]): VoteSpread {
   const { levels } = domainsOf(state);
@@ -84,8 +84,8 @@ export function planVoters(
     return { type: "demote", brick: surplusVoter(state, leaving, votesBeside) };
   }
   if (fit.length > wanted) return { type: "demote", brick: surplusVoter(state, fit, votesBeside) };
-  // Moving a vote to another domain takes two steps. The number of voters is even in between, so
-  // all must be reachable.
+  // Moving a vote to another domain is a promotion and then a demotion. The number of voters is
+  // even in between, so start only if every voter is reachable.
   const mayMove = wanted > 1 && members.voters.every((voter) => isReachable(state.bricks[voter]));
   const isCrowded = fit.some((voter) => votesBeside(voter) > votesMax(wanted));
   if (mayMove && isCrowded && next !== null && votesBeside(next) < votesMax(wanted)) {
@@ -106,7 +106,7 @@ export function voterCommands(state: ClusterState, { voters }: Configuration): C
     .map(({ number, voter }) => ({ type: "setVoter", number, voter: !voter }));
 }
 
-/** A failed brick stays a learner, so that it learns of its status if it returns. */
+/** Whether the brick belongs in Raft. A failed one does, to learn its status if it returns. */
 function isMember(brick: BrickRecord): boolean {
   return brick.status !== "removed";
 }

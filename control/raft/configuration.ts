@@ -115,9 +115,9 @@ function invalid(reason: string): ChangedConfiguration {
 }
 
 /**
- * Configuration, version 1, big-endian:
- * version[1]=1 zero[1] voterCount[2] learnerCount[2] then a brick number[2] each: the voters, the
- * learners, and up to the end the expelled bricks.
+ * Encodes a Raft configuration. Field sizes in bytes, big-endian:
+ *   version[1]=1 zero[1] voterCount[2] learnerCount[2]
+ * Brick numbers of 2 bytes follow: the voters, the learners, then any expelled bricks.
  */
 export function encodeConfiguration({ voters, learners, expelled = [] }: Configuration): Buffer {
   const all = [...voters, ...learners, ...expelled];

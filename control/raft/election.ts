@@ -96,12 +96,12 @@ export function countOwnVote(raft: Raft): void {
 
 function countVotes(raft: Raft): void {
   assert(raft.role.name === "candidate");
-  // A leader sends without waiting for the store, so its term must be durable before it leads.
+  // Lead only once the new term is durable, because a leader's messages do not wait for a flush.
   const won = raft.role.granted.size >= quorumSize(configurationOf(raft));
   if (won && isHardStateDurable(raft.outbox)) becomeLeader(raft);
 }
 
-/** Raft section 5.4.1: the later last term wins; within one term, the longer log. */
+/** Whether the candidate's log is at least as new as ours: by last term, then length (§5.4.1). */
 function isUpToDate(raft: Raft, { lastIndex, lastTerm }: PreVote | Vote): boolean {
   const { log } = raft;
   return lastTerm > log.lastTerm || (lastTerm === log.lastTerm && lastIndex >= log.lastIndex);

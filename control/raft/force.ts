@@ -5,7 +5,7 @@ import { appendToLog, type Raft } from "./raft-state.ts";
 import type { Configuration } from "./raft-types.ts";
 import { becomeFollower } from "./roles.ts";
 
-/** Jumps past any term that the lost voters can have reached, so that no survivor follows them. */
+/** The term grows by this much, past any term of the lost voters, so no survivor follows them. */
 const termLeap = 2 ** 20;
 
 /**
@@ -20,7 +20,7 @@ const termLeap = 2 ** 20;
 export function takeForce(raft: Raft, configuration: Configuration): void {
   assert(configuration.voters.length === 1 && configuration.voters[0] === raft.self);
   assert(raft.log.holes.length === 0, "a log with holes cannot be committed");
-  // Stop healing: no leader remains that could resend the lost end of the log.
+  // Stop waiting for lost log entries: no leader remains that could resend them.
   raft.healing = null;
   becomeFollower(raft, raft.term + termLeap, 0);
   const payload = encodeConfiguration(configuration);

@@ -9,12 +9,12 @@ import type { Entry, HardState, RaftEffect, RaftMessage, Snapshot } from "./raft
  * what each message promises.
  */
 export interface Outbox {
-  /** The latest ticket issued. Tickets number the persist effects in order. */
+  /** The number of the newest write issued to the store. Such numbers are called tickets. */
   issuedTicket: number;
   durableTicket: number;
-  /** The ticket of the latest change of term or vote. */
+  /** The number of the store write that holds the latest change of term or vote. */
   hardStateTicket: number;
-  /** For each pending ticket, the last log index that becomes durable with it. */
+  /** For each store write in flight, the last log index that it makes durable. */
   logTickets: { readonly ticket: number; lastIndex: number }[];
   /** The log is durable up to this index. */
   durableIndex: number;
@@ -47,8 +47,8 @@ const promiseOf = {
   heartbeatReply: "hardState",
   preVote: "nothing",
   preVoteReply: "nothing",
-  // The leader sends while it flushes: its own copy counts only once durable (advanceCommit in
-  // raft.ts). Its term is already durable, or it would not have been elected.
+  // The leader sends entries while it flushes them, because its own copy counts towards a commit
+  // only once it is durable (advanceCommit in raft.ts). Its term was durable before it was elected.
   append: "nothing",
   heartbeat: "nothing",
   snapshotChunk: "nothing",
@@ -137,7 +137,7 @@ export function takePersisted(outbox: Outbox, ticket: number): void {
   }
 }
 
-/** Ends a step: returns the persist effect, then every message whose promise is durable. */
+/** Ends a step. Returns the store write, then the messages that no longer wait for a flush. */
 export function flushOutbox(
   outbox: Outbox,
   present: { hardState: HardState; lastIndex: number; compactThroughIndex: number },

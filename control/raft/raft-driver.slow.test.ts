@@ -87,7 +87,7 @@ test("three bricks elect a leader and apply the same committed commands", async 
   assert.equal(leader.applied.length, 10);
 });
 
-test("a follower refuses proposals and reads, and names the leader", async () => {
+test("a follower refuses proposals and reads, and reports who the leader is", async () => {
   const { world, bricks } = await cluster(2, 3);
   const leader = await leaderOf(world, bricks);
   await world.runFor(500);
@@ -170,7 +170,7 @@ test("an empty brick joins as learner, fetches a snapshot, and becomes a voter",
   assert.equal(second.restored, 1);
   assert((await world.complete(first.node.changeMembership({ type: "promote", brick: 2 }))).ok);
   assert.deepEqual(second.node.status().configuration.voters, [1, 2]);
-  // Two voters: neither commits alone.
+  // With two voters, nothing commits while one of them is down.
   world.machine(2).crash();
   const proposal = first.node.propose(Buffer.from("alone"));
   await world.runFor(5000);
@@ -210,7 +210,7 @@ test("a malformed message is dropped", async () => {
   assert(await propose(world, leader, "still here"));
 });
 
-test("a brick whose log, snapshot or vote was damaged heals from its peers", async () => {
+test("a brick whose log, snapshot or vote was damaged recovers from its peers", async () => {
   let healed = 0;
   for (let seed = 20; seed < 50; seed += 1) {
     const { world, bricks } = await cluster(seed, 3);

@@ -28,9 +28,9 @@ interface RaftNodeOptions {
   readonly messageType: number;
   /** Creates a new cluster of these voters; ignored if a log exists. */
   readonly bootstrap?: { readonly voters: readonly BrickNumber[] };
-  /** The store is an older copy, which may lack votes and entries of terms below this one. */
+  /** Set if the store is an older disk copy, which may lack votes and entries below this term. */
   readonly termFloor?: number;
-  /** Receives each committed command after the last restored snapshot once, in order. */
+  /** Receives the committed commands after the restored snapshot, in order and once each. */
   readonly apply: (entries: readonly { index: number; term: number; payload: Buffer }[]) => void;
   /** Serializes the state machine, including every applied command. */
   readonly snapshot: () => Buffer;
@@ -86,7 +86,7 @@ interface Waiting {
   readonly done: (result: RaftDone) => void;
 }
 
-/** Runs one Raft server: feeds it events and performs its effects in order. Decides nothing. */
+/** Runs one Raft server: feeds events to the core (raft.ts), and performs the I/O it requests. */
 export class RaftNode {
   readonly #options: RaftNodeOptions;
   readonly #timing: RaftTiming;
@@ -141,7 +141,7 @@ export class RaftNode {
     };
     const { termFloor = 0 } = options;
     if ((loaded.hardState?.term ?? 0) < termFloor) {
-      // The server votes again once it has the log of a leader that was elected without it.
+      // Do not vote until the log has caught up with a leader that was elected without this server.
       const healing = { throughIndex: Number.MAX_SAFE_INTEGER, term: termFloor };
       loaded = { ...loaded, hardState: { term: termFloor, votedFor: 0, healing } };
       await persist({ ...loaded, entries: [] });
@@ -181,7 +181,7 @@ export class RaftNode {
     });
   }
 
-  /** Succeeds if this server was leader after the call and has applied all earlier commits. */
+  /** A linearizable read barrier: succeeds once still confirmed as leader, with commits applied. */
   readBarrier(): Promise<RaftDone> {
     return this.#begin(this.#reads, this.#timing.readTimeoutMs, (id) =>
       this.#handleEvent({ type: "read", id }),
@@ -200,7 +200,7 @@ export class RaftNode {
     this.#handleEvent({ type: "transferLeadership", to });
   }
 
-  /** Makes this server the only voter. Its log must have no holes. */
+  /** Makes this server the only voter. Its log must have no damaged entries. */
   force(configuration: Configuration): void {
     this.#handleEvent({ type: "force", configuration });
   }
@@ -275,7 +275,7 @@ export class RaftNode {
     caller?.done(result);
   }
 
-  /** Events that callbacks raise are queued until this event's effects have been performed. */
+  /** Handles an event. Events raised by callbacks meanwhile are queued until it is finished. */
   #handleEvent(event: RaftEvent): void {
     if (this.#closed) return;
     this.#events.push(event);
@@ -431,7 +431,7 @@ function isNew({ hardState, snapshot, entries }: Loaded): boolean {
   return snapshot === null && entries.length === 0 && !hasVoted && !hardState?.healing;
 }
 
-/** Every initial voter has the same first entry, as if a leader had sent it. */
+/** The log of a new cluster. Every initial voter creates the same first entry: the membership. */
 function bootstrapped(voters: readonly BrickNumber[]): Loaded {
   const configuration = { voters: [...voters].sort((a, b) => a - b), learners: [] };
   const payload = encodeConfiguration(configuration);

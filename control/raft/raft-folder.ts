@@ -28,7 +28,7 @@ export interface FoundSnapshots {
   readonly damaged: readonly number[];
 }
 
-/** `names` lists the files in the folder. */
+/** Reads and verifies the snapshot files among `names`, the folder's listing. */
 export async function readSnapshots(
   disk: Disk,
   folder: string,
@@ -64,7 +64,7 @@ export async function readLogFiles(
 /** The contents of a stopped server's folder. */
 export interface StoppedRaft {
   readonly snapshot: Snapshot | null;
-  /** The consecutive entries after the snapshot. Unreadable entries are holes. */
+  /** The consecutive entries after the snapshot. Unreadable ones have only an index and a term. */
   readonly log: readonly (Entry | Hole)[];
   /** Whether the log reaches the last entry that the server acknowledged. */
   readonly hasEnd: boolean;
@@ -96,7 +96,7 @@ async function readFile(disk: Disk, path: string): Promise<Buffer> {
   }
 }
 
-/** Unreadable sectors are returned as junk, which is later detected as damage. */
+/** Reads a whole file. Unreadable sectors become junk, which the checksums later detect. */
 export async function readWhole(file: DiskFile): Promise<Buffer> {
   const sizeBytes = await file.sizeBytes();
   return Buffer.from(await new SegmentReader(file, sizeBytes).read(0, sizeBytes));

@@ -46,7 +46,7 @@ function guarded(seed: number, action: () => Cluster): Cluster {
 interface World {
   readonly chance: Prng;
   readonly all: readonly number[];
-  /** Whether logs get damaged. Membership is then fixed, because a healing voter cannot vote. */
+  /** Whether logs get damaged. If so, membership stays fixed, as a damaged voter cannot vote. */
   readonly loses: boolean;
 }
 
@@ -109,7 +109,7 @@ function stop(cluster: Cluster, { chance, loses }: World, server: Server): void 
   if (chance.chance(0.5)) cluster.start(server.brick);
 }
 
-/** Only one server at a time is damaged, so the next fault waits until it has healed. */
+/** Whether a server is still damaged. The test damages only one server at a time. */
 function isAnyDamaged(cluster: Cluster): boolean {
   return [...cluster.servers.values()].some(({ medium }) => {
     const isHealing = medium.hardState !== null && medium.hardState.healing !== null;
@@ -126,7 +126,7 @@ function loseEnd(chance: Prng, { medium }: Server): void {
   medium.hardState = { ...medium.hardState!, healing: { throughIndex, term } };
 }
 
-/** Turns random entries into holes, provided that another server has their content. */
+/** Erases the payload of random entries, provided that another server still has them. */
 function loseContent(cluster: Cluster, chance: Prng, server: Server): void {
   const others = [...cluster.servers.values()].filter((other) => other !== server);
   server.medium.log = server.medium.log.map((entry): Entry | Hole => {

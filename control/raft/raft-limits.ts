@@ -48,17 +48,17 @@ export interface RaftLimits {
 }
 
 export const raftLimits: RaftLimits = {
-  /** The size of one proposal. */
+  /** The largest payload of one proposal. */
   payloadBytesMax: 1 * MiB,
-  /** Payload bytes in one append. A single larger entry is sent alone. */
+  /** The most payload bytes in one append. A single larger entry is sent alone. */
   appendBytesMax: 256 * KiB,
   appendEntriesMax: 512,
   /** Unacknowledged appends per follower. */
   inflightAppendsMax: 32,
-  /** Proposed and not yet committed; more are refused as "busy". */
+  /** The most bytes proposed but not yet committed. Further proposals are refused as "busy". */
   uncommittedBytesMax: 64 * MiB,
   uncommittedEntriesMax: 16_384,
-  /** Reads that wait for a heartbeat round to confirm them. */
+  /** The most reads that may wait for a heartbeat round to confirm them. */
   readsMax: 16_384,
   snapshotBytesMax: 256 * MiB,
   snapshotChunkBytes: 256 * KiB,
@@ -71,17 +71,16 @@ export const raftLimits: RaftLimits = {
   membersMax: 1024,
   /** A learner may become a voter when it lacks at most this many committed entries. */
   promotionLagEntriesMax: 256,
-  /** Messages held until a flush. Beyond this the oldest are dropped, like lost packets. */
+  /** The most messages that wait for a flush. Beyond this the oldest are dropped, as if lost. */
   heldMessagesMax: 4096,
-  /** The size of one log file. */
   logFileBytesMax: 8 * MiB,
-  /** Zeros preallocated after the log's end. They are topped up when less than half remain. */
+  /** The bytes of zeros preallocated after the log's end, refilled when less than half remain. */
   logAheadBytes: 1 * MiB,
 };
 
 /** Space for the other fields of a message that carries one entry or one snapshot chunk. */
 const fieldsBytesMax = 16 * KiB;
-// Any proposal fits one message, and a chunk is no larger than an append.
+// Any proposal must fit into one message and one log file, and so must a snapshot chunk.
 assert(raftLimits.payloadBytesMax + fieldsBytesMax <= messageBodyBytesMax);
 assert(raftLimits.payloadBytesMax < raftLimits.logFileBytesMax);
 assert(raftLimits.logAheadBytes < raftLimits.logFileBytesMax);

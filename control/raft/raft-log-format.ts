@@ -147,7 +147,7 @@ export function decodeRecord(
   };
 }
 
-/** The records of a group of persist effects, as one batch. Empty if the log is unchanged. */
+/** Converts store writes into one batch of log records. Empty if they do not change the log. */
 export function recordsOf(works: readonly PersistEffect[], batch: number): LogRecord[] {
   const records: LogRecord[] = [];
   for (const { resetsLog, cutAfterIndex, repairs, entries } of works) {
@@ -159,7 +159,7 @@ export function recordsOf(works: readonly PersistEffect[], batch: number): LogRe
   return records.length === 0 ? [] : [beginRecord(batch, records), ...records];
 }
 
-/** Records that rewrite the whole log after damage: intact entries, and holes for the rest. */
+/** Records that rewrite a damaged log: intact entries, and index and term for the damaged ones. */
 export function restartRecords(log: readonly (Entry | Hole)[], batch: number): LogRecord[] {
   const records = log.map((entry) =>
     "payload" in entry ? entryRecord("entry", batch, entry) : bare("hole", batch, entry),
@@ -199,10 +199,10 @@ function beginRecord(batch: number, records: readonly LogRecord[]): LogRecord {
   return { ...bare("begin", batch, { index: records.length, term: 0 }), payload };
 }
 
-/** Marks a `restart` record in a batch's list of entry identities. */
+/** The placeholder for a `restart` record in the list of entries that begins each batch. */
 export const restartIdentity: Hole = { index: 0, term: 0 };
 
-/** The entries of a batch, in order, from the payload of its `begin` record. */
+/** Decodes the index and term of each entry of a batch, from the batch's `begin` record. */
 export function decodeIdentities(payload: Buffer): Hole[] {
   const out: Hole[] = [];
   for (let at = 0; at + 24 <= payload.length; at += 24) {
@@ -215,7 +215,7 @@ export function decodeIdentities(payload: Buffer): Hole[] {
   return out;
 }
 
-/** null when the content is damaged. */
+/** Converts a scanned record to a log entry. Null if its payload is damaged. */
 export function entryOf({ index, term, payload, whole, entryKindNumber }: ScannedRecord) {
   return whole ? checkedEntry(entryKindNumber, { index, term, payload }) : null;
 }
@@ -232,8 +232,9 @@ const tailBytes = 36;
 const tailMagic = 0x454e4474;
 
 /**
- * One of the two slots of `tail`, used alternately: magic[4]="ENDt" version[1]=1 zero[3] batch[8]
- * lastIndex[8] lastTerm[8] checksum[4], the CRC-32 of the bytes before.
+ * Encodes a slot of the file `tail`, whose two slots are written alternately. Sizes in bytes:
+ *   magic[4]="ENDt" version[1]=1 zero[3] batch[8] lastIndex[8] lastTerm[8] checksum[4]
+ * The checksum is the CRC-32 of the preceding bytes.
  */
 export function encodeTail({ batch, lastIndex, lastTerm }: Tail): Buffer {
   const out = Buffer.alloc(tailBytes);
@@ -249,9 +250,9 @@ export function encodeTail({ batch, lastIndex, lastTerm }: Tail): Buffer {
 
 /** The decoded contents of the file `tail`. */
 export interface FoundTail {
-  /** The later of the two slots; zeros when neither is valid. */
+  /** The newer of the file's two alternately written slots; zeros if neither is valid. */
   readonly latest: Tail;
-  /** True if the other slot holds the preceding batch, so damage cannot be hiding a later slot. */
+  /** True if `latest` is certainly the newest: the other slot is intact and one batch older. */
   readonly isLast: boolean;
 }
 

@@ -64,7 +64,7 @@ test("a corrupt last batch that was never flushed is a torn write", () => {
   assert.equal(nextBatch, 2);
 });
 
-test("a corrupt last batch that was flushed is damage, and leaves a hole", () => {
+test("a corrupt last batch that was flushed is damage: its entries await repair", () => {
   const bytes = fileOf([entries(1, [1, 1]), entries(3, [1])]);
   bytes[bytes.length - 6]! ^= 1;
   const { torn, log } = replay(bytes, { batch: 2, lastIndex: 3, lastTerm: 1 });
@@ -72,7 +72,7 @@ test("a corrupt last batch that was flushed is damage, and leaves a hole", () =>
   assert.deepEqual(log, [...entries(1, [1, 1]), { index: 3, term: 1 }]);
 });
 
-test("a corrupt batch followed by intact ones is damage, and leaves a hole", () => {
+test("a corrupt batch followed by intact ones is damage: its entries await repair", () => {
   const bytes = fileOf([entries(1, [1, 1]), entries(3, [1]), entries(4, [1])]);
   const at = bytes.indexOf("3.1");
   bytes[at]! ^= 1;
@@ -82,7 +82,7 @@ test("a corrupt batch followed by intact ones is damage, and leaves a hole", () 
   assert.deepEqual(log, [...entries(1, [1, 1]), { index: 3, term: 1 }, ...entries(4, [1])]);
 });
 
-test("entries missing between two entries of one term become holes of that term", () => {
+test("entries missing between two entries of one term are inferred to have that term", () => {
   const bytes = fileOf([entries(1, [1, 1]), null, entries(5, [1])]);
   const { log, lostThroughIndex } = replay(bytes, { batch: 3, lastIndex: 5, lastTerm: 1 });
   assert.equal(lostThroughIndex, null);
@@ -98,7 +98,7 @@ test("entries after a missing batch are dropped if the term changed across the g
   assert.deepEqual(log, entries(1, [1, 1, 1]));
 });
 
-test("the tail file reveals a flushed batch that has vanished from the log", () => {
+test("a flushed batch that vanished from the log is detected by the file `tail`", () => {
   const bytes = fileOf([entries(1, [1, 1])]);
   const same = replay(bytes, { batch: 2, lastIndex: 4, lastTerm: 1 });
   assert.deepEqual(same.log, [...entries(1, [1, 1]), { index: 3, term: 1 }, { index: 4, term: 1 }]);
@@ -106,11 +106,11 @@ test("the tail file reveals a flushed batch that has vanished from the log", () 
   assert.equal(later.lostThroughIndex, 4);
 });
 
-test("the loss is unbounded if both the log's end and the tail file are damaged", () => {
+test("the extent of a loss is unknown if the log's end and the file `tail` are damaged", () => {
   const bytes = fileOf([entries(1, [1, 1]), entries(3, [1])]);
   bytes.fill(0x55, fileOf([entries(1, [1, 1])]).length);
   const before = { batch: 1, lastIndex: 2, lastTerm: 1 };
-  // Neither a torn write nor a hole: any entries may have been acknowledged there.
+  // Without `tail` this cannot be dismissed as a torn write: it may hold acknowledged entries.
   const { torn, log, lostThroughIndex } = replay(bytes, before, false);
   assert.deepEqual([torn, lostThroughIndex], [null, unknownIndex]);
   assert.deepEqual(log, entries(1, [1, 1]));
@@ -124,7 +124,7 @@ test("a tail file that lags the log by more than one batch counts as damaged", (
   assert.equal(replay(bytes, blank).lostThroughIndex, unknownIndex);
 });
 
-test("the tail file yields its later slot, trusted only if the other slot precedes it", () => {
+test("the newer slot of the file `tail` is trusted only if the other is one batch older", () => {
   const tailOf = (batch: number): Tail => ({ batch, lastIndex: 10 * batch, lastTerm: 1 });
   const fileOfSlots = (...batches: readonly (number | "damaged" | null)[]) => {
     const bytes = Buffer.alloc(2 * tailSlotBytes);

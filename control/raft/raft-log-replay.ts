@@ -20,24 +20,24 @@ export interface LogFile {
 }
 
 export interface Replayed {
-  /** Consecutive entries and holes. */
+  /** The consecutive log entries. A damaged one is a `Hole`, with only its index and term. */
   readonly log: readonly (Entry | Hole)[];
   /** The number of the next batch to write. */
   readonly nextBatch: number;
   /** Where to truncate a torn write: a flush that never finished, so was never acknowledged. */
   readonly torn: { readonly file: number; readonly atBytes: number } | null;
-  /** Ranges that were durable and are now unreadable. They are healed, never truncated. */
+  /** Byte ranges that were durable but are now unreadable. They are repaired, never truncated. */
   readonly damage: readonly {
     readonly file: number;
     readonly fromBytes: number;
     readonly toBytes: number;
   }[];
   /**
-   * Set if entries are missing after `log` and even their terms are unknown. No entry beyond this
-   * index was ever acknowledged (`unknownIndex` if no bound is known). Null if nothing is missing.
+   * Null unless entries after `log` are lost, terms included. Then it is the highest index that may
+   * have been acknowledged, or `unknownIndex` if even that is unknown.
    */
   readonly lostThroughIndex: number | null;
-  /** The highest index in each file. */
+  /** The highest entry index in each log file. */
   readonly files: { number: number; highestIndex: number }[];
   /** End of the last file's content. Only zeros follow. */
   readonly lastFileEndBytes: number;
@@ -125,7 +125,7 @@ function endOf(piece: Piece): number {
   return offsetBytes + recordBytes(payload.length);
 }
 
-/** Drops the pieces before the last `restart` record, where the log was rewritten. */
+/** Drops everything before the last `restart` record, which marks a rewrite of the whole log. */
 function sinceRestart(pieces: readonly Piece[]): readonly Piece[] {
   const restart = pieces.findLast(
     (piece) => piece.type === "record" && piece.record.kind === "restart",
@@ -141,7 +141,7 @@ function scanFile({ number: file, bytes }: LogFile): Piece[] {
   const closeGap = (toBytes: number) => {
     if (toBytes > gapFrom) pieces.push({ type: "gap", file, fromBytes: gapFrom, toBytes });
   };
-  // Trailing zeros are preallocated space. Records zeroed there look like a truncated file.
+  // Ignore trailing zeros as preallocated space. Zeroed records then look like a truncation.
   const endBytes = bytes.length - zerosAtEnd(bytes);
   while (at < endBytes) {
     const record = decodeRecord(bytes, { file, offsetBytes: at });
@@ -193,7 +193,7 @@ function isOfBatch(piece: Piece, batch: number): piece is Piece & { type: "recor
   return piece.type === "record" && piece.record.batch === batch;
 }
 
-/** Where to truncate: after the last good record in the file of the first bad piece, or at 0. */
+/** Where to truncate a torn write: after the last good record in its file, or at offset 0. */
 function truncationPoint(pieces: readonly Piece[], end: number): { file: number; atBytes: number } {
   const { file } = pieces[end]!;
   const before = pieces[end - 1];
@@ -205,9 +205,9 @@ class LogAssembly {
   readonly #base: Hole;
   #log: (Entry | Hole)[] = [];
   isDamaged = false;
-  /** True once unidentifiable entries are missing. All later entries are then ignored. */
+  /** True once entries with unknown terms are missing. All later entries are then ignored. */
   lost = false;
-  /** True if records may be missing since the last record taken. */
+  /** True if records may be missing since the last record that was replayed. */
   #gap = false;
   /** The batch of the last record. */
   #batch: number | null = null;
@@ -229,7 +229,7 @@ class LogAssembly {
       const { kind, batch, whole } = record;
       const opens = kind === "begin" && whole;
       if (this.#batch === null ? !opens : batch > this.#batch + 1) this.#gap = true;
-      // The batch's list is damaged, but its intact record count shows that records are missing.
+      // The batch's `begin` record has a damaged payload, but its header shows missing records.
       if (kind === "begin" && !whole && recordCount(pieces, batch) <= record.index)
         this.#gap = true;
       // Nothing can be missing between two consecutive batches that both list their entries.
@@ -240,7 +240,7 @@ class LogAssembly {
     }
   }
 
-  /** Compares the end of the log with `tail`, and adds what is missing as holes. */
+  /** Ends the replay. Entries that the file `tail` shows to be missing are added as damaged. */
   finish(tail: Tail, isKnown: boolean): readonly (Entry | Hole)[] {
     const batch = this.#batch ?? 0;
     const missing = this.#gap || tail.batch > batch;
@@ -256,8 +256,8 @@ class LogAssembly {
   }
 
   /**
-   * Takes a batch whose list is intact: entries that cannot be read become holes. Returns the
-   * position of its last piece.
+   * Replays a batch whose `begin` record lists its entries, so unreadable ones keep their index and
+   * term. Returns the position of the batch's end in `pieces`.
    */
   #takeListed(pieces: readonly Piece[], begin: number, listed: readonly Hole[]): number {
     const batch = this.#batch!;
@@ -321,7 +321,7 @@ class LogAssembly {
     return last === undefined || last.index < this.#base.index ? this.#base : last;
   }
 
-  /** Appends an entry whose identity is known, with its content or as a hole. */
+  /** Appends an entry with a known index and term. `entry` is null if its payload is lost. */
   #takeIdentity(identity: Hole, entry: Entry | null): void {
     if (identity.index === restartIdentity.index) {
       this.#log = [];
@@ -343,9 +343,9 @@ class LogAssembly {
   }
 
   /**
-   * Bridges lost records between the log's last entry and this one. If both have the same term, no
-   * truncation happened in between, and the missing entries are holes of that term. Otherwise they
-   * cannot be identified.
+   * Fills the gap between the log's last entry and this one. If both have the same term, the
+   * missing entries have it too, and are added as damaged entries. Otherwise their terms are
+   * unknown.
    */
   #bridge({ index, term }: Hole): void {
     this.#gap = false;

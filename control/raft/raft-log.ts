@@ -11,7 +11,7 @@ export class RaftLog {
   #baseIndex: number;
   #baseTerm: number;
   #entries: (Entry | Hole)[] = [];
-  /** Sorted; nearly always empty. */
+  /** The indexes of entries whose payload is lost, ascending. Nearly always empty. */
   #holes: number[] = [];
   #bytes = 0;
 
@@ -33,7 +33,7 @@ export class RaftLog {
     return this.#entries.at(-1)?.term ?? this.#baseTerm;
   }
 
-  /** Payload bytes held. */
+  /** The total payload bytes of the entries in memory. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -42,18 +42,18 @@ export class RaftLog {
     return this.#holes;
   }
 
-  /** The last index before the first hole. */
+  /** The last index before the first damaged entry, or the log's last index if there is none. */
   get wholeThroughIndex(): number {
     return this.#holes.length > 0 ? this.#holes[0]! - 1 : this.lastIndex;
   }
 
-  /** null outside [baseIndex, lastIndex]. */
+  /** The term of the entry at `index`; null outside [baseIndex, lastIndex]. */
   termAt(index: number): number | null {
     if (index === this.#baseIndex) return this.#baseTerm;
     return this.#entries[index - this.#baseIndex - 1]?.term ?? null;
   }
 
-  /** null for a hole and outside the log. */
+  /** The entry at `index`; null if it is damaged or outside the log. */
   entryAt(index: number): Entry | null {
     const entry = this.#entries[index - this.#baseIndex - 1];
     return entry === undefined || !("payload" in entry) ? null : entry;
@@ -109,7 +109,7 @@ export class RaftLog {
     this.#bytes = 0;
   }
 
-  /** Entries from `fromIndex` up to the limits or a hole. The first may exceed `bytesMax`. */
+  /** Entries from `fromIndex` up to a limit or damage. The first may exceed `bytesMax`. */
   slice(
     fromIndex: number,
     limits: { toIndex: number; bytesMax: number; countMax: number },
@@ -131,7 +131,7 @@ export class RaftLog {
   }
 }
 
-/** Entries stay for hours, so they must not pin the buffer of their message or file. */
+/** Copies the payload if it is a slice of a larger buffer, which it would keep alive for hours. */
 function kept(entry: Entry): Entry {
   return { ...entry, payload: copyIfPinning(entry.payload) };
 }

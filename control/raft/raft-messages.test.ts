@@ -62,7 +62,7 @@ test("every message type survives encoding and decoding", () => {
   }
 });
 
-test("a truncated or extended message is rejected as malformed", () => {
+test("a message that is truncated or has trailing bytes is rejected as malformed", () => {
   for (const message of samples) {
     const bytes = Buffer.concat(encodeRaftMessage(message));
     for (let length = 0; length < bytes.length; length += 1) {

@@ -20,12 +20,12 @@ export interface RaftPort {
   logEnd(): LogEnd;
   /** The commands in the log that are not applied yet, committed or not. */
   unapplied(): readonly Buffer[];
-  /** Makes this brick the only voter (force.ts). Its log must have no holes. */
+  /** Makes this brick the only voter (force.ts). Its log must have no damaged entries. */
   force(configuration: Configuration): void;
   close(): Promise<void>;
 }
 
-/** The last entry of a brick's log. `isWhole` is true if the log has no holes. */
+/** The last entry of a brick's Raft log. `isWhole` is true if no entry is damaged. */
 export interface LogEnd {
   readonly lastTerm: number;
   readonly lastIndex: number;
@@ -36,7 +36,7 @@ export interface RaftCallbacks {
   apply(payloads: readonly Buffer[]): void;
   snapshot(): Buffer;
   restore(snapshot: Buffer): void;
-  /** `term` grows with each leader. A brick that leads again in a later term starts afresh. */
+  /** Called when the brick gains or loses leadership. Leading in a new term counts as a change. */
   onRoleChange(leads: boolean, term: number): void;
 }
 

@@ -14,10 +14,10 @@ const hardStateMagic = 0x454e4468;
 const hardStateBytes = 52;
 
 /**
- * The files `state-a` and `state-b`, version 1, big-endian: magic[4]="ENDh" version[1]=1 zero[1]
- * votedFor[2] sequence[8] term[8] healing[1], 0 or 1, zero[7] throughIndex[8] healingTerm[8]
- * checksum[4], the CRC-32 of the bytes before. Each change is written and flushed to one file, then
- * to the other. If bit rot or a crash damages one, the other holds everything that was promised.
+ * Encodes term and vote for the files `state-a` and `state-b`. Sizes in bytes, big-endian:
+ *   magic[4]="ENDh" version[1]=1 zero[1] votedFor[2] sequence[8] term[8] healing[1] (0 or 1)
+ *   zero[7] throughIndex[8] healingTerm[8] checksum[4] (CRC-32 of the preceding bytes)
+ * Each change is flushed to one file, then the other, so one survives bit rot or a crash.
  */
 export function encodeHardState({ sequence, state }: HardStateCopy): Buffer {
   const { term, votedFor, healing } = state;
@@ -35,7 +35,7 @@ export function encodeHardState({ sequence, state }: HardStateCopy): Buffer {
   return out;
 }
 
-/** null when the copy is damaged. */
+/** Decodes one of the two files that hold term and vote. Null if it is damaged. */
 export function decodeHardState(bytes: Buffer): HardStateCopy | null {
   if (bytes.length < hardStateBytes) return null;
   if (bytes.readUInt32BE(0) !== hardStateMagic || bytes[4] !== 1 || bytes[5] !== 0) return null;
@@ -50,9 +50,9 @@ const snapshotMagic = 0x454e446e;
 const snapshotHeaderBytes = 48;
 
 /**
- * A snapshot file, version 1, big-endian: magic[4]="ENDn" version[1]=1 zero[3] index[8] term[8]
- * configurationLength[4] dataLength[8] dataChecksum[4] zero[4] checksum[4], the CRC-32 of the 44
- * bytes before and of the configuration; then the configuration, then the data.
+ * Encodes a snapshot file: a header, the configuration, then the data. Header, big-endian:
+ *   magic[4]="ENDn" version[1]=1 zero[3] index[8] term[8] configurationLength[4] dataLength[8]
+ *   dataChecksum[4] zero[4] checksum[4] (CRC-32 of the preceding 44 bytes and the configuration)
  */
 export function encodeSnapshotFile({ index, term, configuration, data }: Snapshot): Buffer[] {
   const members = encodeConfiguration(configuration);
@@ -75,7 +75,7 @@ export function decodeSnapshotFile(bytes: Buffer): Snapshot | null {
   if (bytes.readUInt32BE(0) !== snapshotMagic || bytes[4] !== 1) return null;
   const membersLength = bytes.readUInt32BE(24);
   const dataLength = readUint64(bytes, 28);
-  // Two bytes for each member, and for as many expelled bricks.
+  // The largest configuration: a 6-byte header, and 2 bytes per member and per expelled brick.
   if (membersLength > 6 + 4 * raftLimits.membersMax) return null;
   if (bytes.length !== snapshotHeaderBytes + membersLength + dataLength) return null;
   const members = bytes.subarray(snapshotHeaderBytes, snapshotHeaderBytes + membersLength);

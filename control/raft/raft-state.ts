@@ -170,7 +170,7 @@ export function createRaft(options: RaftOptions): Raft {
   return raft;
 }
 
-/** Appends in memory only: the caller persists the entry if the store lacks it. */
+/** Appends an entry to the log in memory. The caller persists it if necessary. */
 export function appendToLog(raft: Raft, entry: Entry | Hole): void {
   raft.log.append(entry);
   if ("payload" in entry) noteConfiguration(raft, entry);
@@ -199,9 +199,9 @@ export function mayVote(raft: Raft): boolean {
 }
 
 /**
- * Only a voter that lacks no entries stands for election. Thesis, section 4.2.2: so does a server
- * whose removal is in its log but not known to be committed, because its log may be the only one
- * that can win.
+ * Whether this server may start an election. It must have no lost or damaged entries, and be a
+ * voter. A voter whose removal is not known to be committed also may, because its log may be the
+ * only one that can win (thesis, section 4.2.2).
  */
 export function mayCampaign(raft: Raft): boolean {
   if (raft.healing !== null || raft.log.holes.length > 0) return false;
@@ -211,7 +211,7 @@ export function mayCampaign(raft: Raft): boolean {
   return votes || (earlier !== undefined && isVoter(earlier.configuration, raft.self));
 }
 
-/** Raft section 5.2: random, so that split votes are rare; seeded, so that they can be replayed. */
+/** Picks a random timeout, so that split votes are rare (§5.2). The seed makes it repeatable. */
 export function resetElectionTimer(raft: Raft): void {
   const { electionTimeoutMsMin, electionTimeoutMsMax } = raft.timing;
   raft.electionDeadlineMs =

@@ -123,7 +123,7 @@ test("damage at the end of the log is detected even together with a power cut", 
   assert.ok(lost > 20, `${lost} times was something lost`);
 });
 
-/** Repairs from peers are kept, and damage is reported only once. */
+/** Repairs the store and reopens it, to check that repairs persist and no damage remains. */
 async function healAndReopen(
   disk: FakeDisk,
   at: { loaded: Loaded; truth: Loaded; store: RaftStore; lost: boolean },
@@ -175,6 +175,6 @@ test("queued writes are batched into one flush", async () => {
     opened.store.persist({ ...work, hardState: null, snapshot: null });
   }
   await settle(opened, 51);
-  // The first write is one batch, the other 49 another. Each writes and flushes the log and `tail`.
+  // Two batches: the first write, then the other 49. Each writes and flushes two files.
   assert(disk.operationCount - before <= 10, `${disk.operationCount - before} operations`);
 });

@@ -30,7 +30,7 @@ import {
 import type { HardState, Loaded, PersistEffect, Snapshot } from "./raft-types.ts";
 
 type StoreFault =
-  /** Both copies of term and vote are damaged. The server may have voted, so it must stay out. */
+  /** Both copies of term and vote are damaged. The server could vote twice, so it stays out. */
   { readonly code: "hard_state_lost" };
 
 export interface StoreReport {
@@ -48,22 +48,22 @@ type OpenedStore =
 export interface StoreOptions {
   readonly disk: Disk;
   readonly folder: string;
-  /** Called when every persist effect up to this ticket is durable. */
+  /** Called when every write up to this ticket (write sequence number) is durable. */
   readonly onPersisted: (ticket: number) => void;
   /** Called when a write or flush has failed, which leaves the state on disk unknown. */
   readonly onFailure: (reason: unknown) => void;
   /** Called when the file system is full. Resolves when the write may be retried. */
   readonly waitForSpace: (reason: unknown) => Promise<void>;
-  /** Zeros to preallocate after the log's end. */
+  /** How many bytes of zeros to preallocate after the log's end. */
   readonly aheadBytes?: number;
 }
 
 interface CurrentFile {
   readonly file: DiskFile;
   readonly number: number;
-  /** End of the log's records. */
+  /** The file offset at which the log records end. */
   sizeBytes: number;
-  /** End of the preallocated zeros after the records. */
+  /** The file offset at which the preallocated zeros end. */
   preparedBytes: number;
 }
 
@@ -335,8 +335,7 @@ export class RaftStore {
       try {
         await this.#openLogFile();
       } catch (error) {
-        // Without space for a new file, the current one may exceed its limit within its
-        // preallocation.
+        // There is no space for a new log file, so keep using the current one's preallocated space.
         const isAhead = current.sizeBytes + sizeBytes <= current.preparedBytes;
         if (!isNoSpace(error) || !isAhead) throw error;
       }
@@ -377,8 +376,8 @@ export class RaftStore {
   }
 
   /**
-   * Written before the batch is reported as durable. If the log is damaged later, `tail` shows how
-   * far it must have reached.
+   * Records the flushed batch in the file `tail` before it is acknowledged. If the log is damaged
+   * later, `tail` shows how far it must have reached.
    */
   async #writeTail(): Promise<void> {
     const file = this.#tailFile!;
@@ -420,7 +419,7 @@ async function flushOnce(flush: Promise<void>): Promise<void> {
   }
 }
 
-/** The entries that only a damaged snapshot covered are lost. */
+/** The highest index that may be lost, counting entries held only by a damaged snapshot. */
 function lostThrough(
   { log, lostThroughIndex }: Replayed,
   { snapshot, damaged }: { snapshot: Snapshot | null; damaged: readonly number[] },

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { defaultRaftTiming as timing } from "./raft-limits.ts";
 import { append, command, Server, terms, vote } from "./testing/server.ts";
 
-// The rules of Ongaro's thesis that END follows beyond figure 2, and healing after disk damage.
+// Tests the rules from Ongaro's Raft thesis, and recovery of entries lost to disk damage.
 
 test("Pre-vote: a server that cannot win does not raise its term", () => {
   const server = new Server({});
@@ -11,7 +11,7 @@ test("Pre-vote: a server that cannot win does not raise its term", () => {
   assert.equal(server.raft.term, 1);
 });
 
-test("Pre-vote: is refused while a leader is alive, and changes neither term nor vote", () => {
+test("Pre-vote: a server with a live leader refuses it, and keeps its term and vote", () => {
   const server = new Server({});
   server.receive(2, { type: "heartbeat", term: 1, round: 1, commitIndex: 0 });
   server.take();
@@ -25,7 +25,7 @@ test("Pre-vote: is refused while a leader is alive, and changes neither term nor
   assert.equal(server.raft.votedFor, 0);
 });
 
-test("Stickiness: vote requests are ignored while a leader is alive, except in transfers", () => {
+test("Votes: requests are ignored while a leader is alive, except in a leadership transfer", () => {
   const server = new Server({});
   server.receive(2, { type: "heartbeat", term: 1, round: 1, commitIndex: 0 });
   server.take();
@@ -134,7 +134,7 @@ test("Reads: a deposed leader rejects its pending reads", () => {
   assert(rejected?.type === "readRejected" && rejected.id === 5);
 });
 
-test("Membership: one change at a time, none before an entry of the term is committed", () => {
+test("Membership: a change is refused while the previous one is uncommitted", () => {
   const server = new Server({});
   server.lead();
   const codeOf = (brick: number) => {
@@ -157,7 +157,7 @@ test("Membership: one change at a time, none before an entry of the term is comm
   assert.equal(codeOf(5), "accepted");
 });
 
-test("Membership: no change before an entry of the term is committed", () => {
+test("Membership: a new leader refuses changes until it commits an entry of its term", () => {
   const configuration = { voters: [1, 2, 3], learners: [] };
   const snapshot = { index: 10, term: 2, configuration, data: Buffer.alloc(0) };
   const server = new Server({ snapshot, state: { term: 2 } });
@@ -246,7 +246,7 @@ test("Transfer: proposals are refused until the target takes over or the transfe
   assert(taken.some((effect) => effect.type === "accepted"));
 });
 
-test("Transfer: the target starts an election at once, overriding stickiness", () => {
+test("Transfer: the target starts an election at once, although the leader is alive", () => {
   const server = new Server({});
   server.receive(2, { type: "heartbeat", term: 1, round: 1, commitIndex: 0 });
   server.take();
@@ -289,7 +289,7 @@ function receiveSnapshot(server: Server, { index, term }: { index: number; term:
   });
 }
 
-test("Healing: a server that may have lost entries neither votes nor stands for election", () => {
+test("Log loss: a server that may have lost entries neither votes nor stands for election", () => {
   const healing = { throughIndex: 9, term: 2 };
   const server = new Server({ terms: [2], state: { term: 2, healing } });
   server.receive(3, vote(3, [20, 2]));
@@ -299,7 +299,7 @@ test("Healing: a server that may have lost entries neither votes nor stands for 
   assert.equal(server.raft.role.name, "follower");
 });
 
-test("Healing: ends once the leader has resent all lost entries and they are durable", () => {
+test("Log loss: recovery ends once the leader has resent all lost entries durably", () => {
   const healing = { throughIndex: 4, term: 2 };
   const server = new Server({ terms: [2], state: { term: 2, healing } });
   server.receive(2, append(2, [2, 2], [2], 4));
@@ -311,7 +311,7 @@ test("Healing: ends once the leader has resent all lost entries and they are dur
   assert.equal(server.raft.healing, null);
 });
 
-test("Healing: entries that replace durable, truncated ones must be flushed themselves", () => {
+test("Log loss: recovery waits for a flush of entries that overwrote durable ones", () => {
   const healing = { throughIndex: 4, term: 2 };
   const server = new Server({ terms: [2, 2, 2], state: { term: 2, healing } });
   server.receive(2, append(3, [1, 1], [3, 3, 3]));
@@ -320,7 +320,7 @@ test("Healing: entries that replace durable, truncated ones must be flushed them
   assert.equal(server.raft.healing, null);
 });
 
-test("Healing: a flush of entries truncated meanwhile does not cover their replacements", () => {
+test("Log loss: an earlier flush does not count for entries that were overwritten since", () => {
   const healing = { throughIndex: 3, term: 2 };
   const server = new Server({ state: { term: 2, healing } });
   server.receive(2, append(2, [1, 1], [2]));
@@ -332,7 +332,7 @@ test("Healing: a flush of entries truncated meanwhile does not cover their repla
   assert.equal(server.raft.healing, null);
 });
 
-test("Healing: ends when a later leader with a shorter log commits in its own term", () => {
+test("Log loss: recovery ends when a newer leader with a shorter log commits an entry", () => {
   const healing = { throughIndex: 40, term: 2 };
   const server = new Server({ terms: [2], state: { term: 2, healing } });
   server.receive(2, append(3, [2, 2], [3], 2));
@@ -342,7 +342,7 @@ test("Healing: ends when a later leader with a shorter log commits in its own te
   assert.equal(server.raft.healing, null);
 });
 
-test("Holes: a hole is requested from all members, and only the same entry fills it", () => {
+test("Repair: a damaged entry is requested from all members, and must match index and term", () => {
   const server = new Server({ terms: [2, 2], holes: [2] });
   server.wait(0);
   const asked = server.take().filter(({ message }) => message.type === "repairRequest");

@@ -18,7 +18,7 @@ export interface Configuration {
   readonly expelled?: readonly BrickNumber[];
 }
 
-/** One single-server change; the next may begin when it is committed. */
+/** A change to the membership of one server. The next may begin once it is committed. */
 export type MembershipChange =
   | { readonly type: "addLearner"; readonly brick: BrickNumber }
   | { readonly type: "promote"; readonly brick: BrickNumber }
@@ -39,7 +39,7 @@ export interface Snapshot {
  * every entry that may have been committed with its help.
  */
 export interface Healing {
-  /** No entry beyond this was ever acknowledged. */
+  /** The highest log index that the server may have acknowledged before the loss. */
   readonly throughIndex: number;
   /** The server's term when the damage was found. */
   readonly term: number;
@@ -59,7 +59,7 @@ export interface Hole {
   readonly term: number;
 }
 
-/** What the store loaded at startup. Entries and holes follow the snapshot without gaps. */
+/** What the store loaded at startup. The entries, some perhaps damaged, follow the snapshot. */
 export interface Loaded {
   readonly hardState: HardState | null;
   readonly snapshot: Snapshot | null;
@@ -100,7 +100,7 @@ export interface Vote {
   readonly term: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** The leader asked the sender to take over, so leader stickiness does not apply. */
+  /** True in a leadership transfer: voters then respond even though they have a live leader. */
   readonly transfer: boolean;
 }
 export interface VoteReply {
@@ -120,7 +120,7 @@ export interface AppendReply {
   readonly type: "appendReply";
   readonly term: number;
   readonly ok: boolean;
-  /** If ok, the log is durable and matches up to here. If not, the refused previousIndex. */
+  /** If ok, the last log index that is durable and matches. Else the refused previousIndex. */
   readonly index: number;
   /** If not ok, the follower's last entry that may match the leader's log. */
   readonly hintIndex: number;
@@ -138,7 +138,7 @@ export interface HeartbeatReply {
   readonly type: "heartbeatReply";
   readonly term: number;
   readonly round: number;
-  /** The follower's log has no holes up to this index. */
+  /** The last index before the follower's first damaged entry, or the end of its log. */
   readonly lastIndex: number;
   /** The follower's log matches the leader's up to this index. Reset by a restart. */
   readonly agreedIndex: number;
@@ -197,9 +197,9 @@ export type RejectFault =
 
 export type RaftEvent =
   | { readonly type: "message"; readonly from: BrickNumber; readonly message: RaftMessage }
-  /** Every persist effect up to this ticket survives a power cut. */
+  /** Reports that every store write up to this ticket (write sequence number) is durable. */
   | { readonly type: "persisted"; readonly ticket: number }
-  /** raft.wakeAtMs has passed. */
+  /** The timer event: the time `raft.wakeAtMs` has been reached. */
   | { readonly type: "wake" }
   | {
       readonly type: "propose";
@@ -210,7 +210,7 @@ export type RaftEvent =
   /** Makes this server the only voter (force.ts). */
   | { readonly type: "force"; readonly configuration: Configuration }
   | { readonly type: "transferLeadership"; readonly to: BrickNumber }
-  /** The state machine's state after the entry `index`, which must have been applied. */
+  /** Delivers a snapshot of the state machine, taken after it applied the entry `index`. */
   | { readonly type: "snapshotMade"; readonly index: number; readonly data: Buffer };
 
 export type RaftEffect =
@@ -251,9 +251,9 @@ export interface PersistEffect {
   readonly resetsLog: boolean;
   /** Truncates the log after this index; null for no truncation. */
   readonly cutAfterIndex: number | null;
-  /** The content of holes. Unlike `entries`, a repair does not truncate the log. */
+  /** Good copies of damaged entries. Unlike `entries`, they do not truncate the log. */
   readonly repairs: readonly Entry[];
-  /** Consecutive entries. The first one truncates the log from its index on. */
+  /** Consecutive entries to append. They replace all existing entries from their first index on. */
   readonly entries: readonly Entry[];
   /** The store may discard the entries up to this index. */
   readonly compactThroughIndex: number;

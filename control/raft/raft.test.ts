@@ -260,7 +260,7 @@ test("Leaders: a follower that unknowingly lost acknowledged entries gets them a
   const { term } = server.raft;
   const refuse = () => server.receive(2, { type: "appendReply", term, ...refusal });
   server.give({ type: "propose", proposals: [{ id: 7, payload: Buffer.from("x") }] });
-  // The first refusal may be stale. The same refusal of the retry cannot be.
+  // One refusal may be a delayed old message. Only a refusal of the retry proves the loss.
   refuse();
   server.take();
   server.wait(timing.retryMs);

@@ -89,12 +89,12 @@ function receive(raft: Raft, from: BrickNumber, message: RaftMessage): void {
       election.receivePreVote(raft, from, message);
       return;
     case "preVoteReply":
-      // A granted reply carries a term that no server has entered yet.
+      // A granted pre-vote carries a proposed term, not a real one, so that term is not adopted.
       if (!message.granted && message.term > raft.term) becomeFollower(raft, message.term, 0);
       election.receivePreVoteReply(raft, from, message);
       return;
     case "vote":
-      // Thesis, section 4.2.3: a server with a live leader ignores both the term and the request.
+      // Ignore the vote request and its term while a leader is alive (thesis, section 4.2.3).
       if (isSticky(raft) && !message.transfer) return;
       break;
     default:
@@ -231,7 +231,7 @@ function heartbeat(raft: Raft, leader: Leader): void {
   sendHeartbeats(raft, leader, configurationOf(raft).learners);
 }
 
-/** Ends each step of a leader, after committed entries were applied. */
+/** Runs at the end of each step of a leader, after committed entries were applied. */
 function settleLeader(raft: Raft, leader: Leader): void {
   for (const peer of leader.peers.values()) replication.replicateTo(raft, peer);
   confirmReads(raft, leader);

@@ -24,8 +24,8 @@ export function requestRepairs(raft: Raft, from: readonly BrickNumber[]): void {
 }
 
 /**
- * The members to ask for repairs. The list is incomplete if the damaged entry is a configuration,
- * so receive() in raft.ts also asks any other sender.
+ * The members to ask for copies of damaged entries. The list may be incomplete if a configuration
+ * entry is damaged, so receive() in raft.ts also asks any brick that sends a message.
  */
 export function knownMembers(raft: Raft): BrickNumber[] {
   return members(configurationOf(raft));
@@ -52,10 +52,11 @@ export function receiveRepairReply(raft: Raft, from: BrickNumber, message: Repai
 }
 
 /**
- * Ends healing once no entry that this server may have helped to commit can be missing. That holds
- * if its durable log matches the leader's through the last entry that it ever acknowledged. It also
- * holds if the log matches a later leader's through an entry committed in that leader's term,
- * because a leader has all earlier committed entries (figure 3, "Leader Completeness").
+ * Lets a server that lost log entries vote again, once it has all that it may have helped to
+ * commit. That holds if its durable log matches the leader's through the last entry that it ever
+ * acknowledged. It also holds if the log matches a later leader's through an entry committed in
+ * that leader's term, because a leader has all earlier committed entries (figure 3, "Leader
+ * Completeness").
  */
 export function endHealing(raft: Raft): void {
   const { healing } = raft;

@@ -230,8 +230,8 @@ export function receiveAppendReply(raft: Raft, leader: Leader, peer: Peer, messa
     return;
   }
   const { progress } = peer;
-  // Detect a follower that has lost acknowledged entries: it reports that it is healing, or it
-  // refuses the very entry that it had matched. Misreading a stale refusal costs only a round trip.
+  // Detect a follower that has lost acknowledged entries: it reports the loss, or refuses an entry
+  // that it had already matched. A false alarm from a delayed refusal costs only a round trip.
   const asked = progress.state === "probe" && message.index === peer.nextIndex - 1;
   const unaware = asked && message.index === peer.matchIndex;
   if ((message.healing || unaware) && message.hintIndex < peer.matchIndex) {
@@ -242,7 +242,7 @@ export function receiveAppendReply(raft: Raft, leader: Leader, peer: Peer, messa
   // Ignore stale refusals: those older than the last acceptance, or already handled.
   if (message.index <= peer.matchIndex || progress.state === "snapshot") return;
   if (progress.state === "probe" && message.index !== peer.nextIndex - 1) return;
-  // If nextIndex falls to the log's base, the follower gets the snapshot.
+  // Back up past conflicting terms. If that reaches compacted entries, a snapshot is sent.
   let nextIndex = Math.min(message.hintIndex, raft.log.lastIndex) + 1;
   while (nextIndex > raft.log.baseIndex && raft.log.termAt(nextIndex - 1)! > message.hintTerm) {
     nextIndex -= 1;

@@ -51,7 +51,7 @@ export function receiveSnapshotChunk(raft: Raft, from: BrickNumber, message: Sna
   send(raft.outbox, from, { type: "snapshotReply", term: raft.term, index, offsetBytes });
 }
 
-/** Raft figure 13, steps 6 to 8. */
+/** Installs a snapshot received from the leader (Raft figure 13, steps 6 to 8). */
 function install(raft: Raft, snapshot: Snapshot): void {
   const { log } = raft;
   const { index, term } = snapshot;

@@ -4,7 +4,7 @@ import { startElection } from "./election.ts";
 import { send } from "./outbox.ts";
 import { configurationOf, type Leader, mayCampaign, type Raft } from "./raft-state.ts";
 
-/** Thesis, section 3.10: stops proposals, catches `to` up, then has it start an election. */
+/** Transfers leadership: stops proposals, catches `to` up, and has it campaign (thesis §3.10). */
 export function takeTransfer(raft: Raft, to: BrickNumber): void {
   const { role } = raft;
   if (role.name !== "leader" || to === raft.self) return;

@@ -30,13 +30,13 @@ export const accessCommands = {
   allowVolume: addingCommand(allowVolume, {
     name: volumeName,
     initiator: initiatorName,
-    /** The volume's LUN at the cluster's common target, or null if it has none there. */
+    /** The volume's LUN at the cluster-wide iSCSI target, or null if it is not exported there. */
     lun: lun.nullable(),
   }),
   denyVolume: plainCommand(denyVolume, { name: volumeName, initiator: initiatorName }),
   /** Sets whether every host may use the volume without authentication. */
   openVolume: plainCommand(openVolume, { name: volumeName, open: z.boolean() }),
-  /** Opens a volume with an empty access list to all hosts at loopback portals, like a new one. */
+  /** Gives a volume with an empty access list the default: any host, at loopback portals only. */
   allowLoopback: plainCommand(allowLoopback, { name: volumeName }),
   /** Null removes the CHAP credentials for discovery. */
   setDiscoveryChap: plainCommand(setDiscoveryChap, { chap: chap.nullable() }),
@@ -67,8 +67,8 @@ function setInitiator(state: ClusterState, command: CommandOf<"setInitiator">): 
 }
 
 /**
- * A host must first be denied each of its volumes, so that it loses no access by accident. Its
- * access to deleted volumes is dropped here, and does not return if the host is added again.
+ * Removes a host. Its access to each volume must be revoked first, to prevent accidents. Its access
+ * to deleted volumes is dropped here, and does not return if the host is added again.
  */
 function removeInitiator(state: ClusterState, { name }: CommandOf<"removeInitiator">): Applied {
   if (state.initiators[name] === undefined) return unknownInitiator(state, "remove", name);

@@ -6,7 +6,7 @@ import { chapUser } from "./values.ts";
 /** Schemas for host names, CHAP credentials and LUNs. */
 
 export const lunMax = 255;
-/** A sealed secret has a 12-byte IV, at most 128 bytes of secret, and a 16-byte tag. */
+/** The longest encrypted secret in hex: a 12-byte IV, 128 bytes of secret and a 16-byte tag. */
 const sealedHexMax = 2 * (12 + 128 + 16);
 
 export const initiatorName = z

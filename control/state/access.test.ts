@@ -81,7 +81,7 @@ test("any host may use an open volume, but a listed host with CHAP must authenti
   assert.deepEqual(accessRules(cluster), [["proven", "proven"], all, all]);
 });
 
-test("denying the last host does not open a volume to other hosts", () => {
+test("removing the last host from a volume's access list does not open it to others", () => {
   const cluster = clusterWith("disk");
   allow(cluster, "disk", namely);
   cluster.ok({ type: "denyVolume", name: "disk", initiator: namely });
@@ -98,7 +98,7 @@ test("denying the last host does not open a volume to other hosts", () => {
   assert.equal(cluster.refused({ type: "allowLoopback", name: "disk" }), "not_now");
 });
 
-test("the common target shows a host only the LUNs that it may use, in order", () => {
+test("the cluster-wide target shows a host only the LUNs that it may use, in order", () => {
   const cluster = clusterWith("disk", "other", "third");
   allow(cluster, "disk", prover, 7);
   allow(cluster, "other", prover, 0);
@@ -186,7 +186,7 @@ test("at the limit of hosts, a new host is refused but an existing one can be re
   cluster.ok({ ...known, replace: true });
 });
 
-test("discovery requires its own credentials if they are set, or else the host's", () => {
+test("discovery requires the discovery CHAP credentials if set, and else the host's own", () => {
   const cluster = clusterWith("disk");
   const asks = (initiator: string, loopback: boolean) =>
     discoveryProof(cluster.state, { initiator, loopback });
@@ -220,7 +220,7 @@ test("only a draining brick redirects initiators, to the next brick that is up",
   assert.equal(redirectTarget(cluster.state, 2), null);
 });
 
-test("a volume cannot take the name of the cluster's common target", () => {
+test("a volume cannot take the name of the cluster-wide iSCSI target", () => {
   const cluster = new TestCluster(1);
   const volume = { sizeBytes: 2 ** 30, copies: 1, degradedWrites: true, uuid: uuid(5) };
   const name = `cluster-${cluster.state.clusterId.slice(0, 8)}`;

@@ -42,7 +42,7 @@ export function initiatorOf(
   return state.initiators[initiator] ?? null;
 }
 
-/** The volumes that the host sees at the cluster's common target, by ascending LUN. */
+/** The volumes that the host sees at the cluster-wide iSCSI target, by ascending LUN. */
 export function commonLuns(state: ClusterState, login: PortalLogin): Map<number, VolumeRecord> {
   const luns: [number, VolumeRecord][] = [];
   for (const volume of Object.values(state.volumes)) {
@@ -53,12 +53,12 @@ export function commonLuns(state: ClusterState, login: PortalLogin): Map<number,
   return new Map(luns.sort(([a], [b]) => a - b));
 }
 
-/** Replaces the volume name in the name of the cluster's common target. No volume may have it. */
+/** The cluster-wide target's name, in place of a volume name in its IQN. No volume may use it. */
 export function commonName(clusterId: string): string {
   return `cluster-${clusterId.slice(0, 8)}`;
 }
 
-/** Which credentials a discovery session needs: none, discovery's, or the host's own. */
+/** The CHAP credentials that a discovery session needs: none, the discovery ones, or the host's. */
 type DiscoveryProof = "none" | "discovery" | "own" | "unknown";
 
 export function discoveryProof(state: ClusterState, login: PortalLogin): DiscoveryProof {

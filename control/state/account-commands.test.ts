@@ -50,7 +50,7 @@ test("a viewer's login link cannot take over an admin's account", () => {
   people.ok(people.use("a", "ada", "1"));
   people.link("b", "viewer");
   assert.equal(people.refused(people.use("b", "ada", "2")), "taken");
-  // The link is still good for another name.
+  // The refusal did not consume the link, so it still works with another user name.
   assert.notEqual(linkOf(people.state.accounts, hashOf("b"), nowMs), null);
   people.ok(people.use("b", "bob", "2"));
   assert.equal(people.state.accounts.users.ada?.role, "admin");

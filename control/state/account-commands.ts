@@ -29,7 +29,7 @@ const role = z.enum(roles);
 /** `nowMs` is the submitting brick's wall clock. Records that have expired by then are dropped. */
 export const accountCommands = {
   addLoginLink: plainCommand(addLoginLink, { hash, role, endsMs: counter, nowMs: counter }),
-  /** Creates the user or replaces the password, and starts a session. */
+  /** Redeems a login link: creates the user or resets the password, and starts a session. */
   useLoginLink: plainCommand(useLoginLink, {
     hash,
     user: userName,
@@ -37,7 +37,7 @@ export const accountCommands = {
     session: hash,
     nowMs: counter,
   }),
-  /** Also revokes all of the user's sessions except `session`. */
+  /** Changes a user's password, and revokes all of the user's sessions except `session`. */
   setPassword: plainCommand(setPassword, { user: userName, password, session: hash }),
   removeUser: plainCommand(removeUser, { user: userName }),
   addSession: plainCommand(addSession, { hash, user: userName, nowMs: counter }),

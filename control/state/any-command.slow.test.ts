@@ -18,7 +18,7 @@ import {
 } from "./testing/any-command.ts";
 import { TestCluster } from "./testing/test-cluster.ts";
 
-/** The number of histories that `npm test` tries; COMMAND_RUNS=100000 tries more. */
+/** The number of random command sequences to test. Set COMMAND_RUNS=100000 for more. */
 const runs = Number(process.env.COMMAND_RUNS ?? 100);
 
 function begin(): ReplicatedMachine {
@@ -31,7 +31,7 @@ function begin(): ReplicatedMachine {
   return frozen({ ...emptyMachine, cluster: cluster.state });
 }
 
-/** The command as an entry of Raft's log, without the leader's check. */
+/** Encodes the command as a Raft log entry, bypassing the leader's validation. */
 function entryOf(command: Command, sequence: number): Buffer {
   const id = { brick: 1, boot: 1, sequence, settled: sequence };
   return encodeEnvelope({ id, timeMs: 10 * sequence, wallMs: 5, leader: 1, command });

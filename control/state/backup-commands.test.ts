@@ -10,7 +10,7 @@ const rule = { everyMs: hour, keep: { daily: 7 } };
 
 const snapshotIds = (cluster: BackupScene) => cluster.state.snapshots.map(({ id }) => id);
 
-test("a repository has a key of its own, which is retired when the cluster forgets it", () => {
+test("a repository has its own key, which is retired when the repository is removed", () => {
   const cluster = new BackupScene();
   const { keyDomain } = cluster.state.repositories.offsite!;
   assert.equal(wantedKey(cluster.state, keyDomain)?.uuid, offsite);
@@ -20,7 +20,7 @@ test("a repository has a key of its own, which is retired when the cluster forge
   assert.equal(isRetired(cluster.state, keyDomain), true);
 });
 
-test("a repository is not forgotten while a volume is being restored from it", () => {
+test("a repository cannot be removed while a volume is being restored from it", () => {
   const cluster = new BackupScene();
   const restore = { repository: offsite, digest, backup: "one" };
   const sizes = { sizeBytes: 2 ** 30, copies: 2, degradedWrites: true, restore };
@@ -96,7 +96,7 @@ test("a backup's snapshot is kept until each of its volumes has a newer backup",
   assert.deepEqual([snapshotIds(cluster), cluster.state.backedUp], [[], []]);
 });
 
-test("a snapshot cannot be deleted during its backup, and a locked one outlives the run", () => {
+test("a snapshot cannot be deleted during its backup, and is kept afterwards if locked", () => {
   const cluster = new BackupScene();
   const run = cluster.beginRun([red]);
   const id = cluster.takeSnapshotOf(run);
@@ -174,7 +174,7 @@ test("a destroyed volume is dropped from backup schedules and runs; other volume
   assert.deepEqual([backedUp, backupSchedules, backupRuns, snapshots], [[], [], {}, []]);
 });
 
-test("the snapshot of a backup does not keep a volume from being destroyed at once", () => {
+test("a backup's snapshot does not prevent the immediate destruction of its volume", () => {
   const cluster = new BackupScene();
   cluster.backup([red]);
   cluster.take("monday", [green]);

@@ -45,7 +45,7 @@ import { clientId } from "./values.ts";
  * The record of a run outlives every brick that works on it, so each run ends exactly once.
  */
 
-/** Base64 of a few KiB of credentials. */
+/** The length limit of a repository's encrypted credentials: a few KiB, in base64. */
 const sealedMax = 16_384;
 const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
 
@@ -56,7 +56,7 @@ const reach = {
   rateBytes: backupRate,
   /** The only brick that can reach the repository, or 0 if every brick can. */
   brick: z.number().int().min(0).max(65_535),
-  /** The repository's secrets, encrypted with the key of its key domain. */
+  /** The repository's secrets, encrypted with the repository's own key in the cluster. */
   sealed: z
     .string()
     .max(sealedMax)
@@ -72,7 +72,7 @@ export const backupCommands = {
     isEncrypted: z.boolean(),
     /** True if the repository needs no recovery key, or the operator has already retyped it. */
     isConfirmed: z.boolean(),
-    /** The key domain that was reserved for `id`. */
+    /** The number of the encryption key that was reserved for this repository. */
     keyDomain,
   }),
   /** Records that the operator has retyped the recovery key, which shows that it was saved. */
@@ -234,7 +234,7 @@ function setBackupSchedule(state: ClusterState, command: CommandOf<"setBackupSch
     const message = `cannot set the backup schedule: the limit is ${backupSchedulesMax} schedules; give several volumes one schedule`;
     return refuse(state, "limit", message);
   }
-  // If these volumes had no common schedule before, the first run is due at once.
+  // A schedule for a new set of volumes has never run (0), so its first run is due at once.
   const begunMs = isSameVolumes ? known!.begunMs : 0;
   const schedule = { uuids, repository, ...rule, setMs: state.wallTimeMs, begunMs };
   return done({ ...state, backupSchedules: [...others, schedule] });

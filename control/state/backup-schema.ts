@@ -5,7 +5,7 @@ import { z } from "zod";
 export const repositoriesMax = 64;
 export const backupSchedulesMax = 1024;
 export const backupRunsMax = 1024;
-/** The most records of latest backups. There is one for each pair of volume and repository. */
+/** The most "latest backup" records in the state, which has one per volume and repository. */
 export const backedUpMax = 16_384;
 export const backupFaultMax = 300;
 const minute = 60_000;
@@ -39,7 +39,7 @@ export const storeRegion = z
   .string()
   .regex(/^[A-Za-z0-9_-]{0,63}$/, "is not the region of a store: write it as in eu-central-1");
 
-/** Bytes per second. 0 means no limit. */
+/** A backup's bandwidth limit in bytes per second. 0 means no limit. */
 export const backupRate = z
   .number()
   .int()

@@ -14,7 +14,7 @@ export function runReading(
   return Object.values(backupRuns).find((run) => run.snapshot === snapshot);
 }
 
-/** Returns `after` without the unlocked snapshots that backups needed only in `before`. */
+/** Deletes from `after` the unlocked snapshots that backups needed in `before` but no longer do. */
 export function withoutIdleSnapshots(before: ClusterState, after: ClusterState): ClusterState {
   const needed = neededIds(after);
   const idle = new Set([...neededIds(before)].filter((id) => !needed.has(id)));

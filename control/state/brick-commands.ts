@@ -33,7 +33,7 @@ import { holdsReplica, liveMembers, withDamaged, withInterruption } from "./shar
 import { withoutPort } from "./unit-commands.ts";
 import { address, failureDomain, machineName, reachableAddress } from "./values.ts";
 
-/** Removed bricks count towards this limit until a new brick needs their slot. */
+/** The most brick records. Those of removed bricks are kept until a new brick needs the slot. */
 export const bricksMax = 1024;
 /** The health of a brick that has not reported any. */
 export const noHealth: BrickHealth = {
@@ -49,7 +49,7 @@ const brickNumberMax = 65_535;
 export const brickFacts = {
   uuid: id128,
   boot: counter,
-  /** Random for each start. Two running copies of one store share the boot number, but not this. */
+  /** A random id for each start. It tells apart two copies of a brick with the same boot number. */
   incarnation: z.string().max(64),
   peerAddress: reachableAddress,
   portalAddress: address,
@@ -85,7 +85,7 @@ export const brickHealth = z.object({
 });
 
 export const brickCommands = {
-  /** Assigns the brick its number. `tokenHash` is the SHA-256 of the token that it presented. */
+  /** Admits a new brick and assigns its number. `tokenHash` is the SHA-256 of its join token. */
   joinBrick: addingCommand(joinBrick, {
     tokenId: z.string().max(64),
     tokenHash: z.string().max(64),
@@ -98,30 +98,28 @@ export const brickCommands = {
     /** A spare stores no data until another brick is lost. */
     spare: z.boolean(),
   }),
-  /** Records that a brick has started and is up. Its earlier boots no longer count. */
+  /** Records that a brick has started and is up. Its earlier boot numbers become invalid. */
   announceBrick: leaderCommand(announceBrick, {
     number: brickNumber,
     ...brickFacts,
     /** The brick's log lost its tail: its replicas may lack entries that they acknowledged. */
     cut: z.boolean(),
-    /** See `setBackBoot` of Lineage. Absent if the brick never started from an older copy. */
+    /** Present if the brick ever ran from an older copy of its disk; see `Lineage.setBackBoot`. */
     setBackBoot: counter.optional(),
     /** The brick was `failed`, and has durably dropped its replicas of the map. */
     discarded: z.boolean(),
-    /**
-     * True if the leader has since heard a brick that kept running, which rules out a power loss.
-     */
+    /** True if another brick is known to have kept running, which rules out a total power loss. */
     witnessed: z.boolean(),
   }),
   /** A brick that started from an older copy of its folder has all its chunks again. */
   noteRefilled: plainCommand(noteRefilled, { number: brickNumber, boot: counter }),
   brickUp: leaderCommand(brickUp, { number: brickNumber, boot: counter }),
-  /** The brick's lease under this boot has expired. */
+  /** Marks the brick down, because the lease of its process with this boot number has expired. */
   brickDown: leaderCommand(brickDown, { number: brickNumber, boot: counter }),
   /** Declares the brick lost. Any brick may submit it, because the state records the downtime. */
   brickFailed: plainCommand(brickFailed, { number: brickNumber }),
   drainBrick: plainCommand(drainBrick, { number: brickNumber, drain: z.boolean() }),
-  /** All data of a drained or lost brick is fully replicated on other bricks. */
+  /** Records that all data of a draining or lost brick is fully replicated on other bricks. */
   dataMoved: leaderCommand(dataMoved, { number: brickNumber }),
   removeBrick: plainCommand(removeBrick, {
     number: brickNumber,
@@ -270,7 +268,7 @@ function announceBrick(state: ClusterState, command: CommandOf<"announceBrick">)
     unwitnessed: restarted ? !command.witnessed : brick.unwitnessed,
     health: restarted ? noHealth : brick.health,
   };
-  // The data of a failed brick was rebuilt elsewhere, so the brick returns empty and is rebalanced.
+  // A failed brick returns empty, as its data was rebuilt elsewhere, so rebalancing refills it.
   const begun = command.discarded ? withGrowth(state, announced) : announced;
   const after = withoutPort(withBrick(state, begun), number);
   const damaged = (command.cut && restarted) || isSetBack;
@@ -292,7 +290,7 @@ export function removedForGood(number: BrickNumber): string {
   return `brick ${number} is refused: it was removed from the cluster; to use the machine again, join it with an empty folder`;
 }
 
-/** Returns why this boot of the brick's store must not join in, or null if it may. */
+/** Returns why a starting brick is refused, such as a foreign or stale disk; null if it is not. */
 export function storeRefusal(
   brick: BrickRecord,
   {
@@ -309,7 +307,7 @@ export function storeRefusal(
   if (brick.status === "removed") {
     return removedForGood(number);
   }
-  // An older copy of a store has forgotten what it acknowledged.
+  // A lower boot number means an older disk copy, which lacks writes that it acknowledged.
   if (boot < brick.boot) {
     return `brick ${number} is refused: its store is at boot ${boot}, the cluster has seen boot ${brick.boot}; it is an older copy`;
   }
@@ -339,7 +337,7 @@ export function brickDown(state: ClusterState, command: CommandOf<"brickDown">):
   const { number, boot } = command;
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "mark down", number);
-  // The lease that ended was that of an older boot.
+  // The command is stale: the brick has restarted since the lease in question expired.
   if (boot !== brick.boot) return otherBoot(state, brick, boot);
   if (!isReachable(brick)) {
     return refuse(state, "no_change", `brick ${number} (${brick.status}) is not up`);
@@ -440,7 +438,7 @@ export function removeBrick(state: ClusterState, command: CommandOf<"removeBrick
   const unpinned = withoutPinsOn(state, number);
   const audited = moving ? withAuditDue(unpinned) : unpinned;
   const left = withBrick(audited, { ...brick, status: "removed", ...gone, moving });
-  // A failed brick has been replaced already, and a drained one leaves nothing to replace.
+  // Activate a spare, unless the brick had failed (and was replaced then) or was drained.
   const isLost = brick.status === "up" || brick.status === "down";
   return done(isLost ? withSubstitute(left, brick) : left);
 }
@@ -461,7 +459,7 @@ function neededBy(
     const led = state.shards.filter((shard) => shard.primary === number).length;
     if (led > 0)
       return `it is up and leads ${counted(led, "map shard")}; drain it, or stop it first`;
-    // A volume that an earlier boot served has no gateway until it is used again.
+    // Count only current attachments. Those from before the brick's restart serve nothing.
     const attachments = Object.values(state.attachments).filter(
       (attachment) => attachment.brick === number,
     );
@@ -483,7 +481,7 @@ function neededBy(
   const kept = state.shards.filter((shard) => holdsReplica(shard, number)).length;
   if (kept > 0)
     return `it is still needed by ${counted(kept, "map shard")}; wait, or stop it and remove it with --lost`;
-  // `drained` is stale if the drain was cancelled and restarted since. `moving` is current.
+  // `drained` may date from an earlier, cancelled drain, so also check the current `moving` flag.
   if (!drained || brick.moving)
     return "its chunks are not yet all on other bricks; wait, or stop it and remove it with --lost";
   return null;

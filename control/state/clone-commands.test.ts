@@ -26,7 +26,7 @@ test("a clone has its own access settings, and outlives its source volume and sn
   assert.equal(cluster.state.volumes.copy, copy);
 });
 
-test("a volume's key and its check value are kept until the last clone is destroyed", () => {
+test("a volume's encryption key is kept until its last clone is destroyed", () => {
   const cluster = new SnapshotScene();
   const [secret, check] = [uuid(300), uuid(301)];
   const keyDomain = cluster.ok({ type: "reserveKeyDomain", uuid: secret, check });
@@ -87,7 +87,7 @@ test("the depth of clones is limited, and a read-only clone may be one level dee
   const more = { type: "cloneVolume", uuid: clone, name: "more", readOnly: false } as const;
   assert.equal(cluster.refused({ ...more, from: { uuid: from, ...to } }), "limit");
   assert.equal(cluster.refused({ type: "rollbackVolume", uuid: from, to, undo }), "limit");
-  // The data can still be taken out.
+  // At the depth limit, a read-only clone still lets users copy the data out.
   cluster.ok({ ...more, readOnly: true, from: { uuid: from, ...to } });
   const last = cluster.state.volumes.more!;
   assert.equal(last.origins.length, originsMax + 1);

@@ -18,8 +18,8 @@ import { volumeName } from "./values.ts";
 import { newVolumeFault, nextWwn, withVolume } from "./volume-commands.ts";
 
 /**
- * A clone, or a volume that was rolled back, starts a new branch. Data that it has not overwritten
- * is read from its origins: the points in other branches that it derives from.
+ * A clone or a rollback starts a new branch (a line of history in the address map). Data that the
+ * volume has not overwritten is read from its origins: the snapshots that it descends from.
  */
 
 /**
@@ -56,7 +56,7 @@ function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume">): Ap
     const message = `cannot create volume ${name}: its source no longer exists; choose another snapshot or time`;
     return refuse(state, "unknown", message);
   }
-  // No gateway would fetch the data that is not yet restored on behalf of the clone.
+  // Refuse to clone a volume that is being restored: the clone could not fetch the missing data.
   const obstacle = restoreObstacle(source!);
   if (obstacle !== null)
     return refuse(state, "not_now", `cannot create volume ${name}: ${obstacle}`);
@@ -84,7 +84,7 @@ function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume">): Ap
   return done({ ...withVolume(state, clone), branchNext: branch + 1 }, branch);
 }
 
-/** The attachment is kept. Its gateway stops when it sees the new branch. */
+/** Switches the volume to a new line of history. Its gateway stops, but the attachment stays. */
 function rollbackVolume(state: ClusterState, command: CommandOf<"rollbackVolume">): Applied {
   const { uuid, to, undo } = command;
   const volume = volumeByUuid(state, uuid);
@@ -114,7 +114,7 @@ function rollbackVolume(state: ClusterState, command: CommandOf<"rollbackVolume"
   return done({ ...rolledBackUnit(after, uuid), branchNext: branch + 1 }, branch);
 }
 
-/** The volume as of a point, or null if no snapshot or recovery point retains that point. */
+/** The volume's metadata as of `point`, or null if no snapshot or recovery point is there. */
 function pastOf(
   state: ClusterState,
   { uuid }: VolumeRecord,
@@ -136,7 +136,7 @@ function originsFrom(
   { branch, generation, origins }: SnapshotVolume,
   { readOnly }: VolumeRecord,
 ): readonly Point[] {
-  // Nothing was ever written in the branch of a read-only volume.
+  // A read-only source has no writes of its own, so the clone inherits only its origins.
   return readOnly ? origins : [{ branch, generation }, ...origins];
 }
 

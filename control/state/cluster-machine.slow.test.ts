@@ -74,7 +74,7 @@ test("a cluster is initialised once, and refuses all other commands before that"
   assert.equal(!result.ok && result.fault.code, "not_initialised");
 });
 
-test("a volume may have the name of a property that every object has", () => {
+test("a volume may be named after a built-in JavaScript object property", () => {
   const cluster = new TestCluster(1);
   const resize = { type: "resizeVolume", name: "constructor", sizeBytes: 2 ** 31 } as const;
   assert.equal(cluster.refused({ ...resize, shrink: false }), "unknown");
@@ -119,7 +119,7 @@ test("a brick is refused with a stale store, a foreign store, or a duplicate of 
   assert.equal(cluster.refused(announcement(9, 1)), "unknown");
 });
 
-test("a brick is marked down or up only for its current boot, and only once", () => {
+test("a brick is marked down or up only under its current boot number, and only once", () => {
   const cluster = new TestCluster(2);
   assert.equal(cluster.refused({ type: "brickDown", number: 2, boot: 2 }), "stale");
   assert.equal(cluster.refused({ type: "brickUp", number: 2, boot: 1 }), "no_change");
@@ -166,7 +166,7 @@ test("a reachable brick is not removed, even with force", () => {
   assert.equal(cluster.refused(announcement(1, 2)), "store_refused");
 });
 
-test("removal as lost is refused for a reachable brick, and for a last replica by default", () => {
+test("forced removal is refused for a reachable brick, or a last replica without acceptLoss", () => {
   const cluster = new TestCluster(3, 1);
   cluster.ok(viewOf(0, 1, { candidates: [2] }));
   const remove = { type: "removeBrick", number: 3, drained: false, force: true } as const;
@@ -180,7 +180,7 @@ test("removal as lost is refused for a reachable brick, and for a last replica b
   cluster.ok({ ...remove, number: 2, acceptLoss: true });
 });
 
-test("a drained brick can be removed although an earlier boot still has an attachment", () => {
+test("a drained brick can be removed despite an attachment from before its restart", () => {
   const cluster = new TestCluster(3);
   cluster.ok(volume("disk"));
   const by = { brick: 2, boot: 1 };
@@ -193,7 +193,7 @@ test("a drained brick can be removed although an earlier boot still has an attac
   cluster.ok(remove);
 });
 
-test("a stale removal is refused after a drain was cancelled, until the next one is done", () => {
+test("a delayed removal from a cancelled drain is refused until the new drain is done", () => {
   const cluster = new TestCluster(3);
   cluster.ok({ type: "drainBrick", number: 2, drain: true });
   cluster.ok({ type: "dataMoved", number: 2 });
@@ -207,7 +207,7 @@ test("a stale removal is refused after a drain was cancelled, until the next one
   cluster.ok(remove);
 });
 
-test("a lost brick stays `moving` until its data is rebuilt on other bricks", () => {
+test("a lost brick keeps its `moving` flag until its data is rebuilt on other bricks", () => {
   const isMoving = (cluster: TestCluster) => cluster.state.bricks[3]!.moving;
   const lost = { type: "removeBrick", number: 3, drained: false, force: true } as const;
   const cluster = new TestCluster(3);
@@ -241,7 +241,7 @@ test("a view change must name the current view, and may keep only complete repli
   assert.equal(cluster.state.shards[0]!.chain.length, 1);
   assert.equal(cluster.refused(viewOf(0, 1, { candidates: [2] })), "stale");
   assert.equal(cluster.refused(viewOf(0, 2, { members: [1, 2] })), "not_now");
-  // Candidate 2 completed, but may not lead in the same step.
+  // Replica 2 has just caught up, but may not become primary in the same view change.
   const completed = { members: [1, 2], completed: [2] };
   assert.equal(
     cluster.refused(viewOf(0, 2, { ...completed, primary: 2, released: true })),
@@ -291,7 +291,7 @@ test("a brick that lost its log's tail is not a complete replica until it has ca
   assert.equal(cluster.state.shards[0]!.chain.length, 1);
 });
 
-test("a transfer starts only in the current view, and only if the view has a candidate", () => {
+test("copying a shard's records starts only in the current view, and only with a new replica", () => {
   const cluster = new TestCluster(2, 1);
   assert.equal(
     cluster.refused({ type: "setTransfer", shard: 0, view: 1, transfer: true }),
@@ -327,7 +327,7 @@ test("volumes can be created, resized and deleted, and invalid values are refuse
   assert.equal(cluster.ok(volume("disk")), 2, "branches are never reused");
 });
 
-test("an attachment is taken by compare-and-set, if its holder is gone or agrees", () => {
+test("a volume changes gateway by compare-and-set, only if the old one is gone or agrees", () => {
   const cluster = new TestCluster(2);
   cluster.ok(volume("disk"));
   const by = { brick: 2, boot: 1 };
@@ -353,7 +353,7 @@ test("an attachment is taken by compare-and-set, if its holder is gone or agrees
   assert.equal(cluster.ok({ ...after, expectEpoch: 0 }), 5, "epochs are never reused");
 });
 
-test("an envelope round-trips, and a newer version is distinguished from garbage", () => {
+test("a command envelope round-trips, and a newer version is told apart from garbage", () => {
   const id = { brick: 3, boot: 9, sequence: 7, settled: 5 };
   const envelope: Envelope = { id, timeMs: 12, command: token };
   assert.deepEqual(decodeEnvelope(encodeEnvelope(envelope)), { ok: true, envelope });
@@ -429,7 +429,7 @@ test("at the limit of bricks, the oldest removed brick is evicted and stays refu
   const [forgotten, kept] = [3, bricksMax + 50];
   assert.equal(cluster.state.bricks[forgotten], undefined);
   assert.equal(cluster.state.bricks[kept]?.status, "removed");
-  // Neither comes back, and both are told why.
+  // Both the evicted and the still recorded brick are refused as "removed" if they return.
   for (const number of [forgotten, kept]) {
     const { clusterId } = cluster.state;
     const keepalive = { ...facts(number, 2), clusterId, usedBytes: 0, full: false, cut: false };
@@ -440,7 +440,7 @@ test("at the limit of bricks, the oldest removed brick is evicted and stays refu
   }
 });
 
-test("an evicted brick's results are dropped, and its retries are refused as expired", () => {
+test("an evicted brick's cached command results are dropped, and its retries are refused", () => {
   const cluster = new TestCluster(3, 1);
   const { 3: _third, ...bricks } = cluster.state.bricks;
   const results = { boot: 1, settled: 1, results: {} };

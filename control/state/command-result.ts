@@ -1,21 +1,19 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import type { UnitOutcome } from "../../brick/logical-unit/unit-record.ts";
 
-/**
- * Why a command was refused. Nothing has changed; the message names the value and what is right.
- */
+/** Why a command was refused, leaving the state unchanged. The message says how to correct it. */
 export interface CommandFault {
   readonly code: /** The cluster has no state yet, or has one already. */
     | "not_initialised"
     | "already_initialised"
     /** The command names an object that does not exist. */
     | "unknown"
-    /** A name, uuid or token that must be new is taken. */
+    /** A name, uuid or token that must be unique is already in use. */
     | "taken"
     | "token_refused"
     /** The compare-and-set failed. Read the state again before retrying. */
     | "stale"
-    /** An older store, a stale boot, or a second start of a copy of the store. */
+    /** The brick runs from an older disk copy, has a stale boot number, or is a duplicate. */
     | "store_refused"
     /** The brick was declared lost, and must drop its map replicas before it returns. */
     | "given_up"
@@ -25,7 +23,7 @@ export interface CommandFault {
     | "no_change"
     | "bad_value"
     | "limit"
-    /** The submission is older than what the cluster remembers. */
+    /** The command's id is so old that the cluster can no longer tell whether it was applied. */
     | "expired"
     /** Applying the command threw, which is a bug in END. Every brick has skipped it. */
     | "failed"

@@ -15,13 +15,13 @@ export function plainCommand<Apply, Fields extends z.ZodRawShape>(apply: Apply, 
   return { apply, fields, isLeaderOnly: false, isAdding: false };
 }
 
-/** Only the Raft leader may propose it, because it rests on what only the leader has heard. */
+/** A command that only the Raft leader may propose, as it depends on keepalives sent to it. */
 export const leaderCommand: typeof plainCommand = (apply, fields) => ({
   ...plainCommand(apply, fields),
   isLeaderOnly: true,
 });
 
-/** It enlarges the state, and is refused when that nears its size limit (state-size.ts). */
+/** A command that enlarges the state, and is refused near the size limit (state-size.ts). */
 export const addingCommand: typeof plainCommand = (apply, fields) => ({
   ...plainCommand(apply, fields),
   isAdding: true,
@@ -40,7 +40,7 @@ export type CommandIn<Table extends CommandTable, Type = string> = CommandsByTyp
   keyof Table &
   string];
 
-/** Applies a command that only logs an event. Events are derived only from a new state. */
+/** Applies a command that only logs an event. It copies the state, or no event would be derived. */
 export function logOnly(state: ClusterState): Applied {
   return done({ ...state });
 }

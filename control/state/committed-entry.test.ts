@@ -48,8 +48,8 @@ test("a committed entry that cannot be read changes nothing but the event log", 
   assert.ok(next.ok && next.result.ok);
 });
 
-test("a command that fails halfway changes nothing, and its submitter is told", () => {
-  // The command throws at the broken shards only after it has advanced the time.
+test("a command that throws halfway changes nothing, and its submitter gets the error", () => {
+  // With `shards` null the command throws, but only after it has advanced the cluster time.
   const broken = { ...machine, cluster: { ...machine.cluster, shards: null as never } };
   const { result } = afterSkipping(broken, entryOf(create), /^createVolume failed: /);
   assert.equal(!result.ok && result.fault.code, "failed");

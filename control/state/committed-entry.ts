@@ -10,7 +10,7 @@ export type EntryApplied =
   | {
       readonly ok: true;
       readonly machine: ReplicatedMachine;
-      /** The submission that waits for the result, or null if none does. */
+      /** The id under which the submitter waits for the result, or null if there is none. */
       readonly id: CommandId | null;
       readonly result: CommandResult;
       /** Why every brick skips the entry, or null if it was applied. */

@@ -4,7 +4,7 @@ export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
-/** "brick 2", "bricks 1, 3". */
+/** Formats brick numbers, such as "brick 2" or "bricks 1, 3". */
 export function bricksText(numbers: readonly number[]): string {
   return `brick${numbers.length === 1 ? "" : "s"} ${numbers.join(", ")}`;
 }
@@ -17,7 +17,7 @@ export function capital(text: string): string {
   return text.slice(0, 1).toUpperCase() + text.slice(1);
 }
 
-/** "a, b, c and 7 more". */
+/** Lists up to `namedMax` names and counts the rest, such as "a, b, c and 7 more". */
 export function listText(names: readonly string[], namedMax = 5): string {
   const more = names.length - namedMax;
   return `${names.slice(0, namedMax).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;

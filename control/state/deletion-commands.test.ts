@@ -35,7 +35,7 @@ const destroy = (why: "asked" | "expired" | "space", volume = disk) =>
 const due = (state: ClusterState, nowMs: number, shortSinceMs = Number.NEGATIVE_INFINITY) =>
   destructionsDue(state, nowMs, shortSinceMs).map((command) => [command.uuid, command.why]);
 
-test("a deleted volume is restored unchanged, under another name if its own is taken", () => {
+test("an undeleted volume is unchanged, and needs a new name if its old one is taken", () => {
   const cluster = withDisk(3);
   const before = cluster.state.volumes.disk!;
   cluster.ok(deletion(disk, 1000));
@@ -61,7 +61,7 @@ test("a new volume cannot take the uuid of a deleted volume that is still restor
   assert.equal(cluster.refused({ ...again, sizeBytes: 2 ** 30, copies: 1 }), "taken");
 });
 
-test("a restored volume is attached to its last brick again, under a new epoch", () => {
+test("an undeleted volume returns to its last gateway, with a new attachment epoch", () => {
   const cluster = withDisk();
   const by = { brick: 2, boot: 1 };
   const attach = { type: "attach", uuid: disk, ...by, expectEpoch: 0, by } as const;
@@ -97,7 +97,7 @@ test("restoring a volume does not bring back access that was revoked meanwhile",
   assert.deepEqual(cluster.state.volumes.disk!.access, {}, "nobody, which is not everybody");
 });
 
-test("a restored volume keeps its persistent reservation, but not that of RESERVE(6)", () => {
+test("an undeleted volume keeps its persistent reservation, but not a RESERVE(6)", () => {
   const cluster = withDisk();
   const nexus = { initiatorPort: port, targetPort: 1 };
   const unit = () => cluster.state.units[disk]!;
@@ -165,7 +165,7 @@ test("the oldest deleted volume is destroyed early only if running bricks lack s
   assert.deepEqual(due(cluster.state, 600), [], "full bricks that are away may have space by now");
 });
 
-test("a shortage destroys nothing until it has lasted ten minutes, or blocks writes", () => {
+test("low space destroys deleted volumes only after ten minutes, or if writes are blocked", () => {
   const cluster = withDisk();
   cluster.ok(deletion(disk, keepDeletedMs));
   for (const number of [1, 2, 3]) fill(cluster, number, 950);
@@ -179,7 +179,7 @@ test("a shortage destroys nothing until it has lasted ten minutes, or blocks wri
   }
 });
 
-test("one full file system destroys nothing, although a volume wants a copy on every brick", () => {
+test("one full file system destroys no deleted volume while the other bricks take writes", () => {
   const cluster = withDisk(3);
   cluster.ok(deletion(disk, 1000));
   for (const number of [1, 2]) fill(cluster, number, 100);
@@ -191,7 +191,7 @@ test("one full file system destroys nothing, although a volume wants a copy on e
   assert.deepEqual(due(cluster.state, 600), [[disk, "space"]], "writes need both of the others");
 });
 
-test("after destroying a volume for space, the next waits for garbage collection", () => {
+test("after a deleted volume is destroyed for space, the next is spared until GC has run", () => {
   const cluster = withDisk();
   create(cluster, "disk1", 101);
   for (const volume of [disk, uuid(101)]) cluster.ok(deletion(volume, keepDeletedMs));
@@ -229,7 +229,7 @@ test("beyond the limit of deleted volumes, the oldest is destroyed", () => {
   assert.equal(kept.includes(disk), false);
 });
 
-test("a deleted volume's session is barred from a new volume of that name for a day", () => {
+test("a session of a deleted volume cannot reach a new volume of that name for a day", () => {
   const cluster = withDisk();
   cluster.ok({ type: "deleteVolume", uuid: disk, keepMs: 0, sessions: [port] });
   create(cluster, "disk", 101);
@@ -240,7 +240,7 @@ test("a deleted volume's session is barred from a new volume of that name for a 
   assert.equal(isKept("disk"), false);
 });
 
-test("a deleted volume's session is barred from a new volume at the same LUN", () => {
+test("a session of a deleted volume cannot reach a new volume at the same LUN", () => {
   const cluster = withDisk();
   cluster.ok({ type: "setInitiator", name: host, chap: null });
   cluster.ok({ type: "allowVolume", name: "disk", initiator: host, lun: 3 });
@@ -264,7 +264,7 @@ test("a volume cannot take a name that has the form of a uuid", () => {
   );
 });
 
-test("a renamed volume's session is barred from the next volume with the old name", () => {
+test("a session of a renamed volume cannot reach a new volume with the old name", () => {
   const cluster = withDisk();
   create(cluster, "next", 101);
   cluster.ok({ type: "renameVolume", uuid: disk, name: "old", sessions: [port] });
@@ -274,7 +274,7 @@ test("a renamed volume's session is barred from the next volume with the old nam
   assert.equal(isOrphaned(cluster.state, port, "old"), false);
 });
 
-test("a deleted volume's initiator is barred from its successor despite a new random ISID", () => {
+test("a new random ISID does not let a deleted volume's initiator reach its namesake", () => {
   const cluster = withDisk();
   const sessions = [`${host},i,0x80a1b2c30000`];
   cluster.ok({ type: "deleteVolume", uuid: disk, keepMs: 0, sessions });

@@ -36,20 +36,20 @@ import { takenName, volumesMax, withVolume } from "./volume-commands.ts";
 
 /** How long a deleted volume can be restored by default. */
 export const keepDeletedMs = 24 * 3_600_000;
-/** Most deleted volumes; beyond that the oldest are destroyed, to keep the cluster state small. */
+/** The most deleted volumes kept. Beyond this the oldest are destroyed, to keep the state small. */
 export const deletedMax = 1024;
-/** Most orphaned sessions over all volumes; the oldest are forgotten first. */
+/** The most iSCSI sessions of deleted or renamed volumes that are remembered, oldest out first. */
 export const orphansMax = 1024;
 
 const keepDeletedMsMax = 365 * 24 * 3_600_000;
-/** Most sessions that are remembered for one deleted volume. */
+/** The most iSCSI sessions that are remembered for one deleted volume. */
 export const orphansPerVolumeMax = 256;
 /** Why a deleted volume is destroyed: on request, after its retention time, or for free space. */
 const destroyReasons = ["asked", "expired", "space"] as const;
 const sessions = z.array(z.string().max(255)).max(orphansPerVolumeMax);
 
 export const deletionCommands = {
-  /** Takes the volume away from all hosts. */
+  /** Deletes the volume: hosts lose access to it, but it can be undeleted for `keepMs`. */
   deleteVolume: plainCommand(deleteVolume, {
     uuid: id128,
     /** How long the volume and its snapshots can be restored. 0 destroys it at once. */
@@ -57,7 +57,7 @@ export const deletionCommands = {
     /** The initiator ports that use the volume, and will try to reconnect. */
     sessions,
   }),
-  /** Renames the volume, and so its target. `sessions` is as in `deleteVolume`. */
+  /** Renames the volume and its iSCSI target. `sessions` lists the initiator ports that use it. */
   renameVolume: plainCommand(renameVolume, { uuid: id128, name: volumeName, sessions }),
   /** Undeletes a volume under this name. */
   restoreVolume: plainCommand(restoreVolume, { uuid: id128, name: volumeName }),
@@ -99,7 +99,7 @@ function snapshotsInTheWay(state: ClusterState, uuid: string, keepMs: number): s
   if (locked !== undefined) {
     return `its snapshot ${locked.name} cannot be deleted: ${lockText(state, locked)}`;
   }
-  // Snapshots that backup runs took are useless without the volume, so they do not count.
+  // Snapshots taken for backups are useless without the volume, so they do not block deletion.
   const wanted = snapshots.filter(({ name }) => !name.startsWith(backupPrefix));
   if (wanted.length === 0 || keepMs > 0) return null;
   return `it has ${counted(wanted.length, "snapshot")}, which would be destroyed with it; delete it without --now first, so that all can still be restored`;
@@ -180,7 +180,7 @@ function destroyVolume(state: ClusterState, { uuid, why }: CommandOf<"destroyVol
   return done({ ...after, spaceFreed: { atMs, epoch, markedMs: 0, count } });
 }
 
-/** The access list of a restored volume, without LUNs that were taken meanwhile. */
+/** The access list of an undeleted volume, without the LUNs that other volumes have taken since. */
 function accessOf(state: ClusterState, { access }: VolumeRecord): Pick<VolumeRecord, "access"> {
   const isTaken = (initiator: string, lun: number | null) =>
     lun !== null &&
@@ -262,8 +262,8 @@ export function withoutStaleOrphans(state: ClusterState, toMs: number): ClusterS
 
 /**
  * Whether the initiator port would mistake this volume for a deleted or renamed one that it was
- * using, because the name or the LUN is the same. `isByName` is false at the common target, where
- * initiators see no names.
+ * using, because the name or the LUN is the same. `isByName` is false at the cluster-wide target,
+ * where initiators see only LUNs.
  */
 export function isOrphaned(
   state: ClusterState,

@@ -46,7 +46,7 @@ export function brickEvents(
     events.push(onBrick(command.number, "log_damaged", text, "warning"));
   }
   if (wereAllOff(before, after, command)) {
-    // END cannot tell a power loss from an operator who stopped all bricks, so this is no warning.
+    // Only info, not a warning: END cannot tell a power loss from a deliberate shutdown.
     const text = "all bricks were off at once: the cluster has restarted";
     events.push({ severity: "info", kind: "cold_start", subject: "cluster", text });
   }
@@ -61,7 +61,7 @@ function linkEvents(before: ClusterState, after: ClusterState): EventDraft[] {
     const text = `bricks ${a} and ${b} cannot reach each other`;
     return { severity: "warning", kind: "link_broken", subject: "network", text };
   });
-  // A link also leaves the list when one of its ends goes down.
+  // A link also leaves the broken list when one of its bricks goes down. That is no recovery.
   const restored = onlyIn(were, are)
     .filter((pair) => pair.every((number) => isReachable(after.bricks[number])))
     .map(([a, b]): EventDraft => {
@@ -212,8 +212,8 @@ function isNewBoot(before: ClusterState, after: ClusterState, number: number): b
 }
 
 /**
- * Whether this command establishes that all bricks were off at once. The `unwitnessed` flags are
- * also cleared by a brick that kept running; see `afterPowerLoss` in unit-commands.ts.
+ * Whether this command establishes that all bricks were off at once, as opposed to one that shows
+ * that a brick kept running. Both clear `unwitnessed`; see `afterPowerLoss` in unit-commands.ts.
  */
 function wereAllOff(before: ClusterState, after: ClusterState, command: Command): boolean {
   if (command.type === "witness" || isInDoubt(Object.values(after.bricks))) return false;

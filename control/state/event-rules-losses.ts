@@ -42,7 +42,7 @@ function volumesWithLoss(state: ClusterState): string[] {
   );
   const lost = lostShards(state);
   if (branches.size + lost.length === 0) return [];
-  // A volume that was rolled back has snapshots in other branches than its present one.
+  // Also find volumes through their snapshots, which a rollback leaves in an older line of history.
   const uuids = new Set(
     state.snapshots.flatMap(({ volumes }) =>
       Object.keys(volumes).filter((uuid) => branches.has(volumes[uuid]!.branch)),

@@ -7,7 +7,7 @@ import { deletion, uuid } from "./testing/test-cluster.ts";
 
 const day = 24 * 3_600_000;
 
-test("manual snapshot actions are logged, and a rollback names its undo snapshot", () => {
+test("manual snapshot actions are logged, and a rollback's event lists its undo snapshot", () => {
   const cluster = new SnapshotScene();
   const id = uuid(1);
   cluster.ok({ type: "beginSnapshot", id, name: "monday", uuids: [red, green], by });

@@ -102,7 +102,7 @@ test("each step of a brick's life is logged, from joining to removal", () => {
   ]);
 });
 
-test("a lost log tail and a change of voters are logged", () => {
+test("a brick's truncated log and a change of Raft voters are logged as events", () => {
   const cluster = new TestCluster(2);
   const [restarted, cut] = said(cluster, announcement(2, 2, { cut: true }));
   assert.match(restarted!, /^brick_restarted/);
@@ -134,7 +134,7 @@ test("restarts are not logged as a cold start if another brick kept running", ()
   assert.equal(said(cluster, announcement(2, 2, { witnessed: true })).length, 1);
 });
 
-test("space thresholds are logged with hysteresis, and so is a full brick", () => {
+test("crossing a space threshold is logged with hysteresis, and a full brick is logged", () => {
   const cluster = new TestCluster(1);
   const space = (share: number, full: boolean): Command => {
     const usedBytes = Math.floor(share * 2 ** 30);
@@ -246,7 +246,7 @@ test("corrupt chunks and the progress of repair are logged", () => {
   assert.match(said(cluster, health(1, 0))[0]!, /found 1 damaged chunk:/);
 });
 
-test("a lost brick makes one event of each kind for all map shards together", () => {
+test("a lost brick logs one event per kind, not one per affected map shard", () => {
   const cluster = wholeCluster();
   assert.deepEqual(said(cluster, down(1, cluster)).slice(1), [
     "shards_short/warning: 4 map shards with fewer complete replicas up than wanted",
@@ -459,7 +459,7 @@ test("the event log is part of the replicated state, and survives Raft snapshots
   );
 });
 
-test("events that only a newer build knows are kept, and shown as they are", () => {
+test("events of kinds that only a newer build knows are kept and shown unchanged", () => {
   const init = {
     type: "initCluster",
     clusterId: uuid(9),
@@ -493,7 +493,7 @@ test("events that only a newer build knows are kept, and shown as they are", () 
   assert.equal(eventText(told[0]!), "3 comets seen from brick 1");
 });
 
-test("a retry makes no second event", () => {
+test("a retried command does not log its event twice", () => {
   const init = {
     type: "initCluster",
     clusterId: uuid(9),

@@ -66,7 +66,7 @@ test("similar events about several shards are merged, under a new sequence numbe
   assert.equal(other.records.length, 3);
 });
 
-test("an event is not merged with one that began ten seconds earlier", () => {
+test("a series of similar events is merged into one for at most ten seconds", () => {
   let log = emptyEventLog;
   for (let ms = 0; ms <= 12_000; ms += 1000) log = withEvents(log, [led(1)], at(ms));
   assert.deepEqual(

@@ -6,7 +6,7 @@ import type { EventKind } from "./event-kinds.ts";
  * shows the same and a restart loses nothing. No decision depends on it.
  */
 export interface EventLog {
-  /** The sequence of the next event; the first is 1. */
+  /** The sequence number of the next event; the first is 1. */
   readonly next: number;
   readonly records: readonly EventRecord[];
 }
@@ -16,23 +16,21 @@ export const severities = ["info", "warning", "critical"] as const;
 export type Severity = (typeof severities)[number];
 
 export interface EventRecord {
-  /** Grows with each event. An event that absorbs a similar one gets a new number. */
+  /** The event's sequence number. It gets a new one when a similar event is merged into it. */
   readonly sequence: number;
   /** Cluster time and the leader's wall clock. `wallMs` is 0 if unknown. */
   readonly clusterMs: number;
   readonly wallMs: number;
   readonly severity: Severity;
-  /** For programs: `brick_down`, `volume_created`, ... (event-kinds.ts). */
+  /** The machine-readable kind, such as `brick_down` or `volume_created` (event-kinds.ts). */
   readonly kind: string;
-  /** "brick 2", "volume disk0", "cluster". */
+  /** What the event is about, such as "brick 2", "volume disk0" or "cluster". */
   readonly subject: string;
-  /** The message. If `gathered` is set, it continues a phrase such as "17 map shards". */
+  /** The message. For merged events it follows a count and noun, such as "17 map shards". */
   readonly text: string;
   /** Who caused the event, and from where. Absent if END itself or a host did. */
   readonly by?: string;
-  /**
-   * Set if similar events were merged: their count, its noun ("map shard"), and the first's time.
-   */
+  /** Set if similar events were merged: how many, of what ("map shard"), and when the first was. */
   readonly gathered?: { readonly count: number; readonly noun: string; readonly sinceMs: number };
 }
 
@@ -78,7 +76,7 @@ export function withEvents(
   return { next, records: records.slice(-eventsMax) };
 }
 
-/** Removes the similar event that the new one absorbs, if there is one. */
+/** Removes an earlier, similar event from `records`, so that the new one can replace it. */
 function gather(
   records: EventRecord[],
   record: EventRecord,
@@ -91,12 +89,12 @@ function gather(
   return { count: known.count + count, noun, sinceMs: known.sinceMs };
 }
 
-/** Events after a sequence, oldest first. */
+/** The events with a sequence number above `since`, oldest first. */
 export function eventsSince(log: EventLog, since: number): readonly EventRecord[] {
   return log.records.filter(({ sequence }) => sequence > since);
 }
 
-/** The whole sentence: "17 map shards led by brick 3 now, because brick 2 is down". */
+/** The event's full message. Merged events begin with their count, such as "17 map shards". */
 export function eventText({ text, gathered }: EventRecord): string {
   if (gathered === undefined) return text;
   return `${counted(gathered.count, gathered.noun)} ${text}`;

@@ -18,12 +18,12 @@ import {
 } from "./command-row.ts";
 
 /**
- * The lost voters may have committed a few commands that no survivor's log has, and acted on them.
- * The survivors' map replicas and keyrings may then hold numbers that this state would assign
- * again. So each such counter jumps further than it can grow within a lease.
+ * How far a forced quorum advances the id counters. The lost voters may have assigned ids that no
+ * survivor's Raft log has, but that map replicas and keyrings already use. The jump exceeds what a
+ * counter can grow within one lease, so no id is assigned twice.
  */
 const counterLeap = 1024;
-/** There are only 65,535 key domains. */
+/** The key counter jumps less than the others, because there are only 65,535 key numbers. */
 const keyDomainLeap = 64;
 
 export const forceCommands = {
@@ -51,7 +51,7 @@ function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">):
   return done({
     ...after,
     brickNumberNext: Math.max(brickNumberNext, ...left.map((number) => number + 1)),
-    // A shard may have fenced these attachments already.
+    // Drop all attachments: shards may have seen newer ones that only the lost voters recorded.
     attachments: {},
     attachmentEpochNext: attachmentEpochNext + counterLeap,
     branchNext: branchNext + counterLeap,

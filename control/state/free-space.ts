@@ -12,16 +12,16 @@ import { freeBytesOf } from "../../brick/cluster/space-pressure.ts";
 
 /** Below this fraction of free space, a brick cannot afford to keep deleted volumes. */
 const freeShareMin = 1 / 10;
-/** Journals and the snapshots of finished backups are trimmed earlier, long before writes fail. */
+/** Below this higher free fraction, journals are shortened and old backup snapshots deleted. */
 export const earlyFreeShareMin = 1.5 * freeShareMin;
 /**
  * A shortage must last this long before a deleted volume is destroyed, unless writes are blocked.
  */
 const shortageMsMin = 10 * 60_000;
-/** The same as the command line's default for new volumes. */
+/** The copy count assumed if there are no volumes. It matches the command line's default. */
 const copiesDefault = 2;
 
-/** The number of copies that most volumes keep. The cluster's free space is stated for it. */
+/** The copy count that most volumes have. The cluster's free space is reported for that count. */
 export function usualCopies(volumes: readonly { readonly copies: number }[]): number {
   const counts = new Map<number, number>();
   for (const { copies } of volumes) counts.set(copies, (counts.get(copies) ?? 0) + 1);
@@ -30,10 +30,10 @@ export function usualCopies(volumes: readonly { readonly copies: number }[]): nu
 }
 
 /**
- * Whether fewer bricks than a write needs have this fraction of their capacity free. A down brick
- * counts by its last report, so that a reboot destroys nothing. Down bricks alone never cause a
- * shortage, because they may return with free space. A brick that is excluded because its file
- * system is full does not count, since writes continue without it.
+ * Whether too few bricks for a write have `freeShare` of their capacity free. A down brick is
+ * judged by its last report, so that a reboot destroys nothing. Down bricks alone never cause a
+ * shortage, because they may return with free space. A brick whose file system is full is ignored,
+ * since writes continue without it.
  */
 export function isShortOfSpace(state: ClusterState, freeShare = freeShareMin): boolean {
   const lasting = Object.values(state.bricks).filter((brick) => isLasting(brick));
@@ -48,9 +48,9 @@ export function isShortOfSpace(state: ClusterState, freeShare = freeShareMin): b
 }
 
 /**
- * Whether a shortage that began at `sinceMs` is real. After a restart or a shard handover, bricks
- * appear fuller than they are until they have recounted their garbage. Bricks that are still full
- * after searching for garbage are believed at once, because hosts are blocked.
+ * Whether a space shortage that began at `sinceMs` is real. After a restart or a shard handover,
+ * bricks appear fuller than they are until they have recounted their garbage. If they are still
+ * full after searching for garbage, the shortage is certain at once, because writes are blocked.
  */
 export function isShortageCertain(state: ClusterState, sinceMs: number, nowMs: number): boolean {
   return nowMs - sinceMs >= shortageMsMin || areBricksFull(state, replicasWanted(state));

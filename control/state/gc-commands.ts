@@ -16,9 +16,8 @@ export const gcCommands = {
 type CommandOf<Type> = CommandIn<typeof gcCommands, Type>;
 
 /**
- * The previous epoch must be marked. A steady brick has been up without interruption since some
- * epoch. Steady bricks keep that epoch, and the other bricks that are up become steady with this
- * one.
+ * Starts a GC epoch, provided that marking in the previous one has finished. For each brick that is
+ * up, `steady` records the epoch since which it has been up without interruption.
  */
 function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): Applied {
   const { marked } = state.gc;
@@ -39,8 +38,8 @@ function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): Applied
 }
 
 /**
- * A brick that was down during marking may have missed marks. It is no longer steady, and does not
- * sweep.
+ * Ends a GC epoch's marking. A brick that was down meanwhile may not know all of its live chunks,
+ * so it is dropped from `steady` and does not sweep.
  */
 function finishGc(state: ClusterState, { epoch }: CommandOf<"finishGc">): Applied {
   const { begunMs, steady, marked } = state.gc;

@@ -7,7 +7,7 @@ import { withSpareUsed } from "./growth.ts";
 export const growthCommands = {
   /** Puts a spare into service although no brick was lost. */
   useSpare: plainCommand(useSpare, { number: brickNumber }),
-  /** Rebalancing has given the brick its share of the data. */
+  /** Records that rebalancing has moved a fair share of the data to the brick. */
   brickGrown: leaderCommand(brickGrown, { number: brickNumber }),
   setRebalance: plainCommand(setRebalance, { mode: z.enum(rebalanceModes) }),
 };

@@ -38,7 +38,7 @@ function brick(cluster: TestCluster, number: number): BrickRecord {
   return cluster.state.bricks[number]!;
 }
 
-test("a brick that joins a cluster with data is rebalanced until it has its share", () => {
+test("a brick that joins a cluster with data receives data until it is about as full", () => {
   const cluster = clusterUsed(3, 0.5);
   const number = join(cluster);
   assert.equal(brick(cluster, number).growing, true);
@@ -97,7 +97,7 @@ test("a lost brick is replaced by one spare, preferably from its own failure dom
   // Removing the failed brick afterwards does not count as a second loss.
   cluster.ok({ type: "removeBrick", number: lost, drained: false, force: true });
   assert.equal(brick(cluster, spares[0]!).spare, true);
-  // The loss of a spare uses no other spare.
+  // Losing a spare does not activate another spare.
   cluster.ok({ type: "brickDown", number: spares[0]!, boot: brick(cluster, spares[0]!).boot });
   cluster.ok({ type: "brickFailed", number: spares[0]! });
   assert.equal(brick(cluster, spares[2]!).spare, true);

@@ -14,10 +14,10 @@ import { isLasting } from "../../brick/cluster/placement.ts";
  * move no data.
  */
 
-/** A brick has its share when its used fraction is at most this far below the others' average. */
+/** Rebalancing stops once a brick's used fraction is within this of the others' average. */
 const balancedShare = 1 / 20;
 
-/** How many bytes the brick must use to have its share. */
+/** The used bytes at which rebalancing onto this brick is complete. */
 export function shareBytesOf(state: ClusterState, brick: BrickRecord): number {
   const others = Object.values(state.bricks).filter(
     (other) => isLasting(other) && other.number !== brick.number,
@@ -29,7 +29,7 @@ function isBelowShare(state: ClusterState, brick: BrickRecord): boolean {
   return brick.usedBytes < shareBytesOf(state, brick);
 }
 
-/** Marks a brick that enters service as `growing` if it has less than its share. */
+/** Marks a brick that enters service as a rebalancing target if it is emptier than the others. */
 export function withGrowth(state: ClusterState, brick: BrickRecord): BrickRecord {
   return { ...brick, growing: !brick.spare && isBelowShare(state, brick) };
 }
@@ -53,7 +53,7 @@ export function withSpareUsed(state: ClusterState, spare: BrickRecord): ClusterS
   return { ...state, bricks: { ...state.bricks, [used.number]: used } };
 }
 
-/** Growing bricks that have their share by now, or are full. */
+/** The rebalancing targets that need no more data, because they are balanced or full. */
 export function grownBricks(state: ClusterState): BrickRecord[] {
   return Object.values(state.bricks).filter(
     (brick) => brick.growing && (brick.full || (isReachable(brick) && !isBelowShare(state, brick))),

@@ -128,8 +128,8 @@ function linesWith(
 }
 
 /**
- * Applies retention to the journal. A recovery point stands for the volume's content until the next
- * one, so the newest is always kept, and so is the last one before the window.
+ * Applies retention to the journal. A recovery point represents the volume until the next one, so
+ * the newest is always kept, and so is the last one before the retention period.
  */
 export function thinned(
   journal: JournalRecord,
@@ -158,9 +158,7 @@ export function thinned(
   return { ...journal, lines: lines.toReversed() };
 }
 
-/**
- * Whether the recovery point is old enough to be thinned, and shares its slot with the next one.
- */
+/** Whether thinning drops this recovery point, because the next is in the same time interval. */
 function isSameSlot(recoveryPoint: RecoveryPoint, next: RecoveryPoint, nowS: number): boolean {
   const slotS = thinning.find(({ ageS }) => nowS - recoveryPoint.clusterS > ageS)?.slotS;
   if (slotS === undefined) return false;

@@ -39,7 +39,7 @@ function started(): TestCluster {
   return cluster;
 }
 
-test("a key domain is assigned once, and a volume takes only the key reserved for it", () => {
+test("a key number is never reused, and a volume can take only the key reserved for it", () => {
   const cluster = started();
   assert.equal(cluster.ok(reserve()), 1);
   assert.equal(cluster.ok(reserve("cd".repeat(16))), 2);
@@ -53,7 +53,7 @@ test("a key domain is assigned once, and a volume takes only the key reserved fo
   assert.equal(cluster.ok(reserve()), 3);
 });
 
-test("expired and destroyed keys are retired, but unassigned key domains are not", () => {
+test("expired and destroyed keys are retired, but never-assigned key numbers are not", () => {
   const cluster = started();
   cluster.ok(reserve());
   cluster.ok(reserve("cd".repeat(16)));
@@ -103,14 +103,14 @@ test("a cryptographic erase of an unencrypted volume changes nothing", () => {
   assert.equal("keyDomain" in cluster.state.volumes["disk-ab"]!, false);
 });
 
-test("reserving a key is refused once all key domains are used", () => {
+test("reserving an encryption key is refused once all key numbers are used", () => {
   const cluster = started();
   cluster.state = { ...cluster.state, keyDomainNext: keyDomainMax };
   assert.equal(cluster.ok(reserve()), keyDomainMax);
   assert.equal(cluster.refused(reserve()), "limit");
 });
 
-test("a new key must reach a majority of bricks, and at least one brick per copy", () => {
+test("a new key must be stored on a majority of bricks, and on as many as there are copies", () => {
   const needed = [1, 2, 3, 4, 5, 7].map((count) => keepersNeeded(count, 2));
   assert.deepEqual(needed, [1, 2, 2, 3, 3, 4]);
   assert.equal(keepersNeeded(5, 4), 4);

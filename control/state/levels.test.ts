@@ -45,7 +45,7 @@ test("the feature level rises once every brick has reported support for the next
   assert.equal(cluster.refused(raise), "stale");
 });
 
-test("a down brick holds the feature level back until it is declared lost", () => {
+test("a brick that is down blocks a feature level upgrade until it is declared lost", () => {
   const { say, next, cluster } = scene();
   for (const number of [1, 2, 3]) say(number, 2);
   cluster.down(3);

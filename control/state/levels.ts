@@ -36,9 +36,9 @@ interface HeardLevels {
 }
 
 /**
- * Raises the level once every brick that is not failed or removed has reported to this leader,
- * under its current boot, that it supports the next one. A brick that is restarted with an older
- * build right afterwards stops at this command.
+ * The command to raise the cluster's feature level, once every brick that is not failed or removed
+ * has reported since its last start that it supports the next one. A brick that is downgraded right
+ * afterwards stops when it reaches this command.
  */
 export function levelCommand(
   { heard }: HeardLevels,

@@ -16,7 +16,7 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import { type CommandIn, leaderCommand, plainCommand } from "./command-row.ts";
 import { chainBricks, liveMembers } from "./shard-commands.ts";
 
-/** A power loss may leave every replica of a shard damaged. The shard recovers within this time. */
+/** The time allowed for a shard to recover, as after a power loss that damaged all its replicas. */
 const recoveryMsMax = 60_000;
 
 const counter = z.int().min(0);
@@ -37,7 +37,7 @@ const branchLoss = z.object({
 
 /** Commands about lost data (brick/cluster/loss-records.ts). */
 export const lossCommands = {
-  /** The result of a primary's audit. `loss` is null if nothing is lost. */
+  /** Records the result of a primary's scan for lost chunks. `loss` is null if it found none. */
   noteAudit: plainCommand(noteAudit, {
     shard: counter,
     view: counter,
@@ -50,9 +50,9 @@ export const lossCommands = {
       })
       .nullable(),
   }),
-  /** Restarts an unrecoverable shard empty, once no volume uses it. */
+  /** Resets an unrecoverable shard to empty, once no volume uses it. */
   restartShard: leaderCommand(restartShard, { shard: counter }),
-  /** A chunk may be lost: every shard is to be audited. */
+  /** Requests a scan of every shard for lost chunks, because a chunk may have been lost. */
   beginAudit: plainCommand(beginAudit, {}),
 };
 type CommandOf<Type> = CommandIn<typeof lossCommands, Type>;
@@ -87,9 +87,9 @@ function withAudited(state: ClusterState, shard: number, round: number, loss: Sh
 }
 
 /**
- * Whether a shard has no complete replica, and waiting for a brick cannot help: each of its bricks
- * is either gone permanently, or up but damaged or incomplete. Their replicas may or may not
- * suffice.
+ * Whether a shard has no complete replica, and waiting cannot help: each of its bricks is either
+ * gone permanently, or up but damaged or incomplete. Recovery from those replicas may still
+ * succeed.
  */
 export function isShardLost(state: ClusterState, shard: ShardRecord): boolean {
   if (liveMembers(state, shard).length > 0) return false;
@@ -99,7 +99,7 @@ export function isShardLost(state: ClusterState, shard: ShardRecord): boolean {
   return left.length < bricks.length || state.clusterTimeMs - shard.shortSinceMs > recoveryMsMax;
 }
 
-/** Commands to restart lost shards. `restartShard` refuses those that are still in use. */
+/** Commands that reset unrecoverable shards to empty. They are refused for shards still in use. */
 export function restartsDue(state: ClusterState): CommandOf<"restartShard">[] {
   return [...state.shards.keys()]
     .filter((shard) => isShardLost(state, state.shards[shard]!))
@@ -107,8 +107,8 @@ export function restartsDue(state: ClusterState): CommandOf<"restartShard">[] {
 }
 
 /**
- * A lost shard would block garbage collection and repair forever. It must not restart empty while a
- * volume uses it, because the volume's lost data would read as zeros.
+ * Resets an unrecoverable shard to empty, or it would block GC and repair forever. This is refused
+ * while a volume uses the shard, because the volume's lost data would read as zeros.
  */
 function restartShard(state: ClusterState, { shard }: CommandOf<"restartShard">): Applied {
   const old = state.shards[shard];

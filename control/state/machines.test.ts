@@ -6,7 +6,7 @@ import type { Command } from "./commands.ts";
 import { machineFacts, withLayout } from "./testing/machine-layout.ts";
 import { announcement, TestCluster } from "./testing/test-cluster.ts";
 
-/** Starts bricks, each given as [number, host name, kernel]. Returns which share a machine. */
+/** Starts bricks given as [number, host name, kernel boot id], and returns their grouping. */
 function start(cluster: TestCluster, ...starts: [number, string, string][]): string {
   for (const [number, name, kernel] of starts) {
     const boot = cluster.state.bricks[number]!.boot + 1;
@@ -26,7 +26,7 @@ function twoMachines(): TestCluster {
   return cluster;
 }
 
-test("cloned virtual machines with one name are two machines, and are told apart", () => {
+test("cloned virtual machines with the same host name are treated as two machines", () => {
   const cluster = new TestCluster(3, 1);
   assert.equal(start(cluster, [1, "vm", "x"], [2, "vm", "x"], [3, "vm", "y"]), "12 3");
   assert.equal(start(cluster, [3, "vm", "y2"], [1, "vm", "x2"], [2, "vm", "x2"]), "12 3");
@@ -46,12 +46,12 @@ test("renaming a machine keeps its bricks in one failure domain", () => {
   assert.equal(start(cluster, [2, "new", "a2"], [1, "new", "a2"]), "12 34");
 });
 
-test("a disk that is moved belongs to its new machine", () => {
+test("a brick whose disk is moved to another machine belongs to that machine", () => {
   assert.equal(start(twoMachines(), [2, "b", "b1"]), "1 234");
   assert.equal(start(twoMachines(), [2, "c", "c1"]), "1 2 34");
 });
 
-test("the failure domain is the widest of rack, machine and brick that splits the cluster", () => {
+test("failure domains are racks if there are several, else machines, else single bricks", () => {
   const { state } = new TestCluster(4, 1);
   const domains = (machines: string, racks = "") =>
     groupsText({ state: withLayout(state, machines, racks) });

@@ -42,7 +42,7 @@ test("removing a brick unpins its volumes, including deleted ones", () => {
   assert.equal(cluster.state.deleted[red]!.pin, undefined);
 });
 
-test("a pinned copy includes the volume's snapshots, and what a clone reads of its origin", () => {
+test("a pinned copy includes the volume's snapshots, and data inherited by a clone", () => {
   const cluster = new SnapshotScene();
   const first = cluster.take("first", [red]);
   const { branch, generation } = cluster.pointOf(first, red);

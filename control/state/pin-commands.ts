@@ -16,8 +16,8 @@ import { volumeName } from "./values.ts";
 import { unknownVolume, withNewPlacement } from "./volume-commands.ts";
 
 /**
- * Volumes share the shards of the address map, and a shard has a replica on each brick to which one
- * of its volumes is pinned. More replicas would make small writes slow.
+ * The most bricks that the volumes sharing one map shard may be pinned to. Each such brick holds a
+ * replica of the shard, and more replicas would make small writes slow.
  */
 export const pinsPerShardMax = 8;
 

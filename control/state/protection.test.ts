@@ -12,12 +12,12 @@ function copiesOf({ state }: SnapshotScene, name = "red"): number[] {
   return [copies, copiesMade];
 }
 
-test("a volume counts as having its new copies only once they are made", () => {
+test("a raised copy count is recorded as reached only once the copies exist", () => {
   const cluster = new SnapshotScene();
   cluster.ok(protect(3));
   assert.deepEqual(copiesOf(cluster), [3, 2]);
   assert.equal(cluster.refused(protect(3)), "no_change");
-  // The late `copiesMade` below refers to the previous setting.
+  // The count is raised again, so a late `copiesMade` for 3 copies must be refused.
   cluster.ok(protect(4));
   assert.equal(cluster.refused({ type: "copiesMade", uuid: red, copies: 3 }), "no_change");
   assert.deepEqual(copiesOf(cluster), [4, 2]);
@@ -38,7 +38,7 @@ test("snapshots of the volume get as many copies as it does", () => {
     cluster.ok({ type: "rollbackVolume", uuid: red, to: cluster.pointOf(first, red), undo });
   };
   rollBack("second");
-  // The volume leaves this branch: only the snapshot that was taken before still reads it.
+  // After the next rollback, only the undo snapshot still reads this line of the volume's history.
   const { branch } = cluster.state.volumes.red!;
   rollBack("third");
   const branches = new Branches();

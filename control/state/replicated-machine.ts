@@ -19,14 +19,14 @@ export interface ReplicatedMachine {
 }
 
 interface RememberedResults {
-  /** Submissions of older boots are refused, because no process waits for them. */
+  /** The submitter's newest boot number. Commands from its earlier boots are refused. */
   readonly boot: number;
-  /** Results below this sequence have been received. */
+  /** The submitter has received all results below this sequence number, so they are dropped. */
   readonly settled: number;
   readonly results: { readonly [sequence: string]: CommandResult };
 }
 
-/** A submitter's sequences in flight lie within this window, which bounds the results kept. */
+/** The widest span of one brick's in-flight sequence numbers. It bounds the cached results. */
 export const submitWindowMax = 256;
 const snapshotVersion = 1;
 
@@ -65,7 +65,7 @@ export function applyEnvelope(
   };
 }
 
-/** Results of bricks that the cluster has forgotten are dropped. */
+/** Drops the cached results of bricks that are no longer in the cluster state. */
 function ofKnownBricks(
   remembered: ReplicatedMachine["remembered"],
   state: ClusterState,
@@ -100,7 +100,7 @@ function withNoted(
   return { ...machine, events };
 }
 
-/** Returns the result if this submission is a retry or is refused, else the submitter's results. */
+/** Looks up a command id. Returns the answer for a retry or a stale id, else the brick's cache. */
 function remembered(
   machine: ReplicatedMachine,
   id: CommandId,

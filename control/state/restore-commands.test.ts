@@ -20,7 +20,7 @@ function begin(): SnapshotScene {
 const note = (doneBytes: number, epoch = 1, fault = "") =>
   ({ type: "noteRestore", uuid: volume, epoch, doneBytes, fault }) as const;
 
-test("restored data has its own branch, which stays readable after the restore", () => {
+test("data restored from a backup has its own map branch, which outlives the restore", () => {
   const cluster = begin();
   const branches = new Branches();
   const { branch, origins, family, restore } = cluster.state.volumes.restored!;

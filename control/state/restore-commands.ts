@@ -19,10 +19,10 @@ export const restoreCommands = {
 type CommandOf<Type> = CommandIn<typeof restoreCommands, Type>;
 
 /**
- * The restore is complete once all data has arrived.
+ * Records a restore's progress, and completes it once all data has arrived.
  *
- * A gateway with a stale attachment is refused. Its successor may have looked up a grain before the
- * old gateway's last data arrived there, and would read that grain as zeros from then on.
+ * A replaced gateway's report is refused. The new gateway may have looked up a grain before the old
+ * one's last data arrived there, and would then read that grain as zeros for good.
  */
 function noteRestore(state: ClusterState, command: CommandOf<"noteRestore">): Applied {
   const { uuid, epoch, doneBytes, fault } = command;

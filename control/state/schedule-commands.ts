@@ -36,7 +36,7 @@ function setSchedule(state: ClusterState, command: CommandOf<"setSchedule">): Ap
   }
   const others = withoutVolumes(state.schedules, uuids);
   if (keep === null) return done({ ...state, schedules: others });
-  // The volumes had no common snapshot yet, so the first one is due at once.
+  // A schedule for a new set of volumes has never run (0), so its first snapshot is due at once.
   const takenMs = isDeepStrictEqual(known?.uuids, uuids) ? known!.takenMs : 0;
   const schedule = { uuids, keep, setMs: state.wallTimeMs, takenMs };
   return done({ ...state, schedules: [...others, schedule] });

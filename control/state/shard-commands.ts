@@ -17,12 +17,12 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import { brickNumber, type CommandIn, counter, leaderCommand } from "./command-row.ts";
 
 /**
- * A shard's chain lists its earlier views, whose replicas recovery may need. Beyond this length the
- * second oldest is dropped. Recovery may then find a gap in the log, and waits; it never skips one.
+ * The most earlier views that a shard remembers for recovery (its `chain`). Beyond this, the second
+ * oldest is dropped. Recovery may then find a gap in the log; it waits, and never skips the gap.
  */
 export const chainViewsMax = 16;
 
-/** Replicas of a shard in one view, candidates included. */
+/** The most replicas of a shard in one view, including those still catching up. */
 export const replicasMax = 16;
 const replicas = z.array(brickNumber).max(replicasMax);
 
@@ -35,11 +35,11 @@ export const shardCommands = {
     members: replicas,
     candidates: replicas,
     transfer: z.boolean(),
-    /** The candidates that reported in view `expect` that they have caught up. */
+    /** The new replicas that reported in view `expect` that they have caught up. */
     completed: replicas,
-    /** The old primary is up, and reported that it no longer answers in view `expect`. */
+    /** True if the old primary is up, and reported that it has stopped serving view `expect`. */
     released: z.boolean(),
-    /** The primary has durably stored the merged log of the earlier views, under the new view. */
+    /** True if this ends a recovery: the new primary has durably merged the earlier views' logs. */
     recovery: z.boolean(),
   }),
   setTransfer: leaderCommand(setTransfer, { shard: counter, view: counter, transfer: z.boolean() }),
@@ -73,12 +73,12 @@ export function isDamaged(shard: ShardRecord, number: BrickNumber): boolean {
   return shard.damaged.includes(number);
 }
 
-/** Whether the brick is in the shard's current view or in its chain of earlier views. */
+/** Whether the brick has a replica in the shard's current view or in a remembered earlier one. */
 export function holdsReplica(shard: ShardRecord, number: BrickNumber): boolean {
   return inView(shard, number) || shard.chain.some((view) => inView(view, number));
 }
 
-/** Every brick of the present view and of the chain before it, each once, sorted. */
+/** All bricks in the shard's current view and its remembered earlier views, sorted and unique. */
 export function chainBricks(shard: ShardRecord): BrickNumber[] {
   const bricks = new Set<BrickNumber>();
   for (const view of [...shard.chain, shard]) {
@@ -98,7 +98,7 @@ export function withInterruption(shard: ShardRecord, downBrick: BrickNumber): Sh
   return { ...shard, interrupted: true };
 }
 
-/** Starts, keeps or clears `shortSinceMs` of every shard. */
+/** Updates each shard's `shortSinceMs`, the time since which it has been under-replicated. */
 export function withShortage(state: ClusterState): ClusterState {
   const wanted = replicasNow(state);
   let changed = false;
@@ -198,7 +198,7 @@ function wrongReplicas(state: ClusterState, command: CommandOf<"changeView">): s
   return null;
 }
 
-/** Validates an ordinary view change, in which a complete replica carries over. */
+/** Validates an ordinary view change, in which an up-to-date replica stays in the view. */
 function wrongStep(
   state: ClusterState,
   shard: ShardRecord,
@@ -245,8 +245,8 @@ function wrongRecovery(
 }
 
 /**
- * The chain of earlier views for a new view. It is empty if the new view is fully replicated.
- * Otherwise the current view is appended, and views that are redundant for recovery are dropped.
+ * The earlier views that recovery may need after this view change. None if the new view is fully
+ * replicated. Otherwise the current view is appended, and redundant views are dropped.
  */
 function nextChain(shard: ShardRecord, next: ShardView, wanted: number): readonly ShardView[] {
   if (next.candidates.length === 0 && next.members.length >= wanted) return [];
@@ -258,8 +258,8 @@ function nextChain(shard: ShardRecord, next: ShardView, wanted: number): readonl
 }
 
 /**
- * The bricks with pinned copies that are not complete in the new view, and may return with stale
- * records, so that the shard must keep tombstones. A non-empty chain already ensures that.
+ * The pinned bricks that drop out of the view but may return with stale records, so the shard must
+ * keep tombstones for them. None is added while a non-empty `chain` ensures that anyway.
  */
 function awaitedAfter(
   state: ClusterState,
@@ -288,8 +288,8 @@ export function awaitsInVain(state: ClusterState, number: number): boolean {
 }
 
 /**
- * A view is redundant if each of its replicas is also in another view, and it contains all replicas
- * of some other view, whose reports therefore cover it. The oldest view is always kept.
+ * Drops earlier views that recovery does not need: all their replicas are also in other views, and
+ * they include every replica of some other view. The oldest view is always kept.
  */
 function withoutRedundant(chain: readonly ShardView[], next: ShardView): ShardView[] {
   const kept = [...chain];

@@ -7,7 +7,7 @@ import { deletion, uuid } from "./testing/test-cluster.ts";
 
 const day = 24 * 3_600_000;
 
-test("all volumes of a snapshot start one new generation, and `endSnapshot` commits it", () => {
+test("a group snapshot gives its volumes one generation, and `endSnapshot` commits it", () => {
   const cluster = new SnapshotScene();
   cluster.take("monday", [red]);
   const id = cluster.begin("tuesday", [red, green]);
@@ -66,7 +66,7 @@ test("a pending snapshot is aborted when its brick restarts, or after a timeout"
   assert.equal(abandoned().length, 1);
 });
 
-test("snapshot names are unique within a volume, and the schedules' prefix is reserved", () => {
+test("snapshot names are unique per volume, and the prefix of scheduled ones is reserved", () => {
   const cluster = new SnapshotScene();
   cluster.take("monday", [red]);
   cluster.take("monday", [green]);

@@ -37,10 +37,10 @@ import { backupPrefix, scheduledPrefix, snapshotName } from "./values.ts";
  * snapshot.
  */
 
-/** A snapshot of several volumes counts once for each of them. */
+/** The most snapshots in the cluster. A snapshot of several volumes counts once per volume. */
 const snapshotsMax = 65_536;
 export const snapshotsPerVolumeMax = 1024;
-/** Longer locks are refused, because a wrong clock could make them last forever. */
+/** The longest snapshot lock. Without a limit, a wrong clock could lock a snapshot forever. */
 const lockMsMax = 10 * 366 * 24 * 3_600_000;
 /** A snapshot that is still pending after this time is aborted. */
 const cutMsMax = 60_000;
@@ -49,28 +49,28 @@ const lockSlackMs = 60_000;
 
 export const snapshotCommands = {
   /**
-   * Starts a snapshot of the volumes under one new generation, which it returns. It is idempotent
-   * by id, except that a pending snapshot starts again with another generation.
+   * Starts a snapshot, and returns its generation (the counter that snapshots advance). It is
+   * idempotent by id, except that a pending snapshot restarts with a new generation.
    */
   beginSnapshot: addingCommand(beginSnapshot, {
     id: id128,
-    /** "" for a recovery point. */
+    /** The snapshot's name, or "" for a journal's recovery point. */
     name: snapshotName.or(z.literal("")),
     /** Absent means "named": a snapshot that a user took. */
     kind: z.enum(snapshotKinds).optional(),
     uuids,
     by: asker,
   }),
-  /** All shards have started the new generation at one point in time. If not `ok`, it aborts. */
+  /** Commits a pending snapshot if all shards took it at one instant (`ok`), and else aborts it. */
   endSnapshot: plainCommand(endSnapshot, {
     id: id128,
-    /** The generation of the attempt to end. Absent means the latest attempt. */
+    /** Identifies which attempt at the snapshot to end. If absent, it is the latest attempt. */
     generation: counter.optional(),
     ok: z.boolean(),
   }),
   deleteSnapshots: plainCommand(deleteSnapshots, {
     ids: z.array(id128).min(1).max(snapshotIdsMax).readonly(),
-    /** On request, by the schedule's retention rule, or for free space. */
+    /** Why they are deleted: on request, by a schedule's retention rule, or to free space. */
     why: z.enum(["asked", "expired", "space"]),
   }),
   /** Forbids deleting the snapshot before `untilMs` on the leader's wall clock (ms since 1970). */
@@ -97,7 +97,7 @@ function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">)
     if (known.by.brick !== by.brick || known.by.boot !== by.boot) {
       return refused("not_now", `brick ${known.by.brick} is taking it`);
     }
-    // Some shards may already have started that generation, so the retry needs a new one.
+    // A retry needs a new generation number, as some shards may already be using the old one.
     const { [id]: _given, ...cuts } = state.cuts;
     const { state: begun, result } = beginSnapshot({ ...state, cuts }, command);
     return { state: result.ok ? begun : state, result };
@@ -250,7 +250,7 @@ export function abandonedSnapshots(state: ClusterState, nowMs: number): CommandO
   return Object.values(state.cuts)
     .filter(({ by, begunMs }) => !isHeld(state, by) || nowMs - begunMs >= cutMsMax)
     .map(({ id, volumes }) => {
-      // Name the generation, because a retry under this id may have started since.
+      // Pass the generation, so that a newer attempt under the same id is not aborted by mistake.
       const [{ generation }] = Object.values(volumes) as [SnapshotVolume];
       return { type: "endSnapshot", id, generation, ok: false };
     });

@@ -2,7 +2,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { SnapshotHistory, type Step, stepKinds } from "./testing/snapshot-history.ts";
 
-/** The number of histories that `npm test` tries; COMMAND_RUNS=100000 tries more. */
+/** The number of random command sequences to test. Set COMMAND_RUNS=100000 for more. */
 const runs = Number(process.env.COMMAND_RUNS ?? 200);
 
 const step: fc.Arbitrary<Step> = fc.record({

@@ -5,7 +5,7 @@ import { type KeepRule, schedulePeriods } from "../../brick/cluster/keep-rule.ts
 
 /** Schemas and limits for snapshots, schedules and journals. */
 
-/** The most volumes in one snapshot. All delay their responses until the last has switched. */
+/** The most volumes in one snapshot, as all their I/O replies wait for the slowest volume. */
 export const snapshotVolumesMax = 64;
 /** The most snapshots that one command may delete. */
 export const snapshotIdsMax = 1024;

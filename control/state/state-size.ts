@@ -11,10 +11,10 @@ import { type Command, commandBytesMax } from "./commands.ts";
  * reserved for automatic changes, such as bricks that go down and return.
  */
 export const stateBytesMax = raftLimits.snapshotBytesMax / 2;
-/** Schedules and journals are refused earlier, so that users can still add what they need. */
+/** Automatic snapshots are refused at this lower size, which leaves space for users' commands. */
 export const automaticBytesMax = (stateBytesMax * 3) / 4;
 assert(commandBytesMax <= raftLimits.payloadBytesMax);
-/** Commands between two snapshots may add this much before the next one is measured. */
+/** The size is measured only at Raft snapshots, so leave a margin for growth between two. */
 assert(stateBytesMax + 4 * raftLimits.snapshotEveryLogBytes <= raftLimits.snapshotBytesMax);
 
 /**
@@ -36,6 +36,6 @@ function isAdding(command: Command): boolean {
   const { change } = command;
   if (change.type !== "reserveOut") return false;
   const registers = ["register", "registerAndIgnore", "registerAndMove"].includes(change.action);
-  // The key zero removes a registration.
+  // An all-zero SCSI reservation key unregisters, which does not enlarge the state.
   return registers && !/^0+$/.test(change.actionKey);
 }

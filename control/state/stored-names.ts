@@ -4,7 +4,7 @@
  * that no other file needs to know both. It can go with version 2 (docs/formats.md).
  */
 
-/** Fields: pairs of the code's name and the stored name. */
+/** Maps each field name in the code to its name in the stored JSON. */
 const fieldNames = {
   backup: "archive",
   backups: "archives",
@@ -19,7 +19,7 @@ const fieldNames = {
   journalSpaceFreed: "journalRoomMade",
 };
 
-/** The same for values of the fields `type`, `kind` and `role`. */
+/** Maps values of the fields `type`, `kind` and `role` from the code's name to the stored one. */
 const valueNames = {
   admin: "change",
   viewer: "look",
@@ -47,7 +47,7 @@ const keyedByUsers: ReadonlySet<string> = new Set(["volumes", "repositories", "u
 interface Translation {
   readonly fields: ReadonlyMap<string, string>;
   readonly values: ReadonlyMap<string, string>;
-  /** The start of a repository's address before and after. */
+  /** The pattern and replacement that translate the scheme prefix of a repository's address. */
   readonly scheme: readonly [RegExp, string];
 }
 
@@ -66,12 +66,12 @@ const reading: Translation = {
   scheme: [/^rooms:/, "servers:"],
 };
 
-/** Returns JSON text with the stored names. */
+/** Serializes the value as JSON, translating the code's names to those of the stored format. */
 export function toStoredJson(value: object): string {
   return JSON.stringify(value, translator(writing));
 }
 
-/** Returns the value with the code's names. Throws if the text is not JSON. */
+/** Parses stored JSON, translating its names to those of the code. Throws on invalid JSON. */
 export function fromStoredJson(text: string): unknown {
   return JSON.parse(text, translator(reading));
 }
@@ -91,7 +91,7 @@ function translator({ fields, values, scheme }: Translation) {
   };
 }
 
-/** A volume may itself be called "volumes". Unlike a table of records, a record has a name. */
+/** Whether the object's keys are user-chosen names. A volume called "volumes" has a `name`. */
 function isKeyedByUsers(key: string, value: object): boolean {
   return keyedByUsers.has(key) && !("name" in value && typeof value.name === "string");
 }

@@ -8,7 +8,7 @@ export const backupStateMutants: readonly Mutant[] = [
       file: "control/state/snapshot-commands.ts",
       text: "const isRead = runReading(state, id) !== undefined;",
       instead: "const isRead = false;",
-      scenario: "a snapshot cannot be deleted during its backup, and a locked one outlives the run",
+      scenario: "a snapshot cannot be deleted during its backup, and is kept afterwards if locked",
     },
     {
       name: "the snapshot that the next backup compares with is deleted",
@@ -29,7 +29,7 @@ export const backupStateMutants: readonly Mutant[] = [
       file: "brick/crypt/key-domains.ts",
       text: "live.set(domain, { domain, uuid, check });",
       instead: "",
-      scenario: "a repository has a key of its own, which is retired when the cluster forgets it",
+      scenario: "a repository has its own key, which is retired when the repository is removed",
     },
   ]),
   ...inFile("control/planning/backup-planner.test.ts", [

@@ -27,7 +27,7 @@ export const commandMutants: readonly Mutant[] = [
       text: "    return skip(machine, id, {",
       instead:
         "    const cluster = { ...machine.cluster, clusterTimeMs: envelope.timeMs };\n    return skip({ ...machine, cluster }, id, {",
-      scenario: "a command that fails halfway changes nothing, and its submitter is told",
+      scenario: "a command that throws halfway changes nothing, and its submitter gets the error",
     },
   ]),
   ...inFile("control/raft/raft-driver.slow.test.ts", [

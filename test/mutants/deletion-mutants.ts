@@ -35,15 +35,14 @@ export const deletionMutants: readonly Mutant[] = [
       file: "control/state/deletion-commands.ts",
       text: "  return areRandom && initiatorNameOf(lostPort) === initiatorNameOf(port);",
       instead: "  return areRandom && lostPort === port;",
-      scenario:
-        "a deleted volume's initiator is barred from its successor despite a new random ISID",
+      scenario: "a new random ISID does not let a deleted volume's initiator reach its namesake",
     },
     {
       name: "a restored volume is served under its old epoch",
       file: "control/state/deletion-commands.ts",
       text: "[uuid]: { ...attachment, epoch } };",
       instead: "[uuid]: { ...attachment } };",
-      scenario: "a restored volume is attached to its last brick again, under a new epoch",
+      scenario: "an undeleted volume returns to its last gateway, with a new attachment epoch",
     },
     {
       name: "a volume is destroyed because bricks reboot",
@@ -66,7 +65,7 @@ export const deletionMutants: readonly Mutant[] = [
       file: "control/state/access.ts",
       text: "(isNamed || volume.loopback)",
       instead: "(isNamed || Object.keys(volume.access).length === 0)",
-      scenario: "denying the last host does not open a volume to other hosts",
+      scenario: "removing the last host from a volume's access list does not open it to others",
     },
   ]),
   ...inFile("iscsi/session/deleted-volume.test.ts", [

@@ -218,14 +218,14 @@ export const moduleMutants: readonly Mutant[] = [
       file: "control/state/brick-commands.ts",
       text: "attachments.filter((attachment) => isHeld(state, attachment)).length;",
       instead: "attachments.length;",
-      scenario: "a drained brick can be removed although an earlier boot still has an attachment",
+      scenario: "a drained brick can be removed despite an attachment from before its restart",
     },
     {
       name: "a brick is removed while it serves a volume",
       file: "control/state/brick-commands.ts",
       text: "if (held > 0)",
       instead: "if (held < 0)",
-      scenario: "a drained brick can be removed although an earlier boot still has an attachment",
+      scenario: "a drained brick can be removed despite an attachment from before its restart",
     },
     {
       name: "a view change may start from an outdated view",
@@ -260,7 +260,8 @@ export const moduleMutants: readonly Mutant[] = [
       file: "control/state/volume-commands.ts",
       text: "held !== undefined && mayServe(state, held) &&",
       instead: "held !== undefined && held.epoch < 0 &&",
-      scenario: "an attachment is taken by compare-and-set, if its holder is gone or agrees",
+      scenario:
+        "a volume changes gateway by compare-and-set, only if the old one is gone or agrees",
     },
     {
       name: "a token lets in any number of bricks",
@@ -279,9 +280,9 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "the end of an older boot's lease takes a brick down",
       file: "control/state/brick-commands.ts",
-      text: "that of an older boot.\n  if (boot !== brick.boot) return otherBoot",
-      instead: "that of an older boot.\n  if (boot < 0) return otherBoot",
-      scenario: "a brick is marked down or up only for its current boot, and only once",
+      text: "in question expired.\n  if (boot !== brick.boot) return otherBoot",
+      instead: "in question expired.\n  if (boot < 0) return otherBoot",
+      scenario: "a brick is marked down or up only under its current boot number, and only once",
     },
   ]),
   ...inFile("control/membership/membership.test.ts", [
@@ -290,7 +291,8 @@ export const moduleMutants: readonly Mutant[] = [
       file: "control/membership/membership.ts",
       text: "status.damaged === true && isDamaged(shard, from)",
       instead: "status.damaged === true",
-      scenario: "a shard whose only member is damaged is recovered, not given a new view",
+      scenario:
+        "a shard whose only replica is damaged goes through recovery, not a plain view change",
     },
     {
       name: "a brick is down while its lease may last",
@@ -318,14 +320,15 @@ export const moduleMutants: readonly Mutant[] = [
       file: "control/membership/membership.ts",
       text: "  if (known !== undefined && known.boot > keepalive.boot) return false;\n",
       instead: "",
-      scenario: "a keepalive of an older boot is ignored",
+      scenario: "a keepalive from before a brick's latest restart is ignored",
     },
     {
       name: "a brick gets a lease while it is being declared down",
       file: "control/membership/membership.ts",
       text: "brick!.boot === boot && !tracker.goingDown.has(number);",
       instead: "brick!.boot === boot;",
-      scenario: "a brick gets no lease while going down, while down, or under another boot",
+      scenario:
+        "no lease goes to a brick that is down, being marked down, or has another boot number",
     },
   ]),
   ...inFile("control/planning/view-planner.slow.test.ts", [
@@ -348,7 +351,8 @@ export const moduleMutants: readonly Mutant[] = [
       file: "control/planning/view-planner.ts",
       text: "const leaders = live.filter((brick) => input.heard.has(brick));",
       instead: "const leaders = live.filter((brick) => brick > 0);",
-      scenario: "a member becomes primary only after the Raft leader has heard from it",
+      scenario:
+        "a replica becomes primary only after its brick has sent the Raft leader a keepalive",
     },
     {
       name: "the chain of views ends while replicas are missing",
@@ -364,14 +368,14 @@ export const moduleMutants: readonly Mutant[] = [
       file: "control/planning/gc-planner.ts",
       text: "seen.marked.size === state.shards.length",
       instead: "seen.marked.size > 0",
-      scenario: "a GC epoch begins on a brick's request, and ends when every shard is marked",
+      scenario: "a GC epoch begins on a brick's request, and ends when all shards finish marking",
     },
     {
       name: "a brick sweeps by what was marked under an older boot",
       file: "brick/cluster/epochs.ts",
       text: "own === undefined || own.boot !== boot ||",
       instead: "own === undefined || boot < 0 ||",
-      scenario: "a brick that was up for two whole epochs may sweep garbage older than both",
+      scenario: "a brick that was up for two whole GC epochs may sweep garbage from before them",
     },
     {
       name: "a brick that was away during an epoch sweeps by its marks",

@@ -102,7 +102,7 @@ export const operatorMutants: readonly Mutant[] = [
       file: "control/planning/schedule-planner.ts",
       text: "snapshot.scheduled).reverse();",
       instead: "snapshot.scheduled).sort((a, b) => b.takenMs - a.takenMs);",
-      scenario: "snapshots dated in the future do not expire the newest ones",
+      scenario: "snapshots with future timestamps do not cause the newest real ones to expire",
     },
   ]),
   ...inFile("control/api/accounts/certificates.test.ts", [

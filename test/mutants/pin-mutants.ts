@@ -64,7 +64,7 @@ export const pinMutants: readonly Mutant[] = [
       text: "return chain.length === 0 && holdsReplica(shard, brick) ? [{ brick, view: oldest.view }] : [];",
       instead: "return [];",
       scenario:
-        "a pinned brick that is down for long is replaced, and rejoins its shards on return",
+        "a pinned brick's replicas are replaced during a long outage, and restored on return",
     },
   ]),
   ...inFile("control/state/pin-commands.test.ts", [

@@ -46,21 +46,21 @@ export const raftMutants: readonly Mutant[] = [
       text: "      if (isSticky(raft) && !message.transfer) return;\n",
       instead: "",
       scenario:
-        "Stickiness: vote requests are ignored while a leader is alive, except in transfers",
+        "Votes: requests are ignored while a leader is alive, except in a leadership transfer",
     },
     {
       name: "two membership changes of Raft overlap",
       file: "control/raft/membership.ts",
       text: "const pending = raft.configurations.at(-1)!.index > raft.commitIndex;",
       instead: "const pending = raft.commitIndex < 0;",
-      scenario: "Membership: one change at a time, none before an entry of the term is committed",
+      scenario: "Membership: a change is refused while the previous one is uncommitted",
     },
     {
       name: "Raft's membership changes before the leader has committed an entry",
       file: "control/raft/membership.ts",
       text: "if (pending || raft.commitIndex < role.firstIndex) {",
       instead: "if (pending) {",
-      scenario: "Membership: no change before an entry of the term is committed",
+      scenario: "Membership: a new leader refuses changes until it commits an entry of its term",
     },
     {
       name: "a Raft read is confirmed by an earlier round",
@@ -75,7 +75,7 @@ export const raftMutants: readonly Mutant[] = [
       text: "  return raft.healing === null;\n",
       instead: "  return raft.self > 0;\n",
       scenario:
-        "Healing: a server that may have lost entries neither votes nor stands for election",
+        "Log loss: a server that may have lost entries neither votes nor stands for election",
     },
     {
       name: "a Raft learner votes before it has the log",
@@ -110,14 +110,14 @@ export const raftMutants: readonly Mutant[] = [
       file: "control/raft/raft-log-replay.ts",
       text: "!isLastComplete && lastBatch > flushedBatch;",
       instead: "!isLastComplete;",
-      scenario: "a corrupt last batch that was flushed is damage, and leaves a hole",
+      scenario: "a corrupt last batch that was flushed is damage: its entries await repair",
     },
     {
       name: "Raft's tail counts as the last one although the other slot is unreadable",
       file: "control/raft/raft-log-replay.ts",
       text: "const isTailKnown = tail.isLast && lastBatch",
       instead: "const isTailKnown = lastBatch",
-      scenario: "the loss is unbounded if both the log's end and the tail file are damaged",
+      scenario: "the extent of a loss is unknown if the log's end and the file `tail` are damaged",
     },
     {
       name: "an outdated tail of Raft's log is trusted",
@@ -131,7 +131,7 @@ export const raftMutants: readonly Mutant[] = [
       file: "control/raft/raft-log-format.ts",
       text: "isLast: isEach && before.batch === Math.max(0, latest.batch - 1) };",
       instead: "isLast: isEach || before.batch === 0 };",
-      scenario: "the tail file yields its later slot, trusted only if the other slot precedes it",
+      scenario: "the newer slot of the file `tail` is trusted only if the other is one batch older",
     },
   ]),
 ];

@@ -435,7 +435,7 @@ const levelling = [
       file: "control/state/levels.ts",
       text: "if (!isReachable(brick) || report?.boot !== brick.boot) return null;",
       instead: "if (report?.boot !== brick.boot) return null;",
-      scenario: "a down brick holds the feature level back until it is declared lost",
+      scenario: "a brick that is down blocks a feature level upgrade until it is declared lost",
     },
   ]),
   ...inFile("brick/store/superblock.test.ts", [

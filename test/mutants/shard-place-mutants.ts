@@ -8,14 +8,14 @@ export const shardPlaceMutants: readonly Mutant[] = [
       file: "control/planning/shard-gateways.ts",
       text: "const settled = gateway.isStable || isEmpty || holders.includes(gateway.brick);",
       instead: "const settled = true;",
-      scenario: "non-empty shards move to a new gateway only once the attachment is stable",
+      scenario: "shards with data move to a new gateway only after it has served for a while",
     },
     {
       name: "small writes fill the two bricks of their shard",
       file: "control/planning/shard-gateways.ts",
       text: "return isCrowded(brick, this.#usedShare, isHolder ? crowdedHolder : crowdedOther);",
       instead: "return brick.full;",
-      scenario: "shards leave much fuller bricks, even the gateway, and return once usage is even",
+      scenario: "shards move off overfull bricks, even the gateway, and return once usage is even",
     },
     {
       name: "a replica that is being added to a whole shard is dropped again",
@@ -40,7 +40,7 @@ export const shardPlaceMutants: readonly Mutant[] = [
       text: "return changes.length === 0 && input.quiescent ? planSpread(planning) : changes;",
       instead: "return changes.length === 0 ? planSpread(planning) : changes;",
       scenario:
-        "backup replicas move only after long quiescence, and a disturbance resets the wait",
+        "backup replicas move only after a long healthy period, which any disturbance resets",
     },
     {
       name: "a quick restart does not restart the wait",
@@ -48,7 +48,7 @@ export const shardPlaceMutants: readonly Mutant[] = [
       text: "return period?.bootSum === bootSum ? period : { sinceMs: nowMs, bootSum };",
       instead: "return period ?? { sinceMs: nowMs, bootSum };",
       scenario:
-        "backup replicas move only after long quiescence, and a disturbance resets the wait",
+        "backup replicas move only after a long healthy period, which any disturbance resets",
     },
     {
       name: "backups are spread without counting primaries",

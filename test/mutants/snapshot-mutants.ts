@@ -39,7 +39,7 @@ export const snapshotMutants: readonly Mutant[] = [
       text: "live.set(keyDomain, {",
       instead:
         "if (keptVolumes(state).some(({ uuid }) => uuid === keyUuid))\n      live.set(keyDomain, {",
-      scenario: "a volume's key and its check value are kept until the last clone is destroyed",
+      scenario: "a volume's encryption key is kept until its last clone is destroyed",
     },
     {
       name: "any snapshot counts as the one that undoes a rollback",

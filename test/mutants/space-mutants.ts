@@ -142,7 +142,8 @@ export const spaceMutants: readonly Mutant[] = [
       file: "control/state/deletion-commands.ts",
       text: "  if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];\n",
       instead: "",
-      scenario: "a shortage destroys nothing until it has lasted ten minutes, or blocks writes",
+      scenario:
+        "low space destroys deleted volumes only after ten minutes, or if writes are blocked",
     },
   ]),
   ...inFile("test/sim/full-cluster.test.ts", [

@@ -218,7 +218,7 @@ export const statusMutants: readonly Mutant[] = [
       file: "control/health/brick-problems.ts",
       text: "Math.abs(wallMs - event.wallMs)",
       instead: "wallMs - event.wallMs",
-      scenario: "a refused copy of a brick is reported for an hour, even if the clock was ahead",
+      scenario: "a refused duplicate brick is reported for an hour, even if the clock is set back",
     },
   ]),
 ];

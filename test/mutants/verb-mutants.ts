@@ -43,7 +43,7 @@ export const verbMutants: readonly Mutant[] = [
       file: "control/state/deletion-commands.ts",
       text: "  return done(withOrphans(renamed, volume, sessions));",
       instead: "  return done(withOrphans(renamed, volume, sessions.slice(0, 0)));",
-      scenario: "a renamed volume's session is barred from the next volume with the old name",
+      scenario: "a session of a renamed volume cannot reach a new volume with the old name",
     },
   ]),
   ...inFile("test/sim/repeated-requests.test.ts", [
@@ -93,8 +93,7 @@ export const verbMutants: readonly Mutant[] = [
       file: "control/state/brick-commands.ts",
       text: "  if (!drained || brick.moving)",
       instead: "  if (!drained)",
-      scenario:
-        "a stale removal is refused after a drain was cancelled, until the next one is done",
+      scenario: "a delayed removal from a cancelled drain is refused until the new drain is done",
     },
   ]),
 ];

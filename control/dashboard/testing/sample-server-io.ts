@@ -43,7 +43,7 @@ export async function serveSample(first: SampleCluster, port = 0): Promise<Sampl
     }
     answer(shown, request, reply).catch((error) => reply.destroy(error));
   });
-  // The page treats a silent stream as a brick that is down.
+  // Send an event every 2 s, or the page would conclude that the brick is down.
   const timer = setInterval(() => streams.forEach(tell), 2_000);
   await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
   return {

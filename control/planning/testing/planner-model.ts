@@ -25,14 +25,14 @@ export class Model extends TestCluster {
   readonly committed: number[];
   /** held[shard][brick]: the ops that the brick's replica holds. */
   readonly held: Map<number, Set<number>>[];
-  /** Per shard and brick: the newest view that the replica has begun, and the op it began at. */
+  /** Per shard and brick: the newest view that the replica has entered, and its op number then. */
   readonly begun: Map<number, { view: number; op: number }>[];
-  /** Per shard and brick: the newest view that the replica has promised. */
+  /** Per shard and brick: the newest view that the replica has promised to join in a recovery. */
   readonly promised: Map<number, number>[];
   readonly released = new Set<number>();
   /** Per shard, the last view for which reports were made. */
   readonly #reported = new Map<number, number>();
-  /** Volumes whose gateway counts as stable. */
+  /** Volumes whose gateway is treated as long-standing, so that shards may move to it. */
   readonly stableVolumes = new Set<string>();
   #quiescence: Quiescence | null = null;
 
@@ -75,7 +75,7 @@ export class Model extends TestCluster {
       const complete = shard.candidates.filter((brick) => this.isComplete(number, brick));
       const released = this.released.has(number);
       const empty = this.committed[number] === 0;
-      // A primary reports on a new view one round later.
+      // Model the reporting delay: a new view is first reported one planning round later.
       const isNews = this.#reported.get(number) !== shard.view;
       this.#reported.set(number, shard.view);
       if (isNews) continue;
@@ -149,8 +149,7 @@ export class Model extends TestCluster {
   }
 
   /**
-   * Applies the recovery rule of docs/internals/replication.md to the reachable bricks of the
-   * chain.
+   * Recovers a shard from the reachable bricks of its recent views (docs/internals/replication.md).
    */
   recover(number: number): boolean {
     const shard = this.state.shards[number]!;
@@ -201,7 +200,7 @@ export class Model extends TestCluster {
     }
     const { boot } = this.state.bricks[brick]!;
     const held = this.state.attachments[id];
-    // A gateway that is up hands the volume over itself.
+    // If the current gateway is still up, it must submit the handover command itself.
     const holder = held === undefined ? undefined : this.state.bricks[held.brick];
     const by = holder?.reachable && holder.boot === held!.boot ? held! : { brick, boot };
     const expectEpoch = held?.epoch ?? 0;
@@ -257,7 +256,7 @@ export class Model extends TestCluster {
   }
 }
 
-/** A cluster whose plans have settled, with all shards empty. */
+/** A cluster with only empty shards, in which the planner has nothing left to do. */
 export function emptyModel(brickCount: number, shardCount: number, shardSpan = 1): Model {
   const cluster = new Model(brickCount, shardCount, shardSpan);
   cluster.settle();
@@ -317,7 +316,7 @@ export function happen(cluster: Model, { kind, at }: { kind: string; at: number 
   if (kind === "plan") cluster.plan();
 }
 
-/** Restarts the brick without its newest ops, provided that other bricks of the chain hold them. */
+/** Restarts the brick with a truncated log, if the shard's other replicas hold the lost ops. */
 function cut(cluster: Model, number: number): void {
   for (const [at, bricks] of cluster.held.entries()) {
     const chain = chainBricks(cluster.state.shards[at]!);

@@ -23,7 +23,7 @@ export function membersOf(cluster: Model): (readonly number[])[] {
   return cluster.state.shards.map(({ members }) => members);
 }
 
-/** Replicas of used shards, per brick. */
+/** Counts each brick's replicas of the shards that volumes use. */
 export function heldBy(cluster: Model): number[] {
   const used = new Set(
     Object.keys(cluster.state.volumes).flatMap((name) => cluster.shardsOf(name)),

@@ -5,7 +5,7 @@ import type { Prng } from "../../../brick/host/prng.ts";
 const tearBytes = 512;
 
 interface FakeFile {
-  /** What a reader sees. */
+  /** The content that reads return, including unflushed writes. */
   content: Buffer;
   /** The content that is certain to survive a power cut. */
   durable: Buffer;

@@ -340,11 +340,11 @@ export class Cluster {
 
   #checkLeader({ brick, raft }: Server): void {
     const { term, log } = raft!;
-    // Election Safety.
+    // Check Raft's Election Safety property: each term has at most one leader.
     const other = this.#leaderOfTerm.get(term) ?? brick;
     assert(other === brick, `bricks ${other} and ${brick} both lead term ${term}`);
     this.#leaderOfTerm.set(term, brick);
-    // Leader Completeness.
+    // Check Raft's Leader Completeness property: a leader has every committed entry.
     const last = this.committed.length - 1;
     assert(log.lastIndex >= last, `the leader of term ${term} lacks committed entry ${last}`);
     for (let index = log.baseIndex; index <= last; index += 1) {
@@ -353,7 +353,7 @@ export class Cluster {
     }
   }
 
-  /** Log Matching: index and term determine the entry and, with it, the one before. */
+  /** Checks Log Matching: entries with equal index and term have equal content and predecessor. */
   #checkIdentity(entry: Entry, previousTerm: number | null): void {
     if (previousTerm === null) return;
     const key = `${entry.index}.${entry.term}`;
@@ -368,7 +368,7 @@ export class Cluster {
     assert(known.previousTerm === previousTerm, `two entries before ${key}`);
   }
 
-  /** State Machine Safety. */
+  /** Applies an entry, and checks that all servers apply the same one (State Machine Safety). */
   #apply(server: Server, entry: Entry): void {
     assert(entry.index === server.state.index + 1, "entries are applied in order, each once");
     const content = contentOf(entry);

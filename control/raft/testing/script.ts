@@ -3,8 +3,8 @@ import type { Entry, Loaded, PersistEffect } from "../raft-types.ts";
 import { Medium } from "./raft-cluster.ts";
 
 /**
- * Generates persist effects like the core's: consecutive entries, rising terms, and truncation only
- * above the commit index.
+ * Generates random but valid writes for Raft's store: consecutive entries, rising terms, and
+ * truncation only above the commit index.
  */
 export class Script {
   readonly model = new Medium();
@@ -17,7 +17,7 @@ export class Script {
     this.#prng = prng;
   }
 
-  /** A script that continues from the loaded state, which becomes its first effect. */
+  /** A write generator that continues from the loaded state, which is its first write. */
   static from(prng: Prng, loaded: Loaded): Script {
     const script = new Script(prng);
     script.works.push(...worksOf(loaded));
@@ -107,7 +107,7 @@ function modelAfter(works: readonly PersistEffect[], count: number): Loaded {
   return medium.load();
 }
 
-/** Finds how many effects, at least `from`, produce the loaded log. The hard state may be ahead. */
+/** Finds how many writes (at least `from`) yield the loaded log. Term and vote may be newer. */
 export function findModel(
   works: readonly PersistEffect[],
   { from, loaded }: { from: number; loaded: Loaded },
@@ -118,13 +118,13 @@ export function findModel(
   return null;
 }
 
-/** Whether the loaded log matches `model`. The effect `next` may be partly applied. */
+/** Whether the loaded log matches `model`, allowing for a partly applied write `next`. */
 export function isAsAfter(model: Loaded, next: PersistEffect | undefined, loaded: Loaded): boolean {
   if ((loaded.hardState?.term ?? 0) < (model.hardState?.term ?? 0)) return false;
   if ((loaded.snapshot?.index ?? 0) < (model.snapshot?.index ?? 0)) return false;
   const through = Math.max(model.snapshot?.index ?? 0, loaded.snapshot?.index ?? 0);
   const kept = model.entries.filter((entry) => entry.index > through);
-  // The snapshot is written before the log, so it may already imply the truncation of `next`.
+  // A write stores its snapshot first, so the snapshot may already reflect `next`'s truncation.
   const cut = next?.cutAfterIndex ?? Number.POSITIVE_INFINITY;
   const expected = through > cut ? kept.filter((entry) => entry.index <= cut) : kept;
   const got = loaded.entries.filter((entry) => entry.index > through);

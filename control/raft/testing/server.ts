@@ -14,7 +14,7 @@ import type {
   Snapshot,
 } from "../raft-types.ts";
 
-/** Brick 1 with a log of the given terms, in a cluster of these voters. */
+/** One Raft server (brick 1) under test, with a given initial log and set of voters. */
 export class Server {
   readonly raft: Raft;
   nowMs = 0;

@@ -44,7 +44,7 @@ export async function settle(opened: Opened, ticket: number): Promise<void> {
   }
 }
 
-/** Persists a random script, with occasional restarts, and returns the disk and the script. */
+/** Fills a store with random writes and restarts. Returns the disk and the writes' generator. */
 export async function filledStore(seed: number, count: number) {
   const disk = new FakeDisk();
   const prng = new Prng(seed);
@@ -94,12 +94,12 @@ export function checkHarmed(found: {
   for (const entry of loaded.entries) {
     const original = known.get(entry.index);
     if (original === undefined) {
-      // An unknown entry is plausible if the newer snapshot covers it, or its truncation was lost.
+      // An unexpected entry is acceptable if a newer snapshot covers it, or the log's end was lost.
       const mayBe = entry.index <= trueFrom || lostThroughIndex !== null;
       assert(mayBe, `${what}: entry ${entry.index} was written by nobody`);
       continue;
     }
-    // The lost end of the log may have overwritten this entry. Healing will replace it.
+    // The lost end of the log may have overwritten this entry. The leader will replace it.
     if (lostThroughIndex !== null && original.term !== entry.term) continue;
     assert.equal(entry.term, original.term, what);
     if ("payload" in entry) assert.deepEqual(entry, original, what);

@@ -65,8 +65,8 @@ class RaftStory implements Story {
   }
 
   /**
-   * The log must match some prefix of the pending effects. Term, vote and snapshot must each come
-   * from one of those effects.
+   * Checks the state loaded after a crash. The log must match a prefix of the unacknowledged
+   * writes. Term, vote and snapshot must each come from one of those writes.
    */
   #verify(loaded: Loaded, what: string): void {
     const medium = copyOf(this.#acked);
@@ -108,7 +108,7 @@ async function persistSome(
   }
 }
 
-/** Persists until `writesMin` writes are traced, with restarts, which each begin a new log file. */
+/** Records a run of the store with at least `writesMin` disk writes, and with restarts. */
 export async function recordRaft(prng: Prng, writesMin: number): Promise<Recording> {
   const host = new TraceHost();
   const script = new Script(prng);

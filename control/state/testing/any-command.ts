@@ -6,7 +6,7 @@ import { announcement, facts, uuid } from "./test-cluster.ts";
 /** Example commands of every type: valid for a small cluster, or with edge and invalid values. */
 
 export const exampleVolume = { name: "example", uuid: uuid(50) } as const;
-/** This repository uses the cluster's first key domain. */
+/** The example repository. It is encrypted with the cluster's first key. */
 export const exampleRepository = {
   name: "offsite",
   id: uuid(60),
@@ -348,7 +348,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc
     return command;
   });
 
-/** The command with each of its values replaced in turn by each edge value. */
+/** Yields variants of the command, each with one field replaced by one boundary value. */
 export function* variantsOf(example: Command): Generator<Command> {
   for (const at of slotsIn(example).keys()) {
     for (const value of edges) {

@@ -7,7 +7,7 @@ export function machineFacts(name: string, kernel = name): MachineFacts {
   return { name, kernel: createHash("md5").update(kernel).digest("hex") };
 }
 
-/** Each letter of `machines` is the machine of one brick, and each of `racks` its named domain. */
+/** Assigns machines and racks to the bricks. Letter n of each string is for the nth brick. */
 export function withLayout(state: ClusterState, machines: string, racks = ""): ClusterState {
   const bricks = Object.values(state.bricks).map((brick, at) => {
     const facts = machineFacts(machines[at]!);

@@ -3,7 +3,7 @@ import { eventsOf } from "../event-rules.ts";
 import { emptyEventLog, eventText, withEvents } from "../events.ts";
 import type { TestCluster } from "./test-cluster.ts";
 
-/** The events of one command, as "volume_deleted/info: volume disk0 deleted, ...". */
+/** Applies a command, and returns the events that it logs as "kind/severity: text". */
 export function said(cluster: TestCluster, command: Command): string[] {
   const before = cluster.state;
   cluster.ok(command);

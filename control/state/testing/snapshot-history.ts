@@ -39,7 +39,7 @@ const snapshotNames = ["monday", "tuesday", "friday"];
 const foreverMs = 20 * 366 * 24 * 3_600_000;
 const host = { initiatorPort: "iqn.2026-11.example:host,i,0x00023d000001", targetPort: 1 };
 
-/** What was written to a cell at a generation of its branch. */
+/** One version of a block of a model volume: its value, and the generation that wrote it. */
 interface StoredValue {
   readonly generation: number;
   readonly value: number;
@@ -59,15 +59,15 @@ interface Readable {
 export class SnapshotHistory {
   readonly cluster = new TestCluster(3);
   readonly #branches = new Branches();
-  /** By branch, then by cell; oldest first. */
+  /** The model's address map: by branch (history line) and block, the versions, oldest first. */
   readonly #stored = new Map<number, StoredValue[][]>();
-  /** The generation that the shards have reached in each branch. */
+  /** The current generation (snapshot counter) of each branch (line of a volume's history). */
   readonly #reached = new Map<number, number>();
-  /** What each volume, snapshot and recovery point must hold, by its first point. */
+  /** The expected content of each volume, snapshot and recovery point, by branch and generation. */
   readonly #copies = new Map<string, readonly number[]>();
-  /** Whether all shards have begun the generation of a snapshot, by its id. */
+  /** By snapshot id: whether all shards took the snapshot, so that it can be committed. */
   readonly #isCut = new Map<string, boolean>();
-  /** The volume that each key was made for, by key domain. */
+  /** The volume that each encryption key was made for, by key number. */
   readonly #keys = new Map<number, string>();
   #next = 100;
 
@@ -219,7 +219,7 @@ export class SnapshotHistory {
     this.cluster.ok({ type: "endBackup", id: run.id, backups, sentBytes: 0 });
   }
 
-  /** The shards start the new generation. Unless `isWhole`, the first volume's shards do not. */
+  /** Simulates the shards taking a snapshot. If `isWhole` is false, the first volume misses it. */
   #cut(cut: PendingSnapshot | undefined, isWhole: boolean): void {
     if (cut === undefined || this.#isCut.has(cut.id)) return;
     for (const { branch, generation } of Object.values(cut.volumes).slice(isWhole ? 0 : 1)) {
@@ -251,7 +251,7 @@ export class SnapshotHistory {
     if (result.ok) this.#copies.set(present(result.value), this.#copies.get(textOf(to))!);
   }
 
-  /** A sanitize that is allowed leaves nothing of what the volume held. */
+  /** Sanitizes the volume and, if that is allowed, checks that none of its data remains. */
   #sanitize(volume: VolumeRecord): void {
     const { uuid, branch, origins } = volume;
     const start = { type: "sanitizeStart", nexus: host, allowUnrestrictedExit: true } as const;
@@ -262,7 +262,7 @@ export class SnapshotHistory {
     for (let cell = 0; cell < cellCount; cell += 1) this.#write(volume, cell, 0);
     this.cluster.ok({ type: "changeUnit", uuid, change: { type: "sanitizeEnd", ok: true } });
     this.#dropUnread();
-    // Overwritten data in a clone's origins is dropped by the address map, which is not modelled.
+    // Skip the check for clones: the model does not drop inherited data that they overwrote.
     if (origins.length > 0) return;
     const left = (this.#stored.get(branch) ?? []).flat().filter(({ value }) => value !== 0);
     assert.deepEqual(left, [], "a snapshot still has what was to be erased");
@@ -350,9 +350,7 @@ export class SnapshotHistory {
     }
   }
 
-  /**
-   * Checks that only deleting steps remove snapshots, never locked ones, and no generation falls.
-   */
+  /** Checks that only deletions remove snapshots, locked ones stay, and generations only grow. */
   #checkWhatStays(before: ClusterState, { kind }: Step): void {
     const { clusterTimeMs } = this.state;
     const mayGo = ["deleteSnapshot", "delete", "destroy", "endBackup"].includes(kind);

@@ -18,7 +18,7 @@ export function AddUser({ isFirst, onClose }: { isFirst: boolean; onClose: () =>
     setMade(await carryOut(api("POST /v1/login-links", { role })));
   };
   if (made !== null) {
-    // Prefer the link to this brick. Every brick's link leads to the same page.
+    // There is one login link per brick. Prefer the one for the brick that serves this page.
     const link = made.links.find((url) => url.startsWith(location.origin)) ?? made.links[0]!;
     return html`<${Dialog} title="Send this link to the new user" onClose=${onClose}>
       <div class="stack">

@@ -23,7 +23,7 @@ const oldOnes = (backupStatuses: BackupStatus[]) =>
     .filter(({ isOld }) => isOld)
     .map(({ volume }) => volume);
 
-test("a backup is overdue after twice its schedule's period, or a week without one", () => {
+test("a backup is overdue after two schedule periods, or after a week if unscheduled", () => {
   assert.deepEqual(oldOnes([backupStatusOf("db", { lastGoodAt: hoursAgo(47) })]), []);
   assert.deepEqual(oldOnes([backupStatusOf("db", { lastGoodAt: hoursAgo(49) })]), ["db"]);
   assert.deepEqual(oldOnes([backupStatusOf("media", { lastGoodAt: hoursAgo(160) })]), []);

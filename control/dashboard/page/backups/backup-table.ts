@@ -15,7 +15,7 @@ export type BackupVerb = "begin" | "schedule" | "restore";
 export function backupTable(
   rows: readonly BackupRow[],
   now: Date,
-  /** Null for a viewer. */
+  /** Starts an action on a row. Null if the user has the read-only viewer role. */
   ask: ((verb: BackupVerb, row: BackupRow) => void) | null,
 ) {
   return html`<table class="table backups">

@@ -9,7 +9,7 @@ export type RepositoryVerb = "confirm" | "restore" | "test" | "forget";
 
 export function repositoriesPanel(
   repositories: readonly Repository[],
-  /** Null for a viewer. */
+  /** Starts an action on a repository. Null if the user has the read-only viewer role. */
   ask: ((verb: RepositoryVerb, repository: Repository) => void) | null,
   onAdd: () => void,
 ) {

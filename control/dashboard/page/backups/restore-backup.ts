@@ -12,7 +12,7 @@ import { sizeText } from "../text/size.ts";
 
 interface RestoreBackupProps {
   readonly repository: string;
-  /** Null lists the backups of all volumes, including those of other clusters. */
+  /** The volume whose backups are listed, or null for all volumes, even those of other clusters. */
   readonly volume: string | null;
   readonly onClose: () => void;
 }
@@ -30,7 +30,7 @@ export function RestoreBackup({ repository, volume, onClose }: RestoreBackupProp
 
 interface ChooseProps {
   readonly repository: string;
-  /** Newest first. */
+  /** The backups to choose from, newest first. */
   readonly backups: readonly Backup[];
   readonly onClose: () => void;
 }

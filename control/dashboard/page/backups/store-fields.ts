@@ -10,9 +10,9 @@ export interface StoreInput {
   readonly endpoint: string;
   readonly region: string;
   readonly accessKeyId: string;
-  /** For backup servers: the access tokens. */
+  /** The S3 secret key or, if `kind` is "servers", the backup servers' access tokens. */
   readonly secretAccessKey: string;
-  /** The only brick that has the folder, or 0 if all bricks have it. */
+  /** For a repository in a folder: the only brick that can access it, or 0 if all bricks can. */
   readonly brick: number;
 }
 

@@ -62,7 +62,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
   }),
 };
 
-/** With fewer bricks there is a single voter, and its failure stops the cluster. */
+/** The smallest safe cluster. Fewer bricks have one Raft voter, a single point of failure. */
 const bricksWanted = 3;
 
 const lastingBricks = (bricks: readonly Brick[]) =>

@@ -45,7 +45,7 @@ function leftText(job: Job | undefined) {
   return html`<span>About ${spanText(job.leftSeconds)} left</span>`;
 }
 
-/** The actions for a brick's status. The API refuses one that comes too early. */
+/** The menu items for a brick, chosen by its status. The API refuses premature actions. */
 function itemsFor({ status, reachable, spare }: Brick, ask: (verb: BrickVerb) => void): MenuItem[] {
   if (status === "removed") return [];
   const lost = { text: "Remove as lost", isDanger: true, act: () => ask("lose") };

@@ -4,7 +4,7 @@ import type { History, Traffic } from "../../../api/resources/cluster-resources.
 import { linesOf, withTraffic } from "./history.ts";
 import { mergePatch } from "./merge-patch.ts";
 
-test("a merge patch changes, adds and removes as in RFC 7396, appendix A", () => {
+test("a merge patch changes, adds and removes fields as in RFC 7396, appendix A", () => {
   const cases: [unknown, unknown, unknown][] = [
     [{ a: "b" }, { a: "c" }, { a: "c" }],
     [{ a: "b" }, { b: "c" }, { a: "b", b: "c" }],
@@ -44,14 +44,14 @@ const history: History = {
 };
 const traffic = { readBytesPerSecond: 9, writeBytesPerSecond: 8 } as Traffic;
 
-test("a history is padded or trimmed to 15 minutes", () => {
+test("a chart's traffic history is padded or trimmed to 15 minutes", () => {
   const lines = linesOf(history);
   assert.deepEqual(lines.reading, [0, 5, 6]);
   assert.deepEqual(lines.writing, [2, 3, 4]);
   assert.deepEqual(lines.responding, [0, 0, 0]);
 });
 
-test("a chart advances by whole intervals, also after a pause", () => {
+test("a chart gains one value per elapsed interval, even after a pause in updates", () => {
   const lines = linesOf(history);
   const after = (seconds: number) =>
     withTraffic(lines, traffic, Date.parse(until) + seconds * 1000);

@@ -9,7 +9,7 @@ type ListRoute = {
   [Name in RouteName & `GET ${string}`]: [ItemOf<Name>] extends [never] ? never : Name;
 }[RouteName & `GET ${string}`];
 
-/** Fetches a list that the live stream lacks, and again whenever `version` changes. */
+/** Fetches a list that GET /v1/live does not include, and refetches it when `version` changes. */
 export function useList<Name extends ListRoute>(
   route: Name,
   fields: InputOf<Name>,
@@ -20,7 +20,7 @@ export function useList<Name extends ListRoute>(
   useEffect(() => {
     const turn = ++newest.current;
     api(route, ...([fields] as FieldsOf<Name>)).then((reply) => {
-      // Replies can arrive out of order. A failure does not replace a list that is shown.
+      // Ignore replies to outdated requests. If a refetch fails, keep showing the old list.
       if (turn !== newest.current) return;
       if (reply.ok) setList({ ok: true, value: (reply.value as { items: ItemOf<Name>[] }).items });
       else setList((old) => (old?.ok ? old : reply));

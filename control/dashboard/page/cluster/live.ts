@@ -61,8 +61,8 @@ function watch(setView: SetView, onRefused: () => void): () => void {
     clearTimeout(timer);
     source.close();
   };
-  // A page in the back/forward cache would keep its connection open, and browsers allow only six
-  // connections to a server.
+  // Disconnect while the page is in the back/forward cache, and reconnect when it is shown again,
+  // because browsers allow only six connections to a server.
   const onShow = ({ persisted }: PageTransitionEvent) => {
     if (persisted) connect();
   };

@@ -4,7 +4,7 @@ import { sampleCluster } from "../../testing/sample-cluster.ts";
 import { targetsFor } from "./jump.ts";
 import { navigation, placeOf, subjectPath, volumePath } from "./places.ts";
 
-test("URL paths are routed to their pages, and other paths to the unknown page", () => {
+test("known URL paths are routed to their pages, and others to the not-found page", () => {
   const at = (path: string) => placeOf(path).at;
   for (const { path, places } of navigation) assert.equal(at(path), places[0]);
   assert.deepEqual(placeOf(volumePath("disk.0")), { at: "volume", volume: "disk.0" });
@@ -14,7 +14,7 @@ test("URL paths are routed to their pages, and other paths to the unknown page",
   }
 });
 
-test("the subject of a problem or event links to its volume or to the bricks", () => {
+test("a problem or event links to the page of its volume, or to the brick list", () => {
   assert.equal(subjectPath("volume disk0"), "/volumes/disk0");
   assert.equal(subjectPath("brick 3"), "/bricks");
   assert.equal(subjectPath("address map"), null);

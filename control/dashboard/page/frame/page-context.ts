@@ -6,11 +6,11 @@ import type { Live, Session } from "../../../api/resources/cluster-resources.ts"
 export interface PageContext {
   readonly live: Live;
   readonly session: Session;
-  /** The cluster's clock. */
+  /** The current time by the cluster's clock, not the browser's. */
   readonly now: Date;
-  /** False for a viewer. */
+  /** False if the user has the read-only viewer role. */
   readonly mayChange: boolean;
-  /** Navigates to a path. `carried` passes new secrets along, and is lost on a reload. */
+  /** Navigates to a path. `carried` hands new secrets to the next page, in memory only. */
   readonly go: (path: string, carried?: Carried) => void;
   /** Shows a short confirmation message. */
   readonly say: (text: string) => void;

@@ -66,7 +66,7 @@ export const navigation: readonly NavigationItem[] = [
   { path: "/events", text: "Events", picture: "event", key: "e", places: ["events"] },
 ];
 
-/** The path of the page about the subject of a problem or event, or null if there is none. */
+/** The URL path of the page for a problem's subject, such as "volume disk0"; null if none. */
 export function subjectPath(subject: string): string | null {
   const [kind, name] = subject.split(" ");
   if (kind === "volume" && name !== undefined) return volumePath(name);

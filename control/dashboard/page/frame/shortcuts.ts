@@ -1,11 +1,11 @@
 import { useEffect, useRef } from "preact/hooks";
 import { navigation } from "./places.ts";
 
-/** Keyboard shortcuts. Single keys are ignored while a form field has the focus. */
+/** Keyboard shortcuts. Single-key shortcuts are ignored while a form field has the focus. */
 
 const key = "end-single-keys";
 
-/** Single keys can be switched off, as speech input may press them by mistake (WCAG 2.1.4). */
+/** Users can disable single-key shortcuts, which speech input may trigger (WCAG 2.1.4). */
 export const singleKeys = {
   areOn: () => localStorage.getItem(key) !== "off",
   set: (areOn: boolean) => localStorage.setItem(key, areOn ? "on" : "off"),

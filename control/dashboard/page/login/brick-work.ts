@@ -8,7 +8,7 @@ const gap = 6;
 const columns = 10;
 const rows = 14;
 
-/** For the top rows, the columns that have a solid brick and those that have an outline. */
+/** For each top row of the drawn wall: the columns with a solid brick, and with an outlined one. */
 const laid: readonly (readonly number[])[] = [[], [], [1], [1, 2, 3], [0, 1, 2, 5]];
 const planned: readonly (readonly number[])[] = [[], [1, 2, 3], [0, 2], [0, 4, 5, 6], [3, 4]];
 

@@ -8,7 +8,7 @@ import { html, typed } from "../parts/html.ts";
 import { refusalNotice } from "../parts/notice.ts";
 import { brickWork } from "./brick-work.ts";
 
-/** Signs a user in. With the code of a login link after "#", it sets a new password instead. */
+/** The sign-in form. If the URL has a login link's code after "#", it sets a new password. */
 export function LoginPage({ onSignedIn }: { onSignedIn: () => void }) {
   const [code] = useState(() => location.hash.slice(1));
   const [name, setName] = useState("");

@@ -9,7 +9,7 @@ import { megabytes, partText } from "../text/size.ts";
 import { capital, sentence } from "../text/words.ts";
 import type { Incident } from "./incidents.ts";
 
-/** Shows one incident. With `isOver`, it stays as it was last seen, in neutral colours. */
+/** Shows one incident. A resolved one (`isOver`) keeps its last content, in neutral colours. */
 export function incidentPanel({ problem, job, events }: Incident, now: Date, isOver: boolean) {
   const { severity, subject, what, since, advice, doing, effects } = problem;
   const path = subjectPath(subject);

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { sampleCluster, sampleRepair } from "../../testing/sample-cluster.ts";
 import { incidentsOf } from "./incidents.ts";
 
-test("an incident has its repair job and its events, oldest first", () => {
+test("an incident groups a problem with its repair job and its events, oldest first", () => {
   const [incident, ...others] = incidentsOf(sampleRepair().live.overview);
   assert.deepEqual(others, []);
   assert.equal(incident!.job?.kind, "repair");

@@ -4,7 +4,7 @@ import type { Event, Job, Overview, Problem } from "../../../api/resources/clust
 export interface Incident {
   readonly problem: Problem;
   readonly job: Job | null;
-  /** Oldest first. */
+  /** The events related to the problem, oldest first. */
   readonly events: readonly Event[];
 }
 
@@ -12,7 +12,7 @@ const eventsMax = 5;
 
 export function incidentsOf({ health, jobs, events }: Overview): Incident[] {
   const serious = health.problems.filter(({ severity }) => severity !== "info");
-  // A repair job that belongs to no brick is shown with the worst problem.
+  // A repair job that is not for a specific brick is shown with the most severe problem.
   const generalRepair = jobs.find(({ kind, brick }) => kind === "repair" && brick === undefined);
   return serious.map((problem, at) => {
     const concerned = events.filter(

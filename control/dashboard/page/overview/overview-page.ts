@@ -44,7 +44,7 @@ export function OverviewPage() {
   </div>`;
 }
 
-/** Picks by used space, which changes slowly, so that rows do not jump while they are read. */
+/** Picks the volumes with the most used space. That changes slowly, so the rows stay in place. */
 function largest<Sized extends { usedBytes: number }>(volumes: readonly Sized[]): readonly Sized[] {
   if (volumes.length <= volumesShown) return volumes;
   return volumes.toSorted((a, b) => b.usedBytes - a.usedBytes).slice(0, volumesShown);

@@ -20,7 +20,8 @@ export function useIncidents(overview: Overview): ShownIncidents {
   const [isOpen, setOpen] = useState(now.length > 0);
   const isOver = now.length === 0;
   const wasOver = useRef(true);
-  // Once all is resolved, the first problems are shown, because they explain more than the last.
+  // Remember the incidents that appeared first. They explain the most, so they are the ones shown
+  // once everything is resolved.
   if (!isOver)
     begun.current = wasOver.current ? now : begun.current.map((first) => latest(first, now));
   wasOver.current = isOver;

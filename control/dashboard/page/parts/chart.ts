@@ -1,24 +1,24 @@
 import { clockText, secondText } from "../text/date-time.ts";
 import { html } from "./html.ts";
 
-/** One line over the last 15 minutes. */
+/** One data series of a chart, covering the last 15 minutes. */
 export interface ChartLine {
   readonly label: string;
   readonly values: readonly number[];
-  /** Formats a value, as "123 MB/s". */
+  /** Formats a value for display, such as "123 MB/s". */
   readonly textOf: (value: number) => string;
   /** The scale reaches at least this value, so that noise does not look like load. */
   readonly topMin: number;
 }
 
-/** The pointer's position in a group of charts, from 0 (left) to 1; null if it is outside. */
+/** The mouse position shared by a group of charts, from 0 (left) to 1; null if outside them. */
 export type Mark = number | null;
 
 const width = 300;
 const height = 100;
 const topSteps = [1, 1.5, 2, 3, 4, 5, 8, 10, 15] as const;
 
-/** A round number a little above the highest value. */
+/** Returns the top of a chart's scale: a round number a little above the highest value. */
 export function scaleTop(values: readonly number[], topMin: number): number {
   const highest = Math.max(topMin, ...values);
   const power = 10 ** Math.floor(Math.log10(highest));
@@ -46,7 +46,7 @@ export function sparkline(line: ChartLine | null) {
   return html`<div class="chart small">${line && drawn(line)}</div>`;
 }
 
-/** A chart with its scale and times. `setMark` moves the mark of all charts in its group. */
+/** A chart with a scale and a time axis. `setMark` moves the cursor in all charts of its group. */
 export function fullChart(
   line: ChartLine | null,
   { untilMs, spanMs, mark }: { untilMs: number; spanMs: number; mark: Mark },

@@ -4,7 +4,7 @@ import { icon } from "./icon.ts";
 
 interface CodeBlockProps {
   readonly text: string;
-  /** The label for screen readers, as "Command for Linux". */
+  /** The label for screen readers, such as "Command for Linux". */
   readonly label: string;
   /** A substring that is highlighted as a secret. */
   readonly secret?: string | undefined;

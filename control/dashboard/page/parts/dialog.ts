@@ -48,19 +48,19 @@ export function useChange() {
 
 interface ConfirmProps {
   readonly title: string;
-  /** The button's label, as "Delete". */
+  /** The label of the confirm button, such as "Delete". */
   readonly verb: string;
   /** Text that the user must type to enable the button. */
   readonly mustType?: string;
   readonly isDanger?: boolean;
-  /** Explains the consequences. */
+  /** Text that explains the consequences of confirming. */
   readonly children?: Children;
   readonly act: () => Promise<AdminReply<unknown>>;
   readonly onDone: () => void;
   readonly onClose: () => void;
 }
 
-/** A dialog that asks for confirmation, calls `act`, and shows its fault if it fails. */
+/** A dialog that asks for confirmation, calls `act`, and shows the error if that fails. */
 export function Confirm(props: ConfirmProps) {
   const { title, verb, mustType, isDanger = true, children, act, onDone, onClose } = props;
   const [text, setText] = useState("");

@@ -20,7 +20,7 @@ export function loadingRows(count = 3) {
   </div>`;
 }
 
-/** Renders a reply with `show`, a placeholder while it is loading, or its fault. */
+/** Renders an API reply with `show`. Shows a placeholder while loading, or the error on failure. */
 export function whenLoaded<Value>(
   answer: AdminReply<Value> | null,
   show: (value: Value) => Children,

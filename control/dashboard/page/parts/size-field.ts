@@ -9,7 +9,7 @@ export interface SizeInput {
 }
 
 const offered: readonly SizeUnit[] = ["GiB", "TiB"];
-/** The size of a volume is a multiple of 1 MiB. */
+/** Typed sizes are rounded up to this step, because a volume's size is a multiple of 1 MiB. */
 const stepBytes = 1024 ** 2;
 
 export function sizeInput(bytes: number): SizeInput {
@@ -17,7 +17,7 @@ export function sizeInput(bytes: number): SizeInput {
   return { text: String(bytes / bytesOf(unit)), unit };
 }
 
-/** Null if the text is not a positive number. */
+/** Converts the field's content to bytes. Null if the text is not a positive number. */
 export function sizeBytesOf({ text, unit }: SizeInput): number | null {
   const value = Number(text.trim().replace(",", "."));
   if (text.trim() === "" || !Number.isFinite(value) || value <= 0) return null;

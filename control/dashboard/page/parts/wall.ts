@@ -1,9 +1,9 @@
 import { html } from "./html.ts";
 
-/** A brick's space, drawn as a wall of 24 small bricks. */
+/** A gauge of a brick's used space, drawn as a brick wall of 24 tiles. */
 
 export interface Wall {
-  /** From 0 to 1. */
+  /** The used share of the capacity, from 0 to 1. */
   readonly used: number;
   /** True while the brick is draining. */
   readonly isMoving?: boolean;
@@ -12,7 +12,7 @@ export interface Wall {
 }
 
 const rowLength = 12;
-/** The lower row begins with half a brick, as in a real wall. */
+/** The offset of each row in tiles. The lower row is shifted by half a tile, as in a real wall. */
 const rows = [0, 0.5] as const;
 
 export function wall({ used, isMoving = false, isAway = false }: Wall) {

@@ -16,7 +16,7 @@ export type Keep = Schedule["keep"];
 
 export const usualKeep: Keep = { hourly: 48, daily: 14 };
 
-/** "Hourly for 48 hours, daily for 14 days". */
+/** Describes a retention policy, such as "Hourly for 48 hours, daily for 14 days". */
 export function keepText(keep: Keep): string {
   const parts = periods.flatMap(([period, word, unit]) => {
     const count = keep[period];

@@ -16,7 +16,7 @@ const past: Past = { snapshots, journal };
 const found = (recoveryPoint: ReturnType<typeof recoveryPointNear>) =>
   recoveryPoint && [(recoveryPoint.ms - start) / minuteMs, recoveryPoint.snapshot?.name ?? null];
 
-test("a time inside the journal is kept; one outside snaps to the nearest point", () => {
+test("a chosen time that the journal does not cover snaps to the nearest recovery point", () => {
   assert.deepEqual(found(recoveryPointNear(past, start + 550 * minuteMs)), [550, null]);
   assert.deepEqual(found(recoveryPointNear(past, start)), [100, "s100"]);
   assert.deepEqual(found(recoveryPointNear(past, start + 450 * minuteMs)), [500, null]);
@@ -40,7 +40,7 @@ test("arrow keys step between snapshots, and by ten minutes inside the journal",
   assert.equal(beside(695, 1), null);
 });
 
-test("the API gets a snapshot's name, or the time of a journal's recovery point", () => {
+test("a recovery point is sent to the API as a snapshot name or as a journal time", () => {
   assert.deepEqual(choiceOf(recoveryPointNear(past, start)!), { snapshot: "s100" });
   assert.deepEqual(choiceOf({ ms: start, snapshot: null }), { at: "2026-12-24T00:00:00.000Z" });
 });

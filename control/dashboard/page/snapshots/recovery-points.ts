@@ -3,7 +3,7 @@ import type { Journal, Snapshot } from "../../../api/resources/snapshot-resource
 /** Finds recovery points among a volume's snapshots and in its journal. */
 
 export interface Past {
-  /** Newest first. */
+  /** The volume's snapshots, newest first. */
   readonly snapshots: readonly Snapshot[];
   /** Null if the volume has no journal. */
   readonly journal: Journal | null;
@@ -11,7 +11,7 @@ export interface Past {
 
 export interface RecoveryPoint {
   readonly ms: number;
-  /** Null for a recovery point in the journal. */
+  /** The snapshot at this time, or null if the recovery point comes from the journal. */
   readonly snapshot: Snapshot | null;
 }
 
@@ -44,7 +44,7 @@ export function recoveryPointNear(past: Past, ms: number): RecoveryPoint | null 
   );
 }
 
-/** The next snapshot in `direction`, or a step of ten minutes in the journal if that is nearer. */
+/** The next snapshot in `direction`, or the journal's point ten minutes away if that is nearer. */
 export function recoveryPointBeside(
   past: Past,
   ms: number,

@@ -10,7 +10,7 @@ import type { RecoveryPoint } from "./recovery-points.ts";
 export function snapshotTable(
   snapshots: readonly Snapshot[],
   now: Date,
-  /** Null for a viewer. */
+  /** Starts an action on a snapshot. Null if the user has the read-only viewer role. */
   ask: ((verb: PastVerb, recoveryPoint: RecoveryPoint) => void) | null,
 ) {
   const row = (snapshot: Snapshot) => {

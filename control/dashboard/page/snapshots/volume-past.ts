@@ -49,7 +49,7 @@ export function VolumePast({ volume, children }: VolumePastProps) {
   const [changes, setChanges] = useState(0);
   const [rows, setRows] = useState(rowsAtOnce);
   const { name } = volume;
-  // Schedules and journals change the lists without an event, so they are also polled every minute.
+  // Also refetch every minute, because scheduled snapshots and journal updates log no event.
   const minute = Math.floor(now.getTime() / 60_000);
   const version = `${live.overview.events[0]?.sequence} ${changes} ${minute}`;
   const snapshots = useList("GET /v1/snapshots", { volume: name }, version);

@@ -24,7 +24,7 @@ function daysBetween(at: Date, now: Date): number {
   return Math.round((midnight(now) - midnight(at)) / dayMs);
 }
 
-/** "Today", "Yesterday", "Tue" or "18 Dec". */
+/** Formats a day as "Today", "Yesterday", "Tue" or "18 Dec". */
 export function dayText(at: Date, now: Date): string {
   const days = daysBetween(at, now);
   if (days === 0) return "Today";
@@ -37,7 +37,7 @@ export function wholeDayText(at: Date, now: Date): string {
   return days < 2 ? dayText(at, now) : wholeDay.format(at);
 }
 
-/** "7 min ago" within the last hour, otherwise as "Yesterday, 17:20". */
+/** Formats a time as "7 min ago" within the last hour, and otherwise as "Yesterday, 17:20". */
 export function dateTimeText(at: Date, now: Date): string {
   const ago = now.getTime() - at.getTime();
   if (ago < minuteMs) return "Just now";
@@ -45,17 +45,17 @@ export function dateTimeText(at: Date, now: Date): string {
   return exactText(at, now);
 }
 
-/** "Today, 17:20". */
+/** Formats a time with its day, such as "Today, 17:20". */
 export function exactText(at: Date, now: Date): string {
   return `${dayText(at, now)}, ${clockText(at)}`;
 }
 
-/** "17:20" for today, "Tue, 17:20" before. */
+/** Formats a time as "17:20" if it is today, and otherwise as "Tue, 17:20". */
 export function sinceText(at: Date, now: Date): string {
   return daysBetween(at, now) === 0 ? clockText(at) : exactText(at, now);
 }
 
-/** "40 s", "12 min", "3 h 30 min" or "2 days". */
+/** Formats a duration, such as "40 s", "12 min", "3 h 30 min" or "2 days". */
 export function spanText(seconds: number): string {
   if (seconds < 60) return `${Math.max(1, Math.round(seconds))} s`;
   const minutes = Math.round(seconds / 60);

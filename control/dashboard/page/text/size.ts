@@ -1,4 +1,4 @@
-/** Sizes in powers of 1024, rates in powers of 1000, as operators know them. */
+/** Formats sizes in powers of 1024 and rates in powers of 1000, as operators expect. */
 
 export interface Quantity {
   readonly value: string;
@@ -12,7 +12,7 @@ export function bytesOf(unit: SizeUnit): number {
   return 1024 ** units.indexOf(unit);
 }
 
-/** Two or three digits are enough to compare sizes at a glance. */
+/** Rounds to two or three digits, which is enough to compare sizes at a glance. */
 function digits(value: number): string {
   const text = value < 9.95 ? value.toFixed(1) : value.toFixed(0);
   return text.replace(/\.0$/, "");
@@ -34,7 +34,7 @@ export function sizeText(bytes: number): string {
   return `${value} ${unit}`;
 }
 
-/** "5.3 of 8 TiB", or "120 GiB of 8 TiB" where one unit would hide the smaller number. */
+/** Formats usage as "5.3 of 8 TiB", or as "120 GiB of 8 TiB" if the used part is much smaller. */
 export function partText(bytes: number, ofBytes: number): string {
   const whole = size(ofBytes);
   const part = bytes / bytesOf(whole.unit as SizeUnit);
@@ -42,7 +42,7 @@ export function partText(bytes: number, ofBytes: number): string {
   return `${text} of ${whole.value} ${whole.unit}`;
 }
 
-/** Megabytes a second; the unit stays, so that rows can be compared. */
+/** Formats a rate in MB/s. The unit is fixed, so that table rows are easy to compare. */
 export function megabytes(bytesPerSecond: number): string {
   const value = bytesPerSecond / 1e6;
   return value < 0.05 ? "0" : digits(value);

@@ -18,7 +18,7 @@ test("a size is rounded to two or three digits, with a binary unit", () => {
   assert.equal(sizeText(5000 * 1024 * tib), "5000 PiB");
 });
 
-test("used space has the unit of the capacity, unless it is much smaller", () => {
+test("used space is shown in the same unit as the capacity, unless it is much smaller", () => {
   assert.equal(partText(5 * tib, 8 * tib), "5 of 8 TiB");
   assert.equal(partText(0.12 * tib, 8 * tib), "123 GiB of 8 TiB");
   assert.equal(partText(12 * gib, 8 * tib), "12 GiB of 8 TiB");

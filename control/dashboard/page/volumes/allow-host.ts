@@ -24,7 +24,7 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
   const isNew = chosen === "";
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    // On a retry after the allow call failed, the host exists already and is in `added`.
+    // If an earlier attempt added the host but failed to grant access, do not add it again.
     const made = isNew ? (added ?? (await carryOut(addHost(input, false)))) : null;
     if (isNew && made === null) return;
     setAdded(made);

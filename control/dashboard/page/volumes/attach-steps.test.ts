@@ -17,7 +17,7 @@ const textFor = (system: (typeof hostSystems)[number], given = attachment) =>
     .map(({ code }) => code)
     .join("\n");
 
-test("the commands of each system name the portal, the user and its secret", () => {
+test("the attach commands for each OS contain the portal, the CHAP user and its secret", () => {
   for (const system of hostSystems) {
     const text = textFor(system);
     for (const part of ["10.0.0.1", "web1", "qhXU4gFc4SFV28IE"])

@@ -19,7 +19,7 @@ import { type VolumeInput, whatYouGet } from "./what-you-get.ts";
 
 const newHostChoice = "new";
 
-/** The steps that have succeeded, which a retry after a later failure skips. */
+/** The creation steps that have already succeeded. A retry skips them. */
 interface Done {
   readonly volume?: string;
   readonly host?: NewHost;
@@ -120,5 +120,5 @@ export function CreateVolumePage() {
   </div>`;
 }
 
-/** False for a host that is listed only because it has logged in to an open volume. */
+/** Whether an admin configured the host. Others merely logged in to a volume open to all hosts. */
 const isNamed = ({ chapUser, volumes }: Host) => chapUser !== undefined || volumes.length > 0;

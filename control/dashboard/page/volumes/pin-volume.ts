@@ -38,7 +38,7 @@ export function PinVolume({ volume, onClose }: VolumeDialogProps) {
   <//>`;
 }
 
-/** "Brick 3", "Brick 3, 24 % so far". */
+/** Describes a pinned copy: "Brick 3", or "Brick 3, 24 % so far" while it is incomplete. */
 export function pinWords(pin: NonNullable<Volume["pin"]>): string {
   const { brick, complete, doneBytes = 0, totalBytes = 0 } = pin;
   if (complete) return `Brick ${brick}`;

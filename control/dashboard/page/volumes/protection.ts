@@ -5,7 +5,7 @@ import { counted } from "../text/words.ts";
  * bricks may be down before the cluster loses its quorum.
  */
 export function protectionOf(copies: number, failuresMax: number): string {
-  // After the loss of a brick, some data may have no copy at all.
+  // `copies` can be 0 after a brick was lost, so clamp the number of tolerated losses.
   const lost = Math.max(0, copies - 1);
   const served = Math.min(lost, failuresMax);
   const fail = served === 1 ? "fails" : "fail";

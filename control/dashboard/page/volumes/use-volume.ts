@@ -4,10 +4,10 @@ import { usePage } from "../frame/page-context.ts";
 import { emptyPanel, loadingRows } from "../parts/empty.ts";
 import type { Children } from "../parts/html.ts";
 
-/** How long to wait for an unknown volume. The live stream is updated every two seconds. */
+/** How long to wait for a new volume to appear in the live stream, which updates every 2 s. */
 const awaitedMsMax = 5_000;
 
-/** Returns a volume, or a placeholder. A new volume appears only with the stream's next event. */
+/** Returns the volume from the live stream, or a placeholder while the stream lacks it. */
 export function useVolume(name: string): { volume: Volume } | { volume: null; instead: Children } {
   const { live } = usePage();
   const [isAwaited, setAwaited] = useState(true);

@@ -67,7 +67,7 @@ const numberIn: Readonly<Record<Exclude<VolumeColumn, "name">, (volume: Volume) 
   responding: ({ traffic }) => traffic.responseMs ?? 0,
 };
 
-/** Each click on a header makes a new object, so that the same column is sorted again. */
+/** The sort order. Each header click creates a new object, which forces a fresh sort. */
 interface Order {
   readonly column: VolumeColumn;
 }
@@ -80,7 +80,7 @@ function sortedNames(volumes: Volume[], { column }: Order): string[] {
   return sorted.map(({ name }) => name);
 }
 
-/** "disk2" comes before "disk10". */
+/** Compares digits numerically, so that "disk2" comes before "disk10". */
 const names = new Intl.Collator("en", { numeric: true });
 
 function sortableHeads(order: Order, sort: (order: Order) => void) {
