@@ -86,7 +86,7 @@ export class VolumeCipher {
  * whole encryption units, even where later writes have shortened the extent. Returns the extent as
  * first written, and the needed range of it.
  */
-export function writeQuorum(
+export function rangeToDecrypt(
   extent: Extent,
   firstSector: number,
   endSector: number,

@@ -19,7 +19,7 @@ export class StartedJobs {
     this.#clock = clock;
   }
 
-  /** Oldest first. */
+  /** Returns the running and recently finished jobs, oldest first. */
   list(): Job[] {
     for (const [id, { expiresMs }] of this.#jobs) {
       if (expiresMs <= this.#clock.nowMs()) this.#jobs.delete(id);
@@ -31,7 +31,7 @@ export class StartedJobs {
     this.#jobs.clear();
   }
 
-  /** `work` resolves to how the job ended, and must not reject. False if too many jobs run. */
+  /** Starts a job, or returns false if too many run. `work` yields its result and never rejects. */
   start(id: string, job: Job, work: () => Promise<Partial<Job>>, onEnd: () => void): boolean {
     const jobs = this.list().filter(({ kind }) => kind === job.kind);
     if (jobs.length >= startedJobsMax) {

@@ -29,7 +29,7 @@ import {
   plainCommand,
 } from "./command-row.ts";
 import { counted } from "./counted-text.ts";
-import { isShardLost } from "./loss-commands.ts";
+import { isShardStranded } from "./loss-commands.ts";
 import { pendingUnknown, takePending } from "./pending-keys.ts";
 import { clientId, volumeName, wrongCopies, wrongVolumeSize } from "./values.ts";
 
@@ -118,7 +118,7 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
 function soundFamily(state: ClusterState): number | null {
   const { shards, branchNext } = state;
   for (let family = branchNext; family < branchNext + shards.length; family += 1) {
-    if (!shardsOfFamily(state, family).some((at) => isShardLost(state, shards[at]!))) return family;
+    if (!shardsOfFamily(state, family).some((at) => isShardStranded(state, shards[at]!))) return family;
   }
   return null;
 }
