@@ -21,7 +21,7 @@ function entry(index: number, command: Command, term = 1): Entry {
   return { index, term, kind: "command", payload: encodeEnvelope(envelope) };
 }
 
-/** An entry that adds a join token, which shows in the state whether the entry was applied. */
+/** A log entry that adds a join token. The token shows whether the entry was applied. */
 function token(index: number, term = 1): Entry {
   const id = `entry ${index} of term ${term}`;
   return entry(index, { type: "addJoinToken", id, hash: "a".repeat(64), lifeMs: 1e9 }, term);
@@ -74,7 +74,7 @@ test("empty logs yield no cluster state", () => {
   assert.equal(newestCluster([logOf()]), null);
 });
 
-test("the newest readable command gives the last time that a brick was running", () => {
+test("the time when a brick last ran is taken from its newest readable Raft command", () => {
   const command: Command = { type: "advanceTime", toMs: 2 };
   const at = (index: number, wallMs: number): Entry => {
     const payload = encodeEnvelope({ id: null, timeMs: index, wallMs, command });
@@ -90,7 +90,7 @@ test("the newest readable command gives the last time that a brick was running",
   assert.equal(lastCommandMs({ snapshot, log: [], hasEnd: true }), 9_000);
 });
 
-test("a log that lost its end yields a state with a fault", () => {
+test("a Raft log that lost its tail still yields a cluster state, and reports the loss", () => {
   const whole = logOf(first, token(2));
   assert.equal(newestCluster([whole])!.fault, null);
   const { machine, fault } = newestCluster([{ ...whole, hasEnd: false }])!;

@@ -85,7 +85,7 @@ function newestSnapshot(rafts: readonly StoppedRaft[]) {
   return { machine: emptyMachine, index: 0, fault };
 }
 
-/** The entry of the newest log, with its content if any brick has it. */
+/** The newest log's entry at `index`. If its payload is damaged, another brick's copy is used. */
 function entryAt(
   index: number,
   newest: StoppedRaft,

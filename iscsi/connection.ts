@@ -29,7 +29,7 @@ import { serialAdd } from "./wire/serial32.ts";
 
 /** One TCP connection of an initiator: PDU dispatch, login and idle checks (RFC 7143 §8.1). */
 
-/** `remote` is the initiator's endpoint. `Connection` documents the other arguments. */
+/** Creates the state of a new connection. `remote` is the initiator's "ADDRESS:PORT". */
 export function openConnection(
   portalGroup: PortalGroup,
   { remote, localHost }: { remote: { address: string; port: number }; localHost: string },
@@ -94,7 +94,7 @@ function dispatchPdu(connection: Connection, pdu: Pdu): void {
       return;
     case "verifying":
     case "joining":
-      // Nothing may be sent before the final Login Response.
+      // The initiator may send nothing more until it has the final Login Response.
       closeConnection(connection, "PDU during login");
       return;
     case "ended":

@@ -14,7 +14,7 @@ export function followAuthority(portalGroup: PortalGroup): { stop(): void } {
   return portalGroup.authority.onChange(() => {
     if (isDue) return;
     isDue = true;
-    // All changes of one tick are applied together.
+    // Batch all access changes that arrive in one event-loop tick.
     portalGroup.clock.soon(() => {
       isDue = false;
       if (portalGroup.authority.redirect() !== null) beginDrain(portalGroup);

@@ -147,7 +147,7 @@ test("garbage bytes close only the connection that sent them", async (context) =
   const prng = new Prng(7);
   for (let round = 0; round < 20; round += 1) {
     const client = new Client(portal.address);
-    // Never the opcode of a Login Request.
+    // Random bytes, with an opcode that is not that of a Login Request.
     const garbage = prng.fill(Buffer.alloc(4096));
     garbage[0] = 0x41;
     garbage[4] = 0;
@@ -171,7 +171,7 @@ test("4096 stalled logins do not block a valid login", async (context) => {
   header[0] = 0x43;
   for (let at = 0; at < 4096; at += 1) {
     const idler = new Client(portal.address, `127.0.1.${1 + (at % 8)}`);
-    // The beginning of a Login Request, and no more.
+    // Send only the start of a Login Request, so that the login stalls.
     idler.socket.write(header);
     idlers.push(idler);
     if (at % 64 === 63) await new Promise((resolve) => idler.socket.once("connect", resolve));
@@ -191,7 +191,7 @@ test("4096 stalled logins do not block a valid login", async (context) => {
   assert(open.length <= connectionLimits.transientMax, `${open.length} are open`);
 });
 
-test("a data segment of 16 MiB is refused by its header", async (context) => {
+test("a PDU that announces 16 MiB of data is refused as soon as its header arrives", async (context) => {
   const portal = await openPortal(context);
   const client = new Client(portal.address);
   assert.equal(await client.login(target), 0);

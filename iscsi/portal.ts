@@ -54,7 +54,7 @@ export interface ConnectedHost {
   readonly name: string;
   /** InitiatorAlias; empty if none was sent. */
   readonly alias: string;
-  /** The volumes of its session, by uuid. */
+  /** The uuids of the volumes that the host's session can access. */
   readonly volumes: string[];
 }
 

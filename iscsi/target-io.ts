@@ -21,7 +21,7 @@ export function realSecretBytes(lengthBytes: number): Buffer {
   return randomBytes(lengthBytes);
 }
 
-/** A single response causes two wake-ups: one when it is queued, one after its command was read. */
+/** A lone response calls `wake` twice: when it is queued, and after its command was read. */
 const singleResponseWakes = 2;
 /** How long a closing socket may take to send what is still queued. */
 const lingerMs = 2_000;

@@ -13,7 +13,7 @@ interface Source extends SourceFile {
 
 const sources: readonly Source[] = codeFiles.map((file) => ({ ...file, imports: importsOf(file) }));
 
-/** Returns paths from the root for our own files, and names for packages. */
+/** Returns a file's imports: paths from the repository root, or package names. */
 function importsOf({ path, text }: SourceFile): string[] {
   const found = [...text.matchAll(/(?:^|\s)(?:from|import)\s*\(?\s*"([^"\n]+)"/g)];
   return found.map(([, name]) => {
@@ -139,7 +139,7 @@ const folderOf = (path: string) => path.slice(0, path.lastIndexOf("/"));
 const topOf = (path: string) => path.slice(0, path.indexOf("/"));
 const ownImports = ({ imports }: Source) => imports.filter((name) => /\/.*\.[jt]s$/.test(name));
 
-test("every folder of the product has its layer", () => {
+test("every product folder is assigned to a layer", () => {
   const folders = new Set(product.map(({ path }) => folderOf(path)));
   assert.deepEqual([...folders].sort(), [...layers].sort());
 });
@@ -243,7 +243,7 @@ test("everything that the simulator loads is deterministic, in any folder", () =
   const roots = sources.filter(
     ({ path }) => path.startsWith("test/sim/") && !isTest(path) && !launchers.includes(path),
   );
-  // A Map's iterator also visits the entries that are added on the way.
+  // The loop also visits the imports that it adds to the map, so it finds them transitively.
   const importers = new Map(roots.map((source) => [source, "the simulator"]));
   for (const [source] of importers) {
     for (const name of runtimeImports(source)) {
@@ -270,7 +270,7 @@ test("outside tools/, only -io files use the real clock, randomness, timers and 
   assert.deepEqual(wrong, []);
 });
 
-test("every -io file does real I/O, itself or through another -io file", () => {
+test("every *-io.ts file does real I/O, directly or through another such file", () => {
   const doesIo = (source: Source) =>
     nondeterminismIn(source).length > 0 ||
     codeLines(source.text).some(([line]) => /\bprocess\.\w/.test(line)) ||
@@ -327,14 +327,14 @@ test("state machines use no promises", () => {
   assert.deepEqual(wrong, []);
 });
 
-test("every path that a rule or an exemption names matches a file", () => {
+test("every path listed in these architecture rules matches an existing file", () => {
   const stale = [...launchers, simClock, browserCode, ...cores, ...coreDrivers].filter(
     (prefix) => !sources.some(({ path }) => path.startsWith(prefix) && !isTest(path)),
   );
   assert.deepEqual(stale, []);
 });
 
-test("no default exports, no barrels, no utils", () => {
+test("no file has a default export, an `export *`, or a name like utils or index", () => {
   const wrong = sources.flatMap(({ path, text }) => [
     ...(/^export default\b/m.test(text) ? [`${path}: default export`] : []),
     ...(/^export \* from/m.test(text) ? [`${path}: export * from`] : []),

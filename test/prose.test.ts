@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { codeFiles, documentFiles, root, type SourceFile } from "./testing/source-files.ts";
 
-/** The rules of our prose that a machine can check, in code and in documents. */
+/** Checks the writing rules that can be automated, in comments and in documents. */
 
 const columnsMax = 100;
 const pageWordsMax = 2500;
@@ -28,16 +28,16 @@ test("a comment is a sentence of its own: none begins with 'Of'", () => {
   assert.deepEqual(show(wrong), []);
 });
 
-test("machines and bytes are called by their names", () => {
+test("comments and documents do not refer to machines or data as persons", () => {
   const wrong = [...comments, ...documents].filter(({ text }) => /\bwhoever\b/i.test(text));
   assert.deepEqual(show(wrong), []);
 });
 
-test(`comments end at ${columnsMax} columns`, () => {
+test(`no comment line is longer than ${columnsMax} columns`, () => {
   assert.deepEqual(show(comments.filter(({ text }) => text.length > columnsMax)), []);
 });
 
-test("documents name files that exist", () => {
+test("every file that a document mentions exists", () => {
   const wrong = documents.flatMap(({ place, text }) =>
     [...text.matchAll(/`((?:brick|control|iscsi|tools|test|docs)\/[\w./-]+\w)`/g)]
       .filter(([, path]) => !existsSync(join(root, path!)))
@@ -72,7 +72,7 @@ test("every link in a document leads to a file and a heading that exist", () => 
   assert.deepEqual(wrong, []);
 });
 
-test("code names documents that exist", () => {
+test("every document that the code mentions exists", () => {
   const wrong = code.filter(({ text }) =>
     text.match(/\bdocs\/[\w/-]+\.md/g)?.some((path) => !existsSync(join(root, path))),
   );

@@ -5,10 +5,10 @@ import { scrapedMetrics } from "./docs/interfaces.ts";
 import { generatedNote, referencePages } from "./docs/reference.ts";
 import { documentFiles } from "./testing/source-files.ts";
 
-/** Holds the documents to the product's tables of commands, routes, metrics and problems. */
+/** Checks the documents against the product's commands, routes, metrics and health problems. */
 
 const generated = documentFiles.filter(({ text }) => text.startsWith(generatedNote));
-/** The changelog also names what no longer exists. */
+/** The hand-written documents, except the changelog, which may mention removed features. */
 const handwritten = documentFiles.filter(
   (file) => !generated.includes(file) && file.path !== "CHANGELOG.md",
 );
@@ -32,7 +32,7 @@ test("documents use only commands and options that `endisk` has", () => {
   );
   assert.ok(lines.length > 100);
   const wrong = lines.filter(({ line }) => {
-    // `endisk ready` is a line of output, and the others are labels in formats.
+    // Skip text that is not a command: the output line `endisk ready`, and quoted format labels.
     if (/^endisk ready|"/.test(line) && !line.includes(" --")) return false;
     let command = endisk;
     for (const word of line.trim().split(/ +/).slice(1)) {

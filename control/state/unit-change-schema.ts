@@ -4,7 +4,7 @@ import type { UnitChange } from "../../brick/logical-unit/unit-changes.ts";
 import { registrationsMax, reservationType } from "../../brick/logical-unit/unit-record.ts";
 
 const reservationKey = z.string().regex(/^[0-9a-f]{16}$/, "16 lower-case hex digits");
-/** A name of at most 223 bytes, ",i,0x" and 12 hex digits. */
+/** An initiator port name: an iSCSI name of up to 223 bytes, ",i,0x" and 12 hex digits. */
 const initiatorPort = z.string().min(1).max(240);
 const nexus = z.object({
   initiatorPort,

@@ -19,7 +19,7 @@ import { deletion, facts, TestCluster, uuid } from "./testing/test-cluster.ts";
 import { earlyRefusal, mayHaveLostPower } from "./unit-commands.ts";
 
 const disk = uuid(77);
-/** A leader that is not itself a brick of the state. */
+/** The identity of a leader that is not one of the cluster's bricks. */
 const nobody = { brick: 99, boot: 1 };
 const nexus = { initiatorPort: "iqn.2026-11.example:host,i,0x00023d000001", targetPort: 2 };
 
@@ -83,7 +83,7 @@ function arrive(cluster: TestCluster, tracker: BrickTracker, number: number, boo
   for (const command of membershipCommands(tracker, cluster.state, 1, 0)) cluster.ok(command);
 }
 
-test("a unit change returns its SCSI outcome, and a conflict changes nothing", () => {
+test("a change to a logical unit returns its SCSI outcome; a conflict changes nothing", () => {
   const cluster = clusterWithDisk(2);
   assert.deepEqual(change(cluster, register(false)), { ok: true, value: 1, outcome: "done" });
   const { state } = cluster;
@@ -92,7 +92,7 @@ test("a unit change returns its SCSI outcome, and a conflict changes nothing", (
   assert.equal(cluster.state, state);
 });
 
-test("a retry of a change is answered again, not applied again", () => {
+test("a retried change to a logical unit gets the same answer and is applied only once", () => {
   const cluster = clusterWithDisk(2);
   const id = { brick: 1, boot: 1, sequence: 1, settled: 1 };
   const command = { type: "changeUnit", uuid: disk, change: register(false) } as const;
@@ -105,7 +105,7 @@ test("a retry of a change is answered again, not applied again", () => {
   assert.equal(retry.machine, first.machine);
 });
 
-test("a deleted volume refuses unit changes, and its unit is destroyed with it", () => {
+test("a deleted volume refuses SCSI state changes, and its state is destroyed with it", () => {
   const cluster = clusterWithDisk(2);
   change(cluster, register(true));
   cluster.ok(deletion(disk, 1000));
@@ -117,14 +117,14 @@ test("a deleted volume refuses unit changes, and its unit is destroyed with it",
   assert.deepEqual(cluster.state.units, {});
 });
 
-test("fields of a change are checked before it is proposed", () => {
+test("a change to a logical unit is validated before it is proposed to Raft", () => {
   const wrong: object[] = [
     { ...register(false), key: "AA" },
     { ...register(false), reservation: 2 },
     { ...register(false), nexus: { ...nexus, targetPort: 0 } },
     { ...register(false), nexus: { ...nexus, initiatorPort: "x".repeat(241) } },
     { type: "sanitizeProgress", progress: 65_536 },
-    // Only the cluster itself reports lost bricks and power.
+    // Only the cluster itself may report a lost brick or a power loss.
     { type: "portLost", targetPort: 1 },
     { type: "powerLost" },
     { type: "restored" },
@@ -192,7 +192,7 @@ test("a power loss is confirmed when the lease of the last silent brick expires"
   assert.equal(registrations(cluster), 0);
 });
 
-test("the only brick's restart is a power loss", () => {
+test("restarting the only brick of a cluster is treated as a power loss", () => {
   const cluster = clusterWithDisk(1);
   change(cluster, register(false));
   arrive(cluster, createTracker(defaultTiming, 0, nobody), 1, 2);
@@ -204,7 +204,7 @@ test("rolling restarts with leader changes keep all registrations", () => {
   change(cluster, register(false));
   for (let boot = 2; boot <= 4; boot += 1) {
     for (const number of [1, 2, 3]) {
-      // The starting brick is elected before it has heard any other.
+      // The restarted brick is elected leader before it has heard from any other.
       const tracker = createTracker(defaultTiming, 0, nobody);
       arrive(cluster, tracker, number, boot);
       for (const other of [1, 2, 3])
@@ -215,12 +215,12 @@ test("rolling restarts with leader changes keep all registrations", () => {
   }
 });
 
-test("restarting two of three bricks is no power loss once the third is heard", () => {
+test("if two of three bricks restart, the third one's keepalive rules out a power loss", () => {
   const cluster = clusterWithDisk(3);
   change(cluster, register(false));
   const first = createTracker(defaultTiming, 0, nobody);
   arrive(cluster, first, 1, 2);
-  // A new leader, which has heard nothing from the first.
+  // A new leader takes over. It has not received brick 1's keepalive.
   const second = createTracker(defaultTiming, 0, nobody);
   arrive(cluster, second, 2, 2);
   assert.equal(mayHaveLostPower(cluster.state), true);
@@ -252,7 +252,7 @@ test("a leader that kept running rules out a power loss", () => {
   assert.equal(registrations(cluster), 1);
 });
 
-test("a new leader waits for a brick that kept running only while one may still answer", () => {
+test("a new leader waits for proof against a power loss only while a brick may answer", () => {
   const { state } = new TestCluster(3);
   const self = { brick: 1, boot: 2 };
   const quietMs = defaultTiming.keepaliveEveryMs * defaultTiming.missedRounds;
@@ -270,7 +270,7 @@ test("a new leader waits for a brick that kept running only while one may still 
   assert.equal(awaitsWitness(other, state, 1001), false, "brick 3 is a witness");
 });
 
-test("a brick may change a unit only while it is up and its boot is announced", () => {
+test("a brick may change SCSI state only while it is up and its last start is recorded", () => {
   const cluster = clusterWithDisk(2);
   const ask = (boot: number) => {
     const command = { type: "changeUnit", uuid: disk, change: register(false) } as const;
@@ -284,7 +284,7 @@ test("a brick may change a unit only while it is up and its boot is announced", 
   assert.equal(ask(2)?.code, "not_now");
 });
 
-test("only the leader may report a witness", () => {
+test("only the leader may report that a brick kept running while others restarted", () => {
   assert.ok(commandTable.witness.isLeaderOnly);
   const cluster = new TestCluster(2);
   assert.equal(cluster.refused({ type: "witness" }), "no_change");

@@ -25,7 +25,7 @@ export const unitCommands = {
    * Changes the SCSI state that all portals share, such as reservations, and returns an outcome.
    */
   changeUnit: plainCommand(changeUnit, { uuid: id128, change: unitChange }),
-  /** The leader has heard a brick that kept running, so the cluster did not lose power. */
+  /** The leader has heard from a brick that kept running, so the cluster did not lose power. */
   witness: leaderCommand(witness, {}),
 };
 type CommandOf<Type> = CommandIn<typeof unitCommands, Type>;
@@ -36,13 +36,13 @@ function changeUnit(state: ClusterState, { uuid, change }: CommandOf<"changeUnit
     const message = `cannot change the unit of volume ${uuid}: there is none, or it was deleted`;
     return refuse(state, "unknown", message);
   }
-  // Wait until a power loss is confirmed or ruled out, or it could clear a newer reservation.
+  // A power loss that is confirmed later would clear this reservation, so refuse until it is known.
   if (mayHaveLostPower(state)) {
     const message = `cannot change the unit of volume ${volume.name} yet: the bricks have just started; try again shortly`;
     return refuse(state, "not_now", message);
   }
   const before = state.units[uuid] ?? newUnit;
-  // There is no key to destroy.
+  // An unencrypted volume has no key for a cryptographic erase to destroy.
   if (isCryptoErase(change) && volume.keyDomain === undefined) {
     return answer(state, "invalid_field", before.version);
   }
@@ -73,8 +73,8 @@ function isCryptoErase(change: UnitChange): boolean {
 }
 
 /**
- * Refuses a change to a unit from a boot that is not announced yet. Until then it is unknown
- * whether the cluster lost power.
+ * Refuses a SCSI state change from a brick whose latest start is not yet in the cluster state.
+ * Until then it is unknown whether the cluster lost power.
  */
 export function earlyRefusal(
   state: ClusterState,
@@ -88,7 +88,7 @@ export function earlyRefusal(
   return { code: "not_now", message };
 }
 
-/** Ends the brick's sessions in the units of all volumes. */
+/** Updates every volume's SCSI state for the loss of all sessions at the brick's portal. */
 export function withoutPort(state: ClusterState, targetPort: BrickNumber): ClusterState {
   return withEach(state, { type: "portLost", targetPort });
 }

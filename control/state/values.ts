@@ -8,7 +8,7 @@ import { volumeBytesMax, volumeBytesStep } from "../../brick/sizes.ts";
  */
 
 export const copiesMax = 4;
-/** A join token may be used for this long at most. */
+/** The longest time for which a join token can be valid. */
 export const tokenValidMsMax = 7 * 24 * 3_600_000;
 
 /** The uuid of a volume, or a snapshot's id, as a client chooses it. */
@@ -24,7 +24,7 @@ export const volumeName = z
 
 /** The prefix that is reserved for the names of scheduled snapshots. */
 export const scheduledPrefix = "auto-";
-/** The prefix that is reserved for the snapshots of backup runs. */
+/** The name prefix that is reserved for the snapshots that backups take. */
 export const backupPrefix = "archive-";
 
 export const snapshotName = z
@@ -34,7 +34,7 @@ export const snapshotName = z
     "is not a snapshot name: 1 to 63 letters, digits, '.', '_', ':' and '-', beginning and ending with a letter or digit",
   );
 
-/** Enough digits that a person would not hit a backup by chance. */
+/** The shortest digest prefix accepted: long enough that a typo is unlikely to match a backup. */
 const digestDigitsMin = 6;
 export const digestStart = z
   .string()
@@ -43,7 +43,7 @@ export const digestStart = z
     `is not the digest of a backup: write at least its first ${digestDigitsMin} digits, as in 60c5cc2c`,
   );
 
-/** The secret half of an age key, as a recovery file has it. It is hidden in every message. */
+/** The private age encryption key from a recovery file. Messages never show it. */
 export const recoveryKey = z
   .string()
   .transform((text) => text.trim().toUpperCase())
@@ -63,7 +63,7 @@ export const machineName = z
     "is not a machine's name: 1 to 64 letters, digits, '.', '_', '-'",
   );
 
-/** "" means that the operator has named no failure domain. */
+/** The name of a brick's failure domain. Empty if the operator has not set one. */
 export const failureDomain = z
   .string()
   .regex(
@@ -71,7 +71,7 @@ export const failureDomain = z
     "is not a failure domain: at most 63 letters, digits, '.', '_', '-'",
   );
 
-/** Where a brick listens. */
+/** The network address on which a brick listens. */
 export const address = z
   .string()
   .refine(
@@ -86,7 +86,7 @@ export const reachableAddress = address.refine((text) => {
   return host === undefined || !isWildcard(host);
 }, "stands for every address of its machine: name the one that other machines reach, as in 10.0.0.1:3300");
 
-/** CHAP_N: RFC 7143 allows more, but not every initiator can send it. */
+/** A CHAP user name. RFC 7143 allows more than this, but not every initiator supports it. */
 export const chapUser = z
   .string()
   .regex(/^[\x21-\x7e]{1,223}$/, "is not a CHAP name: 1 to 223 printable characters, no spaces");

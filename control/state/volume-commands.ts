@@ -42,7 +42,7 @@ export const volumeCommands = {
     sizeBytes: counter,
     copies: z.number().int(),
     degradedWrites: z.boolean(),
-    /** The key domain that was reserved for the volume. Absent if the volume is not encrypted. */
+    /** The encryption key domain reserved for the volume. Absent if it is not encrypted. */
     keyDomain: keyDomain.optional(),
     /** The backup to restore into the volume. Absent for an empty volume. */
     restore: z
@@ -54,12 +54,12 @@ export const volumeCommands = {
     sizeBytes: counter,
     /** Must be true for a smaller size, because the data beyond the new end is lost. */
     shrink: z.boolean(),
-    /** The volume that was prepared for the shrink. Another volume may have its name by now. */
+    /** Guards a shrink against hitting another volume that has taken the name meanwhile. */
     uuid: id128.optional(),
   }),
   /** Changes how many bricks keep a copy of the volume's data. */
   protectVolume: plainCommand(protectVolume, { name: volumeName, copies: z.number().int() }),
-  /** All of the volume's data now has this many copies. */
+  /** Records that all of the volume's data now has this many copies. */
   copiesMade: leaderCommand(copiesMade, { uuid: id128, copies: counter }),
   /** Attaches the volume to a brick, if its attachment epoch is `expectEpoch` (0 if detached). */
   attach: plainCommand(attach, {
@@ -67,7 +67,7 @@ export const volumeCommands = {
     brick: brickNumber,
     boot: counter,
     expectEpoch: counter,
-    /** The submitter. The current holder may hand its attachment to another brick. */
+    /** The requesting brick. The brick that has the attachment may hand it to another. */
     by: asker,
   }),
   detach: plainCommand(detach, { uuid: id128, epoch: counter }),
@@ -114,7 +114,7 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
   return done({ ...withVolume(key?.state ?? state, volume), branchNext: branch + 1 }, branch);
 }
 
-/** The next branch number that maps to no lost shard, or null if there is none. */
+/** The next branch number for a new volume that avoids all lost map shards, or null. */
 function soundFamily(state: ClusterState): number | null {
   const { shards, branchNext } = state;
   for (let family = branchNext; family < branchNext + shards.length; family += 1) {
@@ -123,7 +123,7 @@ function soundFamily(state: ClusterState): number | null {
   return null;
 }
 
-/** The branch fields of a new volume. Data restored from a backup gets a branch of its own. */
+/** Assigns a new volume its branch (line of history). Restored data gets a separate one. */
 function newBranchOf(branchNext: number, { restore, sizeBytes }: CommandOf<"createVolume">) {
   if (restore === undefined) return { branch: branchNext, origins: [] };
   return {
@@ -170,8 +170,8 @@ function protectVolume(state: ClusterState, { name, copies }: CommandOf<"protect
 }
 
 /**
- * Stores a live or deleted volume whose copies or pin have changed. It also copies the records of
- * the volume's history, which invalidates the placement that branches.ts has cached for them.
+ * Stores a live or deleted volume whose number of copies or pinned brick has changed. The records
+ * of its history are cloned, which invalidates the placement cached for them in branches.ts.
  */
 export function withNewPlacement(state: ClusterState, volume: VolumeRecord): ClusterState {
   const { uuid } = volume;
@@ -233,7 +233,7 @@ function detach(state: ClusterState, { uuid, epoch }: CommandOf<"detach">): Appl
   return done({ ...state, attachments });
 }
 
-/** Whether the holder may still serve under its lease. */
+/** Whether the brick that has the attachment may still be serving under its lease. */
 function mayServe(state: ClusterState, held: AttachmentRecord): boolean {
   const brick = brickOf(state, held.brick);
   return isReachable(brick) && brick!.boot === held.boot;
@@ -269,7 +269,7 @@ export function newVolumeFault(
       message: `${action}: ${what} is that of volume ${twin.name}; choose another uuid`,
     };
   }
-  // Such a host would reconnect to any volume with this uuid, with the old file system mounted.
+  // A host that used a deleted volume with this uuid would reconnect, its old file system mounted.
   const orphan = state.orphans.find((session) => session.uuid === uuid);
   if (orphan !== undefined) {
     const why = `uuid ${uuid} was that of volume ${orphan.volume}, which ${orphan.initiatorPort} may still reconnect to`;
@@ -280,7 +280,7 @@ export function newVolumeFault(
   return { code: "limit", message };
 }
 
-/** The WWN of the volume that is made next. */
+/** The WWN that the next volume to be created will get. */
 export function nextWwn({ clusterId, branchNext }: ClusterState, uuid: string): string {
   return newWwn(clusterId, uuid, branchNext);
 }

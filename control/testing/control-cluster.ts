@@ -148,7 +148,7 @@ class OracleNode implements RaftPort {
 
   transferLeadership(): void {}
 
-  /** The oracle has no log of its own, so its quorum cannot be forced. */
+  /** This fake Raft has no per-brick log, so it does not support forcing a quorum. */
   logEnd = () => ({ lastTerm: 0, lastIndex: 0, isWhole: false });
   unapplied = () => [];
   force(): void {
@@ -355,7 +355,7 @@ export class ControlCluster {
     await this.start(number);
   }
 
-  /** The state of the oracle's leader. */
+  /** The cluster state as the current leader sees it. */
   state(): ClusterState {
     const brick = this.bricks.get(this.oracle.leader) ?? [...this.bricks.values()][0];
     return brick?.control.state() ?? emptyClusterState;

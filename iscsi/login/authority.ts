@@ -15,7 +15,7 @@ export interface Authority {
   catchUp(done: (isCurrent: boolean) => void): void;
   /** The targets that an initiator may log in to, sorted by name, each with its LUNs. */
   targets(initiatorName: string): TargetView[];
-  /** One target. "forbidden": it exists, but this initiator may not use it. */
+  /** Looks up a target. Returns "forbidden" if it exists but this initiator may not use it. */
   target(initiatorName: string, targetName: string): TargetView | "absent" | "forbidden";
   /** How a login must authenticate. `targetName` is null for a discovery session. */
   proof(initiatorName: string, targetName: string | null): Proof;

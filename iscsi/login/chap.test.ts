@@ -5,7 +5,7 @@ import { chapResponse, chooseAlgorithm, decodeBinary, encodeBinary, sameBytes } 
 
 const challenge = Buffer.from(Array.from({ length: 16 }, (_, at) => at));
 
-// Computed with another implementation of the hashes: id 0x2a | secret | 00..0f.
+// Reference hashes of (id 0x2a, secret, challenge 00..0f) from an independent implementation.
 for (const [algorithm, expected] of [
   [5, "cc8c045111ef4b1a94ccd68522dd8a78"],
   [6, "a669ae9b92cf20dc65c3341f89e6d0c5c3db47bc"],

@@ -5,14 +5,14 @@ import { createHash, timingSafeEqual } from "node:crypto";
  * the hashes and the encodings. The exchange itself is in login-security.ts.
  */
 
-/** IANA, PPP authentication algorithms, as CHAP_A names them. */
+/** The supported hashes, by CHAP_A number (IANA's PPP authentication algorithms). */
 const hashes: ReadonlyMap<number, { name: string; bytes: number }> = new Map([
   [5, { name: "md5", bytes: 16 }],
   [6, { name: "sha1", bytes: 20 }],
   [7, { name: "sha256", bytes: 32 }],
   [8, { name: "sha3-256", bytes: 32 }],
 ]);
-/** Strongest first. */
+/** The supported CHAP_A numbers, strongest hash first. */
 const chapAlgorithms: readonly number[] = [...hashes.keys()].sort((a, b) => b - a);
 
 export const challengeBytes = 32;

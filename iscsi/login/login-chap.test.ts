@@ -27,7 +27,7 @@ for (const [offered, accepted, chosen] of [
   ["5,7,6", [8, 7, 6, 5], 7],
   ["7,8,5", [8, 7], 8],
 ] as const) {
-  test(`CHAP with ${offered} offered and ${accepted} accepted: algorithm ${chosen}`, () => {
+  test(`CHAP chooses algorithm ${chosen} if ${offered} is offered and ${accepted} accepted`, () => {
     const initiator = new ChapInitiator(guardedPortalGroup(account({ algorithms: accepted })));
     const { algorithm, id, challenge } = initiator.challenged(offered);
     assert.equal(algorithm, chosen);
@@ -250,7 +250,7 @@ test("an initiator that must authenticate cannot skip the security stage", () =>
   const initiator = new TestInitiator(portalGroup);
   const { values } = initiator.login({ target });
   assert.equal((values.statusClass << 8) | values.statusDetail, 0x0201);
-  // Nor can the initiator leave the security stage before it has authenticated.
+  // The initiator also cannot leave the security stage before it has authenticated.
   const eager = new ChapInitiator(portalGroup);
   const first = eager.ask([...eager.who, ["AuthMethod", "CHAP"]], true);
   assert.equal(first.status, 0);
@@ -312,12 +312,12 @@ test("a recorded response cannot be replayed", () => {
   );
 });
 
-test("a secret that is used in both directions is refused", () => {
+test("mutual CHAP is refused if initiator and target have the same secret", () => {
   const portalGroup = guardedPortalGroup(account({ mutual: { user: "the-target", secret } }));
   const initiator = new ChapInitiator(portalGroup);
   const { algorithm, id, challenge } = initiator.challenged();
   const response = chapResponse(algorithm, id, secret, challenge);
-  // Without this, the challenge would be refused as the target's own before responses are compared.
+  // Forget the target's challenge, or the reflection check would refuse the login first.
   portalGroup.pendingChallenges.clear();
   const pairs: TextPair[] = [
     ["CHAP_N", "alice"],

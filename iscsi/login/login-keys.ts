@@ -44,7 +44,7 @@ type Range = readonly [min: number, max: number];
 type Apply<V> = (parameters: SessionParameters, value: V) => void;
 const ignore = (): void => {};
 
-/** `rule` says how the result follows from the initiator's offer and from `ours`. */
+/** How a login key is negotiated. `rule` combines the initiator's offer with `ours`. */
 type LoginKey = { stages: readonly number[]; discovery: "yes" | "irrelevant" } & (
   | { rule: "list"; ours: readonly string[]; set: Apply<string> }
   | { rule: "and" | "or"; ours: boolean; set: Apply<boolean> }
@@ -53,9 +53,9 @@ type LoginKey = { stages: readonly number[]; discovery: "yes" | "irrelevant" } &
   | { rule: "declare"; ours: number; range: Range; set: Apply<number> }
   /** Gets a fixed answer: the key is obsolete, or only the target may send it. */
   | { rule: "refuse"; answer: string }
-  /** Identifies the initiator or its target, and gets no answer. May be repeated, not changed. */
+  /** A key that names the initiator or target. It gets no answer, and its value may not change. */
   | { rule: "name" }
-  /** Answered by login-security.ts. */
+  /** An authentication key, which login-security.ts answers. */
   | { rule: "security" }
 );
 
@@ -63,7 +63,7 @@ const security = 0;
 const operational = 1;
 const either = [security, operational];
 
-/** RFC 7143 §13. */
+/** The login keys of RFC 7143 §13, and how the target negotiates each. */
 export const loginKeys = {
   HeaderDigest: {
     rule: "list",
@@ -253,7 +253,7 @@ export function negotiate(
   const here = new Set<string>();
   for (const [name, value] of offers) {
     const before = seen.get(name);
-    // Some initiators repeat their names in the next stage.
+    // Some initiators send name keys such as InitiatorName again in the next login stage.
     const again = before === value && keys.get(name)?.rule === "name" && !here.has(name);
     if (before !== undefined && !again) return undefined;
     here.add(name);
@@ -277,7 +277,7 @@ function answerOffer(negotiation: Negotiation, stage: number, [name, value]: Tex
   if (!key.stages.includes(stage)) return [[name, "Reject"]];
   if (key.rule === "name" || key.rule === "security") return [];
   if (negotiation.discovery && key.discovery === "irrelevant") return [[name, "Irrelevant"]];
-  // §6.1: a valid value of these keys is never longer.
+  // §6.1 limits the length of a key's value.
   if (Buffer.byteLength(value) > valueBytesMax) return [[name, "Reject"]];
   const answer = resultOf(key, value, negotiation.parameters);
   return answer === null ? [] : [[name, answer]];

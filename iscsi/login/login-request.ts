@@ -6,18 +6,18 @@ import { loginStatus } from "./login-status.ts";
 
 export type LoginRequest = Values<typeof loginRequest.fields>;
 
-/** RFC 7143 §11.12.3. */
+/** The login stage codes (RFC 7143 §11.12.3). */
 export const loginStage = { security: 0, operational: 1, fullFeature: 3 } as const;
 
 const aliasCharactersMax = 63;
-/** A little more than the longest iSCSI name. */
+/** Untrusted text in the log is cut to this length, just above that of the longest iSCSI name. */
 const quotedCharactersMax = 256;
 
 /** The initiator and what it logs in to, known from the first request (RFC 7143 §6.3.1). */
 export interface LoginIdentity {
-  /** In canonical form, as `targetName` is. */
+  /** The initiator's iSCSI name, in canonical form. `targetName` is canonical too. */
   initiatorName: string;
-  /** Hex of the six ISID bytes. */
+  /** The initiator's session id: six bytes, in hex. */
   isid: string;
   connectionId: number;
   discovery: boolean;
@@ -51,7 +51,7 @@ export function headerFault(
     return { status: loginStatus.unsupportedVersion, reason: `version ${request.versionMin}` };
   }
   const { currentStage, nextStage, transit } = request;
-  // §11.12.1-3: C and T exclude each other, stages go forward, 2 is reserved.
+  // §11.12.1-3: Continue and Transit exclude each other, stages only advance, stage 2 is reserved.
   if (request.continue && transit) return error("C and T bits together");
   if (currentStage !== loginStage.security && currentStage !== loginStage.operational) {
     return error(`current stage ${currentStage}`);
@@ -71,7 +71,7 @@ export function headerFault(
     first.tsih === request.tsih &&
     first.connectionId === request.connectionId &&
     first.initiatorTaskTag === request.initiatorTaskTag &&
-    // §11.12.8: requests of one login carry the same CmdSN; none is used up.
+    // §11.12.8: all requests of one login carry the same CmdSN.
     first.cmdSn === request.cmdSn;
   return same ? null : error("ISID, TSIH, CID, task tag or CmdSN changed during login");
 }

@@ -36,7 +36,6 @@ interface Challenge {
 
 /** Makes challenges and remembers those that are not answered yet (RFC 7143 §9.2.1). */
 export interface ChallengeSource {
-  /** Unpredictable random bytes. */
   drawBytes(lengthBytes: number): Buffer;
   /** Whether we have sent the same challenge in any login that is in progress. */
   isPending(challenge: Buffer): boolean;
@@ -50,7 +49,7 @@ export type SecurityStep =
   /** The CHAP response has arrived. The caller may delay `verify` to throttle guessing. */
   | { type: "verify"; verify: () => Exclude<SecurityStep, { type: "verify" }> };
 
-/** The keys that only this file answers. */
+/** The login keys for authentication, which `stepSecurity` answers. */
 export const securityKeys: ReadonlySet<string> = new Set([
   "AuthMethod",
   "CHAP_A",
@@ -199,7 +198,7 @@ function readMutualChallenge(
     : { identifier, challenge };
 }
 
-/** Stands in for a missing account, so that the refusal takes as long as any other. */
+/** A dummy account for unknown initiators, so that timing does not reveal which ones exist. */
 const noAccount: ChapAccount = {
   user: "",
   secret: Buffer.alloc(16),

@@ -1,4 +1,4 @@
-/** RFC 7143 §11.13.5: status class and detail of a Login Response in one number. */
+/** Login Response statuses (RFC 7143 §11.13.5): class in the high byte, detail in the low. */
 export const loginStatus = {
   success: 0x0000,
   targetMovedTemporarily: 0x0101,

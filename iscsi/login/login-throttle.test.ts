@@ -22,14 +22,14 @@ function failing(times: number): LoginThrottle {
   return throttle;
 }
 
-test("the first failures cause no delay, further ones double it up to the maximum", () => {
+test("the first failed logins cause no delay, further ones double it up to the maximum", () => {
   assert.equal(failing(loginPenaltyFreeFailures).delayMs(address, name, 0), 0);
   assert.equal(failing(loginPenaltyFreeFailures + 1).delayMs(address, name, 0), loginPenaltyMs);
   assert.equal(failing(loginPenaltyFreeFailures + 2).delayMs(address, name, 0), loginPenaltyMs * 2);
   assert.equal(failing(100).delayMs(address, name, 0), loginPenaltyMsMax);
 });
 
-test("attempts of one name and address queue up, and are refused above the wait limit", () => {
+test("logins from one name and address queue up, and are refused if the wait is too long", () => {
   const throttle = failing(100);
   const delays: (number | null)[] = [];
   for (let at = 0; at < 4; at += 1) delays.push(throttle.delayMs(address, name, 0));
@@ -38,7 +38,7 @@ test("attempts of one name and address queue up, and are refused above the wait 
   assert(delays.every((delay) => delay === null || delay <= loginWaitMsMax));
 });
 
-test("other initiator names and other addresses are not delayed", () => {
+test("failed logins do not delay other initiator names or other addresses", () => {
   const throttle = failing(100);
   assert.equal(throttle.delayMs(address, `${name}2`, 0), 0);
   assert.equal(throttle.delayMs("192.0.2.2", name, 0), 0);

@@ -20,7 +20,7 @@ interface Penalty {
  * and addresses are not delayed, so an attacker cannot lock out an initiator by using its name.
  */
 export class LoginThrottle {
-  /** By address and name, the oldest failure first. */
+  /** The failure records, keyed by address and initiator name, oldest failure first. */
   readonly #penalties = new Map<string, Penalty>();
 
   /** How long an attempt must wait. Null if too many are queued and it must be refused. */

@@ -95,7 +95,7 @@ test("a login passes through all three stages, with its text split over two requ
   const isid = Buffer.from("800000000001", "hex");
   const text: TextPair[] = [name, ["TargetName", target], ["AuthMethod", "CHAP,None"]];
   const stage = { currentStage: 0, isid };
-  // The first part ends in the middle of the second key.
+  // The first PDU's text ends in the middle of the second key.
   const whole = encodeText(text).toString("latin1");
   initiator.sendLogin([], { ...stage, continue: true });
   assert.equal(initiator.takeAnswer(loginResponse).values.transit, false);
@@ -178,7 +178,7 @@ for (const [what, pairs, values, status] of refusals) {
   });
 }
 
-test("invalid values are rejected one by one, and valid ones still apply", () => {
+test("a login rejects each invalid key value, and still applies the valid ones", () => {
   const initiator = new TestInitiator(oneDisk());
   const answer = initiator.login({
     target,
@@ -266,7 +266,7 @@ test("a second login of a nexus waits until the older session's tasks have finis
   assert.deepEqual(older.takeAnswers(), [], "the cancelled write is not answered");
   assert.equal(portalGroup.sessions.size, 1);
 
-  // Without running tasks, reinstatement is immediate. Another ISID is another nexus.
+  // With no tasks running, a session is replaced at once. A different ISID is a separate session.
   const third = new TestInitiator(portalGroup);
   assert.equal(statusOf(third.login({ target })), 0);
   assert.equal(newer.connection.phase, "ended");
@@ -463,7 +463,7 @@ test("a target reserved for other initiators is reported as forbidden, not absen
   assert.equal(statusOf(new TestInitiator(portalGroup).login({ target })), 0x0202);
 });
 
-test("a session has one connection, which only the same CID can replace", async () => {
+test("a session has one connection, which only a login with the same CID can replace", async () => {
   const portalGroup = oneDisk();
   const first = new TestInitiator(portalGroup);
   const { tsih } = first.login({ target }).values;
@@ -593,7 +593,7 @@ test("SendTargets in a normal session returns only the session's own target", ()
   };
   assert.equal(ask("").get("TargetName"), target);
   assert.equal(ask("").get("TargetAddress"), "192.0.2.1:3260,7");
-  // "All" is not refused, but names only the session's own target.
+  // SendTargets=All is accepted, but returns only the session's own target.
   assert.equal(ask("All").get("TargetName"), target);
   assert.equal(ask("iqn.2026-11.endisk:other").get("SendTargets"), "Reject");
 });

@@ -63,7 +63,7 @@ export interface Login {
   textBytes: number;
   /** The rest of an answer that did not fit in one PDU. */
   unsentText: Buffer | null;
-  /** Later requests must agree with the first (`headerFault`). */
+  /** The login's first request. Later requests must repeat its ids and CmdSN. */
   firstRequest: LoginRequest | null;
   /** The portal could not confirm that its access rules are current when the login began. */
   rulesMayBeStale: boolean;
@@ -146,7 +146,7 @@ export function stepLogin(login: Login, pdu: Pdu): LoginStep {
   // Copied, so that it does not pin the receive buffer.
   for (const part of pdu.data) login.text.push(Buffer.from(part));
   if (request.continue) {
-    // §6.2: an empty answer asks for the rest.
+    // §6.2: an empty response asks the initiator for the rest of its text.
     return answer(request, { transit: false, continues: false, text: Buffer.alloc(0) });
   }
   const offers = decodeText(Buffer.concat(login.text));
@@ -170,7 +170,7 @@ function answerOffers(login: Login, request: LoginRequest, offers: readonly Text
       answers.push(["TargetPortalGroupTag", String(login.policy.portalGroupTag)]);
     }
   }
-  // Keys are answered only now, because answers differ in a discovery session.
+  // Negotiate only after the session type is known: a discovery session gets different answers.
   answers.push(...negotiated());
   if (request.currentStage === loginStage.security) {
     const security = new Map(offers.filter(([key]) => securityKeys.has(key)));
@@ -202,7 +202,7 @@ function identifyInitiator(
   login.identity = identity;
   const address = identity.discovery ? null : policy.redirect();
   if (address !== null) {
-    // §13.8: without the portal group tag.
+    // §13.8: in a redirect, TargetAddress has no portal group tag.
     return {
       type: "refuse",
       request,

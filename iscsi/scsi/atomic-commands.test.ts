@@ -75,7 +75,7 @@ test("ORWRITE merges its bits into the existing blocks", async () => {
   expectSense(await first.write(cdb, filled(99, 0)), "5/0e/03");
 });
 
-test("a long ORWRITE is done in steps", async () => {
+test("a long ORWRITE is split into several smaller operations", async () => {
   const volume = new MemoryVolume("disk", sizeBytes);
   const unit = makeLogicalUnit({ volume, targetName: target, portalGroupTag: 7 });
   const nexus = addNexus(unit, "iqn.2026-11.test:initiator,i,0x800000000001");
@@ -112,7 +112,7 @@ test("WRITE ATOMIC(16) writes up to 1 MiB at any offset", async () => {
   expectGood(await atomic(0, 0));
 });
 
-test("READ DEFECT DATA lists nothing, in every format but the vendor-specific one", async () => {
+test("READ DEFECT DATA returns an empty list in every format but the vendor-specific one", async () => {
   const { first } = await attachTwo();
   const ten = await first.read(hex("37 00 1d 00000000 0004 00"), 4);
   assert.equal(ten.data.toString("hex"), "001d0000");

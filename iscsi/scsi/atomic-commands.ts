@@ -48,7 +48,7 @@ export async function compareAndWrite(command: ScsiCommand): Promise<ScsiResult>
 
 export const orWriteDataBytes = writeDataBytes;
 
-/** Atomic for each block, but not for the whole range (SBC-4 §5.17). */
+/** ORWRITE is atomic for each block, but not for the whole range (SBC-4 §5.17). */
 export async function orWrite(command: ScsiCommand): Promise<ScsiResult> {
   const { unit, cdb, volumeTask: task } = command;
   const wrong = writeSense(unit, cdb);
@@ -66,7 +66,7 @@ export async function orWrite(command: ScsiCommand): Promise<ScsiResult> {
   return good;
 }
 
-/** lba[8] atomic-boundary[2] transfer-length[2] */
+/** Decodes the CDB of WRITE ATOMIC(16). Bytes from 2: lba[8] atomic-boundary[2] length[2]. */
 function atomicRange(cdb: Buffer): BlockRange {
   return { lba: uint64(cdb, 2), blocks: cdb.readUInt16BE(12) };
 }
@@ -75,7 +75,7 @@ function writeAtomicSense(unit: LogicalUnit, cdb: Buffer): Sense | null {
   const range = atomicRange(cdb);
   const wrong = writeRangeSense(unit, cdb, range, { blocksMax: atomicBlocksMax, lengthByte: 12 });
   if (wrong !== null) return wrong;
-  // MAXIMUM ATOMIC BOUNDARY SIZE is 0 in VPD page B0.
+  // ATOMIC BOUNDARY must be 0, because VPD page B0 reports a maximum boundary size of 0.
   return cdb.readUInt16BE(10) === 0 ? null : invalidFieldInCdb(10);
 }
 

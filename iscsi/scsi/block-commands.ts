@@ -26,7 +26,7 @@ export function pastEnd(unit: LogicalUnit, range: BlockRange): boolean {
 
 const unlimited: LengthLimit = { blocksMax: Number.POSITIVE_INFINITY, lengthByte: 0 };
 
-/** The most blocks that a command may transfer, and the CDB byte that an error points at. */
+/** A command's maximum length in blocks, and the CDB offset to report if it is exceeded. */
 interface LengthLimit {
   readonly blocksMax: number;
   readonly lengthByte: number;
@@ -55,7 +55,7 @@ export function writeRangeSense(
   return isWriteProtected(unit) ? sense.writeProtected : rangeSense(unit, cdb, range, limit);
 }
 
-/** Indexed by the operation code's group, its upper three bits. */
+/** The transfer limit for each opcode group (the opcode's upper three bits). */
 const transferLimits: readonly LengthLimit[] = [4, 7, 7, 0, 10, 6, 0, 0].map((lengthByte) => {
   return { blocksMax: transferBlocksMax, lengthByte };
 });
@@ -114,14 +114,14 @@ export function shortDataResult(command: ScsiCommand, wantedBytes: number): Scsi
   return command.dataOutBytes < wantedBytes ? refused(sense.invalidInformationUnit) : null;
 }
 
-/** BYTCHK. 0: only read. 1: compare with the data sent. 3: compare each block with one sent. */
+/** VERIFY's BYTCHK. 0: only read. 1: compare with Data-Out. 3: compare each block with one sent. */
 function byteCheck(cdb: Buffer): number {
   return (cdb[1]! >>> 1) & 3;
 }
 
 function verifySense(unit: LogicalUnit, cdb: Buffer): Sense | null {
   if (byteCheck(cdb) === 2) return invalidFieldInCdb(1, 2);
-  // The limit applies only to data sent. Otherwise a command may verify the whole volume.
+  // The length is limited only if the initiator sends the data to compare (BYTCHK 1).
   const limit = byteCheck(cdb) === 1 ? transferLimit(cdb) : unlimited;
   return rangeSense(unit, cdb, blockRange(cdb), limit);
 }
@@ -178,7 +178,7 @@ async function compareRange(
   return good;
 }
 
-/** The first offset where `buffers` differ from `data` (repeated, from `from` on), or null. */
+/** The first offset at which `buffers` differ from `data` (cycled, starting at `from`), or null. */
 export function firstDifference(
   buffers: readonly Buffer[],
   data: Buffer,

@@ -3,7 +3,7 @@
 export const blockBytes = 512;
 
 export interface BlockRange {
-  /** May be too large for an exact double, but is then past the end of every volume. */
+  /** The first block. A value above 2^53 is rounded, but is past the end of any volume anyway. */
   readonly lba: number;
   readonly blocks: number;
 }
@@ -12,7 +12,7 @@ export interface BlockRange {
 export function blockRange(cdb: Buffer): BlockRange {
   switch (cdb[0]! >>> 5) {
     case 0: {
-      // READ(6) and WRITE(6): 21 bits of address; 0 blocks mean 256.
+      // READ(6) and WRITE(6) have a 21-bit address, and a length of 0 means 256 blocks.
       const lba = cdb.readUIntBE(1, 3) & 0x1f_ffff;
       return { lba, blocks: cdb[4] === 0 ? 256 : cdb[4]! };
     }

@@ -80,7 +80,7 @@ const writesSame = {
 const reservesOut = { run: reserveOut, dataOutBytes: reserveOutDataBytes };
 const whileSanitizing = { whileSanitizing: "always" } as const;
 const afterFailedSanitize = { strict: true, whileSanitizing: "failed" } as const;
-/** Commands that every unit answers at any time. */
+/** Flags for commands that run despite a pending unit attention or a sanitize. */
 const alwaysAnswered = { passesUnitAttention: true, whileSanitizing: "always" } as const;
 
 /**
@@ -243,19 +243,19 @@ function row(name: string, usage: string, kind: Kind, behaviour: Behaviour): Com
   return { name, opcode: Number.parseInt(usage.slice(0, 2), 16), usage, kind, ...behaviour };
 }
 
-/** A command that shares its opcode: bits 4-0 of byte 1 hold its service action. */
+/** Builds the row of a command that is identified by opcode and service action (in byte 1). */
 function action(name: string, usage: string, kind: Kind, behaviour: Behaviour): CommandRow {
   const serviceAction = Number.parseInt(usage.slice(2, 4), 16) & 0x1f;
   return { ...row(name, usage, kind, behaviour), serviceAction };
 }
 
-/** SBC-3 table 13: starting the unit affects no other initiator. */
+/** SBC-3 table 13: starting the unit never conflicts with a reservation, but stopping it can. */
 function startStopKind(cdb: Buffer): ReservationKind {
   const starts = (cdb[4]! & 0x01) !== 0 && cdb[4]! >>> 4 === 0;
   return starts ? "status" : "write";
 }
 
-/** SPC-4 table 50: allowing removal affects no other initiator. */
+/** SPC-4 table 50: allowing medium removal never conflicts with a reservation; preventing can. */
 function preventKind(cdb: Buffer): ReservationKind {
   return (cdb[4]! & 0x03) === 0 ? "always" : "write";
 }

@@ -16,12 +16,12 @@ export interface ScsiCommand {
   /** Whether this session has QUERY TASK and the other functions of RFC 7144. */
   readonly queriesTasks: boolean;
   readonly cdb: Buffer;
-  /** The Data-Out received, at most as much as the row's `dataOutBytes` requested. */
+  /** The Data-Out received: at most the length that `CommandRow.dataOutBytes` requested. */
   readonly dataOut: readonly Buffer[];
   readonly dataOutBytes: number;
   /** The memory that holds a large `dataOut`. Release it once the data are no longer needed. */
   readonly dataOutMemory: LentMemory | null;
-  /** The length that the initiator announced. It may differ from what the row asks for. */
+  /** The transfer length that the initiator announced. It may differ from the CDB's. */
   readonly expectedBytes: number;
   readonly volumeTask: VolumeTask;
 }
@@ -58,9 +58,9 @@ export interface CommandRow {
   readonly worksInSteps?: true;
   /** SAM-5 §5.14: INQUIRY, REPORT LUNS and REQUEST SENSE do not report unit attentions. */
   readonly passesUnitAttention?: true;
-  /** Sending the command subscribes the session to unit attentions on this topic. */
+  /** What the command queries. The session then gets a unit attention when that changes. */
   readonly asks?: Question;
-  /** "always": runs during a sanitize and after a failed one. "failed": only after a failed one. */
+  /** Whether the command runs both during and after a failed sanitize ("always"), or only after. */
   readonly whileSanitizing?: "always" | "failed";
   /** Unencrypted units treat the command as an unknown service action. */
   readonly encryptedOnly?: true;

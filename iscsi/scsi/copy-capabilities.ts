@@ -17,7 +17,7 @@ const copySegmentBytesMax = 0xffff * blockBytes;
 /** The copy granularity, one block, as a power of two. */
 const granularityExponent = Math.log2(blockBytes);
 
-/** SPC-4 §7.8.17: descriptors, each type[2] length[2] content, multiples of four bytes long. */
+/** Encodes the Third-party Copy VPD page as a list of descriptors (SPC-4 §7.8.17). */
 export function thirdPartyCopy(): Buffer {
   return Buffer.concat([
     descriptor(0x0001, supportedCommands()),
@@ -36,12 +36,12 @@ function descriptor(type: number, content: Buffer): Buffer {
   return Buffer.concat([head, padded]);
 }
 
-/** length[1] list */
+/** Prefixes the list with its length, in one byte. */
 function withLength(list: readonly number[]): Buffer {
   return Buffer.from([list.length, ...list]);
 }
 
-/** length[1], then opcode[1] count[1] service-actions each */
+/** Encodes the supported copy commands: a length byte, then each opcode and its service actions. */
 function supportedCommands(): Buffer {
   const results = Object.values(copyResultsAction);
   return withLength([
@@ -50,7 +50,7 @@ function supportedCommands(): Buffer {
   ]);
 }
 
-/** zero[4] targets[2] segments[2] list-bytes[4] inline-bytes[4]=0 zero[12] */
+/** Encodes the limits on target descriptors, segment descriptors and their total length. */
 function parameterLimits(): Buffer {
   const out = Buffer.alloc(28);
   out.writeUInt16BE(copyTargetsMax, 4);
@@ -59,7 +59,7 @@ function parameterLimits(): Buffer {
   return out;
 }
 
-/** concurrent[4] identified[4] segment-bytes[4] granularity[1] inline-granularity[1]=0 zero[18] */
+/** Encodes the limits on concurrent copies, segment length and copy granularity. */
 function generalOperations(): Buffer {
   const out = Buffer.alloc(32);
   out.writeUInt32BE(copiesPerSessionMax, 0);

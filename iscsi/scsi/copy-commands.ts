@@ -118,14 +118,14 @@ function isReserved({ unit, nexus }: AttachedUnit, access: "read" | "write"): bo
   return conflicts(unit.volume.unit(), nexus.id, access);
 }
 
-/** §6.4.1: COPY ABORTED, with the number of the segment that failed. */
+/** Reports COPY ABORTED with the number of the segment that failed (SPC-4 §6.4.1). */
 function copyAborted(condition: Sense, progress: CopyProgress): ScsiResult {
   const { asc, ascq } = condition;
   const commandSpecific = progress.segments;
   return refused({ key: senseKey.copyAborted, asc, ascq, commandSpecific });
 }
 
-/** A copy to a unit other than the addressed one needs its own task: notices are per unit. */
+/** Copying to another unit needs a separate task, because each unit tracks its own aborts. */
 function copySegment(
   { unit, volumeTask: task }: ScsiCommand,
   source: AttachedUnit,
@@ -147,7 +147,7 @@ function copySegment(
 const copyStatusCode = { running: 0x00, done: 0x01, failed: 0x02 } as const;
 const transferCountInBytes = 0;
 
-/** length[4] status[1] segments[2] units[1] count[4] */
+/** Reports a copy's status. Sizes in bytes: length[4] status[1] segments[2] units[1] count[4]. */
 export function receiveCopyStatus({ cdb, nexus }: ScsiCommand): ScsiResult {
   const listId = cdb[2]!;
   const progress = nexus.copies.get(listId);

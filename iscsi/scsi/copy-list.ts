@@ -34,8 +34,9 @@ const segmentBytes = 28;
 const listIdUsage = { keepStatus: 0, discard: 2, none: 3 } as const;
 
 /**
- * listId[1] flags[1] targets-bytes[2] zero[4] segments-bytes[4] inline-bytes[4]; flags: STR in bit
- * 5, LIST ID USAGE in bits 4-3, PRIORITY in bits 2-0.
+ * Decodes the parameter list. The header's field sizes in bytes: listId[1] flags[1]
+ * targets-bytes[2] zero[4] segments-bytes[4] inline-bytes[4]. The flags are STR (bit 5), LIST ID
+ * USAGE (bits 4-3) and PRIORITY (bits 2-0).
  */
 export function decodeCopyList(bytes: Buffer): DecodedCopyList {
   if (bytes.length < headBytes) return wrong(sense.parameterListLength);
@@ -47,7 +48,7 @@ export function decodeCopyList(bytes: Buffer): DecodedCopyList {
   if (bytes.readUInt32BE(12) !== 0) return wrong(sense.inlineDataLengthExceeded);
   const usage = (bytes[1]! >>> 3) & 3;
   if (usage === 1) return wrong(invalidFieldInParameters(1, 4));
-  // §6.4.3.2: without a list identifier the field is zero.
+  // §6.4.3.2: LIST IDENTIFIER must be zero if LIST ID USAGE says that there is none.
   if (usage === listIdUsage.none && bytes[0] !== 0) return wrong(invalidFieldInParameters(0));
   const targets = decodeTargets(bytes, headBytes, segmentsStart);
   if (!Array.isArray(targets)) return wrong(targets);
@@ -75,8 +76,9 @@ function decodeTargets(bytes: Buffer, start: number, end: number): CopyTarget[] 
 }
 
 /**
- * type[1]=E4 flags[1] zero[2] code-set[1] designator-type[1] zero[1] length[1] designator[20]
- * zero[1] block-length[3]; flags: LU ID TYPE in bits 7-6, NUL in bit 5, device type in bits 4-0.
+ * Decodes a target descriptor. Field sizes in bytes: type[1]=E4 flags[1] zero[2] code-set[1]
+ * designator-type[1] zero[1] length[1] designator[20] zero[1] block-length[3]. The flags are LU ID
+ * TYPE (bits 7-6), NUL (bit 5) and the device type (bits 4-0).
  */
 function decodeTarget(bytes: Buffer, at: number): CopyTarget | Sense {
   if (bytes[at] !== copyDescriptor.identification) return sense.unsupportedTargetDescriptor;
@@ -84,7 +86,7 @@ function decodeTarget(bytes: Buffer, at: number): CopyTarget | Sense {
   // SPC-4 §6.4.5.1: LU ID TYPE is ignored in this type of descriptor.
   if ((flags & 0x1f) !== 0) return invalidFieldInParameters(at + 1, 4);
   if ((flags & 0x20) !== 0) return { naa: null };
-  // The first designator of VPD page 83: binary, of the logical unit, NAA, 16 bytes.
+  // Accept only the unit's 16-byte binary NAA designator, the first one in VPD page 83.
   const isNaa = (bytes[at + 4]! & 0x0f) === 1 && (bytes[at + 5]! & 0x3f) === 3;
   if (!isNaa) return invalidFieldInParameters(at + 5, 5);
   if (bytes[at + 7] !== 16) return invalidFieldInParameters(at + 7);

@@ -22,7 +22,7 @@ import {
 const statuses: ReadonlySet<number> = new Set(Object.values(scsiStatus));
 const opcodes = [...new Set(commandRows.map(({ opcode }) => opcode)), 0xd0];
 
-/** Small numbers are more likely, because they get past the first checks. */
+/** Prefer small byte values: CDBs made of them more often pass validation. */
 const byte = fc.oneof(
   fc.constant(0),
   fc.integer({ min: 0, max: 3 }),
@@ -88,7 +88,7 @@ test("any CDB with any data gets a well-formed answer", async () => {
   );
 });
 
-test("WRITE AND VERIFY keeps its buffers for the comparison, WRITE releases them", async () => {
+test("WRITE AND VERIFY keeps its data buffers for the comparison; WRITE releases them", async () => {
   for (const opcode of [0x2a, 0x2e]) {
     const volume = new MemoryVolume("disk", sizeBytes);
     const unit = makeLogicalUnit({ volume, targetName: target, portalGroupTag: 1 });

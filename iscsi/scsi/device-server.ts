@@ -12,7 +12,7 @@ import { invalidFieldInCdb, type Sense, sanitizeSense, scsiStatus, sense } from 
 
 /** The checks that every command must pass before its own function runs, in order. */
 
-/** `row` comes from `findCommand`. `dataOutBytes` is what the row requested on arrival. */
+/** Checks and runs a command. `dataOutBytes` is the data length requested when it arrived. */
 export function runCommand(
   command: ScsiCommand,
   row: CommandRow | undefined | null,
@@ -22,7 +22,7 @@ export function runCommand(
   const refusal = findRefusal(command, row?.encryptedOnly === true ? ifEncrypted(unit, row) : row);
   if (refusal !== null) return refusal;
   if (row!.asks !== undefined) nexus.questionsAsked.add(row!.asks);
-  // If the unit changed while Data-Out was in flight, the command may need another length: BUSY.
+  // Answer BUSY if the unit changed during the transfer, so that another data length is needed.
   const wantedBytes = row!.dataOutBytes?.(unit, cdb) ?? 0;
   return wantedBytes === dataOutBytes ? row!.run(command) : withStatus(scsiStatus.busy);
 }
@@ -76,7 +76,7 @@ function reservedBitSense(row: CommandRow, cdb: Buffer): Sense | null {
   if (row.strict !== true) return null;
   const usage = Buffer.from(row.usage, "hex");
   for (let at = 1; at < usage.length; at += 1) {
-    // The usage data hold a service action's number, not the mask of its field.
+    // The usage data hold the service action's value instead of a mask, so allow all five bits.
     const used = usage[at]! | (at === 1 && row.serviceAction !== undefined ? 0x1f : 0);
     const wrong = cdb[at]! & ~used & 0xff;
     if (wrong !== 0) return invalidFieldInCdb(at, 31 - Math.clz32(wrong));

@@ -10,7 +10,7 @@ const designatorType = { t10: 1, naa: 3, relativePort: 4, portGroup: 5, name: 8 
 const protocolIscsi = 0x50;
 const hasProtocol = 0x80;
 
-/** code-set[1] kind[1] zero[1] length[1] content */
+/** Encodes a designator. Field sizes in bytes: code-set[1] kind[1] zero[1] length[1] content. */
 function designator(codes: number, kind: number, content: Buffer): Buffer {
   return Buffer.concat([Buffer.from([codes, kind, 0, content.length]), content]);
 }
@@ -46,13 +46,13 @@ function portName(unit: LogicalUnit, targetPort: number): Buffer {
   return designator(protocolIscsi | codeSet.utf8, kind, scsiName(name));
 }
 
-/** SPC-4 §7.8.5.11: zero-terminated and padded to a multiple of four. */
+/** Encodes a SCSI name string: zero-terminated, padded to four bytes (SPC-4 §7.8.5.11). */
 function scsiName(text: string): Buffer {
   const bytes = Buffer.from(text, "utf8");
   return Buffer.concat([bytes, Buffer.alloc(4 - (bytes.length % 4))]);
 }
 
-/** zero[2] number[2] zero[2] initiator-id-length[2]=0 zero[2] designators-length[2] designators */
+/** Encodes the SCSI Ports VPD page: each target port's number and designators. */
 export function scsiPorts(unit: LogicalUnit): Buffer {
   return Buffer.concat(
     unit.volume.ports().map(({ targetPort }) => {

@@ -8,7 +8,7 @@ import { vpdPages } from "./vpd-pages.ts";
 const product = "END DISK        ";
 const revision = "0001";
 
-/** SPC-4 table 142 ff.: SAM-5, SPC-4, SBC-3, iSCSI. */
+/** The standards that INQUIRY claims: SAM-5, SPC-4, SBC-3, iSCSI (SPC-4 table 142 ff.). */
 const versionDescriptors = [0x00a0, 0x0460, 0x04c0, 0x0960];
 
 export function inquiry(command: ScsiCommand): ScsiResult {

@@ -5,7 +5,7 @@ import { thresholdSets } from "./space-threshold.ts";
 
 /** LOG SENSE and the log pages (SPC-4 §6.8 and §7.3, SBC-4 §6.4). Nothing is counted or saved. */
 
-/** A parameter code and the bytes that follow control[1] length[1]. */
+/** A log parameter: its code, and its value without the control and length bytes. */
 type Parameter = readonly [code: number, content: readonly number[]];
 
 interface LogPage {
@@ -14,15 +14,15 @@ interface LogPage {
   readonly parameters: (unit: LogicalUnit) => readonly Parameter[];
 }
 
-/** In order of page code. Pages 00 and 00/FF list these pages. */
+/** The supported log pages, sorted by page code, as pages 00 and 00/FF list them. */
 const logPages: readonly LogPage[] = [
   { page: 0x0c, subpage: 0, parameters: provisioningParameters },
-  // Informational exceptions: none; the temperature is not known.
+  // The Informational Exceptions page reports no exception and an unknown temperature.
   { page: 0x2f, subpage: 0, parameters: () => [[0x0000, [0x00, 0x00, 0xff, 0x00]]] },
 ];
 
 const allSubpages = 0xff;
-/** DU 0, TSD 0, a binary list parameter (FORMAT AND LINKING 11b). */
+/** The control byte of each log parameter: DU 0, TSD 0, binary list format (11b). */
 const parameterControl = 0x03;
 const scope = { thisUnit: 0x01, shared: 0x02 } as const;
 
@@ -35,7 +35,7 @@ function provisioningParameters(unit: LogicalUnit): readonly Parameter[] {
   ];
 }
 
-/** count[4] scope[1] zero[3] */
+/** Encodes an amount of free or used space. Field sizes in bytes: count[4] scope[1] zero[3]. */
 function resourceCount(bytes: number, resourceScope: number): number[] {
   const count = Buffer.alloc(8);
   count.writeUInt32BE(thresholdSets(bytes), 0);
@@ -45,7 +45,7 @@ function resourceCount(bytes: number, resourceScope: number): number[] {
 
 export function logSense(command: ScsiCommand): ScsiResult {
   const { cdb, unit } = command;
-  // SP: nothing is saved. PPC is obsolete.
+  // Refuse the SP (save parameters) bit, since logs are not saved. The obsolete PPC bit is ignored.
   if ((cdb[1]! & 0x01) !== 0) return refused(invalidFieldInCdb(1, 0));
   const page = cdb[2]! & 0x3f;
   const subpage = cdb[3]!;
@@ -76,10 +76,10 @@ function supportedPages(subpage: number): number[] {
   return pages.flatMap((logPage) => [logPage.page, logPage.subpage]);
 }
 
-/** DS: the page is never saved. */
+/** The DS (disable save) bit of a log page, set because pages are never saved. */
 const disableSave = 0x80;
 
-/** page[1] subpage[1] length[2] */
+/** Prepends the header of a log page. Field sizes in bytes: page[1] subpage[1] length[2]. */
 function withHead(page: number, subpage: number, content: readonly number[]): Buffer {
   const subpageFormat = subpage === 0 ? 0 : 0x40;
   const head = [disableSave | subpageFormat | page, subpage, content.length >>> 8];

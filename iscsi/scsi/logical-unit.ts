@@ -21,7 +21,7 @@ export interface LogicalUnit {
   /** Relative target port identifier and portal group: the brick's number. */
   readonly portalGroupTag: number;
   readonly nexuses: Set<Nexus>;
-  /** The next notice in the volume's unit record that this portal has to apply. */
+  /** The sequence number of the next cluster-wide event, such as a reset, to apply here. */
   noticeNext: number;
   /** The size and ports last reported to initiators. A change raises a unit attention. */
   reportedSizeBytes: number;
@@ -35,7 +35,7 @@ export interface LogicalUnit {
 /** One I_T nexus at one logical unit. */
 export interface Nexus {
   readonly id: NexusId;
-  /** The topics that the session has queried at any unit. */
+  /** What the session has queried at any unit, such as port groups or mode pages. */
   readonly questionsAsked: Set<Question>;
   /** Unit attentions not yet reported to the initiator, oldest first. */
   readonly attentions: Sense[];
@@ -70,7 +70,7 @@ export function initiatorPortOf(port: { initiatorName: string; isid: string }): 
   return `${port.initiatorName},i,0x${port.isid}`;
 }
 
-/** `asked` is the session's set of queried topics, shared by all its nexuses. */
+/** Adds a nexus to the unit. `asked` records what its session has queried, at any unit. */
 export function addNexus(
   unit: LogicalUnit,
   initiatorPort: string,
@@ -91,8 +91,8 @@ export function addNexus(
 export type Ending = "answered" | "silent";
 
 /**
- * Applies a newer record of the unit. Returns the nexuses whose commands must be aborted, and how.
- * `busy` holds the nexuses that have commands in flight.
+ * Applies the unit's newer cluster-wide SCSI state. Returns the nexuses whose commands must be
+ * aborted, and how. `busy` holds the nexuses that have commands in flight.
  */
 export function applyUnitRecord(
   unit: LogicalUnit,
@@ -102,7 +102,7 @@ export function applyUnitRecord(
   const ended = new Map<Nexus, Ending>();
   const oldest = record.notices[0]?.sequence ?? record.noticeNext;
   if (oldest > unit.noticeNext) {
-    // This portal missed some notices, so it behaves as after a reset.
+    // This portal missed some of the unit's events, so it acts as if the unit had been reset.
     for (const nexus of unit.nexuses) {
       queueAttention(nexus, sense.resetOccurred);
       ended.set(nexus, "silent");
@@ -113,7 +113,7 @@ export function applyUnitRecord(
     for (const nexus of unit.nexuses) {
       if (!concernsNexus(notice, nexus.id)) continue;
       if (raisesAttention(notice, busy.has(nexus))) queueAttention(nexus, sense[notice.condition]);
-      // The first notice that aborts the commands decides whether they are answered.
+      // If several events abort the commands, the first decides whether they get a response.
       if (notice.endsTasks && !ended.has(nexus)) ended.set(nexus, endingOf(notice, nexus));
     }
   }
@@ -129,19 +129,19 @@ function raisesAttention(
   return notice.condition !== "tasksEnded" && (notice.condition !== "commandsCleared" || isBusy);
 }
 
-/** SPC-4 §7.5.8: TAS applies to commands that another nexus aborts. */
+/** SPC-4 §7.5.8: only commands aborted by another nexus can get the TASK ABORTED status. */
 function endingOf({ abortedBy }: UnitNotice, nexus: Nexus): Ending {
   return abortedBy !== undefined && !sameNexus(abortedBy, nexus.id) ? "answered" : "silent";
 }
 
-/** Queues a condition for every nexus but `except`. */
+/** Queues a unit attention for every nexus but `except`. */
 function raiseAttention(unit: LogicalUnit, condition: Sense, except: Nexus | null): void {
   for (const nexus of unit.nexuses) {
     if (nexus !== except) queueAttention(nexus, condition);
   }
 }
 
-/** Queues a unit attention, unless it is already queued or the session never queried its topic. */
+/** Queues a unit attention, except a duplicate or one about state the session never queried. */
 export function queueAttention(nexus: Nexus, condition: Sense): void {
   const { questionsAsked: asked, attentions } = nexus;
   const { onlyAfter } = condition;

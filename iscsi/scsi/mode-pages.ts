@@ -6,23 +6,23 @@ import { softThreshold } from "./space-threshold.ts";
 
 export interface ModePage {
   readonly page: number;
-  /** 0: the page has no subpage code. */
+  /** The subpage code, or 0 if the page has none. */
   readonly subpage: number;
   /** The bytes after the page's header. */
   readonly body: (values: ModeRecord, unit: LogicalUnit) => number[];
 }
 
-/** In bytes 2, 4 and 5 of the control page. */
+/** Bit masks for bytes 2, 4 and 5 of the Control mode page. */
 export const dSenseBit = 0x04;
 export const softwareWriteProtectBit = 0x08;
 export const taskAbortedBit = 0x40;
 export const controlPageCode = 0x0a;
 
-/** In order of page, then subpage. */
+/** The supported mode pages, sorted by page and subpage code. */
 export const modePages: readonly ModePage[] = [
   {
-    // Read-write error recovery: AWRE and ARRE, because bad copies are repaired automatically;
-    // LBPERE.
+    // Error recovery page: sets LBPERE, and AWRE and ARRE since bad copies are repaired
+    // automatically.
     page: 0x01,
     subpage: 0,
     body: () => [0xc0, 0, 0, 0, 0, 0x80, 0, 0, 0, 0],
@@ -32,7 +32,7 @@ export const modePages: readonly ModePage[] = [
   { page: 0x08, subpage: 0, body: () => zeros(18) },
   { page: controlPageCode, subpage: 0, body: controlPage },
   {
-    // Control extension: IALUAE, because access states change without a command.
+    // Control Extension page: IALUAE is set, because ALUA states can change implicitly.
     page: controlPageCode,
     subpage: 0x01,
     body: () => [0x01, ...zeros(27)],
@@ -46,7 +46,7 @@ function zeros(count: number): number[] {
   return new Array<number>(count).fill(0);
 }
 
-/** TST 0, unrestricted reordering, QERR 0: see task management. */
+/** The Control mode page: one shared task set (TST 0), unrestricted reordering, QERR 0. */
 function controlPage(values: ModeRecord): number[] {
   const dSense = values.descriptorSense ? dSenseBit : 0;
   const softwareWriteProtect = values.writeProtected ? softwareWriteProtectBit : 0;
@@ -55,8 +55,8 @@ function controlPage(values: ModeRecord): number[] {
 }
 
 /**
- * SBC-4 §6.5.9: one soft threshold on the free space, reported to every nexus:
- * enabled-type-arming[1] resource[1] zero[2] count[4].
+ * The provisioning page (SBC-4 §6.5.9) has one soft threshold on free space, reported to every
+ * nexus. Field sizes in bytes: enabled-type-arming[1] resource[1] zero[2] count[4].
  */
 function provisioningPage(_values: ModeRecord, unit: LogicalUnit): number[] {
   const count = Buffer.alloc(4);
@@ -68,7 +68,7 @@ export function findModePage(page: number, subpage: number): ModePage | undefine
   return modePages.find((modePage) => modePage.page === page && modePage.subpage === subpage);
 }
 
-/** A page with its header: code[1] length[1], or code[1] subpage[1] length[2]. */
+/** Prepends a mode page's header: page code, subpage code if any, and length. */
 export function withHead({ page, subpage }: ModePage, body: readonly number[]): Buffer {
   if (subpage === 0) return Buffer.from([page, body.length, ...body]);
   return Buffer.from([page | 0x40, subpage, body.length >>> 8, body.length & 0xff, ...body]);

@@ -43,7 +43,7 @@ export function modeSelect10(command: ScsiCommand): ScsiResult | Promise<ScsiRes
 interface Descriptors {
   readonly start: number;
   readonly lengthBytes: number;
-  /** LONGLBA: 16 bytes each, not 8. */
+  /** The LONGLBA bit: each block descriptor has 16 bytes instead of 8. */
   readonly long: boolean;
 }
 

@@ -67,7 +67,7 @@ function bodyOf(page: ModePage, unit: LogicalUnit, control: number): number[] {
   return page.body(unit.volume.unit().mode, unit);
 }
 
-/** blocks[4] density[1] block-length[3] */
+/** Encodes a short block descriptor. Sizes in bytes: blocks[4] density[1] block-length[3]. */
 function shortDescriptor(unit: LogicalUnit): Buffer {
   const out = Buffer.alloc(8);
   out.writeUInt32BE(Math.min(unitBlocks(unit), 0xffff_ffff), 0);
@@ -75,7 +75,7 @@ function shortDescriptor(unit: LogicalUnit): Buffer {
   return out;
 }
 
-/** blocks[8] zero[4] block-length[4] */
+/** Encodes a long block descriptor. Sizes in bytes: blocks[8] zero[4] block-length[4]. */
 function longDescriptor(unit: LogicalUnit): Buffer {
   const out = Buffer.alloc(16);
   writeUint64(out, unitBlocks(unit), 0);

@@ -11,7 +11,7 @@ import {
   ready,
 } from "./testing/commands.ts";
 
-/** Mode pages, log pages, target port groups. */
+/** Tests of mode pages, log pages and target port groups. */
 
 test("MODE SENSE returns the pages and subpages that were asked for", async () => {
   const { first } = await attachTwo();
@@ -35,7 +35,7 @@ test("MODE SENSE returns the pages and subpages that were asked for", async () =
   assert.deepEqual(codes((await sense("0a", "01")).data), ["4a01"]);
   assert.equal(fieldPointer(await sense("0a", "02")), "c3");
   assert.equal(fieldPointer(await sense("0b", "00")), "c2.5");
-  // One threshold, at a fifth of the pool: 2^41 bytes in sets of 1 MiB.
+  // The soft threshold is a fifth of the 2^41-byte pool, counted in units of 1 MiB.
   const provisioning = (await sense("1c", "02")).data.toString("hex", 8);
   const count = Math.floor(2 ** 41 / 5 / 2 ** 20);
   assert.equal(
@@ -99,7 +99,7 @@ test("every nexus gets one unit attention each time the soft threshold is crosse
   volume.spaceNow = { ...full, freeBytes: full.poolBytes / 5 + 2 ** 21 };
   expectGood(await first.read(ready, 0));
   volume.spaceNow = { ...full, freeBytes: full.poolBytes / 5 };
-  // Only one in several reads and writes checks the free space.
+  // Free space is checked only every few reads and writes, so several writes may be needed.
   const write = () => first.write(write10(0, 1), Buffer.alloc(512));
   let outcome = await write();
   for (let done = 1; outcome.status === 0 && done < conditionCheckCommands; done += 1) {
@@ -143,7 +143,7 @@ test("REPORT TARGET PORT GROUPS lists one group for each brick", async () => {
   assert.equal(fieldPointer(await first.read(hex("a3 4a 00000000 00000100 00 00"), 256)), "c1.7");
 });
 
-test("SET TARGET PORT GROUPS moves the unit and notifies all other initiators", async () => {
+test("SET TARGET PORT GROUPS changes the serving brick and notifies other initiators", async () => {
   const { first, second, volume } = await attachTwo();
   volume.portsNow = threePorts.slice(0, 2);
   expectSense(await first.read(ready, 0), "6/2a/06");
@@ -152,7 +152,7 @@ test("SET TARGET PORT GROUPS moves the unit and notifies all other initiators", 
   assert.equal(volume.portsNow[0]!.state, "optimized");
   expectGood(await first.read(ready, 0));
   expectSense(await second.read(ready, 0), "6/2a/06");
-  // The serving group becomes non-optimized: another one takes over.
+  // When the optimized port group is set to non-optimized, another group takes over.
   expectGood(await setPortGroups(first, "00000000 0100 0001"));
   assert.equal(volume.portsNow[1]!.state, "optimized");
   expectGood(await setPortGroups(first, ""));

@@ -24,9 +24,9 @@ import {
  */
 
 const accessState = { optimized: 0x0, nonOptimized: 0x1, unavailable: 0x3 } as const;
-/** U_SUP, AN_SUP, AO_SUP. */
+/** The supported ALUA states: unavailable, active/non-optimized and active/optimized. */
 const supportedStates = 0x08 | 0x02 | 0x01;
-/** STATUS CODE: implicit transition. Always reported, since explicit ones are not recorded. */
+/** The STATUS CODE "changed implicitly". It is always used: explicit changes are not recorded. */
 const byImplicitBehaviour = 0x02;
 const format = { lengthOnly: 0, extended: 1 } as const;
 
@@ -45,7 +45,7 @@ export function reportPortGroups({ cdb, unit }: ScsiCommand): ScsiResult {
   return parameterData(out, cdb.readUInt32BE(6));
 }
 
-/** state[1] supported[1] group[2] zero[1] status[1] zero[1] count[1]; zero[2] port[2] each */
+/** Encodes the descriptor of a target port group, with its ALUA state and its single port. */
 function portGroup({ targetPort, state }: VolumePort): Buffer {
   const out = Buffer.alloc(12);
   out[0] = accessState[state];
@@ -77,15 +77,14 @@ export async function setPortGroups(command: ScsiCommand): Promise<ScsiResult> {
     raisePortsChanged(unit, nexus);
     return good;
   }
-  // §6.43: the states have not changed.
+  // SPC-4 §6.43: report that the command failed and left the access states unchanged.
   const failed = reply.fault.code === "unavailable";
   return failed ? refused(sense.setPortGroupsFailed) : faultResult(reply.fault);
 }
 
 /**
- * zero[4], then state[1] zero[1] group[2] each. Returns the group to make optimized, or the sense
- * data of an error. Exactly one group is optimized, so all others become non-optimized, listed or
- * not.
+ * Returns the group to make optimized, or the sense data of an error. All other groups become
+ * non-optimized, listed or not. List bytes: zero[4], then state[1] zero[1] group[2] per group.
  */
 function decodeOptimizedGroup(list: Buffer, ports: readonly VolumePort[]): number | Sense {
   if (list.length < 4 || list.length % 4 !== 0) return sense.parameterListLength;

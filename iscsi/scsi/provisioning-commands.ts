@@ -32,7 +32,7 @@ export function unmapDataBytes(_unit: LogicalUnit, cdb: Buffer): number {
 
 export async function unmap(command: ScsiCommand): Promise<ScsiResult> {
   const { unit, cdb, volumeTask: task } = command;
-  // ANCHOR: there is no anchored state.
+  // Refuse the ANCHOR bit, because anchored blocks are not supported.
   if ((cdb[1]! & 1) !== 0) return refused(invalidFieldInCdb(1, 0));
   const listBytes = cdb.readUInt16BE(7);
   if (listBytes === 0) return good;
@@ -52,10 +52,10 @@ export async function unmap(command: ScsiCommand): Promise<ScsiResult> {
 
 type UnmapList = { ok: true; ranges: BlockRange[] } | { ok: false; sense: Sense };
 
-/** length[2] descriptors-length[2] zero[4], then lba[8] blocks[4] zero[4] each. */
+/** Decodes UNMAP's parameter list: an 8-byte header, then 16 bytes for each range. */
 function decodeUnmapList(list: Buffer, unit: LogicalUnit): UnmapList {
   const descriptorBytes = 16;
-  // SBC-4 §5.35.2: a length that is not a multiple of 16 counts whole descriptors only.
+  // SBC-4 §5.35.2: an incomplete last descriptor (under 16 bytes) is ignored.
   const announced = Math.floor(list.readUInt16BE(2) / descriptorBytes);
   const present = Math.floor((list.length - 8) / descriptorBytes);
   const count = Math.min(announced, present);
@@ -65,7 +65,7 @@ function decodeUnmapList(list: Buffer, unit: LogicalUnit): UnmapList {
   for (let index = 0; index < count; index += 1) {
     const at = 8 + index * descriptorBytes;
     const range = { lba: uint64(list, at), blocks: list.readUInt32BE(at + 8) };
-    // SBC-4 §5.37.2: an empty range is no error, even past the end.
+    // SBC-4 §5.37.2: an empty range is valid, even past the end of the unit.
     if (range.blocks > 0 && pastEnd(unit, range)) return { ok: false, sense: sense.lbaOutOfRange };
     totalBlocks += range.blocks;
     addRange(ranges, range);
@@ -91,7 +91,7 @@ function writeSameSense(unit: LogicalUnit, cdb: Buffer): Sense | null {
   if ((flags & 0x06) !== 0) return invalidFieldInCdb(1, 2);
   if (!is16 && (flags & noDataOutMask) !== 0) return invalidFieldInCdb(1, 0);
   const range = blockRange(cdb);
-  // WSNZ is set in VPD page B0: zero blocks do not mean "up to the end".
+  // A length of 0 is invalid instead of meaning "up to the end", as VPD page B0 reports (WSNZ).
   if (range.blocks === 0) return invalidFieldInCdb(is16 ? 10 : 7);
   if (pastEnd(unit, range)) return sense.lbaOutOfRange;
   if (range.blocks > writeSameBlocksMax) return invalidFieldInCdb(is16 ? 10 : 7);
@@ -129,7 +129,7 @@ export async function writeSame(command: ScsiCommand): Promise<ScsiResult> {
   });
 }
 
-/** Runs one step after the other until one fails or the command is cancelled. */
+/** Processes the range in smaller steps, stopping if one fails or the command is cancelled. */
 async function inSteps(
   { lba, blocks }: BlockRange,
   stepBytes: number,
@@ -146,8 +146,8 @@ async function inSteps(
 }
 
 /**
- * length[4] zero[4], then lba[8] blocks[4] status[1] zero[3] each; status 0: mapped, 1:
- * deallocated. A response may cover only part of the range: initiators continue from its end.
+ * Reports which blocks are mapped (status 0) or deallocated (1), perhaps for only part of the
+ * range. Sizes in bytes: length[4] zero[4], then lba[8] blocks[4] status[1] zero[3] per extent.
  */
 export async function getLbaStatus(command: ScsiCommand): Promise<ScsiResult> {
   const { unit, cdb, volumeTask: task } = command;

@@ -38,7 +38,7 @@ function reserveOut(
   return initiator.write(cdb, list);
 }
 
-/** RESERVATION KEY, SERVICE ACTION RESERVATION KEY, flags. */
+/** Builds the parameter list of PERSISTENT RESERVE OUT. */
 function list(key: string, actionKey: string, flags = 0, rest: Buffer = Buffer.alloc(0)): Buffer {
   const head = hex(`${key} ${actionKey} 00000000 00 00 0000`);
   head[20] = flags;
@@ -85,7 +85,7 @@ test("all-registrants reservations list every registrant as holder, with key zer
   assert.equal(status[8 + 24 + encodeTransportId(initiatorPorts[0]!).length + 12], 0x01);
 });
 
-test("an ALL_TG_PT registration is listed per port if only one port is the holder", async () => {
+test("a registration on all target ports is listed per port if one holds the reservation", async () => {
   const { first, volume } = await attachTwo();
   volume.portsNow = [7, 8].map((targetPort) => ({ targetPort, state: "optimized" }));
   expectSense(await first.read(ready, 0), "6/2a/06");

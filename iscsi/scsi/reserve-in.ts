@@ -27,7 +27,7 @@ export const readKeys = reports((unit) => {
   return withGeneration(unit, keys);
 });
 
-/** key[8] obsolete[4] zero[1] scope-and-type[1] obsolete[2]; empty without a reservation. */
+/** Reports the reservation's key, scope and type. Empty if there is no reservation. */
 export const readReservation = reports((unit) => {
   const { held, registrations } = unit.reservations;
   if (held === null) return withGeneration(unit, []);
@@ -39,9 +39,12 @@ export const readReservation = reports((unit) => {
   return withGeneration(unit, [out]);
 });
 
-/** Byte 2: CRH, SIP_C, ATP_C, PTPL_C. */
+/** Byte 2 of REPORT CAPABILITIES: the bits CRH, SIP_C, ATP_C and PTPL_C are set. */
 const capabilityFlags = 0x10 | 0x08 | 0x04 | 0x01;
-/** Byte 3: TMV, and ALLOW COMMANDS 100b: commands that do not access the medium always run. */
+/**
+ * Byte 3 of REPORT CAPABILITIES: the type mask is valid (TMV), and commands that do not access the
+ * medium always run (ALLOW COMMANDS 100b).
+ */
 const typesValid = 0x80;
 const allowCommands = 0x40;
 /** Bytes 4 and 5: PERSISTENT RESERVATION TYPE MASK, one bit for each type. */
@@ -53,7 +56,7 @@ export const reportCapabilities = reports((unit) => {
   return Buffer.from([0, 8, ...flags, ...typeMask, 0, 0]);
 });
 
-/** key[8] zero[4] flags[1] scope-and-type[1] zero[4] target-port[2] length[4] TransportID */
+/** Reports each registration's key, target port and TransportID, and whether it is the holder. */
 export const readFullStatus = reports((unit, ports) => {
   const descriptors = unit.reservations.registrations.flatMap((registration) =>
     perHolding(unit, registration, ports).map(({ nexus, holds }) => {
@@ -100,7 +103,7 @@ function isAllRegistrants(type: number): boolean {
   );
 }
 
-/** generation[4] length[4] content. The length is the full one, even if content is truncated. */
+/** Prepends the reservation generation and the content's untruncated length, four bytes each. */
 function withGeneration(unit: UnitRecord, content: readonly Buffer[]): Buffer {
   const body = Buffer.concat(content);
   const head = Buffer.alloc(8);

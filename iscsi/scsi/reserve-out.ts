@@ -30,9 +30,9 @@ export const reserveOutActions: readonly { code: number; action: Action; typed: 
 const types: ReadonlySet<number> = new Set(Object.values(reservationType));
 const listBytes = 24;
 const logicalUnitScope = 0;
-/** Byte 20 of the parameter list. */
+/** The flags in byte 20 of the parameter list. */
 const flag = { specifyInitiatorPorts: 0x08, allTargetPorts: 0x04, aptpl: 0x01 } as const;
-/** Byte 17 of REGISTER AND MOVE's list. */
+/** The flags in byte 17 of the parameter list of REGISTER AND MOVE. */
 const moveFlag = { unregister: 0x02, aptpl: 0x01 } as const;
 
 export function reserveOutDataBytes(_unit: LogicalUnit, cdb: Buffer): number {
@@ -56,7 +56,7 @@ function wrong(condition: Sense): Decoded {
   return { ok: false, sense: condition };
 }
 
-/** key[8] action-key[8] obsolete[4] flags[1] zero[1] obsolete[2]. REGISTER AND MOVE differs. */
+/** Decodes the parameter list of PERSISTENT RESERVE OUT: two 8-byte keys, then flags. */
 function decodeReserveOut({ cdb, nexus, unit }: ScsiCommand, list: Buffer): Decoded {
   const { action, typed } = reserveOutActions[cdb[1]! & 0x1f]!;
   const scope = cdb[2]! >>> 4;
@@ -98,7 +98,7 @@ function decodeReserveOut({ cdb, nexus, unit }: ScsiCommand, list: Buffer): Deco
   };
 }
 
-/** length[4], then TransportIDs. */
+/** Decodes the initiator ports of SPEC_I_PT: a four-byte length, then their TransportIDs. */
 function decodeInitiatorPorts(unit: LogicalUnit, list: Buffer): string[] | Sense {
   const start = listBytes + 4;
   if (list.length < start || list.readUInt32BE(listBytes) !== list.length - start) {
@@ -115,7 +115,7 @@ function decodeInitiatorPorts(unit: LogicalUnit, list: Buffer): string[] | Sense
   return found;
 }
 
-/** key[8] action-key[8] zero[1] flags[1] target-port[2] length[4] TransportID */
+/** Decodes the destination of REGISTER AND MOVE: a target port and an initiator's TransportID. */
 function decodeMove(unit: LogicalUnit, list: Buffer): NonNullable<ReserveOut["move"]> | Sense {
   if (list.readUInt32BE(20) !== list.length - listBytes) return sense.parameterListLength;
   const targetPort = list.readUInt16BE(18);
@@ -132,7 +132,7 @@ function decodeMove(unit: LogicalUnit, list: Buffer): NonNullable<ReserveOut["mo
   return { to, unregister: (list[17]! & moveFlag.unregister) !== 0 };
 }
 
-/** Resolves a device name to its logged-in port at this portal, if there is exactly one. */
+/** Resolves a TransportID to a port. A bare initiator name must match one logged-in port. */
 function findInitiatorPort(unit: LogicalUnit, id: TransportId): string | undefined {
   if (id.kind === "port") return id.initiatorPort;
   const ports = new Set<string>();

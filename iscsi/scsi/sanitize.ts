@@ -40,7 +40,7 @@ async function erase(command: ScsiCommand, method: SanitizeMethod): Promise<Scsi
   return ended === "failed" ? refused(sense.sanitizeFailed) : good;
 }
 
-/** SBC-4 §4.11.3: possible only if the sanitize was started with AUSE. */
+/** Clears a failed sanitize, if it was started with AUSE (unrestricted exit; SBC-4 §4.11.3). */
 export async function exitFailureMode(command: ScsiCommand): Promise<ScsiResult> {
   const wrong = sanitizeCdbSense(command);
   if (wrong !== null) return refused(wrong);

@@ -85,7 +85,7 @@ test("INQUIRY returns the standard data and every supported VPD page", async () 
   assert.equal((await page(0x00)).toString("hex"), "0000000a00808386" + "87888fb0b1b2");
   assert.equal((await page(0x80)).toString("latin1", 4), wwnOf("00112233445566778899aabbccddeeff"));
   const identification = await page(0x83);
-  // The first designator: binary, NAA, of the unit.
+  // The first designator is the logical unit's NAA identifier, in binary.
   assert.equal(identification.subarray(4, 8).toString("hex"), "01030010");
   const naa = Buffer.from(wwnOf("00112233445566778899aabbccddeeff"), "hex");
   assert.deepEqual(identification.subarray(8, 24), naa);
@@ -94,7 +94,7 @@ test("INQUIRY returns the standard data and every supported VPD page", async () 
   assert.equal(limits.length, 0x40);
   assert.equal(limits.readUInt32BE(28), 8, "unmap granularity");
   assert.equal(limits[5], 255, "compare and write");
-  // Atomic writes: length, no alignment, granularity, no boundaries.
+  // Check the atomic write limits: maximum length, no alignment, granularity, no boundaries.
   assert.equal(limits.toString("hex", 44), "000008000000000000000001" + "0000000000000000");
   assert.equal((await page(0xb1)).toString("hex", 4, 8), "00010040");
   assert.equal((await page(0xb2)).toString("hex", 4), "0be40200");
@@ -301,7 +301,7 @@ test("VERIFY finds the first byte that differs", async () => {
   assert.equal((await initiator.write(blockCdb(0x2e, 8, 4, 0x02), data)).status, 0);
 });
 
-test("the first difference is found however the data are divided into buffers", () => {
+test("a compare finds the first differing byte wherever the buffers are split", () => {
   fc.assert(
     fc.property(
       fc.uint8Array({ minLength: 1, maxLength: 32 }),
@@ -389,7 +389,7 @@ test("adjacent ranges in an UNMAP list are unmapped together", async () => {
   ]);
 });
 
-test("MODE SELECT changes what MODE SENSE reports as changeable", async () => {
+test("MODE SELECT can change the fields that MODE SENSE reports as changeable", async () => {
   const { initiator, portalGroup } = await attach();
   const other = new TestInitiator(portalGroup);
   other.login({ target, isid: 2 });

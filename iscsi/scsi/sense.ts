@@ -37,20 +37,20 @@ export interface Sense {
   commandSpecific?: number;
   /** Progress of the operation that keeps the unit from being ready, out of 65536. */
   progress?: number;
-  /** Raised only for sessions that have queried this topic ("any": any topic). */
+  /** Limits the unit attention to sessions that have queried this state ("any": any state). */
   onlyAfter?: Question | "any";
 }
 
 /**
- * Topics that hosts query about their units, and query again after a unit attention. A client that
+ * State that hosts query about their units, and query again after a unit attention. A client that
  * only reads and writes, such as fio with libiscsi, queries none, and would treat a unit attention
  * as a failed read or write. docs/reference/scsi.md lists the unit attentions that depend on these
- * topics.
+ * queries.
  */
 export type Question = "portGroups" | "luns" | "modePages";
 
 const { illegalRequest, unitAttention, abortedCommand } = senseKey;
-/** Raised for sessions that queried any topic: after a re-login, hosts rarely repeat them all. */
+/** A unit attention for sessions that queried anything: a re-login may skip some queries. */
 const toHosts = { key: unitAttention, onlyAfter: "any" } as const;
 
 /** Conditions without parameters, named as in SPC-5 annex F. */
@@ -123,8 +123,7 @@ export function encodeSense(condition: Sense, format: "fixed" | "descriptor"): B
   return format === "fixed" ? encodeFixed(condition) : encodeDescriptors(condition);
 }
 
-/** SPC-5 §4.4.3: code[1] obsolete[1] key[1] information[4] more[1] specific[4] asc[1] ascq[1]
- *  unit[1] key-specific[3] */
+/** Encodes sense data in the 18-byte fixed format (SPC-5 §4.4.3). */
 function encodeFixed(condition: Sense): Buffer {
   const out = Buffer.alloc(18);
   const { information, field, progress, commandSpecific } = condition;
@@ -143,7 +142,7 @@ function encodeFixed(condition: Sense): Buffer {
   return out;
 }
 
-/** SPC-5 §4.4.2: code[1] key[1] asc[1] ascq[1] zero[3] more[1] descriptors. */
+/** Encodes sense data in descriptor format (SPC-5 §4.4.2). */
 function encodeDescriptors(condition: Sense): Buffer {
   const { information, field, progress, commandSpecific } = condition;
   const descriptors: Buffer[] = [];

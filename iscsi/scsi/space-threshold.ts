@@ -13,7 +13,7 @@ export function thresholdSets(bytes: number): number {
   return Math.min(countMax, Math.floor(bytes / thresholdSetBytes));
 }
 
-/** `count` is the threshold in threshold sets. `crossed` means free space is at or below it. */
+/** Returns the low-space threshold in MiB, and whether free space is at or below it. */
 export function softThreshold(space: VolumeSpace): { count: number; crossed: boolean } {
   const count = thresholdSets(space.poolBytes * softThresholdShare);
   return { count, crossed: thresholdSets(space.freeBytes) <= count };

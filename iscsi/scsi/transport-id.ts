@@ -11,7 +11,7 @@ const contentBytesMin = 20;
 /** `initiatorPort` is "NAME,i,0xISID", as in `NexusId`. */
 export function encodeTransportId(initiatorPort: string): Buffer {
   const text = Buffer.from(initiatorPort, "utf8");
-  // Zero-terminated, padded to a multiple of four.
+  // The name is zero-terminated and padded to a multiple of four bytes.
   const contentBytes = Math.max(contentBytesMin, Math.ceil((text.length + 1) / 4) * 4);
   const out = Buffer.alloc(headBytes + contentBytes);
   out[0] = format.portName | protocolIscsi;
@@ -20,7 +20,7 @@ export function encodeTransportId(initiatorPort: string): Buffer {
   return out;
 }
 
-/** "device": the iSCSI name alone, for any port of the initiator. */
+/** Identifies one initiator port or, by the iSCSI name alone, any port of an initiator. */
 export type TransportId =
   | { kind: "port"; initiatorPort: string }
   | { kind: "device"; name: string };

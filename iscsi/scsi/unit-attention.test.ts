@@ -18,7 +18,7 @@ import {
   sizeBytes,
 } from "./testing/commands.ts";
 
-/** Hosts query their units and get unit attentions. Simple clients only read and write. */
+/** Unit attentions go to hosts that query a unit's state, not to clients that only do I/O. */
 
 const elsewhere = [
   { targetPort: 1, state: "nonOptimized" },

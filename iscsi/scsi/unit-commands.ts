@@ -21,7 +21,7 @@ export function testUnitReady(): ScsiResult {
 
 export function requestSense(command: ScsiCommand): ScsiResult {
   const { cdb, nexus, unit } = command;
-  // SPC-5 §6.39: returning a unit attention as data clears it.
+  // SPC-5 §6.39: REQUEST SENSE clears the unit attention that it returns.
   const attention = nexus.attentions.shift();
   const condition = attention ?? sanitizeSense(unit.volume.unit()) ?? sense.none;
   return parameterData(encodeSense(condition, senseFormat(cdb)), cdb[4]!);
@@ -58,7 +58,7 @@ export function readCapacity16(command: ScsiCommand): ScsiResult {
   return parameterData(out, cdb.readUInt32BE(10));
 }
 
-/** SELECT REPORT (SPC-4 table 220). There are no well-known units. */
+/** The SELECT REPORT codes of REPORT LUNS (SPC-4 table 220). We have no well-known units. */
 const selectReport = { units: 0x00, wellKnown: 0x01, all: 0x02 } as const;
 /** A larger LUN does not fit into peripheral device addressing. */
 const peripheralLunMax = 0xff;
@@ -96,7 +96,7 @@ export function preventAllow(): ScsiResult {
 
 const supported = { no: 1, yes: 3 } as const;
 
-/** SPC-5 §6.37. */
+/** Answers REPORT SUPPORTED OPERATION CODES (SPC-5 §6.37). */
 export function reportSupportedOpcodes(
   command: ScsiCommand,
   allRows: readonly CommandRow[],
@@ -122,7 +122,7 @@ export function reportSupportedOpcodes(
   return parameterData(oneOpcode(row, withTimeouts), allocationLength);
 }
 
-/** length[2] zero[1] timeouts[9], all zero because none are known */
+/** Encodes a command timeouts descriptor. Its timeouts are zero, because none is known. */
 function timeoutsDescriptor(): Buffer<ArrayBuffer> {
   const out = Buffer.alloc(12);
   out.writeUInt16BE(out.length - 2, 0);
@@ -153,7 +153,7 @@ function oneOpcode(row: CommandRow | undefined, withTimeouts: boolean): Buffer {
   return Buffer.concat(parts);
 }
 
-/** SPC-4 §6.36: ATS, ATSS, CTSS, LURS, TRS; then, as RFC 7144 adds them, QTS; QAES, QTSS, ITNRS. */
+/** SPC-4 §6.36: reports aborts, clears and resets as supported, and RFC 7144's if negotiated. */
 export function reportSupportedTaskManagement(command: ScsiCommand): ScsiResult {
   const extended = (command.cdb[2]! & 0x80) !== 0;
   const out = Buffer.alloc(extended ? 16 : 4);

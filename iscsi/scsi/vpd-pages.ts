@@ -17,7 +17,7 @@ import { thresholdExponent } from "./space-threshold.ts";
 /** The optimal granularity is 4 KiB: a smaller write costs just as much. */
 const granularityBlocks = 8;
 
-/** In order of page code: page 00 lists them in this order. */
+/** The supported VPD pages, sorted by page code because page 00 lists them in this order. */
 export const vpdPages: ReadonlyMap<number, (unit: LogicalUnit) => Buffer> = new Map([
   [0x00, () => Buffer.from([...vpdPages.keys()])],
   [0x80, (unit: LogicalUnit) => Buffer.from(unit.volume.info.wwn, "latin1")],
@@ -54,7 +54,7 @@ function blockLimits(): Buffer {
   page.writeUInt32BE(granularityBlocks, 28);
   page.writeUInt32BE(0x8000_0000, 32); // UGAVALID, aligned at 0
   writeUint64(page, writeSameBlocksMax, 36);
-  // Atomic writes: length, no alignment, granularity; no atomic boundaries.
+  // The atomic write limits: maximum length, no alignment, granularity, no boundaries.
   page.writeUInt32BE(atomicBlocksMax, 44);
   page.writeUInt32BE(0, 48);
   page.writeUInt32BE(1, 52);
@@ -68,7 +68,7 @@ function blockCharacteristics(): Buffer {
   return content;
 }
 
-/** threshold-exponent[1]; LBPU, LBPWS, LBPWS10, LBPRZ=001b; thin; no percentage */
+/** Reports thin provisioning: UNMAP and WRITE SAME can unmap, and unmapped blocks read as zeros. */
 function logicalBlockProvisioning(): Buffer {
   return Buffer.from([thresholdExponent, 0xe0 | 0x04, 0x02, 0x00]);
 }

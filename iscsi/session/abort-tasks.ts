@@ -23,8 +23,8 @@ export function abortTasks(tasks: readonly ScsiTask[], settled: () => void): voi
 }
 
 /**
- * Aborts tasks at another initiator's request when TAS is 0. A command that completes anyway still
- * gets its response: its initiator does not know of the request and would keep waiting.
+ * Aborts tasks for another initiator, without TASK ABORTED status (TAS 0). A command that completes
+ * anyway still gets its response, or its initiator would keep waiting.
  */
 export function clearTasks(tasks: readonly ScsiTask[], settled: () => void): void {
   const partDone = countDown(2, settled);
@@ -72,7 +72,7 @@ function countDown(count: number, done: () => void): () => void {
   };
 }
 
-/** Resumes the requests that waited for task management, up to the next one that fences. */
+/** Resumes requests queued behind a task management request, until another one blocks them. */
 export function dropFence(session: Session): void {
   const waiting = session.fence ?? [];
   session.fence = null;

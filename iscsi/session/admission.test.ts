@@ -40,7 +40,7 @@ test("connection limits follow from memory and open files", () => {
   assert.equal(vast.sessionsMax + vast.transientMax, 0xffff);
 });
 
-test("sessions do not count against the limit of logins and discovery", () => {
+test("established sessions do not count against the limit on logins in progress", () => {
   const open = many(1000, (at) => connection(`192.0.2.${at % 200}`, "session"));
   for (let at = 1; at < limits.transientMax; at += 1)
     open.add(connection("192.0.2.1", "discovery"));
@@ -66,7 +66,7 @@ test("above the limit, the oldest login of the address with the most logins is e
   assert.equal(admitConnection(open, limits), "refused");
 });
 
-test("the sessions of a host are limited, by address and by name", () => {
+test("sessions per host are limited, both by IP address and by initiator name", () => {
   const host = { initiatorName: "iqn.2026-11.test:192.0.2.1", address: "192.0.2.1" };
   const other = { initiatorName: "iqn.2026-11.test:192.0.2.2", address: "192.0.2.2" };
   const sessions = many(

@@ -1,7 +1,7 @@
 import type { ConnectionLimits } from "./connection-limits.ts";
 import type { Connection, Session } from "./session-state.ts";
 
-/** `evict`: the connection is admitted in place of this older login or discovery session. */
+/** The verdict on a new connection. `evict` is a login or discovery session to close for it. */
 export type Admission = "admitted" | "refused" | { readonly evict: Connection };
 
 /** Whether a new connection is admitted, before it is known which initiator it belongs to. */
@@ -21,8 +21,8 @@ export function admitConnection(
     else sameAddress.push(connection);
   }
   if (transientCount < limits.transientMax) return "admitted";
-  // Evict the oldest connection of the address with the most transient ones, so that a flood from
-  // one address evicts only itself. A genuine login takes milliseconds and is rarely the oldest.
+  // Evict the oldest login or discovery connection of the address with the most, so that a flood
+  // from one address evicts only itself. A genuine login takes milliseconds and is rarely oldest.
   let most: readonly Connection[] = [];
   for (const sameAddress of byAddress.values()) {
     if (sameAddress.length > most.length) most = sameAddress;

@@ -3,7 +3,7 @@ import type { Session } from "./session-state.ts";
 
 /** Delivers requests in CmdSN order (RFC 7143 §4.2.2.1). */
 
-/** Runs the held requests that are next in CmdSN order, up to the next gap. */
+/** Runs the requests that arrived early and are now due, up to the next gap in CmdSN. */
 export function releaseHeld(session: Session): void {
   for (;;) {
     const action = session.held.get(session.expCmdSn);

@@ -12,11 +12,11 @@ import {
  * each of hundreds of volumes, and must not run into them.
  */
 export interface ConnectionLimits {
-  /** Normal sessions, of all hosts. */
+  /** The most normal (non-discovery) sessions of all hosts together. */
   readonly sessionsMax: number;
-  /** Normal sessions of one host. */
+  /** The most normal (non-discovery) sessions of one host. */
   readonly sessionsPerHostMax: number;
-  /** Other connections: those that log in, discover targets or are being closed. */
+  /** The most connections that may be logging in, discovering targets or closing. */
   readonly transientMax: number;
   /** The resource that limits the number of sessions, for error messages. */
   readonly boundBy: string;

@@ -83,7 +83,7 @@ test("a session continues if its volume is restored before the logout timeout", 
   assert.equal(await write(host), "none");
 });
 
-test("a port that used a deleted volume cannot log in to a new volume of that name", async () => {
+test("an initiator port that used a deleted volume cannot log in to a new one of that name", async () => {
   const { portalGroup, successor, replace } = scene();
   const host = await ready(loggedIn(portalGroup));
   const { initiatorPort } = [...host.connection.session!.luns.values()][0]!.nexus.id;

@@ -39,10 +39,10 @@ export function sendPing(session: Session): void {
   });
 }
 
-/** RFC 7143 §11.9.1. */
+/** The event codes of an Asynchronous Message (RFC 7143 §11.9.1). */
 export const asyncEvent = { logoutRequest: 1, dropConnection: 2, dropAll: 3 } as const;
 
-/** §11.9.1: the meaning of the parameters depends on the event. */
+/** Sends an Asynchronous Message. The event determines what its parameters mean (§11.9.1). */
 export function sendAsyncMessage(
   session: Session,
   event: number,
@@ -57,7 +57,7 @@ export function sendAsyncMessage(
   session.connection.wake();
 }
 
-/** RFC 7143 §11.17.1. */
+/** The reason codes of a Reject PDU (RFC 7143 §11.17.1). */
 export const rejectReason = {
   dataDigest: 0x02,
   snack: 0x03,

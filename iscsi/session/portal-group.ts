@@ -20,7 +20,7 @@ import type { Connection, PortalGroup, Session, TargetMetrics } from "./session-
 /** The sessions of one portal: which logins are admitted, how sessions begin and end. */
 
 const tsihMax = 0xffff;
-/** Rate limit of the event: hosts that share a name evict each other every few seconds. */
+/** Minimum time between duplicate-name warnings: such hosts evict each other every few seconds. */
 export const nameSharedEveryMs = 10 * 60_000;
 
 export interface PortalGroupOptions {
@@ -68,7 +68,7 @@ function nexusKey(identity: LoginIdentity): string {
   return `${identity.targetName}\0${identity.initiatorName}\0${identity.isid}`;
 }
 
-/** The policy for a login from `address`. `Connection` documents `localHost`. */
+/** The policy for a login from `address` that reached this machine at `localHost`. */
 export function loginPolicy(
   portalGroup: PortalGroup,
   { address, localHost }: Pick<Connection, "address" | "localHost">,
@@ -151,7 +151,7 @@ export interface AcceptedLogin {
   readonly proven: boolean;
   readonly parameters: SessionParameters;
   readonly initCmdSn: number;
-  /** 0 for a new session. */
+  /** The handle of the session to reinstate, or 0 for a new session. */
   readonly tsih: number;
 }
 
@@ -195,7 +195,7 @@ export function openSession(
   joined(session);
 }
 
-/** Reports a shared initiator name, as on cloned machines: a re-login usually keeps its address. */
+/** Warns if a login replaces a session from another address: two hosts may share one name. */
 function noteReplacement({ identity, connection }: Session, newer: Connection): void {
   const { portalGroup } = newer;
   const nowMs = portalGroup.clock.nowMs();
@@ -267,7 +267,7 @@ export function endSession(session: Session, why: string): void {
   abortTasks([...session.tasks.values()], () => forget(session));
 }
 
-/** Runs after the last task, so that another initiator's reset still waits for those tasks. */
+/** Removes the session. This waits for its last task, so that a reset still finds its tasks. */
 function forget(session: Session): void {
   const { portalGroup, identity } = session;
   portalGroup.sessions.delete(session.tsih);

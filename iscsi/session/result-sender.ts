@@ -24,7 +24,7 @@ const nothing: readonly Buffer[] = [];
 export class ResultSender {
   readonly #task: ScsiTask;
   readonly #result: ScsiResult;
-  /** Called before the status is encoded, so that its MaxCmdSN includes the freed slot. */
+  /** Frees the task's command window slot. Call it first, so the status has the new MaxCmdSN. */
   readonly #releaseTask: (task: ScsiTask) => void;
   readonly #residual: Residual;
   /** How much Data-In is sent. */

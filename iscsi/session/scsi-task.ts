@@ -156,7 +156,7 @@ export function advanceTask(task: ScsiTask): void {
 }
 
 function runTask(task: ScsiTask): ScsiResult | Promise<ScsiResult> {
-  // The host has abandoned the command, and may have sent a later one through another portal.
+  // The host closed the connection and may have sent newer data via another portal: do not write.
   if (!task.reads && task.session.connection.isClosedByHost()) {
     return withStatus(scsiStatus.taskAborted);
   }
@@ -164,7 +164,7 @@ function runTask(task: ScsiTask): ScsiResult | Promise<ScsiResult> {
   return runCommand(task, task.row, task.wantedBytes);
 }
 
-/** From now on the task can have an effect. Returns false if the session has lost the unit. */
+/** Lets the task access the volume. Returns false if the session no longer has the unit. */
 function beginVolumeTask(task: ScsiTask): task is ScsiTask & ScsiCommand {
   const { session, lun, unit, nexus } = task;
   if (unit === null || nexus === null || lun === undefined) return false;
@@ -180,7 +180,7 @@ function runWithoutUnit({ cdb, luns, session }: ScsiTask): ScsiResult {
   return row.runWithoutUnit(cdb, luns);
 }
 
-/** Records how long a read or write took from the socket until it runs. */
+/** Records the time from the arrival of a read or write until it starts to run. */
 function recordReceiveTime({ session, receivedMs, reads, writes, expectedBytes }: ScsiTask): void {
   const stages = session.portalGroup.metrics?.stages;
   if (stages === undefined || expectedBytes < timedBytesMin || reads === writes) return;
@@ -244,7 +244,7 @@ export function removeTask(task: ScsiTask): void {
   task.state = "ended";
   session.tasks.delete(task.tag);
   if (task.immediate) session.immediateTasks -= 1;
-  // A finished command frees a slot. A held one frees it when ExpCmdSN reaches it (session.ts).
+  // Free the command window slot. That of an out-of-order command is freed when its CmdSN is due.
   else if (!wasHeld) session.maxCmdSn = serialAdd(session.maxCmdSn, 1);
 }
 

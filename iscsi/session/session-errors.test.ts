@@ -122,7 +122,7 @@ test("a data digest error in a non-immediate request closes the connection", asy
   assert.equal(initiator.connection.closing, "afterFlush");
 });
 
-test("a PDU above the declared data length is rejected on its header alone", async () => {
+test("a PDU that announces more data than allowed is rejected as soon as its header arrives", async () => {
   const { initiator } = await attach();
   const bhs = Buffer.alloc(48);
   bhs[0] = dataOut.opcode;
@@ -210,7 +210,7 @@ test("too many task management requests are rejected, even when queued after a r
   assert.equal(initiator.takeAnswer(reject).values.reason, 0x06);
 });
 
-test("a request held for a missing CmdSN is rejected if its data exceed the limit", async () => {
+test("an out-of-order request is rejected if it carries too much data to keep in memory", async () => {
   const { initiator } = await attach();
   const first = initiator.cmdSn;
   const ping = { initiatorTaskTag: 7, targetTransferTag: noTag };

@@ -151,7 +151,7 @@ test("units are added to and removed from a live session", async () => {
   assert.equal(await senseOf(anew, flat300), "6/29/00");
 });
 
-test("a write in flight at a removed unit is cancelled, then answered TASK ABORTED", async () => {
+test("a write in flight to a LUN that is removed is cancelled and gets TASK ABORTED", async () => {
   const { portalGroup, show, volumes } = twoDisks();
   const initiator = login(portalGroup);
   await clear(initiator, lun3, flat300);
@@ -204,7 +204,7 @@ test("RESERVE(6) of a lost nexus is released, even if the cluster is unavailable
   assert.equal(volume.unit().reservations.reserve6, null);
 });
 
-test("commands after a reset wait for its answer and are not aborted by it", async () => {
+test("commands sent after a reset wait until it completes, and are not aborted by it", async () => {
   const { portalGroup, volumes } = twoDisks();
   const initiator = login(portalGroup, "iqn.2026-11.endisk:disk1");
   await clear(initiator, {});

@@ -64,7 +64,7 @@ function attach(session: Session, volume: Volume): AttachedUnit {
   const { portalGroup, identity } = session;
   const unit = openUnit(portalGroup, volume);
   const nexus = addNexus(unit, initiatorPortOf(identity), session.questionsAsked);
-  // A reservation left from before this portal restarted is released: its nexus was lost.
+  // Release a RESERVE(6) left from before this portal restarted, since its session was lost.
   if (holdsReserve6(unit, nexus)) releaseReserve6(portalGroup, unit, nexus, 0);
   return { unit, nexus };
 }
@@ -73,7 +73,7 @@ function openUnit(portalGroup: PortalGroup, volume: Volume): LogicalUnit {
   const { uuid, name } = volume.info;
   const known = portalGroup.units.get(uuid);
   if (known !== undefined) {
-    // The volume may have been renamed while sessions of the common target kept its unit open.
+    // The volume may have been renamed while sessions of a multi-LUN target kept its unit open.
     known.unit.targetName = targetNameOf(name);
     return known.unit;
   }
@@ -93,7 +93,7 @@ function applyRecord(
   const begun: ScsiTask[] = [];
   for (const session of portalGroup.sessions.values()) {
     for (const task of session.tasks.values()) {
-      // Held and fenced tasks are ordered after the change, so it does not abort them.
+      // Tasks still queued for their CmdSN or behind a reset come after the change, and survive it.
       const isBegun = task.state !== "held" && task.state !== "fenced";
       if (isBegun && task.unit === unit) begun.push(task);
     }
@@ -108,7 +108,7 @@ function applyRecord(
   return Promise.all(parts).then(() => {});
 }
 
-/** Called when a session has ended or lost access to the unit, and its tasks there have settled. */
+/** Removes a session's nexus from the unit. Its tasks there must have finished. */
 export function detach(portalGroup: PortalGroup, { unit, nexus }: AttachedUnit): void {
   unit.nexuses.delete(nexus);
   if (holdsReserve6(unit, nexus)) releaseReserve6(portalGroup, unit, nexus, 0);

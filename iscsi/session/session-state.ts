@@ -22,7 +22,7 @@ import type { ConnectionLimits } from "./connection-limits.ts";
 export interface TargetMetrics {
   /** How long commands take from the socket to the volume, and back into the socket. */
   readonly stages?: StageTimes;
-  /** A command was answered. */
+  /** Called for each command that is answered. */
   command(
     opcode: number,
     status: number,
@@ -64,15 +64,15 @@ export interface PortalGroup {
   readonly connectionLimits: ConnectionLimits;
   /** Logical units that sessions use, by volume uuid. */
   readonly units: Map<string, WatchedUnit>;
-  /** By TSIH. An ended session stays here until its last task has finished. */
+  /** The sessions by TSIH (session handle). An ended one stays until its last task finishes. */
   readonly sessions: Map<number, Session>;
-  /** By I_T nexus. */
+  /** The same sessions, keyed by I_T nexus. */
   readonly nexuses: Map<string, Session>;
   /** CHAP challenges sent and not answered, hex: RFC 7143 §9.2.1 forbids answering our own. */
   readonly pendingChallenges: Set<string>;
   readonly throttle: LoginThrottle;
   readonly audit: AuditLog;
-  /** Unpredictable random bytes. */
+  /** Returns unpredictable random bytes, for CHAP challenges. */
   readonly secretBytes: (lengthBytes: number) => Buffer;
   /** Warns the operator that two hosts seem to share an initiator name. */
   readonly onNameShared: (shared: SharedName) => void;
@@ -109,9 +109,9 @@ export interface Connection extends HostConnection {
   closing: "afterFlush" | "now" | null;
   /** Bytes that were written to the socket and are still in its queue. */
   unsentBytes: number;
-  /** The kind of the oldest response in the outbox, for the metrics. */
+  /** The latency metric under which the oldest response in the outbox is recorded. */
   answerStage: Stage;
-  /** When that response was queued; 0 if it is not timed. */
+  /** When the oldest response in the outbox was queued; 0 if it is not timed. */
   answerSinceMs: number;
   readonly openedMs: number;
   /** When the last complete PDU arrived. An initiator that trickles bytes counts as idle. */
@@ -141,13 +141,13 @@ export interface Session {
   lunList: readonly number[];
   /** The values of `luns`, in the same order. */
   attachedUnits: readonly AttachedUnit[];
-  /** The topics that the session has queried. It gets a unit attention when they change. */
+  /** The state that the session has queried. It gets a unit attention when that changes. */
   readonly questionsAsked: Set<Question>;
   expCmdSn: number;
   maxCmdSn: number;
   readonly tasks: NumberMap<ScsiTask>;
   immediateTasks: number;
-  /** Task management requests that wait for tasks to settle. */
+  /** The number of task management requests that wait for aborted tasks to finish. */
   managementRequests: number;
   /**
    * Requests queued after a task management request that clears task sets; null if none is in
@@ -169,7 +169,7 @@ export interface Session {
   /** True once the session has been asked to log out because it has no volume left. */
   leaving: boolean;
   ended: boolean;
-  /** Called when the session has ended and its last task has settled. */
+  /** Callbacks to run once the session has ended and its last task has finished. */
   readonly onSettled: (() => void)[];
 }
 
@@ -185,7 +185,7 @@ export interface R2t {
  */
 export interface ScsiTask extends Omit<ScsiCommand, "unit" | "nexus" | "volumeTask"> {
   readonly session: Session;
-  /** Both are null if there is no such logical unit. */
+  /** The addressed logical unit. It and `nexus` are null if the LUN has no unit. */
   readonly unit: LogicalUnit | null;
   readonly nexus: Nexus | null;
   readonly row: CommandRow | null | undefined;
@@ -201,7 +201,7 @@ export interface ScsiTask extends Omit<ScsiCommand, "unit" | "nexus" | "volumeTa
   readonly cmdSn: number;
   /** The initiator's Expected Data Transfer Length. */
   readonly expectedBytes: number;
-  /** Data-Out that the command asks for. No more than `expectedBytes` of it is collected. */
+  /** The Data-Out length that the CDB implies. At most `expectedBytes` of it is collected. */
   readonly wantedBytes: number;
   /** The memory reserved for the task. */
   readonly costBytes: number;
@@ -212,7 +212,7 @@ export interface ScsiTask extends Omit<ScsiCommand, "unit" | "nexus" | "volumeTa
   dataOutBytes: number;
   /** The last buffer of `dataOut`, while small pieces are copied into it. */
   gatherBuffer: { readonly buffer: Buffer; length: number } | null;
-  /** All Data-Out received, collected or not: the offset at which the next must begin. */
+  /** Bytes of Data-Out received, even if discarded. The next PDU must start at this offset. */
   receivedBytes: number;
   /** True while more unsolicited Data-Out is expected. */
   unsolicited: boolean;
@@ -223,15 +223,15 @@ export interface ScsiTask extends Omit<ScsiCommand, "unit" | "nexus" | "volumeTa
   state: "held" | "fenced" | "waiting" | "receiving" | "running" | "ended";
   /** True if the task was aborted and gets no response. */
   aborted: boolean;
-  /** Aborted by another initiator with TAS 0: gets a response only if it completes anyway. */
+  /** Aborted by another initiator with TAS off: answered only if it completes anyway. */
   cleared: boolean;
-  /** Aborted by another initiator (TAS 1) before it ran: gets TASK ABORTED after Data-Out. */
+  /** Aborted by another initiator before it ran. Gets TASK ABORTED once its data have arrived. */
   answersAborted: boolean;
   /** Why the command must fail instead of running. */
   failure: Sense | null;
   /** True if a Data-Out PDU had a wrong digest. */
   damaged: boolean;
-  /** null until the command runs. */
+  /** The command's operation on the volume. Null until the command runs. */
   volumeTask: VolumeTask | null;
   onSettled: (() => void)[] | null;
 }
@@ -248,7 +248,7 @@ export const taskAttribute = { untagged: 0, simple: 1, ordered: 2, headOfQueue: 
 export interface TextExchange {
   /** The transfer tag that the initiator's next request must carry. */
   tag: number;
-  /** Text of requests with the C bit. */
+  /** The text collected so far from requests with the C (continue) bit. */
   parts: Buffer[];
   bytes: number;
   requests: number;

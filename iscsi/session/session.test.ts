@@ -35,7 +35,7 @@ import {
 } from "../wire/pdu.ts";
 import { sendAsyncMessage } from "./outgoing-pdus.ts";
 
-test("commands outside the window are ignored, early ones wait for their turn", async () => {
+test("commands outside the CmdSN window are ignored, and out-of-order ones wait their turn", async () => {
   const { initiator } = await attach();
   const first = initiator.cmdSn;
   initiator.command(testUnitReady, { cmdSn: first - 1 });
@@ -67,7 +67,7 @@ test("commands outside the window are ignored, early ones wait for their turn", 
   assert.deepEqual((await initiator.read(read10(3, 2), 1024)).data, data);
 });
 
-test("a command that is refused or aborted before its turn does not widen the window", async () => {
+test("an out-of-order command that is refused or aborted does not advance MaxCmdSN", async () => {
   const { initiator } = await attach();
   const first = initiator.cmdSn;
   const maxCmdSn = initiator.connection.session!.maxCmdSn;
@@ -205,7 +205,7 @@ for (const completed of [true, false]) {
   });
 }
 
-/** MODE SELECT(6) of the control mode page with TAS. */
+/** Sets the TAS (task aborted status) bit in the Control mode page. */
 async function setTaskAborted(initiator: TestInitiator): Promise<void> {
   const list = Buffer.from("000000000a0a001000400000ffff0000", "hex");
   const cdb = Buffer.from([0x15, 0x10, 0, 0, list.length, 0]);
@@ -240,7 +240,7 @@ for (const fn of [4, 5]) {
     assert.deepEqual(other.takeAnswers(), []);
     for (const [index, write] of running.entries()) write.end(index === 2);
     await settled();
-    // The session's own command ends without an answer.
+    // The command of the session that sent the request is aborted without a response.
     assert.equal(initiator.takeAnswer(taskManagementResponse).values.response, 0);
     const answers = other
       .takeAnswers()
@@ -299,7 +299,7 @@ test("logout waits for writes, answers, and closes", async () => {
   assert.equal(initiator.connection.closing, "afterFlush");
 });
 
-test("NOP-Out is echoed, an answer to a ping is not", async () => {
+test("a NOP-Out is echoed, unless it is the reply to the target's own ping", async () => {
   const { initiator } = await attach();
   initiator.ping(Buffer.from("hello"));
   const answer = initiator.takeAnswer(nopIn);
@@ -419,7 +419,7 @@ test("random bytes after a login harm neither the target nor other sessions", as
       initiator.takeAnswers();
       initiator.lose();
       await settled();
-      // The witness sees the hostile session's resets as unit attentions; a cold reset ends it.
+      // The innocent session sees the other's resets as unit attentions. A cold reset ends it.
       const statuses: number[] = [];
       while (statuses.at(-1) !== 0 && witness.connection.closing === null) {
         assert(statuses.length < 3, `statuses ${statuses}`);

@@ -62,7 +62,7 @@ export function receivePdu(session: Session, pdu: Pdu): void {
     return;
   }
   const cmdSn = nopOut.fields.cmdSn.get(bhs);
-  // §4.2.2.1: a request outside the window is ignored, and one that comes early waits for its turn.
+  // §4.2.2.1: ignore a request outside the CmdSN window, and queue one that arrives out of order.
   if (!serialWithin(cmdSn, session.expCmdSn, session.maxCmdSn)) return;
   if (cmdSn === session.expCmdSn) {
     session.expCmdSn = serialAdd(cmdSn, 1);
@@ -71,7 +71,7 @@ export function receivePdu(session: Session, pdu: Pdu): void {
     return;
   }
   if (session.held.has(cmdSn)) return;
-  // Held requests may carry little data: they stay in memory if the gap is never filled.
+  // Limit the data of out-of-order requests: they stay in memory if the gap is never filled.
   if (opcode !== scsiCommand.opcode && pdu.dataLength > heldDataBytesMax) {
     sendReject(session.connection, bhs, rejectReason.protocolError);
     session.held.set(cmdSn, () => releaseSlot(session, bhs));
@@ -105,7 +105,7 @@ function acceptCommand(session: Session, pdu: Pdu): () => void {
   if (task.immediate) session.immediateTasks += 1;
   return () => {
     if (task.state === "held") queueTask(task);
-    // The task was aborted before its turn.
+    // The task was aborted before its CmdSN was due, so only its window slot is left to free.
     else widenWindow(session);
   };
 }
@@ -143,7 +143,7 @@ function releaseSlot(session: Session, bhs: Buffer): void {
   if (!common.immediate.get(bhs)) widenWindow(session);
 }
 
-/** Call only for a CmdSN below ExpCmdSN, or the window and `held` would grow without limit. */
+/** Advances MaxCmdSN. Call it only for a CmdSN below ExpCmdSN, or the queue could grow forever. */
 function widenWindow(session: Session): void {
   session.maxCmdSn = serialAdd(session.maxCmdSn, 1);
 }
@@ -177,7 +177,7 @@ function receiveTextRequest(session: Session, pdu: Pdu): void {
   receiveText(session, pdu);
 }
 
-/** §11.14.1. */
+/** The reason codes of a Logout Request (RFC 7143 §11.14.1). */
 const logoutReason = { closeSession: 0, closeConnection: 1, recovery: 2 } as const;
 
 function receiveLogout(session: Session, pdu: Pdu): void {

@@ -43,13 +43,13 @@ const taskManagementAnswer = {
 
 interface Request {
   readonly session: Session;
-  /** null if the function is not about one logical unit. */
+  /** The addressed logical unit. Null if the function does not address a single unit. */
   readonly at: AttachedUnit | null;
   readonly lun: number | undefined;
   readonly referencedTaskTag: number;
   readonly refCmdSn: number;
   readonly cmdSn: number;
-  /** `information`: the additional response information of RFC 7144 §6.2, three bytes. */
+  /** Sends the response, with three optional bytes of additional information (RFC 7144 §6.2). */
   readonly answer: (response: number, information?: number) => void;
 }
 
@@ -58,7 +58,7 @@ interface FunctionRow {
   readonly ofUnit: boolean;
   /** The lowest iSCSIProtocolLevel that has this function. */
   readonly level: 1 | 2;
-  /** Clears the task sets of all initiators: later requests must wait for its answer. */
+  /** Set if the function aborts all initiators' tasks. Later requests wait for its response. */
   readonly fences?: true;
   readonly run: (request: Request, coldReset: () => void) => void;
 }
@@ -78,7 +78,7 @@ const rows: ReadonlyMap<number, FunctionRow> = new Map<number, FunctionRow>([
     { ofUnit: false, level: 1, fences: true, run: (request) => resetTarget(request) },
   ],
   [f.targetColdReset, { ofUnit: false, level: 1, fences: true, run: resetTarget }],
-  // Allegiance moves between connections at error recovery level 2 only (§7.2.2).
+  // TASK REASSIGN needs error recovery level 2, which is not supported (§7.2.2).
   [f.taskReassign, { ofUnit: false, level: 1, run: ({ answer }) => answer(a.reassignUnsupported) }],
   [f.queryTask, { ofUnit: true, level: 2, run: queryTask }],
   [f.queryTaskSet, { ofUnit: true, level: 2, run: queryTaskSet }],
@@ -222,7 +222,7 @@ function queryTaskSet({ session, at, answer }: Request): void {
   answer(some ? a.succeeded : a.complete);
 }
 
-/** RFC 7144 §6.1, SAM-5 §7.6: acts like a lost session at each of the session's units. */
+/** I_T NEXUS RESET: each unit acts as if the session were lost (RFC 7144 §6.1, SAM-5 §7.6). */
 function resetNexus({ session, answer }: Request): void {
   const released = [...session.luns.values()].map(({ unit, nexus }) => {
     queueAttention(nexus, sense.nexusLost);

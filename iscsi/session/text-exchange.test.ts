@@ -37,7 +37,7 @@ test("a text request may be split into parts at any byte", () => {
   assert.equal(textOf(answer).get("TargetName"), "iqn.2026-11.endisk:disk0");
 });
 
-test("a request that is not final gets an answer that is not final", () => {
+test("a Text Request without the Final bit gets a response without it", () => {
   const initiator = discovery();
   send(initiator, "X-a=1\0", { final: false });
   const first = initiator.takeAnswer(textResponse);

@@ -111,7 +111,7 @@ test("Data-In is split at the initiator's limits, with the status in the last PD
   );
 });
 
-test("responses have overflow and underflow residuals", async () => {
+test("responses report a residual if the data are longer or shorter than expected", async () => {
   const { initiator } = await attach();
   const under = await initiator.read(read10(0, 1), 2000);
   assert.equal(under.data.length, 512);
@@ -197,7 +197,7 @@ test("a command is answered BUSY if the volume grew while its data were in fligh
     const values = { write: true, final: false, expectedLength: 512 };
     const initiatorTaskTag = initiator.command(cdb, values);
     volume.grow(volume.info.sizeBytes + (1 << 20));
-    // Another command takes the unit attention about the new capacity.
+    // TEST UNIT READY clears the unit attention about the new capacity.
     assert.equal(senseText((await initiator.read(testUnitReady, 0)).sense), "6/2a/09");
     const unsolicited = { initiatorTaskTag, targetTransferTag: noTag, final: true };
     initiator.send(dataOut, unsolicited, pattern(512));
@@ -219,7 +219,7 @@ test("commands wait when a session's data would exceed its memory", async () => 
   }
   assert.equal(finish.length, sessionDataBytesMax / transferBytesMax);
   finish[0]!();
-  // The command's memory is freed once its data have been sent, which takes several turns.
+  // The command's memory is freed once its data are sent, which takes several event-loop turns.
   for (let turn = 0; turn <= transferBytesMax / dataInTurnBytesMax; turn += 1) await settled();
   assert.equal(finish.length, sessionDataBytesMax / transferBytesMax + 1);
 });
@@ -237,7 +237,7 @@ test("no command starts while too much is queued in the socket", async () => {
   initiator.takeAnswer(dataIn);
 });
 
-test("a read of many Data-In PDUs is sent in several turns and can be aborted", async () => {
+test("a large read is sent over several event-loop turns, and can be aborted in between", async () => {
   const bytes = 4 * dataInTurnPdusMax * 512;
   const { initiator } = await attach([["MaxRecvDataSegmentLength", "512"]], bytes);
   const ask = () =>
@@ -246,7 +246,7 @@ test("a read of many Data-In PDUs is sent in several turns and can be aborted", 
   const counts: number[] = [];
   let data: Answer[] = [];
   while (data.at(-1)?.values.hasStatus !== true) {
-    // Other requests are served between the turns.
+    // Other requests are served while the read's data are still being sent.
     initiator.ping(Buffer.alloc(0));
     const answers = initiator.takeAnswers();
     assert.equal(answers.at(-1)!.opcode, nopIn.opcode);

@@ -27,7 +27,7 @@ export function acceptDataOut(task: ScsiTask, pdu: Pdu): Sense | null {
   const { parameters } = task.session;
   const tag = fields.targetTransferTag.get(pdu.bhs);
   const final = fields.final.get(pdu.bhs);
-  // DataSN counts from 0 in each sequence; both orders are negotiated to Yes (§13.18, §13.19).
+  // Data must arrive in order, as negotiated (§13.18, §13.19). DataSN restarts in each sequence.
   if (fields.bufferOffset.get(pdu.bhs) !== task.receivedBytes) return sense.incorrectAmountOfData;
   if (fields.dataSn.get(pdu.bhs) !== task.dataSn) return sense.incorrectAmountOfData;
   task.dataSn = final ? 0 : task.dataSn + 1;
@@ -40,7 +40,7 @@ export function acceptDataOut(task: ScsiTask, pdu: Pdu): Sense | null {
   if (r2t === undefined || r2t.tag !== tag || task.unsolicited) return sense.incorrectAmountOfData;
   const wrong = acceptData(task, pdu, r2t.endOffset);
   if (wrong !== null) return wrong;
-  // §11.7.1: F ends the sequence, which must then hold all that was asked for.
+  // §11.7.1: the Final bit must be set exactly when all data that the R2T requested have arrived.
   if (final !== (task.receivedBytes === r2t.endOffset)) return sense.incorrectAmountOfData;
   if (final) task.r2ts.shift();
   return null;

@@ -9,13 +9,13 @@ import { openAuthority } from "../login/open-authority.ts";
 export class TestAuthority implements Authority {
   readonly #open: Authority;
   readonly #listeners = new Set<() => void>();
-  /** Targets besides the volumes' own, by name. */
+  /** Additional targets, by name. Each volume also has a target of its own. */
   readonly extraTargets = new Map<string, TargetView>();
   /** Targets that nobody may use, by name. */
   readonly forbidden = new Set<string>();
   /** How initiators must authenticate, by name. */
   readonly proofs = new Map<string, Proof>();
-  /** How all other initiators must authenticate. */
+  /** How initiators that are not in `proofs` must authenticate. */
   proofOfOthers: Proof = { method: "none" };
   /** Initiator ports that used deleted volumes, each as "PORT VOLUME_NAME". */
   readonly orphans = new Set<string>();

@@ -27,7 +27,7 @@ import { decodeText, encodeText, type TextPair } from "../wire/text-keys.ts";
 import { TestAuthority } from "./authority.ts";
 import { MemoryVolume, memoryDirectory } from "./memory-volume.ts";
 
-/** An initiator for tests that is connected to the target without a socket. */
+/** Fixtures for tests: an initiator that needs no socket, and a clock that the test advances. */
 
 export class ManualClock implements Clock {
   ms = 0;
@@ -110,7 +110,6 @@ export class TestInitiator {
     this.connection = openConnection(portalGroup, { remote, localHost }, () => {});
   }
 
-  /** Sends raw bytes. */
   sendBytes(bytes: Buffer): void {
     receiveChunk(this.connection, bytes);
   }
@@ -247,7 +246,7 @@ export class TestInitiator {
     return assert.fail("the command was not answered");
   }
 
-  /** Clears the unit attention that a new nexus finds. */
+  /** Clears the unit attention that every new session gets. */
   async clearAttention(): Promise<void> {
     const { sense } = await this.read(Buffer.alloc(6), 0);
     assert.equal(senseText(sense), "6/29/00");
@@ -291,7 +290,7 @@ export function textOf(answer: Answer): Map<string, string> {
   return new Map(decodeText(answer.data));
 }
 
-/** "key/asc/ascq" of fixed-format sense data. */
+/** Formats fixed-format sense data as "key/asc/ascq". */
 export function senseText(sense: Buffer | null): string {
   if (sense === null) return "none";
   const hex = (byte: number) => byte.toString(16).padStart(2, "0");

@@ -101,7 +101,7 @@ export class MemoryVolume implements Volume {
       const found = this.#grains.get(grain);
       if (found === undefined) continue;
       if (end - start === grainBytes) this.#grains.delete(grain);
-      // A reader may still hold the old bytes: they are replaced, not changed.
+      // Copy before zeroing, because a reader may still hold the old buffer.
       found.bytes = Buffer.from(found.bytes).fill(0, start, end);
       found.written.fill(0, start / sectorBytes, end / sectorBytes);
     }

@@ -40,7 +40,7 @@ test("CRC32C can be computed in pieces", () => {
   );
 });
 
-test("serial numbers wrap", () => {
+test("serial number arithmetic wraps around at 2^32", () => {
   assert.equal(serialAdd(0xffff_fffe, 3), 1);
   assert(serialLess(0xffff_fff0, 5));
   assert(!serialLess(5, 0xffff_fff0));
@@ -108,7 +108,7 @@ test("additional header segments survive a round trip, and wrong lengths are ref
   assert.equal(decodeAhs(Buffer.from([0, 0, 1, 0])), undefined);
 });
 
-test("an extended CDB continues the first sixteen bytes", () => {
+test("an extended CDB is the header's 16 bytes followed by an additional header segment", () => {
   const bhs = Buffer.alloc(bhsBytes, 1);
   const ahs = encodeAhs([{ type: 1, specific: Buffer.from([0, 2, 2, 2, 2]) }]);
   assert.equal(commandCdb(bhs, ahs)?.toString("hex"), `${"01".repeat(16)}02020202`);
@@ -257,9 +257,9 @@ test("a PDU with oversized data or header segments is reported as a fault", () =
   assert(second !== null && !second.ok && second.fault.code === "ahs_too_long");
 });
 
-test("the outbox preserves PDU order across copied small and uncopied large data", () => {
+test("the outbox keeps PDUs in order, whether or not it copies their data", () => {
   const outbox = new Outbox();
-  // Enough to need a second slab of headers.
+  // Queue enough PDUs to overflow the outbox's first header buffer.
   const sizes = [0, 1, 255, 256, 257, 5000, 3, 0, 20_000];
   const lengths = Array.from({ length: 200 }, (_, at) => sizes[at % sizes.length]!);
   for (const [tag, length] of lengths.entries()) {

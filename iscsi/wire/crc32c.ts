@@ -26,7 +26,7 @@ function makeTables(): Uint32Array[] {
   return made;
 }
 
-/** Continues `crc` (0 to begin with) over the bytes. */
+/** Computes the CRC32C of the bytes. Pass an earlier result as `crc` to continue it. */
 export function crc32c(bytes: Buffer, crc = 0): number {
   if (bytes.length >= nativeFromBytes) return crc32cNative(bytes, crc);
   const [t0, t1, t2, t3, t4, t5, t6, t7] = tables as [

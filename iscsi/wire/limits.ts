@@ -16,7 +16,7 @@ import {
 export const idleConnectionBytes = 32 * KiB;
 /** Share of file descriptors for iSCSI. The rest are for the brick's files, peers and API. */
 export const openFilesShare = 1 / 2;
-/** A TSIH has 16 bits, and 0 is reserved. */
+/** Each session needs a handle (TSIH), which has 16 bits and may not be 0. */
 export const connectionsMax = 0xffff;
 /** Share of the connections that may log in, discover targets or be closing. */
 export const transientShare = 1 / 4;
@@ -42,7 +42,7 @@ export const auditBurst = 32;
 export const auditLinesPerSecond = 4;
 /** LUNs beyond this count are hidden from the initiator. */
 export const lunsPerSessionMax = 1024;
-/** Retries to release the RESERVE(6) of a lost nexus. */
+/** How often to retry releasing the RESERVE(6) of a session that was lost. */
 export const nexusLossRetriesMax = 60;
 export const nexusLossRetryMs = 5_000;
 
@@ -55,7 +55,7 @@ export const idleCheckMs = 1_000;
 /** How long initiators have to log out after they were asked to. */
 export const drainLogoutSeconds = 10;
 
-/** Additional header segments. An extended CDB and a bidirectional length need half of this. */
+/** The limit on additional header segments. An extended CDB and a read length need half of it. */
 export const ahsBytesMax = 512;
 /** Limits of the text of one exchange, over all its PDUs (RFC 7143 §6.1). */
 export const textBytesMax = 64 * KiB;
@@ -69,28 +69,28 @@ export const firstBurstBytesMax = 256 * KiB;
 export const maxBurstBytesOffered = 1 * MiB;
 export const outstandingR2tMax = 8;
 
-/** Commands of a session that may be unanswered at a time. */
+/** The most commands that a session may have in flight. */
 export const commandWindow = 128;
 export const immediateTasksMax = 16;
-/** Data allowed in a non-command request that is held because an earlier CmdSN is missing. */
+/** The most data in a non-SCSI request that must wait for an earlier, missing CmdSN. */
 export const heldDataBytesMax = 8 * KiB;
 /** Memory for a session's running commands. A single command always runs, however large. */
 export const sessionDataBytesMax = 64 * MiB;
 /** Receive buffer of a busy connection. Large data segments get their own memory instead. */
 export const receiveSlabBytes = 64 * KiB;
-/** Receive buffer of a connection that received less than this in the last second. */
+/** The receive buffer size for a connection that got fewer bytes than this in the last second. */
 export const quietSlabBytes = 8 * KiB;
 /** How much is read after a large data segment, to find the next header. */
 export const peekBytes = 4 * KiB;
 assert(quietSlabBytes > peekBytes);
-/** Received data stay in their receive buffer unless it is more than this many times their size. */
+/** Received data are copied if their receive buffer is over this many times their size. */
 export const chunkShareMax = 16;
 /** Size of the buffers into which small pieces of Data-Out are copied. */
 export const gatherBytes = 64 * KiB;
-/** Back-pressure: with more unsent bytes on a socket, reading pauses and no command starts. */
+/** Back-pressure: above this many unsent bytes on a socket, reads pause and no command starts. */
 export const unsentBytesMax = 16 * MiB;
 
-/** Data-In of one command in one turn of the event loop. Other commands are served in between. */
+/** The most Data-In that one command sends per event-loop turn, so that others are not starved. */
 export const dataInTurnPdusMax = 2048;
 export const dataInTurnBytesMax = 4 * MiB;
 
@@ -105,12 +105,12 @@ export const compareAndWriteBlocksMax = 0xff;
 assert(compareAndWriteBlocksMax * 512 <= compareBytesMax);
 export const atomicBlocksMax = atomicBytesMax / sectorBytes;
 export const orStepBytesMax = orBytesMax;
-/** EXTENDED COPY: limits of its parameter list, and how many copies a session can ask about. */
+/** Limits of EXTENDED COPY: descriptors per command, and copy statuses kept per session. */
 export const copyTargetsMax = 16;
 export const copySegmentsMax = 64;
 export const copyListBytesMax = copyTargetsMax * 32 + copySegmentsMax * 28;
 export const copiesPerSessionMax = 16;
-/** Parameter list of SET TARGET PORT GROUPS: four bytes for each brick. */
+/** The longest parameter list of SET TARGET PORT GROUPS, which needs four bytes per brick. */
 export const portGroupListBytesMax = 8 * KiB;
 /** How long an initiator should wait for a change of access state to finish. */
 export const portTransitionSeconds = 30;
@@ -123,6 +123,6 @@ export const allocationRunsMax = 1024;
 export const softThresholdShare = 0.2;
 /** Ports and free space are checked once in this many reads and writes. */
 export const conditionCheckCommands = 16;
-/** Parameter list of PERSISTENT RESERVE OUT: enough for about 30 initiator ports (SPEC_I_PT). */
+/** The longest parameter list of PERSISTENT RESERVE OUT: enough for about 30 initiator ports. */
 export const reservationListBytesMax = 8 * KiB;
 export const unitAttentionsMax = 8;

@@ -1,7 +1,7 @@
 import { crc32c, writeDigest } from "./crc32c.ts";
 import { bhsBytes, common, encode, type Field, type Layout, type Values } from "./pdu.ts";
 
-/** Holds the responses to a full command window. */
+/** The size of a header buffer (slab): enough for the responses to a full command window. */
 const slabBytes = 8 * 1024;
 /** The most that a PDU without data needs in the slab: header, padding and two digests. */
 const reserveBytes = bhsBytes + 12;

@@ -10,19 +10,19 @@ import {
 } from "./limits.ts";
 import { bhsBytes, common } from "./pdu.ts";
 
-/** A received PDU. Its buffers are slices of the received chunks wherever possible. */
+/** A received PDU. Its buffers are slices of the socket's receive buffers wherever possible. */
 export interface Pdu {
   bhs: Buffer;
   ahs: Buffer | null;
   /** The data segment in order, without padding. */
   data: Buffer[];
   dataLength: number;
-  /** True if the data are one buffer of lent memory, which must be returned (lent-memory.ts). */
+  /** True if the data are in one pooled buffer, which must be returned (lent-memory.ts). */
   lent: boolean;
 }
 
 export type PduFault =
-  /** It is unknown where the next header begins: close the connection. */
+  /** The header is corrupt, so the next PDU cannot be found: close the connection. */
   | { code: "header_digest" }
   /** Only the data are damaged: reject the PDU and read on. */
   | { code: "data_digest"; pdu: Pdu }
@@ -55,12 +55,12 @@ export class PduStream {
   #partialBytes = 0;
   #pdu: Pdu = { bhs: this.#partial, ahs: null, data: [], dataLength: 0, lent: false };
   #dataMissing = 0;
-  /** Memory of the large data that are being received. */
+  /** The dedicated buffer into which a large data segment is being received. */
   #largeData: Buffer | null = null;
   #slab: Buffer = Buffer.alloc(0);
   #slabAt = 0;
   #readsLittle = false;
-  /** Idle connections get a smaller slab, because there can be many of them. */
+  /** Idle connections get a smaller receive buffer, because there can be many of them. */
   #isIdle = true;
   #receivedBytes = 0;
 
@@ -78,7 +78,7 @@ export class PduStream {
     return this.#slab.subarray(this.#slabAt, end);
   }
 
-  /** Called once a second. */
+  /** Called once a second. Chooses the receive buffer size from the last second's traffic. */
   adaptBufferSize(): void {
     this.#isIdle = this.#receivedBytes < quietSlabBytes;
     this.#receivedBytes = 0;
@@ -96,7 +96,7 @@ export class PduStream {
     this.push(this.#slab.subarray(this.#slabAt - count, this.#slabAt));
   }
 
-  /** Adds a chunk. `next` must already have returned every PDU of the previous chunk. */
+  /** Adds received bytes. `next` must already have returned every PDU of the previous buffer. */
   push(chunk: Buffer): void {
     this.#chunk = chunk;
     this.#at = 0;
@@ -141,7 +141,7 @@ export class PduStream {
       const sum = crc32c(whole.subarray(0, headerLength));
       if (sum !== readDigest(whole, headerLength)) return { code: "header_digest" };
     }
-    // The next header overwrites #partial.
+    // Copy a header that was assembled in #partial, because the next header overwrites it.
     const kept = this.#partialBytes > 0 ? Buffer.from(whole) : whole;
     this.#consume(whole.length);
     this.#pdu = {
@@ -180,7 +180,7 @@ export class PduStream {
       this.#at = end;
     }
     if (this.#dataMissing > 0) return false;
-    // Another large segment often follows, so read little into the slab to minimize copying.
+    // Another large segment often follows. Keep the next read short, to copy little of it.
     this.#readsLittle = this.#largeData !== null;
     this.#largeData = null;
     this.#phase = "trailer";

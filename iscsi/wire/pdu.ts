@@ -351,11 +351,11 @@ const ahsType = { extendedCdb: 1, bidirectionalReadLength: 2 } as const;
 
 export interface Ahs {
   type: number;
-  /** What follows the type byte, `length` bytes. */
+  /** The segment's content, which follows its length and type fields. */
   specific: Buffer;
 }
 
-/** The segments of a header, or undefined if their lengths are wrong. */
+/** Decodes the additional header segments. Returns undefined if their lengths are wrong. */
 export function decodeAhs(segments: Buffer): Ahs[] | undefined {
   const found: Ahs[] = [];
   for (let at = 0; at < segments.length; ) {
@@ -388,6 +388,6 @@ export function commandCdb(bhs: Buffer, ahs: Buffer | null): Buffer | undefined 
   if (segments === undefined) return undefined;
   const extended = segments.find((segment) => segment.type === ahsType.extendedCdb);
   if (extended === undefined) return first;
-  // The specific part begins with one reserved byte (§11.2.2.3).
+  // The rest of the CDB follows one reserved byte (§11.2.2.3).
   return Buffer.concat([first, extended.specific.subarray(1)]);
 }

@@ -4,7 +4,7 @@ import { textPairsMax } from "./limits.ts";
 
 export type TextPair = readonly [key: string, value: string];
 
-/** §6.1: a letter, then letters, digits and a few marks; "#" begins registered extensions. */
+/** A valid key name (RFC 7143 §6.1). "#" is allowed for registered extension keys. */
 const keyPattern = /^[A-Za-z][-A-Za-z0-9.+@_#]{0,62}$/;
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });

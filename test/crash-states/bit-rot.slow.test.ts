@@ -40,7 +40,7 @@ test("damage to Raft's files is always detected and never yields wrong entries",
   assert.ok(whole > 0 && holes > 0 && lost > 0);
 });
 
-test("a rescue from a damaged file loses at most one segment's worth of data", async () => {
+test("an offline rescue with one damaged file loses at most one log segment of data", async () => {
   const folder = mkdtempSync(path.join(tmpdir(), "endisk-rot-"));
   try {
     const report = await rescueRot({ seed: 3, damagesMin: 12, folder });

@@ -12,19 +12,17 @@ import {
 } from "../../brick/store/testing/store-recordings.ts";
 import { recordRaft } from "../../control/raft/testing/story.ts";
 
-/** Number of writes in the long store run, and in the long Raft run. */
+/** The number of writes in the long workloads of the chunk store and of Raft. */
 const storeWrites = 2000;
 const raftWrites = 800;
-/** Crash states checked per power cut point in a long run. If there are more, they are sampled. */
+/** The most crash states checked per simulated power loss in a long workload; more are sampled. */
 const statesPerCut = 16;
-/** Crash states checked per power cut point in a short sequence of operations. */
+/** The most crash states checked per simulated power loss in a short sequence of operations. */
 const statesPerSequenceCut = 3;
 const sequenceLengthMax = 3;
 const workShare = 0.2;
 
-/**
- * Runs the long runs and short sequences once, then more long runs until `statesMin` is reached.
- */
+/** Runs every workload once, then more long ones until `statesMin` crash states are checked. */
 export async function crashStates(
   { seed, statesMin }: { seed: number; statesMin: number },
   print: (line: string) => void,

@@ -21,7 +21,7 @@ import {
 } from "../../brick/store/testing/store-story.ts";
 import { damageBytes, pageDamages } from "./page-damage.ts";
 
-/** Maximum starts of a store before its files are damaged. Each adds a table file to the index. */
+/** The most times that a store is started before the damage. Each start adds an index file. */
 const livesMax = 4;
 const burstsPerLife = 12;
 const damagesPerStore = 100;
@@ -31,13 +31,13 @@ const damagedFiles = /^index\/(\d+\.(sst|log)|MANIFEST-\d+|CURRENT|OPTIONS-\d+)$
 
 export interface IndexRotReport {
   damages: number;
-  /** Starts with all acknowledged data. */
+  /** How often the store started with all acknowledged data. */
   whole: number;
-  /** Starts that reported a loss. */
+  /** How often the store started and reported a data loss. */
   known: number;
-  /** Starts that were refused with an error. */
+  /** How often the store refused to start. */
   refused: number;
-  /** Stores that stopped when they read the damaged data. */
+  /** How often the store stopped on reading the damaged data. */
   stopped: number;
   /** Missing chunks that the store did not know to be missing. Garbage collection reports them. */
   absent: number;
@@ -138,7 +138,7 @@ export async function manifestRot({
   return report;
 }
 
-/** Uses a store over a few starts, and copies its files while it runs. */
+/** Writes to a store across a few restarts, and copies its files to `image` while it runs. */
 async function usedStore(prng: Prng, folder: string, image: string): Promise<StoreStory> {
   mkdirSync(folder, { recursive: true });
   const story = new StoreStory();

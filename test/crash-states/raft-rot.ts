@@ -11,13 +11,11 @@ const damagesPerStore = 40;
 
 export interface RaftRotReport {
   damages: number;
-  /** Stores that had all acknowledged entries. */
+  /** The number of damaged stores that still had all acknowledged entries. */
   whole: number;
-  /** Stores in which some entries kept only index and term. Other servers supply the content. */
+  /** The number of stores with entries that lost their payload, which other servers can supply. */
   holes: number;
-  /**
-   * Stores that reported up to which index entries may be lost. Such a server must not lead yet.
-   */
+  /** The number of stores that reported possibly lost entries. Such a server must not lead yet. */
   lost: number;
 }
 

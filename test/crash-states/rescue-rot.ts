@@ -26,7 +26,7 @@ const options = {
   gcOptions: { releasedShare: 0, idleMs: 0 },
 };
 
-/** One damage may destroy at most one segment's worth of data. */
+/** Damage to one file may destroy at most one log segment's worth of data. */
 const lostSectorsMax = options.segmentBytes / sectorBytes;
 
 export interface RescueRotReport {
@@ -138,14 +138,14 @@ async function usedBrick(prng: Prng, folder: string, image: string): Promise<Ver
     if (life === 1) await makeVolume(node);
     const volume = await goldenVolume(node);
     for (let left = burstsPerLife; left > 0; left -= 1) {
-      // Every second grain, so that no two changes of a burst overlap.
+      // Change only every second grain, so that concurrent changes do not overlap.
       const first = prng.between(0, grainCount - 2 * burstChanges);
       const grains = Array.from({ length: burstChanges }, (_, at) => first + 2 * at);
       await Promise.all(grains.map((grain) => change(volume, versions, prng, grain)));
     }
 
     if (life === lives && prng.chance(0.7)) {
-      // As after a crash: the log has more than the last checkpoint.
+      // Copy the running brick's folder, so that the log is ahead of the checkpoint as in a crash.
       await node.gc.close();
       cpSync(folder, image, { recursive: true });
       await node.close();

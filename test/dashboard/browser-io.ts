@@ -55,8 +55,8 @@ export async function visit(
 }
 
 /**
- * Returns the layout shifts that no input caused. Shifts below `aWord`, as when a number gets
- * another digit and pushes its unit, are ignored.
+ * Returns the page's layout shifts that no user input caused. Shifts smaller than a word, as when a
+ * number gains a digit, are ignored.
  */
 export function movedParts(page: Page): Promise<string[]> {
   return page.evaluate<string[]>(`new Promise((resolve) => {

@@ -62,7 +62,7 @@ function paste(commands: string): void {
 test("a volume is created, attached with the copied commands, and shown as connected", async () => {
   await page.goto(at(1, "/create-volume"));
   await page.getByLabel("Name", { exact: true }).fill("projects");
-  // A later test backs this volume up, and the scan takes time in proportion to its size.
+  // Keep the volume small: a later test backs it up, which takes time in proportion to its size.
   await page.getByLabel("Unit").selectOption("GiB");
   await page.getByLabel("A new host").check();
   await button("QEMU").click();
@@ -134,7 +134,7 @@ test("a volume is backed up to a folder, and restored from there", async () => {
   assert.match(await cluster.endisk("repository", "list"), /usb .* yes +yes/);
 });
 
-test("a new host's secret is shown once", async () => {
+test("the CHAP secret of a new host is shown only once", async () => {
   await page.goto(at(1, "/hosts"));
   await button("Add host").click();
   await page.getByLabel("Its name").fill("web1");
@@ -147,7 +147,7 @@ test("a new host's secret is shown once", async () => {
   assert.ok(!(await page.content()).includes(secret));
 });
 
-test("a brick is added with the copied command", async () => {
+test("running the command copied from the dashboard adds a brick", async () => {
   await page.goto(at(1, "/bricks"));
   await button("Add brick").click();
   await page.getByLabel("Address of the new machine").fill(newMachine);
@@ -157,7 +157,7 @@ test("a brick is added with the copied command", async () => {
   await page.getByText("Brick 4 has joined").waitFor();
 });
 
-test("a brick failure and its recovery change the headline without a layout shift", async () => {
+test("a brick's failure and recovery update the health summary without a layout shift", async () => {
   await page.goto(at(1));
   await page.getByRole("heading", { name: "Everything is in order" }).waitFor();
   cluster.kill(2);
@@ -201,7 +201,7 @@ test("a user signs in with a login link, and cross-site requests are refused", a
   const json = "application/json";
   const change = { cookie, host, origin: `http://${host}`, "content-type": json };
   assert.equal(await postStatus(change), 200);
-  // Another port is the same site as far as cookies go, but not our own page.
+  // Cookies are shared between ports, so a request from another port's origin must be refused.
   assert.equal(await postStatus({ ...change, origin: "http://127.0.0.1:8099" }), 403);
   assert.equal(await postStatus({ ...change, host: "end.example" }), 403);
   await own.goto(at(2));

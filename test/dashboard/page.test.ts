@@ -66,7 +66,7 @@ async function accessibilityFaults(page: Page): Promise<string[]> {
 }
 
 for (const [name, view] of Object.entries({ desk, phone })) {
-  test(`every page is accessible, fits the width and does not shift (${name})`, async () => {
+  test(`every page is accessible, fits the screen and has no layout shift (${name})`, async () => {
     const { page, context, faults } = await visit(browser, view);
     for (const place of places) {
       await page.goto(`${server.url}${place}`);
@@ -199,7 +199,7 @@ test("the first load is below 300 KiB and contacts no other server", async (t) =
   await context.close();
 });
 
-test("only 100 of 1,000 volumes are rendered, and an update leaves their rows alone", async (t) => {
+test("only 100 of 1,000 volumes are rendered, and a refresh does not rebuild their rows", async (t) => {
   const many = sampleOfManyVolumes(1000);
   server.show(many);
   const { page, context } = await visit(browser, desk);

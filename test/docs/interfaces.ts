@@ -3,7 +3,7 @@ import { LatencyHistogram } from "../../brick/metrics/latency-histogram.ts";
 import { StageTimes } from "../../brick/metrics/stage-times.ts";
 import { metricsText } from "../../tools/endisk/server/metrics/metrics.ts";
 
-/** Reads the command line and the metrics as users see them, for the reference and its tests. */
+/** Lists END's commands and metrics as users see them, to generate and test the reference docs. */
 
 /** The command and all its subcommands, except hidden ones. */
 export function commandsUnder(command: Command): Command[] {
@@ -14,7 +14,7 @@ export function commandsUnder(command: Command): Command[] {
   ];
 }
 
-/** As in "endisk volume pin". */
+/** The command's full name, such as "endisk volume pin". */
 export function fullName(command: Command): string {
   return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`;
 }

@@ -39,7 +39,7 @@ function table(headings: string[], rows: string[][]): string {
     .join("\n");
 }
 
-/** Pages of the reference. A command or route goes to the first whose pattern fits its subject. */
+/** The reference's pages. A command or route goes on the first page whose pattern matches it. */
 const subjects = [
   ["volumes", "volumes and snapshots", /^(?:volume|deleted-volume|snapshot|schedule|journal)/],
   ["backups", "backups", /^(?:backup|repositor)/],

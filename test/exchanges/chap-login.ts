@@ -3,36 +3,36 @@ import type { LoginAnswer, ScriptedInitiator } from "./scripted-initiator.ts";
 
 /** CHAP from the initiator's side (RFC 7143 §12.1.3, RFC 1994 §4.1). */
 
-/** CHAP_A -> the name by which node:crypto knows it (IANA, PPP authentication algorithms). */
+/** The node:crypto name of the hash for each CHAP_A number. */
 export const chapHashes = { 5: "md5", 6: "sha1", 7: "sha256", 8: "sha3-256" } as const;
 export type ChapNumber = keyof typeof chapHashes;
 
 export interface ChapLogin {
-  /** Keys of the first request besides AuthMethod. */
+  /** The login keys to send in the first request, besides AuthMethod. */
   names: readonly (readonly [string, string])[];
   user: string;
   secret: string;
-  /** CHAP_A as offered, such as "7,5". */
+  /** The CHAP algorithms to offer, such as "7,5". */
   algorithms: string;
   /** The target's own account, for mutual authentication. */
   mutual?: { user: string; secret: string };
-  /** Instead of a challenge of its own: the target's, sent back to it. */
+  /** Whether to send the target's own challenge back to it (a reflection attack). */
   reflects?: boolean;
-  /** How CHAP_R is written. */
+  /** The encoding of the CHAP response. */
   encoding?: "hex" | "HEX" | "base64";
 }
 
 export interface ChapOutcome {
   /** Login status of the last response. */
   status: number;
-  /** CHAP_A that the target chose; 0: it chose none. */
+  /** The CHAP algorithm that the target chose, or 0 if it chose none. */
   algorithm: number;
   challenge: string;
-  /** Whether the target has authenticated. null: it was not asked to. */
+  /** Whether the target authenticated itself. Null if mutual CHAP was not requested. */
   targetProven: boolean | null;
 }
 
-/** Goes through the security stage, up to the operational one. */
+/** Logs in with CHAP, and stops at the start of the operational stage. */
 export async function loginWithChap(
   initiator: ScriptedInitiator,
   login: ChapLogin,
@@ -91,7 +91,7 @@ function chapResponse(hash: string, identifier: number, secret: string, challeng
     .digest();
 }
 
-/** RFC 7143 §6.1: a binary value, hex or base64. */
+/** Decodes a binary value in hex or base64 (RFC 7143 §6.1). */
 function bytesOfText(text: string): Buffer {
   if (/^0x/i.test(text)) return Buffer.from(text.slice(2), "hex");
   return /^0b/i.test(text) ? Buffer.from(text.slice(2), "base64") : Buffer.alloc(0);

@@ -18,7 +18,7 @@ type Token =
   | { readonly kind: "any"; readonly count: number }
   | { readonly kind: "variable"; readonly name: string };
 
-/** Octets that an answer is compared with. Where `mask` is 0, any octet matches. */
+/** The bytes that a response must match. Where `mask` is 0, any byte matches. */
 export interface OctetPattern {
   readonly bytes: Buffer;
   readonly mask: Buffer;
@@ -29,7 +29,7 @@ export type Variables = ReadonlyMap<string, Buffer>;
 const tokenPattern = /"[^"]*"|\S+/g;
 const repeatMax = 1 << 24;
 
-/** Throws an Error that names the token it cannot read. */
+/** Parses a script's byte notation. Throws an Error that names any invalid token. */
 export function parseOctets(source: string): Octets {
   return { source: source.trim(), tokens: (source.match(tokenPattern) ?? []).map(parseToken) };
 }
@@ -53,7 +53,7 @@ function parseToken(token: string): Token {
   return { kind: "bytes", bytes: Buffer.alloc(count * unit.length, unit) };
 }
 
-/** The octets to send. They cannot contain "any". */
+/** Returns the bytes to send. They must not contain the wildcard "..". */
 export function bytesOf(octets: Octets, variables: Variables): Buffer {
   const { bytes, mask } = patternOf(octets, variables);
   if (mask.includes(0)) throw new Error(`${octets.source} leaves octets open`);

@@ -5,12 +5,10 @@ import type { Scene } from "./scene.ts";
 import { ScriptedInitiator, type ScriptedResult } from "./scripted-initiator.ts";
 import type { DataCheck, Outcome, PairCheck, Relation, Step, Story } from "./story.ts";
 
-/**
- * Plays a story against a scene. Throws an Error that names the line at which the target differed.
- */
+/** Replays a scripted exchange against a target. Throws at the first unexpected response. */
 export async function replay(story: Story, scene: Scene): Promise<void> {
   const play: Play = { scene, initiators: new Map(), now: null, variables: new Map() };
-  // Only the scene knows the addresses of portals.
+  // Scripts refer to portal addresses, which are known only at run time, as $portal1 etc.
   for (let number = 1; number <= story.portals; number += 1) {
     play.variables.set(`portal${number}`, Buffer.from(scene.portal(number)));
   }
@@ -100,7 +98,7 @@ async function login(play: Play, step: Extract<Step, { kind: "login" }>): Promis
   checkPairs(play, [...answer.keys], step.answers);
 }
 
-/** A value may name variables: `TargetAddress=$portal2,2`. */
+/** Checks the key=value pairs of a response. Expected values may use variables like $portal2. */
 function checkPairs(
   play: Play,
   pairs: readonly (readonly [string, string])[],
@@ -144,10 +142,10 @@ async function scsi(play: Play, step: Extract<Step, { kind: "scsi" }>): Promise<
   }
 }
 
-/** A cluster reports this whenever another brick serves the volume. Initiators just ask again. */
+/** The unit attention that follows a change of the volume's serving brick. Initiators retry. */
 const accessStateChanged = "6/2a/06";
 
-/** BUSY, TASK SET FULL, not ready, unit attention, aborted command. */
+/** Whether an initiator would retry: BUSY, TASK SET FULL, not ready, unit attention or aborted. */
 function isRetryable(result: ScriptedResult): boolean {
   return result.status === 0x08 || result.status === 0x28 || /^[26b]\//.test(result.sense);
 }
@@ -222,7 +220,7 @@ function holds(found: bigint, relation: Relation, value: bigint): boolean {
   }
 }
 
-/** SPC-4 §7.8.6: the first designation descriptor's DESIGNATOR of a type and an association. */
+/** Finds the first designator of this type and association in VPD page 83 (SPC-4 §7.8.6). */
 export function designator(page: Buffer, type: number, association: number): Buffer {
   for (let at = 4; at + 4 <= page.length; at += 4 + page[at + 3]!) {
     if ((page[at + 1]! & 0x0f) === type && ((page[at + 1]! >> 4) & 3) === association) {

@@ -5,13 +5,13 @@ import { MemoryVolume, memoryDirectory } from "../../iscsi/testing/memory-volume
 import type { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import type { BrickAction, Story } from "./story.ts";
 
-/** What a story is played against: portals, and faults of the disk behind them. */
+/** The target that a scripted exchange runs against: in-memory portals or a real cluster. */
 export interface Scene {
   /** The address of a portal, "HOST:PORT". Numbers begin at 1. */
   portal(number: number): string;
-  /** All further commands of the volume fail with this; "none" ends that. Memory only. */
+  /** Makes the volume's commands fail with `code`, or succeed again ("none"). In-memory only. */
   fault(volume: string, code: string): void;
-  /** Cluster only. */
+  /** Applies an action, such as a kill, to a brick. Needs a real cluster. */
   brick(number: number, action: BrickAction): Promise<void>;
   close(): Promise<void>;
 }
@@ -23,7 +23,7 @@ const faults: Readonly<Record<string, VolumeFault | null>> = {
   unavailable: { code: "unavailable", reason: "a story says so" },
 };
 
-/** Portals over the same volumes in memory. Like a brick, each is one port of the target. */
+/** Opens portals that share in-memory volumes. Like a brick, each is one port of the target. */
 export async function openMemoryScene(story: Story): Promise<Scene> {
   const volumes = story.volumes.map(
     ({ name, size }, index) => new MemoryVolume(name, bytesOfSize(size), uuidOf(index)),
@@ -74,7 +74,7 @@ function uuidOf(index: number): string {
   );
 }
 
-/** Bricks as real processes. The caller, which has started the cluster, also ends it. */
+/** Runs scripts against real brick processes. The caller starts and stops the cluster. */
 export function clusterScene(cluster: RealCluster): Scene {
   return {
     portal: (number) => cluster.portal(number),

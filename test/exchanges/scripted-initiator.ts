@@ -21,10 +21,10 @@ import { Wire } from "./wire-io.ts";
 
 export interface LoginRequest {
   currentStage: number;
-  /** null: T is 0. */
+  /** The login stage to move to. Null leaves the Transit bit clear. */
   nextStage: number | null;
   keys: readonly (readonly [string, string])[];
-  /** C: the text goes on in the next request. */
+  /** Sets the Continue bit: more text follows in the next request. */
   continues?: boolean;
   tsih?: number;
 }
@@ -43,16 +43,16 @@ export interface ScriptedCommand {
   readBytes?: number;
   out?: Buffer | null;
   lun?: number;
-  /** How much of the data to send. null: all. */
+  /** How many bytes of `out` to send. By default, all. */
   expectedBytes?: number;
 }
 
 export interface ScriptedResult {
   status: number;
-  /** "key/asc/ascq", "" without sense data. */
+  /** The sense code as "key/asc/ascq". Empty if there is no sense data. */
   sense: string;
   senseData: Buffer;
-  /** What arrived, at its place. */
+  /** The Data-In received, with each PDU's data at its buffer offset. */
   data: Buffer;
   underflowBytes: number;
   overflowBytes: number;
@@ -64,7 +64,7 @@ interface Agreed {
   immediateData: boolean;
   firstBurst: number;
   maxBurst: number;
-  /** Data that the target accepts in one PDU, and that it may send in one. */
+  /** The most data per PDU that the target may receive and, in `ownSegment`, send. */
   targetSegment: number;
   ownSegment: number;
 }
@@ -85,7 +85,7 @@ export class ScriptedInitiator {
   #expectedStatusSn = 0;
   #statusSnKnown = false;
   tsih = 0;
-  /** Asynchronous messages that came between answers, oldest first. */
+  /** The Asynchronous Messages that arrived while a response was awaited, oldest first. */
   readonly messages: Buffer[] = [];
 
   constructor(options: {
@@ -131,7 +131,7 @@ export class ScriptedInitiator {
   #enterFullFeature(answer: LoginAnswer): void {
     assert.notEqual(answer.tsih, 0, "TSIH of the last login response");
     this.tsih = answer.tsih;
-    // The target's answers count, except for the initiator's own limit, which is what it offered.
+    // An offered key takes the value that the target answered. Any other key keeps its default.
     const settled = (key: string, otherwise: string) =>
       this.#offered.has(key) ? (this.#answered.get(key) ?? otherwise) : otherwise;
     const number = (key: string, otherwise: number) => Number(settled(key, String(otherwise)));
@@ -196,7 +196,7 @@ export class ScriptedInitiator {
     return this.#collect(tag, command, agreed);
   }
 
-  /** The command with its immediate data, and Data-Out up to the first burst when that may be. */
+  /** Sends the command, with as much immediate and unsolicited data as was negotiated. */
   #sendUnsolicited(header: Buffer, out: Buffer | null, agreed: Agreed): void {
     if (out === null) {
       this.wire.send([header]);
@@ -211,7 +211,7 @@ export class ScriptedInitiator {
     if (goesOn) this.#sendDataOut(header, noTag, out, immediate, burst);
   }
 
-  /** `source` gives the LUN and the tag. */
+  /** Sends Data-Out PDUs, with the LUN and task tag of the header `source`. */
   #sendDataOut(source: Buffer, transferTag: number, out: Buffer, from: number, end: number): void {
     const { targetSegment } = this.#agreed!;
     let dataSn = 0;
@@ -262,7 +262,7 @@ export class ScriptedInitiator {
     }
   }
 
-  /** A ping with data; returns what comes back. */
+  /** Sends a NOP-Out with data, and returns the echoed data. */
   async ping(data: Buffer): Promise<Buffer> {
     const header = this.#header(opcode.nopOut);
     const tag = this.#tagNext++;
@@ -277,7 +277,7 @@ export class ScriptedInitiator {
     return pdu.data;
   }
 
-  /** A task management function on the LUN; returns the response code. */
+  /** Sends a task management request to the LUN, and returns the response code. */
   async manage(action: number, lun = this.lun): Promise<number> {
     const header = this.#header(0x40 | opcode.taskRequest);
     header[1] = 0x80 | action;
@@ -297,7 +297,7 @@ export class ScriptedInitiator {
     return (await this.#answer(opcode.logoutResponse)).header[2]!;
   }
 
-  /** The next asynchronous message's event. */
+  /** Returns the header of the next Asynchronous Message. */
   async message(): Promise<Buffer> {
     const kept = this.messages.shift();
     if (kept !== undefined) return kept;
@@ -307,7 +307,7 @@ export class ScriptedInitiator {
     return pdu.header;
   }
 
-  /** ExpCmdSN... the numbers that every request carries. */
+  /** Creates a request header with the current CmdSN and ExpStatSN. `first` is byte 0. */
   #header(first: number): Buffer {
     const header = Buffer.alloc(headerBytes);
     header[0] = first;
@@ -328,7 +328,7 @@ export class ScriptedInitiator {
     return pdu;
   }
 
-  /** The next answer; pings are answered and messages kept on the way. */
+  /** Returns the next response. Meanwhile it answers pings and saves Asynchronous Messages. */
   async #next(): Promise<ReceivedPdu> {
     for (let unasked = 0; unasked < maxUnasked; unasked += 1) {
       const pdu = await this.wire.next();
@@ -342,7 +342,7 @@ export class ScriptedInitiator {
     throw new Error("nothing but pings and messages");
   }
 
-  /** StatSN counts the PDUs that carry a status (RFC 7143 §4.2.2.2). */
+  /** Checks a PDU's sequence numbers. Only a status advances StatSN (RFC 7143 §4.2.2.2). */
   #account(header: Buffer): void {
     const kind = header[0]! & 0x3f;
     const statusSn = header.readUInt32BE(24);

@@ -3,7 +3,7 @@ import { parseStory, type SceneKind, type Story } from "./story.ts";
 
 const folder = new URL(".", import.meta.url);
 
-/** The stories of this folder that can be played against a kind of scene, by name. */
+/** The scripted exchanges in this folder that can run against the given kind of target. */
 export function storiesOver(kind: SceneKind): { file: string; story: Story }[] {
   const files = readdirSync(folder).filter((name) => name.endsWith(".exchange"));
   return files

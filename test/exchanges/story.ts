@@ -1,16 +1,16 @@
 import { type Octets, parseOctets } from "./octets.ts";
 
 /**
- * A story: what one kind of initiator does, told as a transcript of requests and of what must be
- * answered. README.md beside this file describes the format.
+ * A story is a scripted exchange: the requests that one kind of initiator sends, and the responses
+ * that it must get. README.md beside this file describes the format.
  */
 export interface Story {
   readonly title: string;
-  /** What it can be played against. */
+  /** The kinds of target that the script can run against: in-memory, a real cluster, or both. */
   readonly over: readonly SceneKind[];
   readonly portals: number;
   readonly volumes: readonly { readonly name: string; readonly size: string }[];
-  /** A target of several units, besides the volumes' own: LUN -> volume. Memory only. */
+  /** Additional targets that map several LUNs to volumes. For in-memory runs only. */
   readonly targets: readonly {
     readonly name: string;
     readonly luns: ReadonlyMap<number, string>;
@@ -29,19 +29,19 @@ export type Step = { readonly line: number; readonly text: string } & (
       readonly portal: number;
       readonly isid: string;
       readonly lun: number;
-      /** Whether it sends immediate data when it may. */
+      /** Whether the initiator sends immediate data if the target allows it. */
       readonly immediate: boolean;
     }
   | { readonly kind: "as"; readonly name: string }
   | {
       readonly kind: "login";
       readonly currentStage: number;
-      /** null: stays in the stage (T is 0). */
+      /** The login stage to move to. Null leaves the Transit bit clear. */
       readonly nextStage: number | null;
       readonly offers: readonly Pair[];
       readonly answers: readonly PairCheck[];
       readonly status: number;
-      /** T of the response. */
+      /** Whether the response must have the Transit bit. */
       readonly transits: boolean;
     }
   | {
@@ -56,7 +56,7 @@ export type Step = { readonly line: number; readonly text: string } & (
       readonly out: Octets | null;
       readonly lun: number | null;
       readonly outcome: Outcome;
-      /** The outcome may come after any number of answers that tell the initiator to try again. */
+      /** Whether retryable responses, such as BUSY, may precede the expected outcome. */
       readonly inTheEnd: boolean;
       readonly checks: readonly DataCheck[];
     }
@@ -73,7 +73,7 @@ export type Step = { readonly line: number; readonly text: string } & (
 
 export type Pair = readonly [key: string, value: string];
 
-/** `value` null: the key must not be answered at all. */
+/** A key that a response must contain or, if `value` is null, must not contain. */
 export interface PairCheck {
   readonly key: string;
   readonly value: string | null;
@@ -81,7 +81,7 @@ export interface PairCheck {
 
 export type Outcome =
   | { readonly kind: "status"; readonly status: number }
-  /** "key/asc/ascq" */
+  /** CHECK CONDITION with this sense code, as "key/asc/ascq". */
   | { readonly kind: "sense"; readonly sense: string };
 
 export type DataCheck =
@@ -111,7 +111,7 @@ export type Relation = (typeof relations)[number];
 
 const stages: Readonly<Record<string, number>> = { security: 0, operational: 1, full: 3 };
 
-/** SAM-5 table 46. */
+/** The SCSI status codes by their names in scripts (SAM-5 table 46). */
 const statuses: Readonly<Record<string, number>> = {
   good: 0x00,
   "condition-met": 0x04,
@@ -121,7 +121,7 @@ const statuses: Readonly<Record<string, number>> = {
   aborted: 0x40,
 };
 
-/** RFC 7143 §11.5.1. */
+/** The task management function codes by their names in scripts (RFC 7143 §11.5.1). */
 const taskFunctions: Readonly<Record<string, number>> = {
   "abort-task-set": 2,
   "clear-task-set": 4,
@@ -134,7 +134,7 @@ interface Line {
   readonly text: string;
 }
 
-/** Throws an Error that names the line it cannot read. */
+/** Parses a scripted exchange. Throws an Error that names any invalid line. */
 export function parseStory(source: string): Story {
   const story = { title: "", over: [] as SceneKind[], portals: 1 };
   const volumes: { name: string; size: string }[] = [];
@@ -157,7 +157,7 @@ export function parseStory(source: string): Story {
   return { ...story, volumes, targets, steps };
 }
 
-/** target NAME LUN=VOLUME... */
+/** Parses the script line `target NAME LUN=VOLUME...`. */
 function parseTarget([name = "", ...units]: string[]): { name: string; luns: Map<number, string> } {
   const luns = units.map((unit): [number, string] => {
     const [lun, volume] = unit.split("=");
@@ -171,7 +171,7 @@ function sceneKind(word: string): SceneKind {
   return word;
 }
 
-/** Lines that begin at the margin, each with the indented lines under it. */
+/** Splits a script into blocks: an unindented line and the indented lines under it. */
 function blocks(source: string): { head: Line; body: Line[] }[] {
   const found: { head: Line; body: Line[] }[] = [];
   source.split("\n").forEach((raw, index) => {
@@ -234,7 +234,7 @@ function parseStep(head: Line, body: readonly Line[]): Step {
   return { line: head.number, text: head.text, ...step };
 }
 
-/** connect NAME [portal N] [isid HEX] [lun N] [no-immediate-data] */
+/** Parses the script line `connect NAME [portal N] [isid HEX] [lun N] [no-immediate-data]`. */
 function parseConnect(rest: string): DistributiveOmit<Step, "line" | "text"> {
   const [name = "", ...words] = rest.split(/\s+/);
   const after = (word: string, otherwise: string) => {
@@ -251,7 +251,7 @@ function parseConnect(rest: string): DistributiveOmit<Step, "line" | "text"> {
   };
 }
 
-/** login STAGE -> STAGE, or login STAGE; then keys, `status HHHH`, `stays` when T is refused. */
+/** Parses `login STAGE [-> STAGE]`, then its keys, `status HHHH` and `stays` (no transit). */
 function parseLogin(
   rest: string,
   body: readonly string[],
@@ -275,7 +275,7 @@ function parseLogin(
   return { kind: "login", currentStage, nextStage, ...pairs, status, transits };
 }
 
-/** `> Key=Value` is offered, `< Key=Value` must be answered, `< !Key` must not be. */
+/** Parses key lines: `> Key=Value` is sent, `< Key=Value` is expected, `< !Key` is forbidden. */
 function pairsOf(body: readonly string[]): {
   pairs: { offers: Pair[]; answers: PairCheck[] };
   others: string[];
@@ -292,7 +292,7 @@ function pairsOf(body: readonly string[]): {
   return { pairs: { offers, answers }, others };
 }
 
-/** scsi LABEL: CDB [in BYTES] [lun N], then `> octets`, one outcome, and checks of the data. */
+/** Parses `scsi LABEL: CDB [in BYTES] [lun N]`, then its Data-Out, outcome and data checks. */
 function parseScsi(rest: string, body: readonly string[]): DistributiveOmit<Step, "line" | "text"> {
   const match = /^[^:]+: (.*?)(?: in (\d+))?(?: lun (\d+))?$/.exec(rest);
   if (match === null) throw new Error("scsi LABEL: CDB [in BYTES] [lun N]");

@@ -7,7 +7,7 @@ import { ScriptedInitiator } from "./scripted-initiator.ts";
 export const disk = "iqn.2026-11.endisk:disk";
 export const other = "iqn.2026-11.endisk:other";
 export const host = "iqn.2026-11.test:host";
-/** RFC 7143 §11.13.5. */
+/** The status codes of a Login Response (RFC 7143 §11.13.5). */
 export const status = {
   success: 0,
   movedTemporarily: 0x0101,
@@ -22,7 +22,7 @@ export interface TwoPortals {
   initiator: (portal?: number, isid?: string) => ScriptedInitiator;
 }
 
-/** Two portals over the same two volumes; the authority of the first can be changed. */
+/** Opens two portals that share two volumes. Tests can change the first one's access rules. */
 export async function openTwoPortals(context: TestContext): Promise<TwoPortals> {
   const volumes = ["disk", "other"].map(
     (name, index) => new MemoryVolume(name, 64 << 20, `${index + 1}`.repeat(32)),

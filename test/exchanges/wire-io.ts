@@ -6,9 +6,9 @@ import {
   withDigests,
 } from "../../tools/harness/load/pdus.ts";
 
-/** A connection to a portal, PDU by PDU. */
+/** A TCP connection to a portal that sends and receives whole PDUs. */
 
-/** Long enough for every step of a story: only a target that does not answer exceeds it. */
+/** The response timeout. It is generous, so that only a hung target exceeds it. */
 const answerMsMax = 30_000;
 
 export class Wire {

@@ -8,12 +8,12 @@ import type { Stage } from "./stage-io.ts";
 /** A file system fills up or turns read-only under a brick that does not serve the volume. */
 
 const victim = 3;
-/** The brick that joins the three others. */
+/** The number of the brick that is added to the three-brick cluster. */
 const newcomer = 4;
 /** The complete output of a new brick that fails for lack of space. */
 const noSpacePattern = /^endisk: cannot make a new brick in \S+: [^\n]+ needs 104MiB;[^\n]+\n$/;
 const diskBytes = 700 * 1024 * 1024;
-/** Within this time a brick has written its first checkpoints and allocated its startup reserve. */
+/** Time for a brick to write its first checkpoints and reserve disk space for its next start. */
 const startupReserveMs = 10_000;
 const settleMs = 3_000;
 /** Time in which a brick reports that its file system is full, or has space again. */
@@ -95,7 +95,7 @@ export const diskScenarios: readonly Scenario[] = [
         await disk.fill();
         await stage.startAgain(victim);
         await saysItIsFull(cluster);
-        // By now it has allocated its startup reserve again.
+        // Give the brick time to reserve disk space for its next start again.
         await sleep(settleMs);
       }
       const pid = cluster.pid(victim);

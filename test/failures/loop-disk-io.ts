@@ -48,7 +48,7 @@ export class LoopDisk {
   /** Fills all the remaining space, as another program would. */
   async fill(): Promise<void> {
     const { bavail, bsize } = statfsSync(this.#folder);
-    // The file's metadata takes a few blocks.
+    // Add the free space to the size of the filler file, which may exist already.
     const taken = statSync(this.#ballast, { throwIfNoEntry: false })?.size ?? 0;
     const wanted = String(taken + bavail * bsize);
     const result = await runTool("fallocate", ["-l", wanted, this.#ballast]);
@@ -70,7 +70,7 @@ export class LoopDisk {
   async mend(): Promise<void> {
     await this.#unmount();
     const checked = await runTool("/usr/sbin/e2fsck", ["-f", "-y", this.#image]);
-    // Exit code 1: errors were corrected.
+    // The file system check exits with 1 if it has corrected errors, which is acceptable.
     if (checked.code === null || checked.code > 1) throw new Error(checked.output);
     await this.mount();
   }

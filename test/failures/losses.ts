@@ -21,8 +21,7 @@ export const lossScenarios: readonly Scenario[] = [
         await lose(stage, lost!);
         await stage.replaceBrick(lost!, gateway);
         await stage.waitRepaired();
-        // Kill the other holder of the lost data. Every acknowledged write must now be on two other
-        // bricks.
+        // Kill the brick that had the second copy of the lost data, to prove that repair copied it.
         await stage.kill(other!);
         await stage.progress(1_000);
         await stage.verifyNow();
@@ -34,7 +33,7 @@ export const lossScenarios: readonly Scenario[] = [
     name: "drain-and-lose",
     about: "a brick drains while another is lost; a new one takes over the data",
     rounds: 2,
-    // From the second round on, the lost brick serves the volume through another portal.
+    // From the second round on, the lost brick is the gateway, so commands may have to be retried.
     promised: { ...replaced, refusals: "retryable" },
     begin: plainly({}, async (stage) => {
       const [lost, portal, leaving] = stage.bricks;

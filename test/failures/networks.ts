@@ -8,7 +8,7 @@ import type { Stage } from "./stage-io.ts";
 
 const bricks = 3;
 const cutMs = 8_000;
-/** Longer than the allowed pause, so the scenario passes only if traffic is relayed. */
+/** A link stays broken longer than I/O may pause, so traffic must be relayed around it. */
 const brokenLinkMs = 20_000;
 const silentMsMax = 3_000;
 

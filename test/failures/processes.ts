@@ -187,7 +187,7 @@ export const processScenarios: readonly Scenario[] = [
       return stage.round(inTurn(stage, round, [victim]), async () => {
         if (round % 2 === 0) await stage.stopBrick(victim);
         else await stage.kill(victim);
-        // Write while the brick is down, also to its shards.
+        // Write while the brick is down, so that its map shard replicas fall behind.
         await stage.progress();
         await stage.startAgain(victim);
       });

@@ -54,7 +54,7 @@ test("without a quorum, commands may wait and be retried but never fail", () => 
   assert.equal(broken(lenient, round({ violations: ["sector 1 holds zeros"] })).length, 1);
 });
 
-test("a table row summarizes the rounds of a scenario", () => {
+test("a row of the results table summarizes all repetitions of a failure scenario", () => {
   const rounds = [1, 2, 3, 4].map((n) =>
     round({ pauseMs: n * 10, refusals: { "status 8": n, "sense 3/11/00": 1 } }),
   );
@@ -64,7 +64,7 @@ test("a table row summarizes the rounds of a scenario", () => {
   assert.equal(percentile([5, 1, 3], 50), 3);
 });
 
-test("a round in which the measuring process stalled is void, unless data was wrong", () => {
+test("a measurement is discarded if the test process stalled, unless data was wrong", () => {
   assert.equal(isDisturbed(round({ stalledMs: 100 })), false);
   assert.equal(isDisturbed(round({ stalledMs: 900 })), true);
   assert.equal(isDisturbed(round({ stalledMs: 900, violations: ["sector 1"] })), false);

@@ -6,13 +6,13 @@ export interface Round {
   stalledMs: number;
   /** The longest gap between successful commands, or the longest command. */
   pauseMs: number;
-  /** The longest pause that ended after a brick had returned. Null if no brick returned. */
+  /** The longest I/O pause that ended after a failed brick came back. Null if none came back. */
   returnPauseMs: number | null;
   /**
    * Time from a brick's restart, or the end of its fault, until it serves. Null if none returned.
    */
   rejoinMs: number | null;
-  /** Time from the same start until all shards are fully replicated. Null if no brick returned. */
+  /** Time from a brick's return until all shards are fully replicated. Null if none returned. */
   wholeMs: number | null;
   /** Counts of responses other than GOOD, by status and sense data. */
   refusals: Record<string, number>;
@@ -32,7 +32,7 @@ export interface CopiedBytes {
 }
 
 export interface Promised {
-  /** The longest allowed pause. Null if the failure takes the quorum or all copies of some data. */
+  /** The longest allowed I/O pause. Null if the quorum or all copies of some data are lost. */
   pauseMsMax: number | null;
   /** The responses that are allowed besides GOOD. */
   refusals: "none" | "retryable";
@@ -45,7 +45,7 @@ export interface Promised {
 /** BUSY and TASK SET FULL (SAM-5 §5.3.1): the initiator sends the command again. */
 const retryable = /^status (?:8|40)$/;
 
-/** A round is void if the measuring process stalled for longer. */
+/** A measurement is discarded if the measuring process stalled for longer than this. */
 const stalledMsMax = 500;
 
 export function isDisturbed(round: Round): boolean {
@@ -89,7 +89,7 @@ const roundHeads = [
   "settle bytes",
 ] as const;
 
-/** One line of the table. */
+/** Summarizes a scenario's measurements as one row of the results table. */
 export function roundsRow(name: string, rounds: readonly Round[]): (string | number)[] {
   const pauses = rounds.map((round) => Math.round(round.pauseMs));
   const sum = (of: (round: Round) => number) => rounds.reduce((all, round) => all + of(round), 0);

@@ -6,9 +6,9 @@ import { Stage } from "./stage-io.ts";
 export interface RunOptions {
   rounds: number;
   seed: number;
-  /** Called with errors that the load sees. */
+  /** Called with each error that the I/O workload sees. */
   log(line: string): void;
-  /** Called with progress. */
+  /** Called with each progress message. */
   say(line: string): void;
 }
 
@@ -67,7 +67,7 @@ async function runRounds(scenario: Scenario, options: RunOptions, rounds: Round[
   }
 }
 
-/** Repeats a round in which this process was stalled. */
+/** Runs one measurement, and repeats it if this process stalled meanwhile. */
 async function undisturbed(round: () => Promise<Round>, { say }: RunOptions): Promise<Round> {
   for (let attempt = 1; ; attempt += 1) {
     const ran = await round();

@@ -6,7 +6,7 @@ export interface Scenario {
   name: string;
   /** A one-line description for `--list` and the progress output. */
   about: string;
-  /** Default number of rounds. */
+  /** How many times the failure is injected by default. */
   rounds: number;
   /** True if the scenario can run only once per cluster. */
   once?: true;

@@ -15,16 +15,16 @@ export interface StageOptions {
   capacity?: string;
   /** Gives each brick its own address and network namespace. */
   machines?: Machines;
-  /** The load fails over after a portal has been silent this long. By default it keeps waiting. */
+  /** The workload fails over after a portal has been silent this long. By default it waits. */
   silentMsMax?: number;
   areaBytes?: number;
 }
 
 const areaBytesDefault = 32 * 1024 * 1024;
-/** The load's ranges are this far apart, so that every shard has data. */
+/** The workload's address ranges are this far apart, so that every map shard has data. */
 const strideBytes = grainsPerShardRun * grainBytes;
 const depth = 16;
-/** About 15 MB/s: low enough that the failure is measured, not the CPU. */
+/** About 15 MB/s: low enough that pauses come from the failure, not from a busy CPU. */
 const commandsPerSecond = 400;
 /** Number of commands to run before, during and after the failure. */
 const commandsEachTime = 300;
@@ -34,11 +34,11 @@ const hangMsMax = 120_000;
 
 export class Stage {
   readonly cluster: RealCluster;
-  /** The current bricks. A replacement has a new number. */
+  /** The numbers of the current bricks. A replacement brick gets a new number. */
   bricks: readonly number[];
   readonly #load: VerifiedLoad;
   readonly #copied: CopiedBytes = { repair: 0, rebalance: 0, settle: 0 };
-  /** Counters by brick and process, because a restart counts from zero. */
+  /** Bytes copied between bricks, kept per process because a restart resets the metrics. */
   readonly #counted = new Map<string, number>();
   #numberNext: number;
   readonly #pulse: NodeJS.Timeout;
@@ -46,7 +46,7 @@ export class Stage {
   #stalledMs = 0;
   #startedMs: number | null = null;
   #rejoinMs: number | null = null;
-  /** The longest pause before a brick returned. Null if none has returned. */
+  /** The longest I/O pause before a failed brick came back. Null if none has come back. */
   #awayPauseMs: number | null = null;
 
   constructor(options: StageOptions, seed: number, log: (line: string) => void) {
@@ -102,7 +102,7 @@ export class Stage {
     for (const number of bricks) this.cluster.kill(number);
   }
 
-  /** Saves the counters, which a brick loses when it stops. */
+  /** Saves the metrics of copied bytes, which a brick loses when it stops. */
   async aboutToFail(): Promise<void> {
     await this.#countCopied();
   }
@@ -125,7 +125,7 @@ export class Stage {
     this.bricks = [...this.bricks, added];
   }
 
-  /** Waits until the cluster has all the voters it can have, and no repair is pending. */
+  /** Waits until the cluster has all the Raft voters it can have, and no repair is pending. */
   async waitRepaired(): Promise<void> {
     await this.cluster.waitFullyReplicated(hangMsMax);
     await this.cluster.waitFor("repair done", hangMsMax, async () => {
@@ -147,7 +147,7 @@ export class Stage {
     this.#load.start();
   }
 
-  /** A clean stop, as before a reboot. */
+  /** Stops the brick cleanly, as before a reboot. */
   async stopBrick(number: number): Promise<void> {
     await this.#countCopied();
     this.cluster.signal(number, "SIGTERM");

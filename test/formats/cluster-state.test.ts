@@ -5,8 +5,8 @@ import { decodeEnvelope, encodeEnvelope } from "../../control/state/commands.ts"
 import { decodeSnapshot, encodeSnapshot } from "../../control/state/replicated-machine.ts";
 
 /**
- * A build from before the code used the field's words wrote these files: one Raft entry for each
- * kind of command, and a Raft snapshot. Users in that snapshot chose names such as "home".
+ * An older build, which used other terms, wrote these files: one Raft entry for each kind of
+ * command, and a Raft snapshot. Names chosen by users, such as "home", must not be translated.
  */
 
 const linesOf = (name: string) =>

@@ -5,20 +5,20 @@ import { openRealHost } from "../../brick/machine/host-io.ts";
 import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
 import { type BrickNode, type NodeOptions, openBrickNode } from "../../control/node/brick-node.ts";
 
-/** A small cluster of one brick, whose folder has every kind of file. */
+/** The one-brick cluster whose data folder is kept as a reference for the on-disk formats. */
 
 export const volumeName = "golden";
 const volumeBytes = 64 * MiB;
 const identity = { clusterId: "00112233445566778899aabbccddeeff", brick: 1, uuid: "ab".repeat(16) };
 
-/** The data written by a boot that ended cleanly, and by one that was killed. */
+/** The test data. The first part is written before a clean stop, the rest before a kill. */
 export const pieces = Array.from({ length: 24 }, (_, index) => ({
   life: index < 16 ? 1 : 2,
   offsetBytes: index * 3 * grainBytes,
   bytes: new Prng(1000 + index).fill(Buffer.alloc(index % 8 === 0 ? 32 * KiB : 2 * KiB)),
 }));
 
-/** The brick reaches only itself. */
+/** A network in which the brick can send messages only to itself. */
 function loopback(): Network & { boot: number } {
   let receive: (from: number, message: Message) => void = () => {};
   return {
@@ -37,7 +37,7 @@ function loopback(): Network & { boot: number } {
 
 const masterKey = Buffer.alloc(32, 1);
 
-/** `more` replaces options of the brick. */
+/** Opens the reference brick. `more` overrides its options. */
 export async function openGolden(
   dataFolder: string,
   more: Partial<NodeOptions> = {},

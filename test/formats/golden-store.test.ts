@@ -13,12 +13,12 @@ const names = readdirSync(golden)
   .filter((name) => name.startsWith("store-"))
   .sort();
 
-test("there is a golden store", () => {
+test("at least one reference data folder is checked in", () => {
   assert.ok(names.includes("store-1"));
 });
 
 for (const name of names) {
-  test(`${name} is opened, and everything in it is read`, async () => {
+  test(`the reference data folder ${name} opens, and all its data can be read`, async () => {
     const folder = mkdtempSync(path.join(tmpdir(), "end-golden-"));
     try {
       cpSync(path.join(golden, name), folder, { recursive: true });
@@ -31,7 +31,7 @@ for (const name of names) {
         assert.ok(read.ok, `at ${offsetBytes}`);
         assert.ok(Buffer.concat(read.buffers).equals(bytes), `other bytes at ${offsetBytes}`);
       }
-      // The background scrub may have begun a pass, so that one is ended first.
+      // Finish any scrub pass that is under way, so that the next pass covers everything.
       await node.heal.close();
       await node.store.upkeep.scrubStep(Number.MAX_SAFE_INTEGER);
       const step = await node.store.upkeep.scrubStep(Number.MAX_SAFE_INTEGER);

@@ -23,14 +23,14 @@ for (const life of [1, 2]) {
   }
   if (life === 1) await node.close();
 }
-// Zeros that only reserve disk space.
+// Drop the file of zeros that only reserves disk space.
 rmSync(path.join(folder, "startup-reserve"), { force: true });
-// Logs of the key-value store, which name this machine; no start needs them.
+// Drop RocksDB's info files, which identify this machine and are not needed to start.
 const index = path.join(folder, "index");
 for (const name of readdirSync(index)) {
   if (/^(?:LOG|OPTIONS|LOCK)/.test(name)) rmSync(path.join(index, name));
 }
-// The startup reserve: 8 MiB of zeros, which a start creates again.
+// The brick recreates this 8 MiB file of zeros when it starts.
 rmSync(path.join(folder, "startup-reserve"), { force: true });
-// The second boot ends here as if killed: its log has no seal.
+// Exit without closing the brick, so that its log looks as it does after a crash.
 process.kill(process.pid, "SIGKILL");

@@ -25,7 +25,7 @@ import {
 /** RFC 7143 §13: the defaults for keys that were not negotiated. */
 const defaultBurstBytes = 262_144;
 const defaultDataSegmentBytes = 8192;
-/** RFC 7143 §11.13.5. */
+/** The login status "invalid during login" (RFC 7143 §11.13.5). */
 const invalidDuringLogin = 0x020b;
 
 export class ConnectionCheck {
@@ -112,8 +112,8 @@ export class ConnectionCheck {
   }
 
   /**
-   * Sets MaxRecvDataSegmentLength. With `atLeast` the larger of the old and new value is the limit,
-   * because the checker cannot tell when the new one takes effect.
+   * Records a declared MaxRecvDataSegmentLength. "atLeast" never lowers the limit, for cases in
+   * which the checker cannot tell when the new value takes effect.
    */
   #declare(value: string, how: "exactly" | "atLeast"): void {
     const bytes = parseNumber(value);
@@ -191,7 +191,7 @@ export class ConnectionCheck {
   #loginResponse(pdu: WirePdu): void {
     const { bhs, data } = pdu;
     if (bhs.readUInt16BE(36) === invalidDuringLogin) {
-      // The answer to a PDU other than a Login Request.
+      // This status answers a PDU that was not a Login Request, and ends the connection.
       this.takeStatSn(bhs);
       this.#inputEnded = true;
       this.phase = "loggedOut";
@@ -222,7 +222,7 @@ export class ConnectionCheck {
     const pairs = decodeText(data);
     demand(pairs !== undefined, "a login answer that is not key=value");
     for (const [key, value] of pairs!) {
-      // The target's own declaration stays in force, whatever the initiator declares.
+      // A "Reject" of the initiator's value does not replace the value that the target declared.
       if (value !== "Reject" || !this.#agreed.has(key)) this.#agreed.set(key, value);
     }
   }
@@ -272,7 +272,7 @@ function nopIn(connection: ConnectionCheck, { bhs, data }: WirePdu): void {
   connection.takeStatSn(bhs);
   demand(bhs.readUInt32BE(20) === noTag, "an echo that asks for one");
   const pings = connection.sent.answered("ping", tagOf(bhs));
-  // §11.19: the echo is complete, or truncated to MaxRecvDataSegmentLength (≥ 512, §13.12).
+  // §11.19: ping data are echoed in full, or cut to MaxRecvDataSegmentLength (≥ 512, §13.12).
   const echoes = pings.some((ping) => {
     const whole = data.length === ping.data.length;
     const cut = data.length < ping.data.length && data.length >= 512;
@@ -299,7 +299,7 @@ function readyToTransfer(connection: ConnectionCheck, pdu: WirePdu): void {
   taskOf(connection.sent.tasks, pdu).readyToTransfer(pdu, connection.limits);
 }
 
-/** RFC 7143 §11.6.1, RFC 7144 §6.2: the response codes. */
+/** The valid task management response codes (RFC 7143 §11.6.1, RFC 7144 §6.2). */
 const managementAnswers = new Set([0, 1, 2, 3, 4, 5, 6, 7, 255]);
 
 function managementResponse(connection: ConnectionCheck, { bhs }: WirePdu): void {

@@ -37,7 +37,7 @@ export class Coverage implements TargetMetrics {
   }
 
   protocolError(reason: string): void {
-    // Group messages that differ only in a length.
+    // Replace numbers by "N", so that errors that differ only in a length are counted together.
     count(this.protocolErrors, reason.startsWith("reject") ? reason : reason.replace(/\d+/g, "N"));
   }
 

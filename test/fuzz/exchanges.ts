@@ -18,7 +18,7 @@ import { noTag } from "./wire.ts";
 
 export interface ExchangeChoice {
   readonly weight: number;
-  /** Not used by well-behaved initiators. */
+  /** True if only misbehaving initiators start this exchange. */
   readonly hostile: boolean;
   readonly begin: (initiator: Initiator, unit: LogicalUnit, hostile: boolean) => void;
 }
@@ -137,7 +137,7 @@ function sendPairs(initiator: Initiator, text: Buffer): void {
     prng.chance(0.2) && initiator.textRest.length === 0 ? prng.between(1, text.length - 1) : 0;
   const fixed = { initiatorTaskTag, targetTransferTag: noTag };
   if (torn > 0) {
-    // §11.10.2: send the first part now. The rest follows the target's response, with its tag.
+    // §11.10.2: send the first part of the text now, and the rest after the target's response.
     const part = { ...fixed, continue: true, ...initiator.numbers(true) };
     initiator.send(textRequest, part, text.subarray(0, torn));
     initiator.textRest = text.subarray(torn);

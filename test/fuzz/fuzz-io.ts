@@ -36,7 +36,7 @@ class RealLoop implements FuzzLoop {
   timed(act: () => void): void {
     const startedMs = threadMs();
     act();
-    // Each chunk counts as its own turn. `turn` adds the time that its promises take.
+    // Time each synchronous call as one event-loop turn. `turn` adds the time of its promises.
     this.#turnMs = Math.max(this.#turnMs, threadMs() - startedMs);
   }
 
@@ -54,7 +54,7 @@ function threadMs(): number {
   return (user + system) / 1000;
 }
 
-/** Runs one round. The same seed and goal reproduce it. */
+/** Runs one fuzz round until `mutatedGoal` PDUs are mutated. The same arguments reproduce it. */
 export async function runRound(seed: number, mutatedGoal: number): Promise<FuzzReport> {
   const loop = new RealLoop();
   const timed = (act: () => void) => loop.timed(act);

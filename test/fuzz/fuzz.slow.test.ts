@@ -5,10 +5,10 @@ import { runRound } from "./fuzz-io.ts";
 
 /** Regression rounds, which always run. `npm run fuzz` runs many more. */
 const rounds: readonly (readonly [seed: number, mutated: number])[] = [
-  // A command that was rejected out of CmdSN order widened the command window without bound.
+  // This seed once made a rejected out-of-order command widen the command window without limit.
   [1, 4000],
 ];
-/** Longest turn of the event loop. `npm run fuzz` reports the real values. */
+/** The longest allowed event-loop turn. `npm run fuzz` reports the measured values. */
 const turnMsMax = 1000;
 const newSeed = Math.floor(Math.random() * 2 ** 31);
 const total = new Coverage();
@@ -24,14 +24,14 @@ for (const [seed, mutated] of [...rounds, [newSeed, 4000] as const]) {
   });
 }
 
-test("the same seed reproduces the same round", async () => {
+test("the same seed reproduces the same fuzz run", async () => {
   const [first, second] = [await runRound(5, 300), await runRound(5, 300)];
   assert.equal(first.coverage.fingerprint, second.coverage.fingerprint);
   const other = await runRound(6, 300);
   assert.notEqual(first.coverage.fingerprint, other.coverage.fingerprint);
 });
 
-test("the rounds exercise the main request and response opcodes and protocol errors", () => {
+test("the fuzzer exercises the main request and response opcodes and protocol errors", () => {
   // NOP-Out, SCSI Command, Task Management, Login, Text, Data-Out, Logout, SNACK.
   for (const opcode of [0, 1, 2, 3, 4, 5, 6, 0x10]) {
     assert((total.sentOpcodes.get(opcode) ?? 0) > 20, `request ${opcode}`);

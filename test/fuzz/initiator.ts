@@ -24,7 +24,7 @@ export interface InitiatorOptions {
   readonly prng: Prng;
   readonly initiatorName: string;
   readonly isid: Buffer;
-  /** Empty for a discovery session. */
+  /** The target to log in to. Empty for a discovery session. */
   readonly targetName: string;
   /** The keys to offer in the operational stage. */
   readonly offers: readonly TextPair[];
@@ -39,7 +39,7 @@ interface LoginPart {
   /** Null if the request does not set the transit bit. */
   readonly nextStage: number | null;
   readonly continues: boolean;
-  /** "response" stands for the CHAP response to the target's latest challenge. */
+  /** The request's text. "response" is replaced by the answer to the latest CHAP challenge. */
   readonly text: Buffer | "response";
 }
 
@@ -73,7 +73,7 @@ export class Initiator {
   /** The Data-Out of writes in flight, by task tag. */
   readonly writes = new Map<number, Buffer>();
   readonly commands = new Map<number, Buffer[]>();
-  /** The rest of a text that is sent in parts. */
+  /** The unsent remainder of a Text Request that is split over several PDUs. */
   textRest: Buffer = Buffer.alloc(0);
   onCommandEnd: (end: CommandEnd) => void = () => {};
   readonly #login: LoginPart[];
@@ -186,7 +186,7 @@ export class Initiator {
     const number = parseNumber(value);
     if (key === "InitialR2T") this.initialR2t = value === "Yes";
     else if (key === "ImmediateData") this.immediateData = value === "Yes";
-    // Answers like "Reject" change nothing.
+    // Ignore non-numeric answers, such as "Reject".
     if (number === undefined) return;
     if (key === "FirstBurstLength") this.firstBurstBytes = number;
     else if (key === "MaxRecvDataSegmentLength") this.segmentBytesMax = number;
@@ -218,12 +218,12 @@ export class Initiator {
     this.sendData(tag, bhs.readUInt32BE(20), offset, offset + bhs.readUInt32BE(44), data);
   }
 
-  /** One sequence of Data-Out, in PDUs of random sizes. */
+  /** Sends one Data-Out sequence, in PDUs of random sizes. */
   sendData(tag: number, targetTransferTag: number, from: number, to: number, data: Buffer): void {
     const pieceBytes = Math.min(this.segmentBytesMax, this.prng.pick([512, 4096, 65_536, 2 ** 20]));
     let dataSn = 0;
     for (let at = from; at < to; dataSn += 1) {
-      // The last PDU takes the rest, so that no write is thousands of PDUs long.
+      // After 16 PDUs, use the largest size allowed, so that no write takes thousands of PDUs.
       const rest = Math.min(to - at, this.segmentBytesMax);
       const length = dataSn < 16 ? Math.min(pieceBytes, to - at) : rest;
       const values = {

@@ -17,7 +17,7 @@ interface InFlight {
 }
 
 const depth = 4;
-/** Turns of the event loop in which each of its commands must be answered. */
+/** Each command must be answered within this many event-loop turns. */
 const turnsMax = 400;
 const spanBlocksMax = 64;
 

@@ -58,7 +58,7 @@ export function parameterList(
   return sources[name]?.(cdb, prng, unit);
 }
 
-/** SBC-4 §5.35: length[2] descriptor-length[2] zero[4], then lba[8] blocks[4] zero[4] each. */
+/** Builds a random UNMAP parameter list (SBC-4 §5.35). */
 function unmapList(prng: Prng, unit: LogicalUnit): Buffer {
   const count = prng.between(0, 4);
   const list = Buffer.alloc(8 + 16 * count);
@@ -74,8 +74,8 @@ function unmapList(prng: Prng, unit: LogicalUnit): Buffer {
 }
 
 /**
- * SPC-4 §6.16.3: key[8] action-key[8] obsolete[4] flags[1] zero[3]. With SPEC_I_PT (flag 8),
- * length[4] and TransportIDs follow. Few distinct keys are used, so that they often match.
+ * Builds a PERSISTENT RESERVE OUT parameter list (SPC-4 §6.16.3), followed by TransportIDs if it
+ * sets SPEC_I_PT. Few distinct keys are used, so that they often match.
  */
 function reserveList(prng: Prng): Buffer {
   const list = Buffer.alloc(24);
@@ -89,7 +89,7 @@ function reserveList(prng: Prng): Buffer {
   return Buffer.concat([list, length, ids]);
 }
 
-/** SPC-4 §6.16.4: key[8] action-key[8] zero[1] flags[1] target-port[2] length[4] TransportID. */
+/** Builds the parameter list of REGISTER AND MOVE (SPC-4 §6.16.4). */
 function moveList(prng: Prng): Buffer {
   const list = Buffer.alloc(24);
   list[7] = prng.between(0, 2);
@@ -117,7 +117,7 @@ function transportId(prng: Prng): Buffer {
   );
 }
 
-/** SPC-4 §6.4.3: a 16-byte header, a target descriptor (E4) and a block-to-block segment (02). */
+/** Builds an EXTENDED COPY list with one target and one block-to-block segment (SPC-4 §6.4.3). */
 function copyList(prng: Prng, unit: LogicalUnit): Buffer {
   const list = Buffer.alloc(16 + 32 + 28);
   list[0] = prng.between(0, 3);
@@ -138,7 +138,7 @@ function copyList(prng: Prng, unit: LogicalUnit): Buffer {
   return list;
 }
 
-/** The control mode page, its D_SENSE and SWP bits turned on and off (SPC-5 §7.5.8). */
+/** Builds a Control mode page with random D_SENSE and SWP bits (SPC-5 §7.5.8). */
 function modePage(prng: Prng): Buffer {
   const page = Buffer.alloc(12);
   page[0] = 0x0a;

@@ -26,7 +26,7 @@ export interface PortalFuzzReport {
   readonly violation: string | null;
 }
 
-/** Small, because this process keeps the written data in memory, which is measured. */
+/** The fuzzed volume is small, because its data counts toward the measured memory use. */
 const wildBytes = 4 << 20;
 const concurrentMax = 24;
 const idleMsMax = 1_000;
@@ -160,7 +160,7 @@ class PortalRun {
       initiator,
       coverage: this.coverage,
       port: this.#port,
-      // Many addresses, so that the limits per address do not end the test.
+      // Use many source addresses, to stay below the per-address connection limits.
       localAddress: `127.0.${prng.between(1, 4)}.${prng.between(1, 250)}`,
       temper: prng.pick([0.1, 0.3, 0.6, 1]),
       halfOpen,

@@ -33,7 +33,7 @@ export interface FuzzLoop {
 
 const linksMax = 24;
 const settleTurnsMax = 3000;
-/** Turns in which a well-behaved initiator must get an answer. */
+/** A well-behaved initiator must get a response within this many event-loop turns. */
 const answerTurnsMax = 600;
 
 type Behaviour = "hostile" | "lawful" | "innocent";
@@ -43,7 +43,7 @@ interface Actor {
   readonly behaviour: Behaviour;
   readonly role: VolumeRole;
   exchangesLeft: number;
-  /** The turn of its last answer, and the number of answers by then. */
+  /** The event-loop turn in which the initiator last got a response. */
   answeredTurn: number;
   answers: number;
 }
@@ -149,9 +149,7 @@ export class Round {
     this.#blame(actor, () => link.deliver(this.#loop.timed));
   }
 
-  /**
-   * Logs a well-behaved initiator out once all its requests are answered, which must be in time.
-   */
+  /** Logs a well-behaved initiator out once its requests are answered. Fails on a timeout. */
   #finish(actor: Actor): void {
     const { link } = actor;
     if (link.initiator.queue.length > 0) return;

@@ -33,7 +33,7 @@ interface Outstanding {
 
 const abortTask = 1;
 
-/** RFC 7143 §11.17.1. */
+/** The Reject reason "data digest error" (RFC 7143 §11.17.1). */
 const dataDigestReason = 0x02;
 
 export class SentRequests {
@@ -85,7 +85,7 @@ export class SentRequests {
     if ((bhs[1]! & 0x7f) !== abortTask) return null;
     const task = this.tasks.get(bhs.readUInt32BE(20));
     const only = task?.candidates.length === 1 ? task.candidates[0]! : null;
-    // With another LUN, the task does not exist.
+    // An ABORT TASK that names the wrong LUN aborts nothing.
     return only?.bhs.subarray(8, 16).equals(bhs.subarray(8, 16)) ? task! : null;
   }
 
@@ -137,7 +137,7 @@ export class SentRequests {
     demand(count > 0, "Reject of a header that was not sent");
     if (count === 1) this.#headers.delete(header);
     else this.#headers.set(header, count - 1);
-    // A damaged PDU never became a request.
+    // A PDU with a bad data digest was never recorded as an outstanding request.
     if (reason === dataDigestReason) return;
     const opcode = opcodeOf(bhs);
     if (opcode === requestOpcode.scsiCommand) {

@@ -12,7 +12,7 @@ export interface Sent {
 }
 
 const keptMax = 16;
-/** Fewer mutations during login, or most of the target would never be reached. */
+/** Scales down the mutation rate during login, or few connections would get past it. */
 const loginTemper = 0.15;
 const chunksMax = 12;
 
@@ -65,7 +65,7 @@ export class StreamFuzz {
     const changed = mutate(pdu, prng, prng.pick(this.#kept));
     const bytes = wireBytes(changed, digests, null);
     if (prng.chance(0.02)) {
-      // Missing or repeated bytes: everything after them is misread.
+      // Drop or repeat some bytes, so that the target misreads the rest of the stream.
       const at = prng.between(0, bytes.length);
       const end = prng.chance(0.5) ? bytes.subarray(at) : bytes.subarray(Math.floor(at / 2));
       return { bhs: changed.bhs, bytes: Buffer.concat([bytes.subarray(0, at >> 1), end]) };

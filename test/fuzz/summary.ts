@@ -1,7 +1,7 @@
 import { commandName } from "../../iscsi/scsi/command-table.ts";
 import type { Coverage } from "./coverage.ts";
 
-/** The results of a run, as text. */
+/** Formats the results of a fuzz run. */
 
 const requestNames: Readonly<Record<number, string>> = {
   0: "NOP-Out",

@@ -83,7 +83,7 @@ export function makeTarget(prng: Prng, metrics: TargetMetrics): TargetUnderTest 
   return { portalGroup, clock, authority, volumes, imagined };
 }
 
-/** Checks that every table of the target is within its bound. */
+/** Checks that none of the target's queues and maps has grown beyond its limit. */
 export function checkBounds({ portalGroup }: TargetUnderTest): void {
   demand(portalGroup.throttle.size <= loginPenaltiesMax, `${portalGroup.throttle.size} penalties`);
   for (const {

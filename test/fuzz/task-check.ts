@@ -84,7 +84,7 @@ export class TaskCheck {
     this.#r2tEnd = offset + length;
   }
 
-  /** Returns whether the PDU carried the status. */
+  /** Checks a Data-In PDU, and returns whether it carried the command's status. */
   dataIn(pdu: WirePdu, limits: TransferLimits): boolean {
     const { bhs, data } = pdu;
     const final = (bhs[1]! & 0x80) !== 0;
@@ -163,7 +163,7 @@ export class TaskCheck {
   }
 }
 
-/** RFC 7143 §11.4.7: length[2], then sense data whose own length must agree (SPC-5 §4.4). */
+/** Checks that sense data agree with their 2-byte length prefix (RFC 7143 §11.4.7, SPC-5 §4.4). */
 function checkSense(data: Buffer): void {
   demand(data.length >= 10, `sense data of ${data.length} B`);
   demand(data.readUInt16BE(0) === data.length - 2, "SenseLength is not the length");

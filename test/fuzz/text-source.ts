@@ -2,7 +2,7 @@ import type { Prng } from "../../brick/host/prng.ts";
 import { loginKeys } from "../../iscsi/login/login-keys.ts";
 import type { TextPair } from "../../iscsi/wire/text-keys.ts";
 
-/** Text keys, valid and invalid. */
+/** Generates valid and invalid key=value pairs for logins and Text Requests. */
 
 /** Keys that identify the initiator; the login itself sends them. */
 const names = new Set(["InitiatorName", "InitiatorAlias", "TargetName", "SessionType"]);

@@ -125,7 +125,7 @@ export class WireReader {
     const end = paddedEnd + (digested ? digestBytes : 0);
     if (bytes.length < end) return { type: "more" };
     if (digested && !digestFits(bytes, dataStart, paddedEnd)) {
-      // The start of the next PDU is still known (RFC 7143 §7.8).
+      // Skip the damaged PDU. Its header is intact, so the next PDU can be found (RFC 7143 §7.8).
       this.#bytes = bytes.subarray(end);
       return { type: "fault", what: "data digest", bhs };
     }

@@ -76,7 +76,7 @@ test("real: batches written by the worker thread do not leak memory", async (t) 
   const folder = await mkdtemp(path.join(tmpdir(), "endisk-kv-"));
   t.after(() => rm(folder, { recursive: true }));
   const from = (file: string) => JSON.stringify(new URL(file, import.meta.url));
-  // Enough changes for the thread to collect garbage during a batch.
+  // The program writes enough for the worker thread to run JavaScript's GC during a batch.
   const program = `
     import { openRealDisk } from ${from("../../brick/machine/host-io.ts")};
     import { encodeBatch } from ${from("../../brick/host/kv-batch.ts")};
@@ -193,7 +193,7 @@ describe("real: network with untrusted peers", () => {
     });
   }
 
-  test("random bytes get a refusal and a closed socket, and the brick keeps working", async () => {
+  test("a peer that sends random bytes is refused, and the brick keeps working", async () => {
     const { a, b, arrivals, close } = await meet({});
     const prng = new Prng(5);
     for (const length of [96, 97, 5000, 200_000]) {

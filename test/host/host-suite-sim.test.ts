@@ -39,7 +39,7 @@ examineNetwork("simulated", async () => {
 });
 
 describe("simulated: a power cut", () => {
-  /** Returns brick 1's disk as its next boot finds it. */
+  /** Runs `before`, cuts brick 1's power, and returns its disk as the next boot finds it. */
   async function cut(seed: number, before: (disk: Disk, world: SimWorld) => Promise<void>) {
     const world = new SimWorld(seed);
     await world.complete(before(world.host(1).disk, world));
@@ -47,7 +47,7 @@ describe("simulated: a power cut", () => {
     return { world, disk: world.host(1).disk };
   }
 
-  test("keeps synced data, and leaves each unsynced sector either old or new", async () => {
+  test("a power cut keeps synced data, and leaves each unsynced sector old or new", async () => {
     const seen = new Set<string>();
     for (let seed = 1; seed <= 40; seed += 1) {
       const sectors = 16;
@@ -76,7 +76,7 @@ describe("simulated: a power cut", () => {
     assert.ok(seen.has("1".repeat(16)) && seen.size > 10, "power cuts must differ");
   });
 
-  test("never changes a synced file, despite later writes to other files", async () => {
+  test("a power cut never changes a synced file, despite later writes to other files", async () => {
     for (let seed = 1; seed <= 20; seed += 1) {
       const content = new Prng(seed).fill(Buffer.alloc(70 * KiB));
       const { world, disk } = await cut(seed, async (disk) => {
@@ -95,7 +95,7 @@ describe("simulated: a power cut", () => {
     }
   });
 
-  test("may undo creates and renames only if their folder was not synced", async () => {
+  test("a power cut may undo creates and renames only if their folder was not synced", async () => {
     const found = new Set<string>();
     for (let seed = 1; seed <= 40; seed += 1) {
       const { world, disk } = await cut(seed, async (disk) => {
@@ -109,7 +109,7 @@ describe("simulated: a power cut", () => {
     assert.deepEqual([...found].sort(), ["late new", "new", "old"]);
   });
 
-  test("loses only whole key-value batches, newest first, and never a synced one", async () => {
+  test("a power cut loses only whole unsynced key-value batches, newest first", async () => {
     const found = new Set<number>();
     for (let seed = 1; seed <= 40; seed += 1) {
       const key = (number: number) => Buffer.from([number]);
@@ -133,7 +133,7 @@ describe("simulated: a power cut", () => {
     assert.ok(found.size >= 5 && found.has(4));
   });
 
-  test("cancels the crashed brick's timers, I/O and messages, but no other brick's", async () => {
+  test("a crash cancels that brick's timers, I/O and messages, but no other brick's", async () => {
     const world = new SimWorld(3);
     const host = world.host(1);
     const other = world.host(2);
@@ -156,7 +156,7 @@ describe("simulated: a power cut", () => {
 });
 
 describe("simulated: injected faults", () => {
-  test("failing reads, writes, syncs and a full disk are DiskErrors", async () => {
+  test("failed reads, writes and syncs and a full disk are reported as DiskError", async () => {
     const world = new SimWorld(4);
     const { disk } = world.host(1);
     const { dials } = world.machine(1).disk;
@@ -203,7 +203,7 @@ describe("simulated: injected faults", () => {
     assert.ok(lost > 0);
   });
 
-  test("links can be partitioned or clogged, and lose, duplicate or reorder messages", async () => {
+  test("simulated links can be cut or delayed, and lose, duplicate or reorder messages", async () => {
     const world = new SimWorld(5);
     const [a, b] = [world.host(1), world.host(2)];
     const got: number[] = [];

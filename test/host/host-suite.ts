@@ -13,7 +13,7 @@ import { Prng } from "../../brick/host/prng.ts";
 import { giveBack } from "../../brick/memory/lent-memory.ts";
 import { KiB, MiB } from "../../brick/sizes.ts";
 
-/** One test suite for both the real and the simulated host: the contract that bricks rely on. */
+/** Tests that the real and the simulated disk and network both behave as bricks expect. */
 
 export interface DiskRig {
   disk: Disk;
@@ -23,7 +23,7 @@ export interface DiskRig {
 }
 
 export interface NetworkRig {
-  /** Bricks 1 and 2, which know each other. */
+  /** The networks of bricks 1 and 2, which know each other's addresses. */
   a: Network;
   b: Network;
   /** Lets time pass until the condition holds. Fails after a timeout. */
@@ -33,7 +33,7 @@ export interface NetworkRig {
   close(): Promise<void>;
 }
 
-/** `readsNow`: whether data in memory can be read synchronously. */
+/** Defines the disk tests. `readsNow` is true if the disk can read cached data synchronously. */
 export function examineDisk(
   name: string,
   open: () => Promise<DiskRig>,
@@ -461,7 +461,7 @@ export function examineNetwork(name: string, open: () => Promise<NetworkRig>): v
       await until(() => atB.length === bodies.length);
       for (const [at, { message }] of atB.entries()) {
         assert.ok(message.body[0]!.equals(sent[at]!));
-        // Long bodies are pooled: releasing one empties its buffer and leaves the others intact.
+        // Large message bodies use pooled buffers. Releasing one must not affect the others.
         message.release!();
         assert.equal(message.body[0]!.length, 0);
       }
@@ -535,7 +535,7 @@ export function examineNetwork(name: string, open: () => Promise<NetworkRig>): v
       atB = collect(b);
       let request = 1;
       await rig.until(() => {
-        // Resends unanswered messages, as the layer above does.
+        // Resend unanswered messages, as the RPC layer would.
         rig.a.send(2, messageOf(1, (request += 1)));
         b.send(1, messageOf(1, request));
         return atA.length > 1 && atB.length > 0;

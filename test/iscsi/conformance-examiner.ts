@@ -12,11 +12,11 @@ const testMsMax = 240_000;
 
 export type Verdict =
   | { result: "passed" }
-  /** `reason` is the suite's own message. */
+  /** The suite skipped the test, and printed `reason`. */
   | { result: "skipped"; reason: string }
   | { result: "failed"; output: string };
 
-/** Total, ran, passed, failed. */
+/** Matches the suite's summary line, with its counts of total, run, passed and failed tests. */
 const summaryPattern = /^ +tests +(\d+) +(\d+) +(\d+) +(\d+)/m;
 
 /** The suite's test names in order, such as "Read10.Simple". Only the ALL group is listed. */

@@ -10,7 +10,7 @@ export interface WirePdu {
 }
 
 export interface Wire {
-  /** "HOST:PORT" to log in to. */
+  /** The proxy's "HOST:PORT", where the initiator logs in. */
   portal: string;
   pdus: readonly WirePdu[];
   close(): void;

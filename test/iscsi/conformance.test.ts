@@ -39,11 +39,9 @@ const skips: Readonly<Record<string, string>> = {
   "Sanitize.Reset": overwrite,
 };
 
-/**
- * Tests that have bugs, with the assertions that fail. docs/reference/conformance.md explains them.
- */
+/** libiscsi's own buggy tests and their failing assertions (see docs/reference/conformance.md). */
 const examinerErrs: Readonly<Record<string, readonly string[]>> = {
-  // A test below shows this on the wire.
+  // The last test in this file proves from the recorded PDUs that the bug is libiscsi's.
   "iSCSITMF.LUNResetSimpleAsync": ["test_async_lu_reset_simple.c:157"],
 };
 
@@ -51,12 +49,12 @@ const examinerErrs: Readonly<Record<string, readonly string[]>> = {
 const wantsUnwritten = "MultipathIO.CompareAndWrite";
 const unwrittenVolume = "unwritten";
 
-/** Tests run in parallel lanes, each with its own unit. The last lane's unit is encrypted. */
+/** Each of these volumes runs one test at a time, in parallel. The last one is encrypted. */
 const lanes = ["lane1", "lane2", "lane3"];
 const encryptedLane = lanes.at(-1)!;
 /**
- * Families that run on the encrypted unit. CRYPTOGRAPHIC ERASE needs it, and the others do more
- * than plain reads and writes.
+ * The test groups that run on the encrypted volume. CRYPTOGRAPHIC ERASE needs it, and the others do
+ * more than plain reads and writes.
  */
 const encryptedFamilies = [
   "Sanitize",
@@ -67,7 +65,7 @@ const encryptedFamilies = [
 ];
 const onEncrypted = (name: string) =>
   encryptedFamilies.some((family) => name.startsWith(`${family}.`));
-/** RFC 7143 §11.2.1.2, §11.5.1. */
+/** The PDU opcodes and the task management function code (RFC 7143 §11.2.1.2, §11.5.1). */
 const opcode = { taskManagementRequest: 0x02, logoutRequest: 0x06 } as const;
 const logicalUnitReset = 5;
 /** The number of tests in Debian's libiscsi 1.19. Newer versions have more. */
@@ -100,7 +98,7 @@ before(async () => {
 });
 after(() => cluster.dispose());
 
-/** The next test for a lane: from its own list first, then from the shared one. */
+/** Yields one volume's tests: first those assigned to it, then those from the shared queue. */
 function* chain<T>(first: Iterable<T>, shared: IterableIterator<T>): Generator<T> {
   yield* first;
   for (let next = shared.next(); next.done !== true; next = shared.next()) yield next.value;

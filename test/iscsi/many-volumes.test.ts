@@ -57,7 +57,7 @@ test("a host uses 600 volumes at one portal, and discovers them all", async (con
   for (const session of sessions) session.destroy();
 });
 
-test("a host with too many sessions is refused and can still discover", async (context) => {
+test("a host with too many sessions is refused another, but can still discover targets", async (context) => {
   const { portal, lines, targets } = await open(context, { count: 1, sessions: 50 });
   const attempts = Array.from({ length: 200 }, (_, at) => connect(portal, targets[0]!, at + 1));
   const outcomes = await Promise.allSettled(attempts);

@@ -131,7 +131,7 @@ test("REPORT TARGET PORT GROUPS agrees with VPD 83 and the other portal", async 
     assert.deepEqual([group, port], [number, number]);
     const inquiry = Buffer.from("120000006000", "hex");
     const standard = await session.command({ cdb: inquiry, readBytes: 96 });
-    // TPGS: implicit and explicit.
+    // INQUIRY's TPGS field reports both implicit and explicit ALUA.
     assert.equal(standard.data[5]! & 0x30, 0x30);
   }
 });
@@ -142,7 +142,7 @@ test("SET TARGET PORT GROUPS changes the report, and notifies other sessions", a
   const second = await enterReady(initiator(2));
   // Only a session that has requested the report gets the unit attention.
   await portGroups(second, false);
-  // Group 2 active/optimized.
+  // Request that port group 2 becomes active/optimized.
   const wish = Buffer.from("0000000000000002", "hex");
   const cdb = Buffer.from("a40a00000000000000080000", "hex");
   const answer = await first.command({ cdb, out: wish });
@@ -179,7 +179,7 @@ test("a draining brick redirects logins and asks sessions to log out", async (co
   const turned = initiator(1);
   const answer = await turned.login({ currentStage: 1, nextStage: 3, keys: normal });
   assert.equal(answer.status, status.movedTemporarily);
-  // §13.8: an address to connect to, without the portal group tag.
+  // §13.8: in a redirect, TargetAddress has no portal group tag.
   assert.equal(answer.keys.get("TargetAddress"), there);
   await turned.wire.closed();
   // The redirect also happens in the security stage, before authentication.

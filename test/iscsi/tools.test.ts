@@ -117,7 +117,7 @@ test(
   },
 );
 
-/** Families of libiscsi's conformance suite that the command set covers. */
+/** The test groups of libiscsi's conformance suite whose commands the target supports. */
 const families = [
   "Inquiry",
   "Mandatory",

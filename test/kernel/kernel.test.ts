@@ -74,7 +74,7 @@ describe("a database on two volumes, in use", () => {
   before(() => cluster.start());
   after(() => cluster.dispose());
 
-  test("snapshots of both volumes are consistent, even if a brick crashes", async (context) => {
+  test("a snapshot of two volumes is consistent across both, even if a brick crashes", async (context) => {
     const failures: unknown[] = [];
     const run = await runGuest({
       ...guestOf(cluster, ["snapshots"]),

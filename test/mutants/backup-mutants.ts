@@ -1,7 +1,7 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
 const sharedRepository =
-  "two clusters and two pruners share a repository for weeks, and no backup loses data";
+  "no backup loses data while two clusters write to a repository and two machines prune it";
 const ranForDays = "a backup that stalled for days notices that its own blocks were pruned";
 
 /** Each mutant lets a backup lose data, or gives back something else than it should. */

@@ -47,14 +47,14 @@ export const backupStateMutants: readonly Mutant[] = [
       file: "control/api/backups/backups.ts",
       text: "  await untilSnapshotTaken(admin, id);\n",
       instead: "",
-      scenario: "a volume is backed up as it was when the command was answered",
+      scenario: "a backup holds the volume's data as of the time its request was acknowledged",
     },
     {
       name: "a backup is compared with the wrong snapshot",
       file: "control/backup/run-backups.ts",
       text: 'const older = isThere ? last.snapshot : "";',
       instead: 'const older = isThere ? id : "";',
-      scenario: "the next backup reads only what was written since",
+      scenario: "an incremental backup reads only the data written since the previous backup",
     },
   ]),
   ...inFile("control/backup/run-backups.test.ts", [

@@ -82,7 +82,8 @@ export const deletionMutants: readonly Mutant[] = [
       file: "iscsi/session/session-luns.ts",
       text: "    if (portalGroup.authority.isOrphaned(port, name, identity.targetName)) continue;\n",
       instead: "",
-      scenario: "a port that used a deleted volume cannot log in to a new volume of that name",
+      scenario:
+        "an initiator port that used a deleted volume cannot log in to a new one of that name",
     },
   ]),
 ];

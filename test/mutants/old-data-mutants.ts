@@ -193,6 +193,6 @@ export const oldDataMutants: readonly Mutant[] = [
     text: "request.encrypt && !known.isEncrypted",
     instead: "false",
     caughtBy: ["test/sim/backups.test.ts"],
-    scenario: "repeating a create with encryption fails if the repository is unencrypted",
+    scenario: "repeating a create request with encryption fails if the repository is unencrypted",
   },
 ];

@@ -356,21 +356,21 @@ const defragmenting = inFile("test/sim/defrag.test.ts", [
     file: "brick/map/replica/upkeep-changes.ts",
     text: "records.length === 0 || isGrainChanging(replica, branch, grain)",
     instead: "records.length === 0",
-    scenario: "defragmentation never maps a chunk that was stored two epochs ago",
+    scenario: "defragmentation never maps a chunk that was stored two GC epochs ago",
   },
   {
     name: "a rewritten chunk is mapped however old it is",
     file: "brick/map/replica/upkeep-changes.ts",
     text: '  if (isTooOld(gcEpoch, replica.effects.gcEpoch())) return "stale";\n',
     instead: "",
-    scenario: "defragmentation never maps a chunk that was stored two epochs ago",
+    scenario: "defragmentation never maps a chunk that was stored two GC epochs ago",
   },
   {
     name: "a rewritten chunk counts as protected when it is mapped, not when it was stored",
     file: "brick/upkeep/rewrite/grain-rewriter.ts",
     text: "this.#updateMap(task.at, stored, gcEpoch)",
     instead: "this.#updateMap(task.at, stored, Math.max(gcEpoch, this.#deps.state().gcEpoch))",
-    scenario: "a defragmented chunk that took two epochs to store is stored again",
+    scenario: "a defragmented chunk that took two GC epochs to store is stored again",
   },
   {
     name: "defragmentation maps what was unmapped in a grain",
@@ -391,7 +391,7 @@ const defragmenting = inFile("test/sim/defrag.test.ts", [
     file: "brick/volume/gateway/gateway-reads.ts",
     text: 'if (fault === "lost" && part.lostKeys?.has(name)) {',
     instead: 'if (fault === "lost" && part.lostKeys?.has(name) !== true) {',
-    scenario: "a gateway rereads the map when its cached records name collected chunks",
+    scenario: "a gateway rereads the address map if its cached records point to collected chunks",
   },
 ]);
 

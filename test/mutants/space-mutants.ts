@@ -72,7 +72,8 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/cluster/full-bricks.ts",
       text: "return !brick.full || (isReachable(brick) &&",
       instead: "return (!brick.full && isReachable(brick)) || (isReachable(brick) &&",
-      scenario: "writes that would fit on a brick that is down wait for it and are not refused",
+      scenario:
+        "if only a brick that is down has free space, writes wait for it instead of failing",
     },
   ]),
   ...inFile("test/sim/rules/space.test.ts", [
@@ -151,7 +152,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "control/snapshots.ts",
       text: "if (!isCounted && !areBricksFull(state, replicasWanted(state))) return;",
       instead: "",
-      scenario: "garbage left uncounted by a power cut does not evict deleted volumes or journals",
+      scenario: "deleted volumes and journals are kept if a power cut only hid reclaimable garbage",
     },
   ]),
   ...inFile("test/sim/overwrite.test.ts", [
@@ -176,7 +177,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "control/state/deletion-commands.ts",
       text: "doHostsWait ? Math.max(1, destroyedForSpace(state, nowMs)) : 1;",
       instead: "1;",
-      scenario: "a hundred empty deleted volumes do not delay a write for long",
+      scenario: "purging a hundred empty deleted volumes for space does not delay a write for long",
     },
     {
       name: "space: writes are refused as the last deleted volume goes",

@@ -34,7 +34,8 @@ export const verbMutants: readonly Mutant[] = [
       file: "control/api/volumes/volume-use.ts",
       text: "clusterTimeMs - brick.downSinceMs < hostsReturnMs",
       instead: "clusterTimeMs - brick.downSinceMs < 0",
-      scenario: "deleting a volume waits for hosts of a dead brick to log in elsewhere, then fails",
+      scenario:
+        "deleting a volume waits for a dead brick's hosts to reconnect, and is then refused",
     },
   ]),
   ...inFile("control/state/deletion-commands.test.ts", [

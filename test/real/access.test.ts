@@ -111,7 +111,7 @@ test("one-way CHAP admits only the right host and secret, at every portal", asyn
   assert.equal(await canLogIn({ volume: "disk1", secret: secrets.host }), false);
 });
 
-test("a host sees only its own LUNs in the common target", async () => {
+test("in the target that all hosts share, each host sees only its own LUNs", async () => {
   const status = await cluster.status();
   const common = status.commonTarget.slice(targetOf("").length);
   await done(["host", "add", other, ...md5, "--secret-file", "-"], secrets.other);
@@ -178,7 +178,7 @@ test("a generated secret allows a login, and `host show` does not reveal it", as
   assert.deepEqual(shown, { name, chapUser: "user", weakest: "md5", volumes: [{ name: "disk1" }] });
 });
 
-test("discovery requires its own CHAP credentials while they are set", async () => {
+test("discovery requires its own CHAP credentials, if any are configured", async () => {
   const found = async (account: string) => {
     const portal = `iscsi://${account}${cluster.portal(1)}`;
     const { output } = await runTool("iscsi-ls", ["-i", host, portal]);

@@ -33,7 +33,7 @@ describe("COMPARE AND WRITE through three portals", () => {
   before(() => cluster.start());
   after(() => cluster.dispose());
 
-  test("concurrent COMPARE AND WRITE loses no update; miscompares are real", async (context) => {
+  test("concurrent COMPARE AND WRITE loses no update and reports no false miscompare", async (context) => {
     const storm = stormOn(context, cluster, "calm");
     const startedMs = performance.now();
     storm.start();

@@ -149,7 +149,7 @@ test("a volume can be created, resized, listed and deleted, and its name reused"
   assert.equal((await endisk("brick", "show", "77", ...data)).code, 4);
 });
 
-test("a data directory in use is refused", async () => {
+test("a data directory that another process is using is refused", async () => {
   const up = await endisk("up", "--data", cluster.data);
   assert.equal(up.code, 7, up.output);
   const brick = await endisk("brick", "--data", join(cluster.data, "brick-1"));
@@ -276,7 +276,7 @@ function parseSteady(json: string) {
   return JSON.parse(json, (key, value) => (movingField.test(key) ? typeof value : value));
 }
 
-test("every list and show command prints its route's reply with --json", async (t) => {
+test("with --json, every list and show command prints exactly the HTTP API's reply", async (t) => {
   // 1. Create one resource of each kind, so that no list is empty.
   const host = "iqn.2026-12.example:host1";
   await backUpNewVolume("db");
@@ -331,7 +331,7 @@ test("every list and show command prints its route's reply with --json", async (
     await t.waitFor(compare, { timeout: 60_000 });
   }
 
-  // 3. No GET route that has a command is left out.
+  // 3. Check that the list above covers every GET route that has a command.
   const withCommand = Object.entries(routes)
     .filter(([name, { commands }]) => name.startsWith("GET ") && commands !== undefined)
     .map(([name]) => name);

@@ -65,7 +65,7 @@ async function contentOf(volume: string): Promise<Buffer> {
 
 const written = Buffer.alloc(blockBytes, "kept");
 
-test("deleting a used volume needs --force; its host never reaches a new one of that name", async () => {
+test("deleting a volume in use needs --force; its host cannot reach a namesake later", async () => {
   const session = await login(1, "db");
   assert.equal((await command(session, written)).status, 0);
   const refusal = await endisk(5, "volume", "delete", "db");
@@ -124,14 +124,14 @@ test("a destroyed volume cannot be restored, and an ambiguous name destroys noth
   await endisk(4, "volume", "undelete", "db");
 });
 
-test("a renamed volume keeps its WWN and LUN; its host never reaches the name's new owner", async () => {
+test("a renamed volume keeps its WWN and LUN; its host cannot reach a later namesake", async () => {
   const made = JSON.parse(await endisk(0, "volume", "create", "app", "--size", "64MiB", "--json"));
   await endisk(0, "volume", "create", "app-new", "--size", "64MiB");
   await endisk(0, "host", "add", host, "--no-auth");
   await endisk(0, "volume", "allow", "app", host);
   await endisk(0, "volume", "allow", "app-new", host, "--lun", "0");
   const session = await login(1, "app");
-  // The same initiator port uses the other volume at the common target.
+  // Open a second session through the multi-LUN target, where renaming must not change LUNs.
   const { commonTarget } = await cluster.status();
   const common = await login(2, commonTarget.split(":")[1]!);
   assert.equal((await command(session, written)).status, 0);

@@ -56,7 +56,7 @@ describe("one brick dies under load", () => {
   });
 
   for (const victim of [2, 3]) {
-    test(`kill -9 of brick ${victim}: no error at portal 1, and nothing is copied`, async () => {
+    test(`killing brick ${victim} causes no I/O error at portal 1 and no rebuild`, async () => {
       const load = loadOn(cluster, [1], area);
       load.start();
       assert.ok(await load.progress(500, 30_000), "the load makes progress");
@@ -89,7 +89,7 @@ describe("one brick dies under load", () => {
     await assertNothingCopied(cluster, [1, 2, 3]);
   });
 
-  test("kill -9 of brick 1: another portal reads every acknowledged write", async () => {
+  test("after brick 1 is killed, every acknowledged write is read through another portal", async () => {
     const load = loadOn(cluster, [1, 2, 3], area);
     load.start();
     assert.ok(await load.progress(500, 30_000), "the load makes progress");
@@ -133,7 +133,7 @@ describe("the supervisor", () => {
   const cluster = new RealCluster({ restart: true });
   after(() => cluster.dispose());
 
-  test("reports a brick that died, and restarts it", async () => {
+  test("the supervisor reports a brick that died, and restarts it", async () => {
     await cluster.start();
     const pid = cluster.pid(2);
     cluster.kill(2);
@@ -145,14 +145,14 @@ describe("the supervisor", () => {
     assert.equal(await cluster.stop(), 0);
   });
 
-  test("can be killed: its bricks stop, and the cluster can be restarted", async () => {
+  test("if the supervisor is killed, its bricks stop and the cluster can be restarted", async () => {
     await cluster.start();
     await cluster.killAll([]);
     await cluster.start();
     assert.equal(await cluster.stop(), 0);
   });
 
-  test("leaves no brick running if the start is interrupted", async () => {
+  test("the supervisor leaves no brick running if its start is interrupted", async () => {
     for (const cut of ["stopped", "its starter killed"]) {
       cluster.lines.length = 0;
       const start = cluster.start().then(
@@ -210,7 +210,7 @@ describe("the first brick after a power cut", () => {
     return Initiator.connect({ host: host!, port: Number(port), target, initiator });
   }
 
-  test("refuses logins with 'service unavailable' until it has a quorum", async () => {
+  test("a brick refuses logins with 'service unavailable' until it has a quorum", async () => {
     await cluster.start();
     await cluster.killAll([1, 2, 3]);
     cluster.restartBrick(1);

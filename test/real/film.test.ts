@@ -3,11 +3,11 @@ import { test } from "node:test";
 import { MiB } from "../../brick/sizes.ts";
 import { showFilm, startCluster, storeFilm, type Trial } from "../../tools/bench/film/trial.ts";
 
-/** The film of `npm run film`, played at eight times its speed. */
+/** The video streaming demo of `npm run film`, played at eight times its speed. */
 const film = { filmBytes: 30 * MiB, bytesPerSecond: 4 * MiB, bufferMs: 2_000 };
 const attemptsMax = 3;
 
-test("a film plays without a stall while two of five bricks are killed", async () => {
+test("a video streams from a volume without a stall while two of five bricks are killed", async () => {
   const cluster = await startCluster();
   try {
     const trial: Trial = { ...film, killed: "others" };

@@ -206,7 +206,7 @@ test("the OpenAPI description has every route, and no dangling reference", async
   for (const [, name] of named) assert.ok(body.components.schemas[name!], name);
 });
 
-test("a session survives the death of its brick, and unauthorized requests are refused", async () => {
+test("a sign-in session survives its brick's death; unauthorized requests are refused", async () => {
   const links = JSON.parse(await cluster.endisk("login", "--json")).links as string[];
   const [, code] = links[0]!.split("#");
   const input = { code, name: "ada", password };
@@ -221,7 +221,7 @@ test("a session survives the death of its brick, and unauthorized requests are r
   const own = `http://${cluster.api(2)}`;
   assert.equal(await statusOf("POST", "/v1/rebalance", { cookie, origin: own }, off), 200);
   assert.equal(await statusOf("GET", "/v1/overview", bearer), 200);
-  // Once a user exists, the machine's owner needs a password, too.
+  // Once a user account exists, even local requests must authenticate.
   assert.equal(await statusOf("GET", "/v1/overview", {}), 401);
   assert.equal(await statusOf("POST", "/v1/rebalance", bearer, off), 403);
   assert.equal(await statusOf("POST", "/v1/rebalance", { cookie, origin: "http://x.y" }, off), 403);

@@ -23,7 +23,7 @@ class Up {
   readonly #api: string;
   #output = "";
 
-  /** Starts its own process group, as a shell does for each job. */
+  /** Starts `endisk up` in its own process group, as a shell does for each job. */
   constructor(t: TestContext, ports: readonly number[], before: readonly string[] = []) {
     const folder = mkdtempSync(join(tmpdir(), "endisk-outside-"));
     this.data = join(folder, "data");

@@ -33,7 +33,7 @@ async function total(metric: string): Promise<number> {
   return values.reduce((sum, value) => sum + value, 0);
 }
 
-test("the pinned brick's folder alone restores the volume, even after that brick was down", async () => {
+test("a volume can be rescued from its pinned copy alone, even if that brick was down", async () => {
   await cluster.start();
   await cluster.waitFullyReplicated();
   writeFileSync(at("expected.img"), new Prng(39).fill(Buffer.alloc(64 * MiB)));

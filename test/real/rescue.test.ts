@@ -133,7 +133,7 @@ test("snapshots, encrypted volumes and deleted volumes can be rescued", async ()
   }
 });
 
-test("an encrypted volume needs a brick's master key", async () => {
+test("rescuing an encrypted volume needs a brick's master key", async () => {
   const copy = copyOfBrick("copy");
   const key = at("moved.key");
   renameSync(join(copy, "master.key"), key);
@@ -167,7 +167,7 @@ test("rescue reports a damaged cluster state, and still finds the volumes", asyn
   assert.equal(code, 8, output);
 });
 
-test("without any cluster state, volumes are found by their data", async () => {
+test("without any cluster state, rescue finds the volumes from their stored data", async () => {
   const copy = copyOfBrick("lost-state");
   rmSync(join(copy, "store/raft"), { recursive: true });
   const list = await runTool(endisk, ["rescue", "--data", copy]);

@@ -15,7 +15,7 @@ import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
 const goodStatus = 0x00;
 const checkCondition = 0x02;
 const reservationConflict = 0x18;
-/** SPC-4 §6.16, table 216; §6.15, table 200. */
+/** The service actions of PERSISTENT RESERVE OUT and IN (SPC-4 tables 216 and 200). */
 const serviceAction = { register: 0, reserve: 1, release: 2 } as const;
 const readKeys = 0;
 const readReservation = 1;
@@ -118,14 +118,14 @@ describe("a persistent reservation made at portal 1", () => {
   before(() => cluster.start());
   after(() => cluster.dispose());
 
-  test("is enforced at every portal", async () => {
+  test("a reservation is enforced at every portal", async () => {
     await holder.at(1, (session) => registerAndReserve(session, true));
     await other.at(2, assertReserved);
     assert.equal(await other.at(3, write), reservationConflict);
     assert.equal(await holder.at(1, write), goodStatus);
   });
 
-  test("is still enforced after brick 1 has died", async () => {
+  test("a reservation is still enforced after brick 1 has died", async () => {
     cluster.kill(1);
     await other.at(2, assertReserved);
     assert.equal(await other.at(3, write), reservationConflict);
@@ -136,7 +136,7 @@ describe("a persistent reservation made at portal 1", () => {
     assert.equal(await holder.at(1, write), goodStatus);
   });
 
-  test("survives the death of all bricks only with APTPL", async () => {
+  test("a reservation survives the death of all bricks only with APTPL", async () => {
     const fleeting = new Host(cluster, "holder", "lost");
     await fleeting.at(1, (session) => registerAndReserve(session, false));
     await fleeting.at(2, assertReserved);
@@ -149,7 +149,7 @@ describe("a persistent reservation made at portal 1", () => {
     assert.equal(await fleeting.at(2, write), goodStatus);
   });
 
-  test("no longer blocks other hosts once its holder releases it", async () => {
+  test("a reservation no longer blocks other hosts once its holder releases it", async () => {
     const type = writeExclusiveRegistrantsOnly;
     const released = await holder.at(1, (session) => reserveOut(session, "release", { key, type }));
     assert.equal(released.status, goodStatus, released.sense);

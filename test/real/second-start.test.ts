@@ -10,7 +10,7 @@ const cluster = new RealCluster({ bricks: 2, volumes: ["disk0:1GiB"], capacity: 
 
 after(() => cluster.dispose());
 
-test("a second start adds bricks and grows volumes, but removes and shrinks nothing", async () => {
+test("a second `endisk up` adds bricks and grows volumes, but never removes or shrinks", async () => {
   await cluster.start();
   await cluster.stop();
   await cluster.start({ bricks: 3, volumes: ["disk0:2GiB", "disk1:10GB"], capacity: "768MiB" });
@@ -65,7 +65,7 @@ test("only a new cluster gets the default volume, and a deleted volume is not re
   await cluster.stop();
 });
 
-test("a start warns if a brick's folder is missing and a new brick joins in its place", async (t) => {
+test("`endisk up` warns if a brick's folder is missing and a new brick replaces it", async (t) => {
   const cluster = new RealCluster({ bricks: 3, volumes: ["disk0:1GiB"], capacity: "512MiB" });
   t.after(() => cluster.dispose());
   await cluster.start();
@@ -81,7 +81,7 @@ test("a start warns if a brick's folder is missing and a new brick joins in its 
   await cluster.stop();
 });
 
-test("a start skips a removed brick, and says that its folder can be deleted", async (t) => {
+test("`endisk up` skips a removed brick, and reports that its folder can be deleted", async (t) => {
   const cluster = new RealCluster({ bricks: 3, volumes: ["disk0:1GiB"], capacity: "512MiB" });
   t.after(() => cluster.dispose());
   await cluster.start();

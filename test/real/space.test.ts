@@ -51,7 +51,7 @@ test("overwrites never fill the bricks, and a destroyed volume's space is reclai
   const isBack = async () => {
     for (const number of bricks) {
       if ((await cluster.metric(number, "endisk_chunks")) > 0) return false;
-      // The open segment may still contain garbage.
+      // Allow up to one segment of garbage, for the log segment that is still being written.
       if ((await cluster.metric(number, "endisk_reclaimable_bytes")) > segmentBytes) return false;
     }
     return true;

@@ -6,7 +6,7 @@ import { SimCluster } from "./sim-cluster.ts";
 /** All bricks lose power and restart at new addresses that the cluster state does not list. */
 
 for (const seed of [70, 71, 72]) {
-  test(`bricks at new addresses need one known address each (seed ${seed})`, async () => {
+  test(`readdressed bricks reunite if each knows one peer's address (seed ${seed})`, async () => {
     const options = { bricks: 3, shardCount: 4, volumeBytes: 64 * MiB, copies: 2 };
     const cluster = new SimCluster({ seed, ...options });
     await cluster.create();
@@ -18,7 +18,7 @@ for (const seed of [70, 71, 72]) {
     for (const brick of [1, 3]) cluster.nodes.get(brick)!.control.learnPeer(2, peerAddress);
     await cluster.world.runUntil(() => cluster.bricks.every((brick) => isKnown(cluster, brick)));
     await cluster.settled();
-    // The new addresses are stored, so the next restart needs no hint.
+    // The new addresses are now stored, so the next restart needs no peer address.
     await restartAll(cluster, () => {});
     await cluster.settled();
   });

@@ -12,9 +12,9 @@ import { upPlan } from "../../tools/endisk/commands/up-plan.ts";
 import { oddText } from "./testing/odd-text.ts";
 
 /**
- * No command line ends in a stack trace. Every command gets usual values, of which some are
- * replaced by odd ones. There is no cluster, so a command fails after parsing its input.
- * COMMAND_LINES=1000 tries that many for each command, and SEED=N tries other values.
+ * Checks that no command line ends in a stack trace, by mixing valid and malformed values. There is
+ * no cluster, so a command fails after parsing its input. COMMAND_LINES=1000 tries that many for
+ * each command, and SEED=N tries other values.
  */
 
 const linesEach = Number(process.env.COMMAND_LINES ?? 60);
@@ -57,12 +57,12 @@ function runnable(command: Command, words: string[] = []): { words: string[]; co
 function anyArguments(prng: Prng, command: Command): string[] {
   const value = (placeholder: string) => {
     const usual = prng.pick(usualValues[placeholder] ?? ["disk0", "iqn.2026-11.example:host"]);
-    // An odd value must not name standard input, or a path outside the test's folder.
+    // A malformed value must not name standard input, or a path outside the test's folder.
     return prng.chance(0.3) ? oddText(prng, usual).replace(/^[/.-]+/, "x") : usual;
   };
   const options = command.options.flatMap(({ long, flags }) => {
     const placeholder = /<([^.,>]+)/.exec(flags)?.[1];
-    // `backup-server open` would start serving in any folder that it can create.
+    // `backup-server open` would start serving, so give it a folder that it cannot create.
     if (long === "--data") return ["--data", command.name() === "open" ? "empty/data" : "nothing"];
     // --watch runs until it is interrupted.
     if (long === "--watch" || !prng.chance(0.4)) return [];
@@ -84,7 +84,7 @@ test(`any command line is carried out or refused with a reason: SEED=${seed}`, a
   const exits = new Set<number>();
   for (const { words, command } of runnable(endiskCommands())) {
     const name = words.join(" ");
-    // The first waits for standard input, and the others print to standard output.
+    // Skip the command that waits for standard input, and those that print shell completions.
     if (["repository confirm", "completion", "complete"].includes(name)) continue;
     for (let count = 0; count < linesEach; count += 1) {
       const endisk = endiskCommands();

@@ -16,7 +16,7 @@ import { withAnyValues } from "./testing/any-request.ts";
 import { type Example, examplesOf, routeNames, signInRoutes } from "./verbs/every-verb.ts";
 import { beginOperating, type Operator } from "./verbs/operator.ts";
 
-/** Seeds that once failed stay here. REQUEST_SEEDS=1000 tries 1000 more, and SEED=N only that. */
+/** Regression seeds. REQUEST_SEEDS=1000 adds 1000 more seeds, and SEED=N runs only seed N. */
 const seeds = process.env.SEED ? [Number(process.env.SEED)] : [1, 2, 1_882_098_932, 686_374_247];
 const more = Number(process.env.REQUEST_SEEDS ?? 0);
 const requests = 150;
@@ -111,7 +111,7 @@ class Fuzzer {
     return this.cluster.world.complete(promise, answerMsMax);
   }
 
-  /** Neither "unavailable" (the cluster is gone) nor "failed" (an internal fault) is allowed. */
+  /** Checks that a refusal has a specific reason, not "unavailable" or an internal error. */
   #mustExplain(request: string, { code, message }: { code: string; message: string }): void {
     assert.ok(
       message.length > 0 && !["unavailable", "failed"].includes(code),

@@ -30,7 +30,7 @@ class Scene {
   async round(tag: number): Promise<"old" | "new"> {
     const { cluster, prng } = this;
     const { world } = cluster;
-    // The read attaches the volume if no brick serves it.
+    // Read first, so that some brick becomes the volume's gateway.
     await this.#read();
     const gateway = cluster.volumeHolder(volumeName)!;
     const next = Buffer.alloc(lengthBytes, tag);
@@ -79,7 +79,7 @@ for (const [where, offsetBytes] of Object.entries(offsets)) {
       await scene.cluster.create();
       const outcomes = new Set<string>();
       for (let tag = 1; tag <= rounds; tag += 1) outcomes.add(await scene.round(tag));
-      // If every crash came before the write or after it, nothing was tested.
+      // Both outcomes must occur (write applied, write lost), or the crashes missed the write.
       assert.equal(outcomes.size, 2);
     });
   }

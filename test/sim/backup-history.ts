@@ -26,7 +26,7 @@ const day = 24 * hour;
 /** Few distinct blocks, so that backups share them and deleted blocks reappear. */
 const contents = 3;
 const places = 3;
-/** Large enough that a backup run saves its progress before it finishes. */
+/** The volume is large enough for a backup to save a checkpoint before it finishes. */
 const volumeBytes = 400 * MiB;
 
 export interface BackupHistoryResult {
@@ -177,7 +177,7 @@ class BackupHistory {
   }
 }
 
-/** Returns null if the backup matches the snapshot or was deleted meanwhile. */
+/** Describes how a backup differs from its snapshot. Null if it matches or was deleted. */
 async function faultOf(
   repository: Repository,
   name: string,

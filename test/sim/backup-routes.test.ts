@@ -4,12 +4,12 @@ import { memoryIdentity } from "../../brick/backup/worker/testing/memory-worker.
 import type { RouteName } from "../../control/api/client/api-call.ts";
 import { beginOperating } from "./verbs/operator.ts";
 
-/** Defaults, limits and pages of the routes for backups and snapshots. */
+/** Tests defaults, limits and pagination of the API routes for backups and snapshots. */
 
 const usb = { name: "usb", address: "/srv/backup" };
 const begin = () => beginOperating(1, "another brick");
 
-test("a repository is encrypted and unthrottled by default; its key may be typed loosely", async () => {
+test("a repository is encrypted and unthrottled by default; its key is case-insensitive", async () => {
   const { order } = await begin();
   const { repository } = await order("POST /v1/repositories", usb);
   assert.deepEqual(repository, { ...usb, encrypted: true, confirmed: false });
@@ -17,7 +17,7 @@ test("a repository is encrypted and unthrottled by default; its key may be typed
   assert.equal((await order("POST /v1/repositories/{name}/confirm", typed)).confirmed, true);
 });
 
-test("a refusal names a secret's field, but does not repeat its value", async () => {
+test("an error about a secret names the field, but does not show its value", async () => {
   const { refusal } = await begin();
   const secrets = { secretAccessKey: ["hunter2"], key: "hunter3" };
   const message = await refusal("POST /v1/repositories", { ...usb, ...secrets });
@@ -53,7 +53,7 @@ test("a backup schedule is daily by default, and a request without retention rem
   assert.deepEqual(await set({}), []);
 });
 
-test("values outside the limits are refused, with the field and what would be right", async () => {
+test("a value out of range is refused with the field's name and the allowed values", async () => {
   const { refusal } = await begin();
   const volumes = ["disk0"];
   const schedule = { volumes, repository: "usb", keep: { daily: 7 } };

@@ -88,7 +88,7 @@ class BackupCluster extends SimCluster {
   }
 }
 
-test("a volume is backed up as it was when the command was answered", async () => {
+test("a backup holds the volume's data as of the time its request was acknowledged", async () => {
   const cluster = new BackupCluster(1, true);
   await cluster.create();
   const { recoveryFile, repository } = await cluster.addRepository();
@@ -133,7 +133,7 @@ test("an abandoned backup is reported as a problem until the next one succeeds",
   assert.equal(await failedAfterRun(), undefined);
 });
 
-test("the next backup reads only what was written since", async () => {
+test("an incremental backup reads only the data written since the previous backup", async () => {
   const cluster = new BackupCluster(2);
   await cluster.create();
   await cluster.addRepository();
@@ -179,7 +179,7 @@ test("the last backup's snapshot is deleted when writes need space; a full backu
 });
 
 for (const seed of [3, 4, 5]) {
-  test(`seed ${seed}: each due backup is made once, whichever brick dies`, async () => {
+  test(`seed ${seed}: each scheduled backup is made exactly once, whichever brick dies`, async () => {
     const cluster = new BackupCluster(seed);
     await cluster.create();
     await cluster.addRepository();
@@ -314,7 +314,7 @@ test("a repository gets new credentials only with its recovery key", async () =>
   assert.equal(cluster.state.repositories.offsite!.rateBytes, 2 ** 20);
 });
 
-test("repeating a create with encryption fails if the repository is unencrypted", async () => {
+test("repeating a create request with encryption fails if the repository is unencrypted", async () => {
   const cluster = new BackupCluster(13);
   await cluster.create();
   const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
@@ -326,7 +326,7 @@ test("repeating a create with encryption fails if the repository is unencrypted"
   assert.match(told.ok ? "" : told.fault.message, /already, and it is not encrypted/);
 });
 
-test("a list of 8000 backups arrives whole, and a verify survives its worker's crash", async () => {
+test("8000 backups are listed completely, and a verify job survives its brick's crash", async () => {
   const cluster = new BackupCluster(11);
   await cluster.create();
   await cluster.addRepository();

@@ -77,7 +77,7 @@ test("a new brick gets its share of chunks, and each chunk moves only once", asy
   await scene.readBack(added);
 });
 
-test("rebalancing runs under load in mode on, only when idle in mode idle, never in off", async () => {
+test("rebalancing runs under load if set to on, only without load if idle, never if off", async () => {
   for (const mode of ["idle", "off", "on"] as const) {
     const scene = await filledScene(42, mode);
     const { cluster } = scene;

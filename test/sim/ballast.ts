@@ -21,7 +21,7 @@ export interface BlockRun {
   readonly count: number;
 }
 
-/** "unavailable" also stands for a command that got no answer. */
+/** A command's result. A command that got no response is reported as "unavailable". */
 export type Outcome = "good" | VolumeFault["code"];
 
 export class Ballast {
@@ -48,7 +48,7 @@ export class Ballast {
     return this.#versions.length;
   }
 
-  /** The content as it is now, for `check` and `rollBack`. No command may be in flight. */
+  /** The expected version of each block, for `check` and `rollBack`. No I/O may be in flight. */
   content(): Uint32Array {
     return this.#versions.slice();
   }
@@ -57,7 +57,7 @@ export class Ballast {
     this.#versions = content.slice();
   }
 
-  /** Writes the run in large commands, until one is refused; returns the blocks written. */
+  /** Writes the range in large commands until one is refused. Returns the blocks written. */
   async fill({ first, count }: BlockRun): Promise<number> {
     for (let done = 0; done < count; done += longCount) {
       const run = { first: first + done, count: Math.min(longCount, count - done) };

@@ -5,7 +5,7 @@ import { grainBytes, MiB } from "../../brick/sizes.ts";
 import { ClusterScene } from "./rules/testing/cluster-scene.ts";
 import { eventTexts, problemsAt, untilProblems } from "./testing/status-scene.ts";
 
-/** Two bricks that are up cannot reach each other. */
+/** Ways in which the link between two running bricks can break. */
 
 const shapes = [
   { name: "both ways between two followers", withLeader: false, isOneWay: false },

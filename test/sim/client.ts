@@ -91,7 +91,7 @@ export class Client {
     else this.counts.writes += 1;
   }
 
-  /** Writes as a portal does: the buffers are lent and released by the volume. */
+  /** Writes from pooled buffers that the volume releases, as a portal does. */
   #writeLent(volume: Volume, offsetBytes: number, data: Buffer): Promise<VolumeDone> {
     const lent = lend(data.length);
     data.copy(lent);

@@ -1,6 +1,6 @@
 import type { SimCluster } from "./sim-cluster.ts";
 
-/** The cluster must be healthy this long after a partition heals, if there is no other fault. */
+/** The cluster must become healthy within this time after a partition, barring other faults. */
 const convergeMsMax = 30_000;
 const checkEveryMs = 250;
 
@@ -19,7 +19,7 @@ export interface ConvergenceCounts {
 export class Convergence {
   readonly counts: ConvergenceCounts = { converged: 0, convergeMsLongest: 0 };
   readonly #cluster: SimCluster;
-  /** Whether there is a fault that this class cannot see. */
+  /** Whether a fault injected elsewhere in the simulator is still active. */
   readonly #isDisturbed: () => boolean;
   readonly #violation: (what: string) => void;
   /** When the last fault ended. Null while no recovery is being timed. */

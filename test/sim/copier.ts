@@ -3,11 +3,11 @@ import { sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
 import type { Histories } from "./histories.ts";
 import { choosePortal, patiently, type Scene } from "./scene.ts";
 
-/** A copy whose portal died may still be applied for as long as the network delays messages. */
+/** How long a copy command may still take effect after its portal died, due to network delays. */
 const unsureMs = 60_000;
 const lengthMax = 3 * sectorsPerGrain;
 
-/** Sectors of a volume that only the copier changes. */
+/** A range of sectors that is used only as the destination of copies. */
 export interface CopyArea {
   readonly volumeName: string;
   readonly firstSector: number;
@@ -25,7 +25,7 @@ export class Copier {
   readonly #histories: Histories;
   readonly #source: { readonly volumeName: string; readonly sectors: number };
   readonly #areas: readonly CopyArea[];
-  /** By area and sector: the known content, or the time until which a late copy may change it. */
+  /** The expected content of each copied sector or, if unknown, until when it may still change. */
   readonly #known = new Map<string, Buffer | number>();
 
   constructor(

@@ -8,14 +8,14 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { BrickStopped } from "./host/sim-clock.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 
-/** Describes a missing primary or chunk copy, or returns null. All bricks must be running. */
+/** Describes a shard without a primary or a missing chunk copy, or null. All bricks must be up. */
 export function shortOfCopies(cluster: SimCluster): string | null {
   return lackOfCopies(cluster) ?? lackOfPrimaries(cluster);
 }
 
 /**
- * Describes the first under-replicated extent in the shards that have a primary. An extent's
- * holders must store as many copies as its volume requires, on as many machines as possible.
+ * Describes the first under-replicated extent in the shards that have a primary. Each extent must
+ * have as many copies as its volume requires, on as many machines as possible.
  */
 export function lackOfCopies(cluster: SimCluster): string | null {
   try {
@@ -45,7 +45,7 @@ function firstShort(cluster: SimCluster): string | null {
       if (role.is !== "primary") continue;
       const { entries } = node.map.table.scan("base", shard, facts.incarnation, null, 100_000);
       for (const { branch, grain, value } of entries) {
-        // This includes records that only snapshots and clones still read.
+        // Records that only snapshots and clones still use need their full number of copies too.
         const wanted = Math.min(branches.copiesOf(state, branch) ?? 0, cluster.bricks.length);
         const apart = Math.min(wanted, machines.open(state));
         for (const extent of value.extents) {
@@ -90,7 +90,7 @@ export function missingOnPin(cluster: SimCluster): string | null {
   return lackOfPrimaries(cluster);
 }
 
-/** Whether a map record, committed or not, names the chunk. */
+/** Whether any address map record, committed or not, refers to the chunk. */
 export function isNamed(cluster: SimCluster, key: Buffer): boolean {
   for (const { map } of cluster.nodes.values()) {
     for (const { shard, facts, pending } of map.replicas()) {
@@ -106,7 +106,7 @@ export function isNamed(cluster: SimCluster, key: Buffer): boolean {
   return false;
 }
 
-/** Describes two complete replicas of a shard that differ at the same op, or returns null. */
+/** Describes two replicas of a shard that are at the same log position but differ, or null. */
 export function replicasThatDiffer({ nodes }: SimCluster): string | null {
   const seen = new Map<string, { brick: BrickNumber; bytes: string }>();
   for (const node of nodes.values()) {

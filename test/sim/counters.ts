@@ -12,7 +12,7 @@ import { choosePortal, patiently, type Scene } from "./scene.ts";
  */
 const idBytes = 6;
 const runSectors = grainsPerShardRun * sectorsPerGrain;
-/** Offset of the bit sector from the first sector of the counters. */
+/** The sector in which ORWRITE sets bits, relative to the first sector of the counters. */
 const bitsAt = 3;
 
 interface ByteRange {
@@ -20,7 +20,7 @@ interface ByteRange {
   readonly lengthBytes: number;
 }
 
-/** Two single sectors, a range over several grains of one shard, and one across two shards. */
+/** The ranges to update: two single sectors, several grains of one shard, and across two shards. */
 function rangesOf(firstSector: number): readonly ByteRange[] {
   const place = (first: number, sectors: number) => {
     return { offsetBytes: first * sectorBytes, lengthBytes: sectors * sectorBytes };
@@ -56,7 +56,7 @@ export class Counters {
   readonly #ranges: readonly ByteRange[];
   readonly #bitsOffset: number;
   readonly #attempts = new Map<number, Attempt>();
-  /** Bits known to be set, each with the tick from which that is known. */
+  /** The bits known to be set, each with the logical time at which that became known. */
   readonly #bits = new Map<number, number>();
   #bitNext = 0;
   #tick = 0;
@@ -174,7 +174,7 @@ export class Counters {
   }
 
   #checkCounter(counter: number, last: number): string | null {
-    /** Attempts by the id that they replaced. */
+    /** Maps each id to the COMPARE AND WRITE attempt that replaced it. */
     const successors = new Map<number, Attempt>();
     for (let id = last; id !== 0; ) {
       const attempt = this.#attempts.get(id);
@@ -210,12 +210,12 @@ export class Counters {
   }
 }
 
-/** Lists each id with the sector where it begins. */
+/** Describes a torn range for an error message: each id, and the sector where it begins. */
 function describe(content: Buffer): string {
   const found: string[] = [];
   let last = -1;
   for (let at = 0; at < content.length; at += sectorBytes) {
-    // Ids continue across sector borders: take the first one that begins in the sector.
+    // The repeated id is not aligned to sectors, so read the first whole one in this sector.
     const id = content.readUIntBE(Math.ceil(at / idBytes) * idBytes, idBytes);
     if (id !== last) found.push(`${id} from sector ${at / sectorBytes} on`);
     last = id;

@@ -80,7 +80,7 @@ async function carryOut(
   if (row.file === "outboards") await scene.readSlices(brick);
 }
 
-/** The chunk is in the index and no brick restarts: a read or the scrub finds the damage. */
+/** Damages an indexed chunk on a running brick. A read or the scrub must find the damage. */
 async function atRest(
   scene: DamageScene,
   brick: BrickNumber,
@@ -118,7 +118,7 @@ async function beforeStart(
     // The brick is treated as lost, and the other bricks serve the data.
     await scene.cluster.world.runFor(20_000);
     await scene.readBack();
-    // The brick has not damaged the rest of its own data.
+    // Restore the original file. The brick must start: it has not damaged its other data.
     kept.putBack();
     assert.equal(await scene.start(brick), null);
     return;
@@ -173,7 +173,7 @@ function failCalls(scene: DamageScene, brick: BrickNumber, row: DamageRow, damag
   };
 }
 
-/** Makes calls fail until the brick has stopped itself or has kept running for a while. */
+/** Makes system calls fail until the brick stops itself or has kept running for a while. */
 async function failing(
   scene: DamageScene,
   brick: BrickNumber,
@@ -200,7 +200,7 @@ async function failing(
   if (hasStopped()) assert.equal(await scene.start(brick), null);
 }
 
-test("a brick that lost all records of a shard does not count in its recovery", async () => {
+test("a replica that lost all records of a shard is not counted in the recovery quorum", async () => {
   const scene = new DamageScene(901);
   await scene.begin();
   for (const brick of scene.cluster.bricks) scene.stop(brick);
@@ -233,8 +233,8 @@ test("a brick that lost a shard's records reports it, also after another restart
   }
 });
 
-/** Uses Raft's files alone: a whole cluster would take long to need a snapshot. */
-test("a damaged Raft snapshot is replaced by the older one and the log, or by healing", async () => {
+/** Tests Raft's storage alone, because a whole cluster takes long to write a Raft snapshot. */
+test("a damaged Raft snapshot is rebuilt from the older one and the log, or from peers", async () => {
   const row = damageRows.find(({ file }) => file === "Raft snapshot")!;
   for (const damage of row.damages) {
     for (const which of ["newest", "both"] as const) {

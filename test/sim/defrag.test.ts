@@ -181,8 +181,8 @@ test("unmapped sectors of a defragmented grain stay unmapped", async () => {
   await scene.check(1);
 });
 
-test("a gateway rereads the map when its cached records name collected chunks", async () => {
-  // Without a cache the gateway notices missing chunks.
+test("a gateway rereads the address map if its cached records point to collected chunks", async () => {
+  // Disable the chunk cache, so that the gateway notices when a chunk is gone.
   const scene = new AgedScene(3, { memory: { chunkCacheBytes: 0 } });
   const { world } = scene.cluster;
   await scene.cluster.create();
@@ -238,7 +238,7 @@ test("a grain is defragmented under a snapshot, and nothing is stored twice", as
 });
 
 test("a write to a grain that is being defragmented is kept", async () => {
-  // No GC epoch ends during the test, so the new chunk does not become stale.
+  // No garbage collection runs during the test, so the merged chunk cannot expire.
   const scene = new AgedScene(4, { gcEveryMs: 600_000 });
   const { world } = scene.cluster;
   await scene.cluster.create();
@@ -274,7 +274,7 @@ test("a defragmented chunk is mapped only once all its copies are stored", async
   assert.equal(shortOfCopies(scene.cluster), null);
 });
 
-test("a defragmented chunk that took two epochs to store is stored again", async () => {
+test("a defragmented chunk that took two GC epochs to store is stored again", async () => {
   const scene = new AgedScene(7, { bricks: 2, gcEveryMs: 200 });
   const { world } = scene.cluster;
   await scene.cluster.create();
@@ -304,7 +304,7 @@ test("a defragmented chunk that took two epochs to store is stored again", async
   assert.equal(shortOfCopies(scene.cluster), null);
 });
 
-test("defragmentation never maps a chunk that was stored two epochs ago", async () => {
+test("defragmentation never maps a chunk that was stored two GC epochs ago", async () => {
   const never = { ...defragOptions, chunksMin: 1000, wasteSectorsMin: 1000 };
   const scene = new AgedScene(6, { defragOptions: never });
   await scene.cluster.create();

@@ -18,13 +18,13 @@ async function remove(scene: RepairScene): Promise<string> {
   return uuid;
 }
 
-/** Waits until every brick has swept for a GC epoch that began after this call. */
+/** Waits until every brick has completed a garbage collection that began after this call. */
 async function collect({ cluster, state }: RepairScene): Promise<void> {
   const from = state.gcEpoch;
   const isSwept = () => [...cluster.nodes.values()].every(({ gc }) => gc.sweptEpoch > from + 2);
   for (let round = 1; !isSwept(); round += 1) {
     assert.ok(round < 200, "nothing is swept");
-    // Destroying a volume requests another epoch.
+    // Destroying a volume triggers another garbage collection.
     const name = `short-lived-${round}`;
     await cluster.addVolume(name, `${from}${round}`.padStart(32, "0"));
     await cluster.destroyVolume(name);
@@ -92,7 +92,7 @@ async function deleteAfterKill(isUsed: boolean) {
   return { cluster, world, deletion };
 }
 
-test("deleting a volume waits for hosts of a dead brick to log in elsewhere, then fails", async () => {
+test("deleting a volume waits for a dead brick's hosts to reconnect, and is then refused", async () => {
   const { cluster, world, deletion } = await deleteAfterKill(true);
   await world.runFor(hostsReturnMs);
   cluster.nodes.get(2)!.usersOf = () => ["iqn.2026-11.example:host,i,0x00023d000001"];

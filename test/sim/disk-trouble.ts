@@ -24,9 +24,9 @@ const strayMsMax = 10_000;
 const placeBytes = 4096;
 const indexFolder = "index";
 const rottenStartsMax = 3;
-/** Share of the index damage that hits records which the next start reads. */
+/** The share of index corruptions that target records which the brick reads when it starts. */
 const rottenAtStartShare = 0.5;
-/** Time after a checkpoint in which the log receives newer versions of records in the index. */
+/** The longest wait after a checkpoint for writes to make some index records outdated. */
 const rottenAfterMsMax = 2_000;
 /** How often the simulator checks that the cluster is healthy before it damages something. */
 const orderMs = 1_000;
@@ -244,7 +244,7 @@ export class DiskTrouble {
       starts += 1;
       cluster.start(brick);
       while (machine.running && !cluster.nodes.has(brick)) await pause(this.#scene, pollEveryMs);
-      // Keeps the records that the brick has rebuilt.
+      // Checkpoint, so that the records which the brick has rebuilt are persisted.
       this.#checkpoint(brick);
     }
     if (index.isRotten) await this.#doWithoutIndex(prng, brick);

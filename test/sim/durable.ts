@@ -40,7 +40,7 @@ export function notDurable(
     // Fewer copies are allowed only if the committed cluster state has fewer bricks up.
     const reachable = Object.values(state.bricks).filter((brick) => isReachable(brick)).length;
     const wanted = Math.min(options.copies, Math.max(1, reachable));
-    // A late answer may concern data that was overwritten and collected since.
+    // A chunk may be missing if it was overwritten and collected before a late reply arrived.
     const isShort = possible.size < wanted || (mustBeApart && machines.count(possible) < 2);
     if (isShort && isNamed(cluster, key)) {
       const where = JSON.stringify(

@@ -119,7 +119,7 @@ test("a brick that joins late or lost its keyring gets the keys from its peers",
   assert.deepEqual(await read(cluster, joined, 0, 512), canary);
   cluster.crash(2);
   const { disk } = cluster.world.machine(2);
-  // One flipped bit makes the sealed key useless.
+  // Corrupt the stored, encrypted key by flipping one bit.
   disk.file(nameOf(keyDomain!))!.flipBit(8 * 40);
   cluster.start(2);
   const healed = () => cluster.nodes.get(2)?.keys.keyring.keyCount === 1;
@@ -209,7 +209,7 @@ test("a brick that was removed while down destroys its keys when it returns", as
     await cluster.world.runUntil(() => !isReachable(state().bricks[lost]), minuteMs);
     await cluster.world.runFor(2 * minuteMs);
     await cluster.submit({ type: "removeBrick", number: lost, drained: false, force: true });
-    // Longer than the other bricks remember it as a peer.
+    // Wait until the other bricks have forgotten the removed brick as a peer.
     await cluster.world.runFor(2 * minuteMs);
     assert.equal(keyFiles(cluster, lost).length, 1);
     if (away === "off") cluster.start(lost);
@@ -284,7 +284,7 @@ test("an erase interrupted by a crash completes", async () => {
   }
 });
 
-test("a crash while a key is created leaves no key or a usable volume", async () => {
+test("a crash while a volume's key is created leaves either a usable volume or no key", async () => {
   for (const afterMs of [0, 1, 3, 6, 12, 25, 50, 100]) {
     const cluster = await encrypted(200 + afterMs);
     const first = record(cluster).keyDomain!;
@@ -306,7 +306,7 @@ test("a crash while a key is created leaves no key or a usable volume", async ()
   }
 });
 
-test("a brick rejects a key that does not match the reserved key's check value", async () => {
+test("a brick rejects a received key that does not match its recorded check value", async () => {
   const cluster = await encrypted(6);
   const uuid = "0e".repeat(16);
   const check = "00".repeat(16);

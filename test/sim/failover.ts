@@ -14,7 +14,7 @@ import { choosePortal, patiently, pause, type Scene } from "./scene.ts";
 const downWithinMs = 10_000;
 /** Within this time a gateway learns the new cluster state, or its lease expires. */
 const knownAfterMs = 2_500;
-/** The guaranteed bound, plus 5% for a slow clock. */
+/** After a connection reset, a delayed write can apply for this long (5% for clock drift). */
 const resetHoldsAfterMs = 1.05 * unconfirmedMsMax;
 const hangShare = 0.15;
 
@@ -42,7 +42,7 @@ export class Failover {
     const portal = prng.pick(cluster.bricks.filter((brick) => brick !== holder));
     const volume = cluster.volumeAt(portal, this.#volumeName);
     if (holder === undefined || volume === undefined) return;
-    // Nothing is promised for a command sent to a portal that is already down.
+    // Ordering is not guaranteed for a command sent to a portal that is already declared down.
     if (this.#isDown(portal)) return;
     const resets = prng.chance(0.5);
     const receivers = resets ? [holder] : cluster.bricks.filter((brick) => brick !== portal);

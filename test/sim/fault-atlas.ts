@@ -5,14 +5,14 @@ import type { SimCluster } from "./sim-cluster.ts";
 
 /**
  * Decides which copies may be damaged or lost, so that a readable copy of all live data remains.
- * Damage hits one brick at a time, and only while all other copies exist. The other holders may
- * still go down and return.
+ * Damage hits one brick at a time, and only while all other copies exist. The bricks with those
+ * copies may still go down and return.
  */
 export class FaultAtlas {
   readonly #cluster: SimCluster;
   /** The brick that may hold damage which was not yet found and repaired. */
   #damaged: BrickNumber | null = null;
-  /** The brick that may turn out to be lost. */
+  /** The brick that may never start again because of injected damage. */
   #inDoubt: BrickNumber | null = null;
 
   constructor(cluster: SimCluster) {

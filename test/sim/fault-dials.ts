@@ -9,7 +9,7 @@ export const never = Number.POSITIVE_INFINITY;
  */
 export interface FaultDials extends CrashDials, MoreDials {}
 
-/** The original fault parameters. They are drawn first, so that old seeds keep their meaning. */
+/** The first group of fault parameters. Drawing them first keeps old seeds reproducible. */
 export interface CrashDials {
   readonly crashEveryMs: number;
   readonly restartMsMax: number;

@@ -8,10 +8,10 @@ import type { SimCluster } from "./sim-cluster.ts";
 
 export interface FaultCounts {
   crashes: number;
-  /** Crashes that took several bricks of one machine. */
+  /** The number of crashes that hit several bricks of one machine at once. */
   machineCrashes: number;
   powerCuts: number;
-  /** Partitions of all kinds. */
+  /** The number of network partitions, of all kinds. */
   partitions: number;
   clogs: number;
   /** Power cuts that left peers with half-open connections. */
@@ -25,7 +25,7 @@ const superviseEveryMs = 1_000;
 const halfOpenMsMax = 8_000;
 /** How often a postponed fault checks whether it may start. */
 const calmMs = 500;
-/** Share of the faults of a brick that hit the other bricks of its machine as well. */
+/** The chance that a fault of one brick also hits the other bricks of its machine. */
 const machineShare = 0.7;
 const wallSkewMsMax = 30 * 24 * 3_600_000;
 
@@ -82,7 +82,7 @@ export class FaultInjector {
     const { network } = this.#cluster.world;
     this.partitions.end();
     network.heal();
-    // Messages through a dead connection would still be lost for some seconds.
+    // Also reset half-open connections, which would keep losing messages for some seconds.
     network.setEvery({ lossChance: 0, duplicateChance: 0, reorderChance: 0, halfOpen: false });
     this.#supervise();
   }
@@ -93,7 +93,7 @@ export class FaultInjector {
     this.#cluster.world.after(superviseEveryMs, () => this.#supervise());
   }
 
-  /** Sets the links of all present and future bricks. */
+  /** Sets the fault parameters of the network links between all present and future bricks. */
   #setLinks(dials: Partial<LinkDials>): void {
     const { network } = this.#cluster.world;
     network.setAll(this.#cluster.bricks, dials);

@@ -111,7 +111,7 @@ test("writes are not refused just after the last deleted volume is destroyed", a
   await space.fill(space.blocksFor(0.1));
 });
 
-test("a full cluster refuses writes again if destroying a deleted volume freed too little", async () => {
+test("writes are refused again if purging a deleted volume freed too little space", async () => {
   const space = await fullCluster();
   const { scene } = space;
   await scene.cluster.addVolume("old", "2".repeat(32));
@@ -145,7 +145,7 @@ test("after a rollback, a volume that is trimmed shows no used space", async () 
   );
 });
 
-test("a hundred empty deleted volumes do not delay a write for long", async () => {
+test("purging a hundred empty deleted volumes for space does not delay a write for long", async () => {
   const space = await SpaceScene.begin();
   for (let at = 100; at < 200; at += 1) {
     await space.scene.cluster.addVolume(`v${at}`, String(at).repeat(11).slice(0, 32));
@@ -158,7 +158,7 @@ test("a hundred empty deleted volumes do not delay a write for long", async () =
   assert.ok(tookMs < 120_000, `${tookMs} ms`);
 });
 
-test("writes that would fit on a brick that is down wait for it and are not refused", async () => {
+test("if only a brick that is down has free space, writes wait for it instead of failing", async () => {
   const space = await SpaceScene.begin();
   const { scene, volume } = space;
   await space.fill(space.blocksFor(0.6));
@@ -173,7 +173,7 @@ test("writes that would fit on a brick that is down wait for it and are not refu
   await space.check();
 });
 
-test("garbage left uncounted by a power cut does not evict deleted volumes or journals", async () => {
+test("deleted volumes and journals are kept if a power cut only hid reclaimable garbage", async () => {
   const space = await SpaceScene.begin();
   const { scene, volume } = space;
   await space.fill(space.blocksFor(0.63));

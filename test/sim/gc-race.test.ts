@@ -14,7 +14,7 @@ test("no operation that races with garbage collection loses a chunk", () => {
   }
 });
 
-/** Deliberately wrong rules, each of which must be caught. */
+/** Deliberately broken garbage collection rules. The test must detect each of them. */
 const wrong: Readonly<Record<string, Partial<RaceRules>>> = {
   "sweeps one epoch early": {
     sweepBefore: (...args) => {
@@ -37,7 +37,7 @@ const wrong: Readonly<Record<string, Partial<RaceRules>>> = {
   "a mark is not repeated": { marksAgain: false },
 };
 for (const [what, rules] of Object.entries(wrong)) {
-  test(`the race test catches a wrong rule: ${what}`, () => {
+  test(`the GC race test detects a deliberately broken rule: ${what}`, () => {
     for (let seed = 1; seed <= 20; seed += 1) {
       const { violation } = new GcRace(seed, { ...rightRules, ...rules }).run(200_000);
       if (violation !== null) return;

@@ -9,22 +9,22 @@ import { apply, emptyClusterState } from "../../control/state/cluster-machine.ts
 import type { Command } from "../../control/state/commands.ts";
 
 /**
- * Garbage collection racing with everything else, without network, disk or log. It uses the
- * product's own epochs, stamps, marks, fence and cluster state; bricks are sets of chunks, shards
- * are tables, and messages take any time. It runs millions of operations a minute. Two rules must
- * hold: no brick drops a chunk that a committed or accepted map record names there, and no map
- * record commits that names a missing chunk.
+ * A fast model of garbage collection racing with writes and failures: millions of operations a
+ * minute. It uses the product's own GC logic and cluster state, but no network, disk or log: bricks
+ * are sets of chunks, shards are tables, and messages take any time. Two rules must hold: no brick
+ * drops a chunk that a committed or accepted map record expects there, and no map record commits
+ * that refers to a missing chunk.
  */
 
 /** The rules of garbage collection. Tests replace them with wrong ones that must be caught. */
 export interface RaceRules {
   readonly sweepBefore: typeof sweepBefore;
   readonly isTooOld: typeof isTooOld;
-  /** A put of an existing chunk protects it. */
+  /** Whether storing a chunk that already exists protects it from the next sweep. */
   readonly stampsHits: boolean;
-  /** Marking includes proposed entries that have not committed. */
+  /** Whether the GC mark phase also covers map entries that are not committed yet. */
   readonly marksPending: boolean;
-  /** An unanswered mark is sent again. */
+  /** Whether a GC mark message is resent if it gets no reply. */
   readonly marksAgain: boolean;
 }
 
@@ -37,7 +37,7 @@ export const rightRules: RaceRules = {
 };
 
 export interface RaceReport {
-  /** Puts, hits, map operations, commits, marks and drops. */
+  /** The number of simulated steps: chunk writes, map commits, GC marks, deletions and so on. */
   readonly operations: number;
   readonly hits: number;
   readonly refusedAsStale: number;
@@ -55,12 +55,12 @@ const gatewayCount = 3;
 const writesPerGateway = 6;
 const copies = 2;
 const slotsPerSegment = 128;
-/** Ticks that a message takes: usually few, sometimes very many. */
+/** The longest usual message delay, in ticks. Rare delays last up to `longDelayMax`. */
 const delayMax = 6;
 const longDelayMax = 4000;
 const longDelayChance = 0.004;
 const stallMax = 600;
-/** Share of lost marks, which are repeated until they are answered. */
+/** The chance that a GC mark message is lost and has to be resent. */
 const lossChance = 0.02;
 
 const keys = Array.from({ length: keyCount }, (_, key) => {
@@ -72,20 +72,19 @@ const keys = Array.from({ length: keyCount }, (_, key) => {
 interface RaceBrick {
   readonly number: BrickNumber;
   boot: number;
-  /** The process runs. */
   running: boolean;
   /** The cluster state as the brick knows it. */
   state: ClusterState;
   readonly has: Uint8Array;
   stamps: Stamps;
   sweepAt: number;
-  /** By key: the number of committed or accepted map records that name this brick. */
+  /** For each chunk, how many committed or accepted map records expect it on this brick. */
   readonly named: Uint16Array;
 }
 
 interface Accepted {
   readonly grain: number;
-  /** The chunk; -1 for an unmap. */
+  /** The number of the chunk that is mapped, or -1 for an unmap. */
   readonly key: number;
   readonly holders: readonly BrickNumber[];
   readonly view: number;
@@ -100,7 +99,7 @@ interface RaceShard {
   /** Nothing commits before this tick, because a backup replica does not answer. */
   stalledTo: number;
   walk: { epoch: number; view: number; next: number; waiting: number } | null;
-  /** The last epoch for which the leader knows that this shard has been marked. */
+  /** The last GC epoch for which the leader knows that this shard's mark phase is complete. */
   marked: number;
 }
 
@@ -112,7 +111,7 @@ export class GcRace {
   readonly #gateways: ClusterState[];
   readonly #shards: RaceShard[];
   #tick = 0;
-  /** Events by tick, modulo the longest delay. */
+  /** A timer wheel: the scheduled events, indexed by tick modulo the longest delay. */
   readonly #wheel: (() => void)[][];
   readonly #counts = { operations: 0, hits: 0, refusedAsStale: 0, dropped: 0, restarts: 0 };
   #violation: string | null = null;
@@ -166,7 +165,7 @@ export class GcRace {
     this.#wheel[(this.#tick + delay) % this.#wheel.length]!.push(event);
   }
 
-  /** Background events of one tick. */
+  /** Runs one tick's background activity, which is independent of the writes. */
   #runBackground(): void {
     const prng = this.#prng;
     // Each brick learns of a new cluster state after some time, or much later.
@@ -192,7 +191,7 @@ export class GcRace {
     this.#truth = apply(this.#truth, command).state;
   }
 
-  // Writes.
+  // The steps of a simulated write.
 
   #nextWrite(at: number): void {
     this.#later(() => this.#beginWrite(at));
@@ -210,7 +209,7 @@ export class GcRace {
     this.#store(at, shard, grain, prng.between(0, keyCount - 1));
   }
 
-  /** First step: store the chunk on two bricks, in the epoch that the gateway knows. */
+  /** A write's first step: store the chunk on two bricks, with the gateway's current GC epoch. */
   #store(at: number, shard: RaceShard, grain: number, key: number): void {
     const state = this.#gateways[at % gatewayCount]!;
     const { gcEpoch } = state;
@@ -229,7 +228,7 @@ export class GcRace {
         this.#sendMap(at, shard, { grain, key, holders, gcEpoch });
       });
     }
-    // The writer gives up when bricks do not answer; late puts are still applied.
+    // The writer times out and starts its next write. Its late chunk writes still take effect.
     this.#later(() => this.#later(() => this.#later(() => this.#nextWrite(at))));
   }
 
@@ -245,7 +244,7 @@ export class GcRace {
     });
   }
 
-  /** Second step: the map operation. */
+  /** A write's second step: send the map update to the shard's primary. */
   #sendMap(
     at: number,
     shard: RaceShard,
@@ -267,14 +266,14 @@ export class GcRace {
     });
   }
 
-  /** Entries of a grain commit in the order in which they were accepted, or never. */
+  /** Commits a map entry after a delay. A grain's entries commit in order, or never. */
   #commitLater(shard: RaceShard, accepted: Accepted): void {
     this.#later(() => {
       if (!shard.accepted.has(accepted)) return;
       const primary = this.#bricks[shard.primary - 1]!;
       const stalled = this.#tick < shard.stalledTo;
       if (stalled || !this.#leads(primary, shard)) return this.#commitLater(shard, accepted);
-      // All earlier entries commit with it.
+      // Committing this entry also commits all that were accepted before it.
       for (const entry of shard.accepted) {
         this.#commit(shard, entry);
         if (entry === accepted) return;
@@ -315,7 +314,7 @@ export class GcRace {
     if (!brick.running || this.#bricks.filter(({ running }) => running).length < brickCount) return;
     this.#counts.restarts += 1;
     brick.running = false;
-    // Quick restarts go unnoticed.
+    // Declare the brick down only sometimes, since a quick restart goes unnoticed.
     if (this.#prng.chance(0.6)) {
       this.#command({ type: "brickDown", number: brick.number, boot: brick.boot });
       this.#moveShards(brick);
@@ -376,7 +375,7 @@ export class GcRace {
     }
   }
 
-  // Garbage collection.
+  // The steps of garbage collection.
 
   #lead(): void {
     const marked = new Set<number>();

@@ -20,7 +20,7 @@ export interface GcReport {
   readonly sweptChunks: number;
   readonly cleanerCopiedBytes: number;
   readonly recycledSegments: number;
-  /** Writes of the palette client, most of which reuse an existing chunk. */
+  /** The number of writes by the client that repeats a few contents to reuse existing chunks. */
   readonly paletteWrites: number;
 }
 
@@ -35,7 +35,7 @@ export class GcWatch {
   /** Whether an injected fault has destroyed data on the brick's disk. */
   readonly #isHarmed: (brick: number) => boolean;
   readonly #palette: PaletteClient;
-  /** The last seen counters, by brick and boot. */
+  /** The last seen chunk store counters of each brick, kept per start because they reset. */
   readonly #counters = new Map<string, BrickNode["store"]["counters"]>();
   #working = true;
 
@@ -131,7 +131,7 @@ export class GcWatch {
           for (const extent of value.extents) {
             if (!hasChunk(extent)) continue;
             const needed = Math.min(copies, extent.holders.length);
-            // A stopped brick may be one of the holders.
+            // Count each stopped brick as having a copy, since its store cannot be checked.
             let held = this.#cluster.bricks.length - nodes.size;
             // Copies on lost bricks count until repair has replaced them.
             held += extent.holders.filter((brick) => this.#cluster.gone.has(brick)).length;

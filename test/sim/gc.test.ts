@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { simulate } from "./simulate.ts";
 
-/** Regression seeds: two concurrent recycles; hints about a brick that never had the chunk. */
+/** These seeds found bugs: concurrent segment recycling, and a chunk listed on the wrong brick. */
 for (const [seed, gcEveryMs] of [
   [3, 700],
   [5, 1185],
 ] as const) {
-  test(`only garbage is collected under faults, seed ${seed}`, async () => {
+  test(`GC never deletes live data while faults are injected, seed ${seed}`, async () => {
     const options = {
       dials: [],
       seed,
@@ -19,7 +19,7 @@ for (const [seed, gcEveryMs] of [
     };
     const { violation, gc } = await simulate(options);
     assert.equal(violation, null);
-    // Epochs passed, chunks were dropped, and the segment cleaner moved live ones.
+    // Check that GC did real work: it ran many times, deleted chunks and recycled segments.
     assert.ok(gc!.epoch > 20, `epoch ${gc!.epoch}`);
     assert.ok(gc!.sweptChunks > 100 && gc!.recycledSegments > 0, JSON.stringify(gc));
   });

@@ -21,7 +21,7 @@ async function measure(chunks: number): Promise<string> {
     shardCount: 1,
     volumeBytes: 64 * MiB,
     copies: 2,
-    // Without a chunk cache, reads go to the holders. Map records are still cached.
+    // Disable the chunk cache, so that every read goes to a brick's store. Map records stay cached.
     memory: { chunkCacheBytes: 0 },
     defragOptions: { chunksMin: 2, bytesPerSecond: 1024 * MiB, idleMs: 20_000 },
   });

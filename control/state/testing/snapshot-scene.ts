@@ -31,7 +31,7 @@ export class SnapshotScene extends TestCluster {
     return id;
   }
 
-  /** Returns the snapshot's id. */
+  /** Takes a snapshot of the volumes and returns its id. */
   take(name: string, uuids: string[], kind: SnapshotKind = "named"): string {
     const id = this.begin(name, uuids, kind);
     this.ok({ type: "endSnapshot", id, ok: true });

@@ -3,7 +3,7 @@ import { advanceTime, apply, emptyClusterState } from "../cluster-machine.ts";
 import type { CommandResult } from "../command-result.ts";
 import type { Command } from "../commands.ts";
 
-/** 2026-12-24, 12:00 UTC. */
+/** The wall-clock time at which test clusters start: 2026-12-24, 12:00 UTC. */
 export const firstWallMs = 1_798_113_600_000;
 
 /** A cluster state to which tests apply commands directly, without Raft. */
@@ -28,7 +28,7 @@ export class TestCluster {
     return result.value;
   }
 
-  /** Returns the code of the refusal. Throws if the command succeeds. */
+  /** Applies a command that must be refused, and returns the error code. Throws otherwise. */
   refused(command: Command): string {
     const before = this.state;
     const result = this.run(command);

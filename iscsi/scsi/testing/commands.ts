@@ -27,7 +27,7 @@ export async function attachTwo(volume = new MemoryVolume("disk", sizeBytes)) {
   return { volume, portalGroup, first, second };
 }
 
-/** The initiator ports of `attachTwo`, as TransportIDs write them. */
+/** The port names of the two hosts that `attachTwo` logs in, in TransportID form. */
 export const initiatorPorts = [1, 2].map(
   (isid) => `iqn.2026-11.test:initiator,i,0x80000000000${isid}`,
 );
