@@ -7,7 +7,7 @@ import { endiskCommands } from "../tools/endisk/command-tree.ts";
 import { commandsUnder, fullName, helpOf, scrapedMetrics } from "./docs/interfaces.ts";
 import { documentFiles, readFolder, type SourceFile } from "./testing/source-files.ts";
 
-/** END once had private words. This test keeps them out of everything that users read. */
+/** Keeps END's former jargon, now replaced by standard terms, out of all text that users read. */
 
 const replacedWords: readonly (readonly [pattern: string, instead: string])[] = [
   ["archiv(?:e[sd]?|ing)", "backup"],
@@ -35,13 +35,13 @@ const exceptions = {
 };
 
 const exceptionsByPage: Readonly<Record<string, RegExp>> = {
-  // Stored names, in code spans.
+  // The format reference may quote on-disk names, which keep the old terms, in code spans.
   "docs/formats.md": /```.*?```|`[^`]+`/g,
-  // The table of renames.
+  // The changelog may use the old terms in its table of renames.
   "CHANGELOG.md": /\| before \| now \|(?: \|[^|]*\|[^|]*\|)+/g,
 };
 
-/** Lists each replaced word with its context, also inside snake_case and camelCase names. */
+/** Lists each use of an obsolete term, also inside snake_case and camelCase names. */
 function replacedIn(sources: readonly SourceFile[]): string[] {
   assert.ok(sources.length > 0);
   return sources.flatMap(({ path, text }) => {
@@ -56,7 +56,7 @@ function replacedIn(sources: readonly SourceFile[]): string[] {
   });
 }
 
-/** The strings and templates of a module of the page, without its imports, CSS classes and ids. */
+/** Extracts the strings of a dashboard module, without its imports, CSS classes and ids. */
 function textsOf({ path, text }: SourceFile): SourceFile {
   const texts: string[] = [];
   const visit = (node: ts.Node): void => {
@@ -68,25 +68,25 @@ function textsOf({ path, text }: SourceFile): SourceFile {
   return { path, text: texts.join(" ").replaceAll(/\bclass="[^"]*"|\b(?:id|for)= +-\w+/g, "") };
 }
 
-test("the check finds replaced words in names and across lines, but not in exceptions", () => {
+test("the check finds obsolete terms in names and across lines, but skips allowed uses", () => {
   const count = (text: string) => replacedIn([{ path: "sample", text }]).length;
   assert.equal(count("endisk_home_bytes, lastArchiveMs, by\nitself, --role look, --key-file"), 5);
   assert.equal(count("--master-key-file, CLEAR TASK SET, XDG_CACHE_HOME, a look-up"), 0);
 });
 
-test("no `--help` has a replaced word", () => {
+test("no `--help` text uses an obsolete term", () => {
   const helps = commandsUnder(endiskCommands()).map((command) => {
     return { path: fullName(command), text: helpOf(command) };
   });
   assert.deepEqual(replacedIn(helps), []);
 });
 
-test("the OpenAPI description has no replaced word", () => {
+test("the OpenAPI description uses no obsolete term", () => {
   const text = JSON.stringify(openApi(routes));
   assert.deepEqual(replacedIn([{ path: "openapi.json", text }]), []);
 });
 
-test("the dashboard's texts have no replaced word", () => {
+test("the dashboard's texts use no obsolete term", () => {
   const page = "control/dashboard/page";
   const texts = [
     ...readFolder(page, /(?<!\.test)\.ts$/).map(textsOf),
@@ -95,13 +95,13 @@ test("the dashboard's texts have no replaced word", () => {
   assert.deepEqual(replacedIn(texts), []);
 });
 
-test("metrics and alert rules have no replaced word", async () => {
+test("metrics and alert rules use no obsolete term", async () => {
   const metrics = (await scrapedMetrics()).map(({ name, labels, help }) => {
     return { path: name, text: `${name} ${labels} ${help}` };
   });
   assert.deepEqual(replacedIn([...metrics, ...readFolder("docs", /\.yml$/)]), []);
 });
 
-test("no document has a replaced word", () => {
+test("no document uses an obsolete term", () => {
   assert.deepEqual(replacedIn(documentFiles), []);
 });

@@ -8,7 +8,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     text: "  for (const peer of role.peers.values()) op = ",
     instead:
       "  for (const peer of role.peers.values())\n    if (replica.view!.members.includes(peer.brick)) op = ",
-    scenario: "a write is acknowledged only once the candidate replicas have it too",
+    scenario: "a write is acknowledged only once replicas that are still joining have it too",
   },
   {
     name: "a primary does not wait for its own flush",
@@ -37,14 +37,14 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     file: "brick/map/replica/requests.ts",
     text: "    awaitCommit(role, entry, answerWhenCommitted(replica, role, answer));\n",
     instead: '    answerStatus(replica, answer, "ok");\n',
-    scenario: "a write inherited from an older view is acknowledged once the new view has it",
+    scenario: "a write pending at a view change is acknowledged once the new view has logged it",
   },
   {
     name: "an uncommitted inline chunk is reported on the bricks of the old view",
     file: "brick/map/replica/requests.ts",
     text: "entry.inlineBytes > 0 ? inlineHolders(replica.view!) : entry.holders;",
     instead: "entry.holders;",
-    scenario: "the reply for an inline chunk inherited by a smaller view names that view's bricks",
+    scenario: "a small write that commits after the view shrinks reports only the remaining bricks",
   },
   {
     name: "a committed inline chunk is reported on the bricks of the present view",
@@ -52,7 +52,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     text: '      if (landed) answerStatus(replica, answer, "ok", holdersInForce(replica, request));\n',
     instead:
       '      if (landed) answerStatus(replica, answer, "ok", inlineHolders(replica.view!));\n',
-    scenario: "the reply for an inline chunk committed in an older view names that view's bricks",
+    scenario: "a small write retried after a view change reports the bricks that first stored it",
   },
   {
     name: "a log keeps entries that differ from the new primary's log",
@@ -66,7 +66,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     file: "brick/map/replica/requests.ts",
     text: '  else if (request.sequence < window.lowWater) answerStatus(replica, answer, "refused");\n',
     instead: "",
-    scenario: "a sequence number below the low-water mark is refused and changes nothing",
+    scenario: "an operation older than the gateway's completed ones is refused and has no effect",
   },
   {
     name: "the sequence of an UNMAP is not recorded",
@@ -81,7 +81,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     file: "brick/map/replica/backup-replica.ts",
     text: "  facts.windows = payload.windows;\n",
     instead: "",
-    scenario: "a candidate that becomes primary does not reapply a retried operation",
+    scenario: "a newly joined replica that becomes primary does not reapply a retried operation",
   },
   {
     name: "the applied operations are not in the checkpoint",
@@ -95,7 +95,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     file: "brick/map/replica/backup-replica.ts",
     text: "  replica.newWindows = payload.windows;\n",
     instead: "",
-    scenario: "retried operations are not reapplied after recovery from a restarted candidate",
+    scenario: "retries are not reapplied after a shard recovers from a restarted joining replica",
   },
   {
     name: "a fence is answered before it is logged",
@@ -103,7 +103,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     text: 'else propose(replica, role, { kind: "fence", branch, epoch, generation }, answerFenced);',
     instead:
       'else {\n    propose(replica, role, { kind: "fence", branch, epoch, generation }, () => {});\n    answerStatus(replica, answer, "ok");\n  }',
-    scenario: "a fence is answered once every replica has logged it",
+    scenario: "fencing off an old gateway succeeds only once every replica has logged the fence",
   },
   {
     name: "a cancel is answered before it is logged",
@@ -111,14 +111,14 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
     text: 'propose(replica, role, { ...request, kind: "cancel" }, answerCancelled);',
     instead:
       'propose(replica, role, { ...request, kind: "cancel" }, () => {});\n  answerStatus(replica, answer, "cancelled");',
-    scenario: "a cancel is answered once every replica has logged it",
+    scenario: "cancelling a write succeeds only once every replica has logged the cancellation",
   },
   {
     name: "a shard accepts any sequence",
     file: "brick/map/replica/requests.ts",
     text: "window.lowWater + windowSpanMax",
     instead: "Number.POSITIVE_INFINITY",
-    scenario: "a sequence number too far ahead of the low-water mark is refused",
+    scenario: "an operation too far ahead of the gateway's oldest pending one is refused",
   },
   {
     name: "a new primary answers look-ups before it has committed the entries it took over",

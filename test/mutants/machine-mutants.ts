@@ -50,14 +50,14 @@ export const machineMutants: readonly Mutant[] = [
       file: "control/planning/view-planner.ts",
       text: "if (!areTogether(state, replicas, wanted)) break;",
       instead: "if (replicas.length > 0) break;",
-      scenario: "a stand-in map replica is placed on another machine than the surviving one",
+      scenario: "a temporary map replica is not placed on the machine of the surviving replica",
     },
     {
       name: "machines: replicas wait for the best machine",
       file: "control/planning/view-planner.ts",
       text: "if (!areTogether(planning.state, members, wanted)) return",
       instead: "if (members.length > 0) return",
-      scenario: "replicas on one machine spread to a new machine while the preferred one is down",
+      scenario: "replicas that share a machine move to a new one if the preferred machine is down",
     },
     {
       name: "machines: repair counts only bricks",
@@ -85,7 +85,7 @@ export const machineMutants: readonly Mutant[] = [
       file: "brick/crypt/key-service.ts",
       text: "(isLate && isApart)",
       instead: "isLate",
-      scenario: "a new key is not used while only one machine has it",
+      scenario: "a new encryption key is not used while only one machine has it",
     },
   ]),
   ...inFile("control/planning/voters.test.ts", [

@@ -39,7 +39,7 @@ const abandoned = [
       file: "brick/volume/gateway/gateway-writes.ts",
       text: "operation.lock(origin.confirm);",
       instead: "(origin.confirm ?? ((done) => done(null)))(() => operation.lock(undefined));",
-      scenario: "a write with a delayed confirmation is still ordered before later commands",
+      scenario: "a forwarded write whose portal confirms it late still precedes later commands",
     },
     {
       name: "a forwarded write waits for its confirmation without a limit",
@@ -53,7 +53,7 @@ const abandoned = [
       file: "brick/volume/forward/forward-client.ts",
       text: "told?.boot === at.boot ? told.ms : 0",
       instead: "0",
-      scenario: "only a few of a busy portal's writes need a confirmation round trip",
+      scenario: "the gateway asks a busy portal to confirm only a few of its forwarded writes",
     },
   ]),
 ];
@@ -95,14 +95,14 @@ const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
     file: "control/membership/sighting.ts",
     text: "descendsFrom(own.lineage, seen)",
     instead: "own.lineage.starts.some(({ id }) => id === seen.start)",
-    scenario: "a disk reverted within one boot is reported, and its missing data is restored",
+    scenario: "a disk reverted to an image of the same boot is reported, and its data is repaired",
   },
   {
     name: "an older copy counts as repaired after one epoch",
     file: "brick/upkeep/repair/refill.ts",
     text: " && heal.notedCount === round.notedCount",
     instead: "",
-    scenario: "a disk reverted within one boot is reported, and its missing data is restored",
+    scenario: "a disk reverted to an image of the same boot is reported, and its data is repaired",
   },
   {
     name: "an older copy is accepted once it has counted far enough",
@@ -137,21 +137,21 @@ const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
     file: "control/membership/peer-files.ts",
     text: " ?? {};",
     instead: ";",
-    scenario: "a sightings file with unexpected JSON does not prevent a start",
+    scenario: "a brick starts even if control/sightings.json has unexpected content",
   },
   {
     name: "an older copy ignores the boots that the cluster state knows",
     file: "control/node/brick-node.ts",
     text: "guard.onState(state);",
     instead: "",
-    scenario: "the cluster state reveals a reverted disk when the peers' sightings are damaged",
+    scenario: "a reverted disk is detected even if the peers' records of that brick are damaged",
   },
   {
     name: "an older copy of a brick's memory goes on",
     file: "control/membership/sighting.ts",
     text: 'if (isThisStart && seen.beat > own.beat) return "older";',
     instead: "",
-    scenario: "a brick resumed from a memory snapshot restarts and is treated as an older copy",
+    scenario: "a brick resumed from a memory snapshot restarts and is treated as a reverted disk",
   },
   {
     name: "an older copy sends keepalives from the superblock that it is rewriting",
@@ -172,14 +172,14 @@ const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
     file: "control/state/brick-commands.ts",
     text: "isReachable(brick) && peerAddress !== brick.peerAddress",
     instead: "false",
-    scenario: "a brick at a new address takes over its number only after the old lease expires",
+    scenario: "a brick at a new address is admitted only after its old lease has expired",
   },
   {
     name: "a brick at rest writes its superblock to tell an older copy",
     file: "control/membership/lineage-guard.ts",
     text: "written === this.#counted.written || ",
     instead: "",
-    scenario: "an idle brick rarely advances the progress counter on its disk",
+    scenario: "an idle brick rarely writes the on-disk counter that reveals a reverted disk",
   },
 ]);
 

@@ -47,7 +47,7 @@ export const operatorMutants: readonly Mutant[] = [
       file: "control/api/read-time.ts",
       text: "fraction === undefined ? ms + 999 : ms",
       instead: "ms",
-      scenario: "a past time given in whole seconds extends to the end of that second",
+      scenario: "a point in time given in whole seconds includes all of that second",
     },
     {
       name: "operator: a 13th month ends in a stack trace",

@@ -142,7 +142,7 @@ const reading = [
       file: "brick/volume/snapshot/snapshot-reader.ts",
       text: "if (!(await this.#deps.refresh())) {",
       instead: "if (this.sizeBytes === 0) {",
-      scenario: "reads of a snapshot are not confirmed if it was deleted meanwhile",
+      scenario: "a snapshot read fails its final check if the snapshot was deleted meanwhile",
     },
   ]),
 ];

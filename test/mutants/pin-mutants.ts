@@ -91,7 +91,7 @@ export const pinMutants: readonly Mutant[] = [
       file: "brick/map/map-service.ts",
       text: "if (isNews && !inChain && !isAwaited && (facts.lastOp > 0 || facts.baseOp > 0)) {",
       instead: "if (isNews && !inChain && (facts.lastOp > 0 || facts.baseOp > 0)) {",
-      scenario: "a pinned brick that was down for long keeps its table and applies missed unmaps",
+      scenario: "a pinned brick that was down for long keeps its map and applies missed unmaps",
     },
   ]),
 ];

@@ -15,7 +15,7 @@ export const protectionMutants: readonly Mutant[] = [
       file: "brick/upkeep/gc/gc.ts",
       text: 'this.#reclaim(state.gcEpoch + (release === "surplus" ? 1 : 0));',
       instead: "this.#reclaim(state.gcEpoch);",
-      scenario: "lowering a volume's copies frees the surplus promptly, and never more than that",
+      scenario: "lowering a volume's copy count promptly frees the surplus copies, and only those",
     },
   ]),
   ...inFile("control/state/protection.test.ts", [

@@ -1,6 +1,7 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-const ownData = "writes and unmaps during a restore need no backup and are not overwritten by it";
+const ownData =
+  "hosts can write and unmap while the backup is down, and the restore preserves that";
 
 /** Each mutant shows zeros or old data in a volume that is being restored from a backup. */
 export const restoreMutants: readonly Mutant[] = [

@@ -12,7 +12,7 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     file: "brick/map/replica/primary.ts",
     text: "  replica.effects.wakeAfter(replica.shard, resendAfterMs);\n",
     instead: "",
-    scenario: "an idle primary resends a lost start message to a restarted backup replica",
+    scenario: "an idle primary resends a lost start-of-view message to a restarted backup replica",
   },
   {
     name: "a brick that lost all records of a shard counts in its recovery",
@@ -26,35 +26,35 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     file: "brick/map/map-service.ts",
     text: "await new Promise<void>((resolve) => journalMetadata(replica, 0, resolve));",
     instead: "journalMetadata(replica, 0, () => {});",
-    scenario: "a replica's promise to leave an old view survives a power cut",
+    scenario: "a replica that joined a recovery refuses the old view, even after a power cut",
   },
   {
     name: "a replica that promised a newer view continues in the old one",
     file: "brick/map/map-service.ts",
     text: "leaveView(replica);\n    abandonQueuedRecords",
     instead: "abandonQueuedRecords",
-    scenario: "a replica's log does not change after it was reported to a recovery",
+    scenario: "a replica accepts no more writes once it has reported its log for a recovery",
   },
   {
     name: "a recovery accepts a log with a gap",
     file: "brick/map/replica/merge-plan.ts",
     text: "else if (gaps === undefined) return lacking(",
     instead: "else if (gaps === undefined) return steps.length >= 0 ? steps : lacking(",
-    scenario: "a candidate alone never leads; its shard is unavailable, not empty",
+    scenario: "a replica with only recent writes never leads; the shard is unavailable, not empty",
   },
   {
     name: "a recovery skips a view of the chain",
     file: "brick/map/replica/merge-plan.ts",
     text: "      if (!sound.some((report) => bricks.includes(report.brick))) {",
     instead: "      if (sound.length === 0) {",
-    scenario: "a shard is not recovered from a member of an older view alone",
+    scenario: "a shard is not recovered if the only replica available belongs to an older view",
   },
   {
     name: "a recovery follows the oldest log",
     file: "brick/map/replica/merge-plan.ts",
     text: "a.accepted > b.accepted ||",
     instead: "a.accepted < b.accepted ||",
-    scenario: "a returning replica gets the writes it missed from the candidate",
+    scenario: "a returning replica gets the writes it missed from its temporary replacement",
   },
   {
     name: "a replica with a truncated log counts as complete",
@@ -75,14 +75,14 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     file: "brick/map/replica/primary.ts",
     text: "const fresh = hello.accepted < tombstonesSince(replica.view!, from);",
     instead: "const fresh = hello.accepted < 0;",
-    scenario: "a replica down for longer than tombstones last rebuilds from an empty table",
+    scenario: "a replica that was down until its missed tombstones expired is rebuilt from scratch",
   },
   {
     name: "tombstones end before the pinned brick of a volume has returned",
     file: "brick/cluster/cluster-state.ts",
     text: "return chain.length + awaited.length > 0;",
     instead: "return chain.length > 0 && awaited.length === 0;",
-    scenario: "a pinned brick that was down for long keeps its table and applies missed unmaps",
+    scenario: "a pinned brick that was down for long keeps its map and applies missed unmaps",
   },
   {
     name: "a replica that lost acknowledged records gets only what it missed",
@@ -103,7 +103,7 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     file: "brick/map/replica/replay.ts",
     text: "if (entry.op <= facts.commitOp || replica.cuts.some((cut) => entry.op > cut.keptTo)) return;",
     instead: "if (entry.op <= facts.commitOp) return;",
-    scenario: "entries truncated by a view change stay gone if only a checkpoint records that",
+    scenario: "a log truncation by a view change survives a crash if only a checkpoint records it",
   },
 ]);
 
@@ -159,14 +159,14 @@ const attaching = inFile("test/sim/rules/attachment.test.ts", [
     file: "brick/map/replica/requests.ts",
     text: '  if (request.epoch < fencing) answerStatus(replica, answer, "fenced");\n  else if (window === undefined || window.epoch !== request.epoch)',
     instead: "  if (window === undefined || fencing < 0)",
-    scenario: "a write of an older attachment is not applied after the takeover",
+    scenario: "a delayed write of the old gateway is not applied after a new gateway takes over",
   },
   {
     name: "a gateway accepts answers of an older view",
     file: "brick/volume/gateway/shard-link.ts",
     text: "answer === null || answer.view < this.#viewNewest ||",
     instead: "answer === null ||",
-    scenario: "an operation answered from an older view is sent again",
+    scenario: "a gateway resends an operation whose reply came from an outdated view",
   },
 ]);
 
@@ -183,28 +183,28 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
     file: "brick/map/replica/shard-status.ts",
     text: "return releasedByPromise(replica, present);",
     instead: "return null;",
-    scenario: "a primary that has promised a newer view steps down",
+    scenario: "a primary steps down once it has joined the recovery for a newer view",
   },
   {
     name: "a stand-in receives the map at once",
     file: "control/planning/view-planner.ts",
     text: "  return shard.shortSinceMs > 0 && input.nowMs - shard.shortSinceMs >= input.transferAfterMs;",
     instead: "  return true;",
-    scenario: "rolling restarts shorter than the transfer delay copy nothing",
+    scenario: "rolling restarts copy nothing if each is shorter than the map rebuild delay",
   },
   {
     name: "a restarted brick that has not reported yet is not waited for",
     file: "control/planning/view-planner.ts",
     text: "if (isReachable(record)) return !input.heard.has(brick);",
     instead: "if (isReachable(brick)) return false;",
-    scenario: "rolling restarts shorter than the transfer delay copy nothing",
+    scenario: "rolling restarts copy nothing if each is shorter than the map rebuild delay",
   },
   {
     name: "a stand-in receives the map while the member returns",
     file: "brick/map/replica/transfer.ts",
     text: "  if (isStandInOnly(replica, role, peer)) return;\n",
     instead: "",
-    scenario: "rolling restarts shorter than the transfer delay copy nothing",
+    scenario: "rolling restarts copy nothing if each is shorter than the map rebuild delay",
   },
   {
     name: "an absent brick gets no stand-in",
@@ -225,7 +225,7 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
     file: "control/state/shard-commands.ts",
     text: "    shortSinceMs: shard.shortSinceMs,\n",
     instead: "    shortSinceMs: shard.shortSinceMs && state.clusterTimeMs,\n",
-    scenario: "a view change does not restart the transfer delay",
+    scenario: "a view change does not restart the delay before a map rebuild",
   },
   {
     name: "a returning member is not told what was deleted",
@@ -240,7 +240,7 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
     file: "control/planning/view-planner.ts",
     text: "return { candidates, transfer: isTransferDue(planning, number, shard, desired) };",
     instead: "return { candidates, transfer: candidates.length > 0 };",
-    scenario: "a recovery does not end the transfer delay early",
+    scenario: "a shard recovery does not start the map rebuild before its delay has passed",
   },
 ]);
 
@@ -251,42 +251,42 @@ const collecting = inFile("test/sim/rules/garbage.test.ts", [
     text: "    const { piece, key, holders, inline, parts, gcEpoch } = operation;\n",
     instead:
       "    const { piece, key, holders, inline, parts } = operation;\n    const { gcEpoch } = this.#deps.state();\n",
-    scenario: "a chunk whose map operation is delayed by two epochs is stored again",
+    scenario: "a chunk is stored again if its map update is delayed by two GC epochs",
   },
   {
     name: "a PUT does not protect an existing chunk",
     file: "brick/store/chunk-store.ts",
     text: "stamps.stamp(known);\n      stamps.noteShared(known);",
     instead: "stamps.noteShared(known);",
-    scenario: "an old garbage chunk that a PUT reuses is not swept",
+    scenario: "GC does not delete a garbage chunk that a new write deduplicates against",
   },
   {
     name: "the chunks of uncommitted entries are not marked",
     file: "brick/upkeep/gc/mark-walk.ts",
     text: "for (const entry of replica.pending.values()) {",
     instead: "for (const entry of [...replica.pending.values()].slice(0, 0)) {",
-    scenario: "the chunks of logged but uncommitted entries are marked",
+    scenario: "GC keeps the chunks of map entries that are logged but not yet committed",
   },
   {
     name: "the chunks of an unfinished cross-shard write are not marked",
     file: "brick/cluster/branches.ts",
     text: "const branch = ownBranch(mapBranch);",
     instead: "const branch = ownBranch(mapBranch);\n    if (branch !== mapBranch) return null;",
-    scenario: "chunks of an unfinished cross-shard write are kept for any number of epochs",
+    scenario: "chunks of an unfinished cross-shard write are kept for any number of GC epochs",
   },
   {
     name: "marking continues in the next view",
     file: "brick/upkeep/gc/mark-walk.ts",
     text: "return replica.view?.view === view && isLeadConfirmed(replica);",
     instead: "return view > 0 && isLeadConfirmed(replica);",
-    scenario: "marking starts over when the view changes",
+    scenario: "GC marking of a shard starts over when its view changes",
   },
   {
     name: "the marks of one view count for the next",
     file: "brick/upkeep/gc/mark-walk.ts",
     text: "if (done?.view !== view || done.epoch !== state.gcEpoch) return undefined;",
     instead: "if (done === undefined || done.epoch !== state.gcEpoch) return undefined;",
-    scenario: "marking starts over when the view changes",
+    scenario: "GC marking of a shard starts over when its view changes",
   },
 ]);
 
@@ -296,7 +296,7 @@ const logging = inFile("test/sim/rules/log.test.ts", [
     file: "brick/store/store-open.ts",
     text: "await file.sync();\n    const sizeBytes",
     instead: "const sizeBytes",
-    scenario: "after a kill, unflushed data is flushed before the next boot answers",
+    scenario: "a restart after a kill flushes the old process's writes before it acknowledges any",
   },
   {
     name: "a boot number is used without being stored",
@@ -550,14 +550,14 @@ const filling = inFile("test/sim/rules/space.test.ts", [
     file: "brick/map/replica/replica.ts",
     text: "  facts.accepted = Math.max(replica.acceptedDurable, ...acceptedInFlight);\n",
     instead: "",
-    scenario: "a replica that was too full to log a view does not truncate another's log",
+    scenario: "a replica that was too full to record a view change cannot truncate a peer's log",
   },
   {
     name: "the longest log is merged into, even on a full brick",
     file: "brick/map/replica/merge-plan.ts",
     text: "if (base.noSpace !== true || isOwn) return",
     instead: "if (base.noSpace !== true || withoutSpace === null) return",
-    scenario: "the logs of a recovery are merged on a replica that has space for them",
+    scenario: "a recovery merges the replicas' logs on a brick that has space for the result",
   },
 ]);
 

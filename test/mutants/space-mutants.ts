@@ -28,7 +28,8 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/store/space/space-gauge.ts",
       text: "this.storedBytes() - releasedBytes - hiddenBytes",
       instead: "this.storedBytes() - releasedBytes",
-      scenario: "with ample space, dead bytes in chunks count as reclaimable but are not split off",
+      scenario:
+        "with ample space, partly overwritten chunks count as reclaimable but are not split",
     },
     {
       name: "space: what a rollback's volume has covered is kept",
@@ -42,7 +43,8 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/store/upkeep/chunk-stamps.ts",
       text: "this.#shared.epochOf(chunk) !== null",
       instead: "this.#shared.epochOf(chunk) === -1",
-      scenario: "chunks shared with a copy are not split, since that would use more space",
+      scenario:
+        "partly overwritten chunks that a copy shares are not split, as that would cost space",
     },
   ]),
   ...inFile("test/sim/full-cluster.test.ts", [
@@ -160,7 +162,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/cluster/space-pressure.ts",
       text: "throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;",
       instead: "storedBytes;",
-      scenario: "overwrites stay fast while repeated copies release chunks that remain in use",
+      scenario: "overwrites stay fast while copy offload keeps dropping references to live chunks",
     },
     {
       name: "space: the same data written again count as garbage",

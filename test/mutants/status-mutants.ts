@@ -33,7 +33,7 @@ export const statusMutants: readonly Mutant[] = [
       file: "brick/upkeep/repair/heal.ts",
       text: "this.#deps.suspect(key);",
       instead: "void 0;",
-      scenario: "data loss is reported by every brick, across restarts, while anything maps it",
+      scenario: "every brick reports lost data, across restarts, as long as the data is referenced",
     },
     {
       name: "loss: a shard goes on from before a hole in all its logs",
@@ -99,14 +99,15 @@ export const statusMutants: readonly Mutant[] = [
       file: "control/state/force-commands.ts",
       text: "volume.generation + counterLeap",
       instead: "volume.generation",
-      scenario: "force-quorum does not reuse a generation that only the survivor's map knows",
+      scenario:
+        "force-quorum does not reuse a snapshot generation that the surviving Raft log lacks",
     },
     {
       name: "force: branches go on where the survivor's log ends",
       file: "control/state/force-commands.ts",
       text: "branchNext + counterLeap",
       instead: "branchNext",
-      scenario: "force-quorum does not reuse a branch that only the survivor's map knows",
+      scenario: "after force-quorum, a new volume does not inherit the data of a forgotten volume",
     },
     {
       name: "force: survivors stop calling the expelled bricks",

@@ -18,14 +18,14 @@ export const verbMutants: readonly Mutant[] = [
       file: "control/state/pending-keys.ts",
       text: "([, { endsMs }]) => endsMs > toMs",
       instead: "([, { endsMs }]) => endsMs > 0",
-      scenario: "a new encryption key belongs to its volume or is destroyed",
+      scenario: "after a power cut, a new encryption key is either used by its volume or destroyed",
     },
     {
       name: "a join token is used up by a lost answer",
       file: "control/state/brick-commands.ts",
       text: "token.usedBy === uuid && known !== undefined",
       instead: "false",
-      scenario: "a joining brick gets one number, even if the answer is lost",
+      scenario: "a joining brick gets only one brick number, even if the reply is lost",
     },
   ]),
   ...inFile("test/sim/deleted-volumes.test.ts", [
@@ -52,7 +52,7 @@ export const verbMutants: readonly Mutant[] = [
       file: "control/api/snapshots/point-in-time.ts",
       text: "earlier?.volumes[uuid]?.branch ?? source.branch",
       instead: "source.branch",
-      scenario: "a repeated rollback keeps what was written after the first one",
+      scenario: "repeating a rollback request does not undo the writes made since the rollback",
     },
     {
       name: "a repeated rollback to another target reports success",
@@ -66,7 +66,7 @@ export const verbMutants: readonly Mutant[] = [
       file: "control/api/backups/repositories.ts",
       text: "    !known.isConfirmed &&\n",
       instead: "",
-      scenario: "a repeated repository create gets the recovery file until the key is confirmed",
+      scenario: "repeating repository create returns the recovery file until the key is confirmed",
     },
   ]),
   ...inFile("control/api/api.test.ts", [

@@ -1,7 +1,7 @@
 import { sectorBytes } from "../../brick/sizes.ts";
 import { type Anomaly, checkSector, type SectorHistory, type WriteEvent } from "./history.ts";
 
-/** The events of one write, one for each sector. */
+/** A write in flight, with one history event for each sector that it covers. */
 export interface WriteTicket {
   readonly firstTag: number;
   readonly events: readonly WriteEvent[];
@@ -16,7 +16,7 @@ export class Histories {
   #position = 0;
   #tagNext = 1;
 
-  /** The next position in the order of events. */
+  /** Advances the logical clock that orders reads and writes, and returns its new value. */
   tick(): number {
     this.#position += 1;
     return this.#position;
@@ -97,11 +97,11 @@ export class Histories {
   }
 }
 
-/** A sector starts with two copies of its tag and number, each this long. The rest is zeros. */
+/** Size of a sector's label (tag, sector number). A sector has the label twice, then zeros. */
 const nameBytes = 12;
 const zeros = Buffer.alloc(sectorBytes);
 
-/** Fills the buffer's sectors, which are zeros, with consecutive tags. */
+/** Labels the sectors of a zeroed buffer with consecutive tags and their sector numbers. */
 export function writeTags(bytes: Buffer, firstSector: number, firstTag: number): void {
   for (let at = 0; at < bytes.length / sectorBytes; at += 1) {
     for (const from of [at * sectorBytes, at * sectorBytes + nameBytes]) {

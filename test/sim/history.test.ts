@@ -26,7 +26,7 @@ test("a read concurrent with a write may return the old or the new value", () =>
   assert.equal(verdict({ writes, reads: [write(1, 4, 5), write(2, 6, 7)] }), "ok");
 });
 
-test("a value does not come back once a newer one was read", () => {
+test("a read may not return an older value once a newer one was read", () => {
   const writes = [write(1, 1, 2), write(2, 3, 10)];
   assert.equal(verdict({ writes, reads: [write(2, 4, 5), write(1, 6, 7)] }), "order");
 });

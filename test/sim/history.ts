@@ -7,10 +7,10 @@
  * answered may have happened at any time after its start, or never: its end is infinite.
  */
 export interface WriteEvent {
-  /** Unique over the run; 0 stands for zeros (the initial value and what unmap writes). */
+  /** Identifies the value written. Unique, except that 0 means zeros (unwritten or unmapped). */
   readonly tag: number;
   readonly start: number;
-  /** Infinity while the outcome is unknown. */
+  /** When the write was acknowledged. Infinity while its outcome is unknown. */
   end: number;
 }
 
@@ -30,13 +30,13 @@ export type Anomaly =
   | { kind: "invented"; tag: number; read: ReadEvent }
   /** A read returned zeros after a write had certainly replaced them. */
   | { kind: "lost"; tag: number; read: ReadEvent }
-  /** Two values that each must come before the other: a stale or reverted read. */
+  /** The history requires each of two values to precede the other: a stale or reverted read. */
   | { kind: "order"; tag: number; other: number };
 
-/** All events of one value: its write and the reads that returned it. */
+/** The time span covered by one value's write and by the reads that returned that value. */
 interface Zone {
   tag: number;
-  /** The earliest end and the latest start of the value's events. */
+  /** When the first of these operations ended, and when the last of them started. */
   firstEnd: number;
   lastStart: number;
 }
@@ -60,7 +60,7 @@ export function checkSector(history: SectorHistory): Anomaly | null {
     extend(zones, event.tag, event);
   }
   for (const write of written.values()) {
-    // A write whose outcome is unknown and that nobody read need not have happened.
+    // Skip an unanswered write that no read returned: it may never have been applied.
     if (write.end === Number.POSITIVE_INFINITY && !read.has(write.tag)) continue;
     extend(zones, write.tag, write);
   }
@@ -84,9 +84,9 @@ function extend(
 }
 
 /**
- * A zone whose first end lies before its last start is "forward": the register must have held the
- * value all that time. Two forward zones must not overlap, and a value whose zone is not forward
- * must not lie wholly inside a forward one.
+ * A zone (the span of one value's write and reads) is "forward" if one of its operations ended
+ * before another started: the sector must have held the value in between. Two forward zones must
+ * not overlap, and no other zone may lie wholly inside a forward one.
  */
 function checkZones(zones: Zone[]): Anomaly | null {
   const forward = zones.filter((zone) => zone.firstEnd < zone.lastStart);
@@ -120,8 +120,9 @@ function forwardZoneAt(forward: readonly Zone[], time: number): Zone | null {
 }
 
 /**
- * Zeros are not unique, so each read of zeros is checked alone: some zeroing must be possible as
- * the last write before it. This is weaker than the zone check, but has no false positives.
+ * Unlike tagged data, zeros do not identify their write. So each read of zeros is checked alone: an
+ * unmap, or the initial state, must be possible as the last write before it. This is weaker than
+ * the check of tagged data, but has no false positives.
  */
 function checkZeros(
   reads: readonly ReadEvent[],

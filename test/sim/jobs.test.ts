@@ -34,7 +34,7 @@ async function statusOf(scene: RepairScene): Promise<Status> {
 async function watchJob(scene: RepairScene, brick: BrickNumber, kind: string): Promise<void> {
   const { world } = scene.cluster;
   let status = await statusOf(scene);
-  // A new primary counts the remaining bytes before it copies, and has no rate until then.
+  // A new shard primary first counts the bytes to copy. Until then the job reports no rate.
   for (let polls = 0; (status.jobs[0]?.bytesPerSecond ?? 0) === 0; polls += 1) {
     assert.ok(polls < 100, JSON.stringify(status.jobs));
     await world.runFor(500);

@@ -10,7 +10,7 @@ import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { apiAt } from "./testing/sim-api.ts";
 
 const everyMs = 1000;
-/** Times are stored in whole seconds, and creating a recovery point takes some time too. */
+/** Tolerance: times are stored in whole seconds, and creating a recovery point takes time. */
 const slackMs = 1500;
 
 /** The wall-clock times of one write of a counter value to the first sector. */

@@ -5,14 +5,14 @@ import type { Disk, DiskFile } from "../../brick/host/host.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { SimWorld } from "./host/sim-host.ts";
 
-/** Cuts the power before every disk call of a brick's keyring. */
+/** Tests a power cut before each disk call that a brick's store of encryption keys makes. */
 
 const clusterId = "0123456789abcdef".repeat(2);
 const oldKey = new Prng(1).fill(Buffer.alloc(64));
 const newKey = new Prng(2).fill(Buffer.alloc(64));
 const never = new Promise<never>(() => {});
 
-/** Wraps a disk so that call `callsMax` + 1 runs `cut` instead. No later call completes. */
+/** Wraps a disk so that, after `callsMax` calls, the next one runs `cut` and all calls hang. */
 function cutting(
   disk: Disk,
   callsMax: number,
@@ -50,7 +50,7 @@ function open(disk: Disk, masterKey = Buffer.alloc(32, 5)): Promise<Keyring> {
   return Keyring.open({ disk, clusterId, masterKey, random: (n) => prng.fill(Buffer.alloc(n)) });
 }
 
-/** Stores key 1, cuts the power before call `callsMax` + 1 of `act`, and starts again. */
+/** Stores key 1, runs `act` with a power cut after `callsMax` disk calls, and restarts. */
 async function run(seed: number, callsMax: number, act: (keyring: Keyring) => Promise<void>) {
   const world = new SimWorld(seed);
   const machine = world.machine(1);

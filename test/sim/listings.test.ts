@@ -11,7 +11,7 @@ const session = new Session();
 session.connect();
 await session.post("Profiler.enable");
 await session.post("Profiler.startPreciseCoverage", { callCount: true });
-// V8 counts only in code that it compiles from here on.
+// Import late: V8 counts calls only in code that is compiled after profiling has started.
 const { listings, manyThings } = await import("./testing/many-things.ts");
 
 async function callsSinceLastTime(): Promise<number> {

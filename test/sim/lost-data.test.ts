@@ -79,7 +79,7 @@ async function untilSaid(scene: ClusterScene, what: string): Promise<void> {
   );
 }
 
-test("data loss is reported by every brick, across restarts, while anything maps it", async () => {
+test("every brick reports lost data, across restarts, as long as the data is referenced", async () => {
   const scene = await ClusterScene.begin({ healOptions });
   await snapshot(scene, 1, "before");
   const holders = await writeGrain(scene, 1, "precious");
@@ -198,7 +198,7 @@ test("the brick with the only good copy is removed only with --accept-loss", asy
   const [, removal] = await untilProblems(scene, kept!, ["data_lost", "brick_removed"]);
   assert.match(removal!.doing, /it cannot be completed: some data has no copy left$/);
   assert.equal(removal!.advice, "deal with the lost data first");
-  // The snapshot's record stays in the map until garbage is collected; repair must not wait.
+  // A deleted snapshot references the lost data until GC runs. That must not block the removal.
   await snapshot(scene, 1, "late");
   await scene.unmap(kept!, 1);
   await must(scene, 1, (api) => api("POST /v1/snapshots/{name}/delete", { name: "late" }));
@@ -228,7 +228,7 @@ test("single-copy data is unavailable while its brick is down, and lost on remov
     ["disk0 0", "whole 1"],
   );
   assert.equal(problem!.what, `volume disk0 has lost 64KiB for good, at ${grainOne}`);
-  // After the restart, only the cluster state tells the primary to check the loss again.
+  // After a restart, the primary knows of the loss only from the cluster state, and must recheck.
   await restartAll(scene);
   await scene.unmap(other!, 1);
   await untilProblems(scene, other!, []);
@@ -236,7 +236,7 @@ test("single-copy data is unavailable while its brick is down, and lost on remov
   assert.equal(await refusalToRemove(scene, other!, empty!), "removed");
 });
 
-/** Five bricks, of which the two with the volume's shard are down. */
+/** Starts five bricks, then stops the two that hold the replicas of the volume's shard. */
 async function withoutShard(timing = {}) {
   const scene = await ClusterScene.begin({ bricks: 5, shardCount: 4, shardSpan: 1, timing });
   await scene.write(1, 1, "precious");
@@ -288,7 +288,7 @@ test("if all replicas of a shard lose the same record, status names the volumes 
   const { members } = scene.shard(shard);
   for (const brick of members) scene.kill(brick);
   for (const brick of members) flipBit(scene, "precious", brick);
-  // The second start loads a checkpoint and no longer reads the records after the hole.
+  // Restart twice: the second start loads a checkpoint and skips the damaged part of the log.
   for (const brick of members) {
     await scene.start(brick);
     await scene.run(2000);

@@ -6,7 +6,7 @@ import { Prng } from "../../brick/host/prng.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { DialGroup } from "./fault-dials.ts";
 
-/** More bricks than any run has, including those that join later. */
+/** An upper limit on the bricks of a simulation run, including those that join later. */
 const bricksMax = 64;
 
 /** Share of runs with several bricks per machine. Drawn independently of the fault settings. */
@@ -35,7 +35,7 @@ function drawMachines(prng: Prng, bricks: number): string[] {
  * simulated disk and clock.
  */
 export class Machines {
-  /** Machine names by brick. A brick past the end has its own machine and reports no name. */
+  /** Each brick's machine name. Bricks beyond this list have an unnamed machine each. */
   readonly names: string[];
   /** The last time that a brick's cluster state had fewer than two machines accepting data. */
   aloneMs = Number.NEGATIVE_INFINITY;
@@ -64,7 +64,7 @@ export class Machines {
     return [...bricks].filter((other) => this.of(other) === this.of(brick));
   }
 
-  /** The machine identity that a starting brick reads. With no other brick up, it has rebooted. */
+  /** A starting brick's machine identity. The boot id is new if no other brick there is up. */
   factsAtStart(brick: BrickNumber, running: Iterable<BrickNumber>): MachineFacts | undefined {
     const name = this.names[brick - 1];
     if (name === undefined) return undefined;
@@ -91,7 +91,7 @@ export class Machines {
     return this.aloneMs >= sinceMs || bricks.some((brick) => this.#knowAlone.has(brick));
   }
 
-  /** Describes a shard whose new entries all go to one machine, or returns null. */
+  /** Describes a shard that replicates new writes to only one machine, or returns null. */
   shardOnOne({ shards }: ClusterState): string | null {
     const at = shards.findIndex((shard) => this.count(replicasOf(shard)) < 2);
     return at < 0 ? null : `shard ${at} is on one machine: ${JSON.stringify(shards[at])}`;

@@ -37,7 +37,7 @@ test("a command that loses its leader reports that it may have been applied", as
   assert.doesNotMatch(await message(), /may have been/, "now the brick knows, and does nothing");
 });
 
-test("the error for a too short journal window uses the request's field name and unit", async () => {
+test("the error for too short a journal retention uses the request's field name and unit", async () => {
   const { cluster, operator } = await beginOperating(1, "another brick");
   const fields = { name: "disk0", windowSeconds: 60 };
   const reply = await cluster.world.complete(

@@ -1,18 +1,18 @@
 import { sectorBytes } from "../../brick/sizes.ts";
 
-/** A range that only the chain of dependent writes uses. All its sectors hold the same number. */
+/** A test range for the snapshot consistency check. Each write fills it with its number. */
 export interface Link {
   readonly volume: string;
   readonly sector: number;
   readonly sectors: number;
-  /** The link in another volume that is copied here. Null if this link is written directly. */
+  /** Index of the range in another volume that is copied to this one. Null if written directly. */
   readonly copyOf: number | null;
 }
 
 interface ChainWrite {
   readonly link: number;
   readonly startedAt: number;
-  /** The tick at which the write was first known to be applied. Infinity until then. */
+  /** The logical time at which the write was first acknowledged or read. Infinity until then. */
   knownAt: number;
 }
 
@@ -23,16 +23,16 @@ export interface Span {
 }
 
 /**
- * Records the writes to the links, in order, to check that snapshots are crash-consistent. A
- * snapshot must contain every write that was known to be applied before the snapshot was requested,
- * or before any write that it contains was sent.
+ * Records the order of writes, to check that snapshots are crash-consistent. A snapshot must
+ * contain every write that was acknowledged or read before the snapshot was requested. If it
+ * contains a write, it must also contain all that were acknowledged or read before that was sent.
  */
 export class Moments {
   readonly links: readonly Link[];
   /** The write of number n is at index n - 1. */
   readonly #writes: ChainWrite[] = [];
   readonly #nowMs: () => number;
-  /** The time of each tick. */
+  /** The simulated time of each tick of the logical clock. */
   readonly #ticksMs: number[] = [];
 
   constructor(links: readonly Link[], nowMs: () => number) {
@@ -44,7 +44,7 @@ export class Moments {
     return this.#ticksMs.push(this.#nowMs());
   }
 
-  /** The last tick at or before `ms`, or 0 if there is none. */
+  /** Converts simulated time to logical time: the last tick at or before `ms`, or 0 if none. */
   tickAt(ms: number): number {
     return 1 + this.#ticksMs.findLastIndex((atMs) => atMs <= ms);
   }
@@ -60,7 +60,7 @@ export class Moments {
     if (write !== undefined) write.knownAt = Math.min(write.knownAt, this.tick());
   }
 
-  /** Describes why a snapshot is inconsistent, or returns null. `found` has each link's number. */
+  /** Describes an inconsistency, or returns null. `found` has the write number in each range. */
   wrong(found: ReadonlyMap<number, number>, { askedAt, readyAt }: Span): string | null {
     let known = askedAt;
     for (const [link, number] of found) {
@@ -89,7 +89,7 @@ export function linkData({ sectors }: Link, number: number): Buffer {
   return data;
 }
 
-/** Returns null if the sectors hold different numbers, which means a torn write. */
+/** Reads the write number from the sectors. Null if they disagree, which means a torn write. */
 export function numberIn(data: Buffer): number | null {
   const number = data.readUIntBE(0, 6);
   for (let at = sectorBytes; at < data.length; at += sectorBytes) {

@@ -12,5 +12,5 @@ export const nextBuild: FeatureLevels = {
   commands: new Map([["setRebalance", ownLevels.newest + 1]]),
 };
 
-/** The previous build, which knows neither that message nor that command. */
+/** The build before `nextBuild`. It lacks the message and the command that `nextBuild` adds. */
 export const previousBuild: FeatureLevels = { ...nextBuild, newest: ownLevels.newest };

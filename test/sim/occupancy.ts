@@ -16,13 +16,13 @@ import { keepDoing, pause, rest, type Scene } from "./scene.ts";
  * readable data takes less than 80 % (docs/internals/space.md).
  */
 
-/** Share of runs on full bricks. Drawn independently, so that old seeds keep their other traits. */
+/** Share of runs that use nearly full bricks. Drawn separately, so old seeds keep their meaning. */
 const fullRunShare = 0.4;
-/** Small enough to fill quickly. The reserve of such a brick is 13 %. */
+/** A brick size that is quick to fill. Such a brick keeps 13 % of its space in reserve. */
 export const fullBrickBytes = 96 * MiB;
 const refusalShareMin = 0.8;
 const checkEveryMs = 500;
-/** A refusal may be based on a stale cluster state, and may arrive late. */
+/** Writes may be refused this long after space is freed, due to stale state or late replies. */
 const refusalLateMs = 30_000;
 /** The operator trims a cluster that has been above 80 % for this long. */
 const trimAfterMs = 15_000;
@@ -39,7 +39,7 @@ export function isFullRun(seed: number, dials: readonly DialGroup[]): boolean {
 }
 
 export interface OccupancyCounts {
-  /** Runs on full bricks: 0 or 1. */
+  /** 1 if this run used nearly full bricks, otherwise 0. */
   full: number;
   overfilled: number;
   trimmed: number;
@@ -52,10 +52,10 @@ export class Occupancy {
   readonly #refusals: () => number;
   readonly #ballast: Ballast;
   readonly #prng: Prng;
-  /** The number of blocks at the start of the ballast that hold data. */
+  /** The number of blocks written so far, from the start of the filler volume. */
   #filledCount = 0;
   #usualShare = 0;
-  /** The bytes that each shard's records name, as last seen. */
+  /** The bytes of data that each shard's map references, as last measured. */
   readonly #namedBytes = new Map<number, number>();
   #mayRefuseUntilMs = 0;
   #refusalsSeen = 0;
@@ -67,7 +67,7 @@ export class Occupancy {
     this.#prng = new Prng(scene.cluster.options.seed + 0.5625 * 2 ** 32);
   }
 
-  /** In a run on full bricks, fills them and overwrites part of the data before any fault. */
+  /** If this run uses full bricks, fills them and overwrites some data before faults begin. */
   async prepare(): Promise<void> {
     const { cluster } = this.#scene;
     this.#watch();
@@ -77,7 +77,7 @@ export class Occupancy {
     const size = { name: ballastName, sizeBytes: ballastBytes, shrink: false };
     await cluster.submit({ type: "resizeVolume", ...size });
     await cluster.world.runFor(1000);
-    // The other initiators' data comes on top of this share.
+    // Fill 68 to 75 % of the capacity. The other initiators' data adds to that.
     this.#usualShare = 0.68 + 0.07 * this.#prng.unit();
     await cluster.world.complete(this.#fillTo(this.#usualShare), limitMs);
     const age = async () => {
@@ -127,12 +127,12 @@ export class Occupancy {
       await rest(scene, trimAfterMs);
       await this.#trimTo(this.#usualShare);
     }
-    // A loss or a drain may still be under way.
+    // Wait first: the loss or drain of a brick may still be reducing the capacity.
     await pause(scene, trimAfterMs);
     await this.#trimTo(this.#usualShare);
   }
 
-  /** Returns false if a write was refused for lack of space. */
+  /** Fills this share of the capacity. Returns false if a write was refused for lack of space. */
   async #fillTo(share: number, goesOn = () => true): Promise<boolean> {
     const end = this.#blocksFor(share);
     while (this.#filledCount < end && goesOn()) {
@@ -158,7 +158,7 @@ export class Occupancy {
     }
   }
 
-  /** The number of ballast blocks that fill `share` of the bricks that are not draining. */
+  /** How many blocks of the filler volume take up `share` of the non-draining bricks' capacity. */
   #blocksFor(share: number): number {
     const { bricks, options } = this.#scene.cluster;
     const state = this.#scene.cluster.anyNode()?.control.state();
@@ -194,8 +194,8 @@ export class Occupancy {
   }
 
   /**
-   * Readable data as a share of the writable bricks' capacity, or 0 while no brick is full. One
-   * full file system removes only its own brick's capacity.
+   * Live data as a share of the writable bricks' capacity, or 0 while no brick is full. A brick
+   * whose file system is full is left out of the capacity.
    */
   #readableShare(state: ClusterState): number {
     const bricks = Object.values(state.bricks).filter(isLasting);

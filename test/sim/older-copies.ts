@@ -9,7 +9,7 @@ import { pause, rest, type Scene, sitOutCalm } from "./scene.ts";
 import type { SimCluster } from "./sim-cluster.ts";
 
 const pollEveryMs = 250;
-/** Clones run on machines whose numbers no brick has. */
+/** The number of the machine that runs a cloned disk. No brick has this number. */
 const cloneMachine = 1000;
 
 /** A snapshot of a brick's disk, taken while the brick runs. */
@@ -24,7 +24,7 @@ export function copyDisk(cluster: SimCluster, brick: BrickNumber): DiskCopy {
   return { brick, progress, putOn: cluster.world.machine(brick).disk.image() };
 }
 
-/** Whether every other brick knows of a later state than the copy, even after a power cut. */
+/** Whether all peers have saved proof that this disk copy is older than the brick's real disk. */
 export function isKnownToBeOld(cluster: SimCluster, { brick, progress }: DiskCopy): boolean {
   return cluster.bricks
     .filter((peer) => peer !== brick)
@@ -92,7 +92,7 @@ export class OlderCopies {
     }
   }
 
-  /** The clone may be admitted only if other faults hide the original from it. */
+  /** Starts a clone of a running brick. It must be refused, unless faults hide the original. */
   async #clone(copy: DiskCopy): Promise<void> {
     const { cluster } = this.#scene;
     const { world } = cluster;

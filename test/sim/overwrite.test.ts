@@ -7,9 +7,9 @@ import { volumeName } from "./sim-cluster.ts";
 import { SpaceScene } from "./testing/space-scene.ts";
 
 /**
- * Data that fits is never refused, however long a nearly full cluster is overwritten. These bricks
- * are so small that their reserve is 16 %: at 76 % full they have less space left than real bricks
- * at 85 %.
+ * Writes are never refused while the data fits, however long a nearly full cluster is overwritten.
+ * These small bricks keep 16 % in reserve, so at 76 % full they have less free space than real
+ * bricks at 85 %.
  */
 
 const commandMsMax = 5000;
@@ -72,7 +72,7 @@ test("a nearly full cluster accepts overwrites after a rollback's snapshots are 
   await space.check();
 });
 
-test("overwrites stay fast while repeated copies release chunks that remain in use", async () => {
+test("overwrites stay fast while copy offload keeps dropping references to live chunks", async () => {
   const space = await SpaceScene.begin();
   const { cluster } = space.scene;
   const uuid = "e1".repeat(16);
@@ -110,7 +110,7 @@ test("rewriting identical data is not counted as garbage", async () => {
   assert.equal(releasedBytes(), 2 * grainBytes);
 });
 
-test("with ample space, dead bytes in chunks count as reclaimable but are not split off", async () => {
+test("with ample space, partly overwritten chunks count as reclaimable but are not split", async () => {
   const never = { chunksMin: 1000, wasteSectorsMin: 1000 };
   const space = await SpaceScene.begin({ defragOptions: never });
   await space.fill(space.blocksFor(0.25));
@@ -132,7 +132,7 @@ test("with ample space, dead bytes in chunks count as reclaimable but are not sp
   );
 });
 
-test("chunks shared with a copy are not split, since that would use more space", async () => {
+test("partly overwritten chunks that a copy shares are not split, as that would cost space", async () => {
   const space = await SpaceScene.begin();
   const { cluster } = space.scene;
   await space.fill(space.blocksFor(0.68));

@@ -2,7 +2,7 @@ import type { Prng } from "../../brick/host/prng.ts";
 import { grainBytes, KiB } from "../../brick/sizes.ts";
 import type { Volume } from "../../brick/volume/volume.ts";
 
-/** Number of contents that are written repeatedly, so that new writes reuse garbage chunks. */
+/** The number of distinct data patterns. They repeat, so new writes reuse garbage chunks. */
 const contentsCount = 48;
 const pieceBytes = [4 * KiB, grainBytes] as const;
 /** The first grain that this client uses, past those of the other clients. */
@@ -52,12 +52,12 @@ export class PaletteClient {
     cell.busy = true;
     const isRead = this.#prng.chance(0.3);
     const violation = isRead ? await this.#read(volume, cell) : await this.#write(volume, cell);
-    // A cell whose write never completes stays busy and is read only at the end of the run.
+    // If the write never completes, its grain stays busy and is read only at the end of the run.
     cell.busy = false;
     return violation;
   }
 
-  /** Reads of every cell, which must all succeed once the faults have ended. */
+  /** Returns one read for each grain. All must succeed once the faults have ended. */
   reads(volume: () => Volume): (() => Promise<string | null>)[] {
     return this.#cells.map((cell) => () => this.#read(volume(), cell, true));
   }

@@ -39,7 +39,7 @@ export class Partitions {
   /** Called when the network has healed. */
   readonly #onHealed: () => void;
   #over = false;
-  /** The groups of the partition being drawn, each keyed by the brick that represents it. */
+  /** The groups of bricks that the next partition keeps together, keyed by one brick of each. */
   #sides = new Map<BrickNumber, readonly BrickNumber[]>();
 
   constructor(cluster: SimCluster, prng: Prng, msMax: number, onHealed: () => void) {
@@ -55,7 +55,7 @@ export class Partitions {
     if (this.#cluster.world.network.isParted()) this.#heal();
   }
 
-  /** Starts a random partition other than a bridge. */
+  /** Starts a network partition of any kind except `bridge`. */
   part(): void {
     const shape = this.#prng.unit();
     const bricks = this.#drawSides();

@@ -222,7 +222,7 @@ test("a snapshot read retries a missing chunk before it reports the data as lost
   await assert.rejects(cluster.world.complete(reader.read([grain])), { code: "lost", message });
 });
 
-test("reads of a snapshot are not confirmed if it was deleted meanwhile", async () => {
+test("a snapshot read fails its final check if the snapshot was deleted meanwhile", async () => {
   const cluster = await create(3);
   const { world } = cluster;
   const [taken] = await takeRounds(cluster, new Prng(3));

@@ -4,7 +4,7 @@ import { widenedVolumes } from "../../brick/cluster/cluster-state.ts";
 import { volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
-/** For every mapped chunk, the number of bricks that the map names and that have it. */
+/** For each mapped chunk, counts the bricks that are listed in the map and really store it. */
 function copiesOf(scene: RepairScene): number[] {
   const { nodes } = scene.cluster;
   return [...scene.extents()].map(
@@ -20,7 +20,7 @@ test("raising a volume to three copies completes although the copying brick cras
   await scene.fill(1, 200);
   const { cluster } = scene;
   const { world } = cluster;
-  // Another volume has three copies already, so the shards keep their replicas.
+  // Create another three-copy volume first, so that the change needs no new map replicas.
   await cluster.submit({
     type: "createVolume",
     name: "disk1",
@@ -49,7 +49,7 @@ test("raising a volume to three copies completes although the copying brick cras
   await scene.readBack(5);
 });
 
-test("lowering a volume's copies frees the surplus promptly, and never more than that", async () => {
+test("lowering a volume's copy count promptly frees the surplus copies, and only those", async () => {
   const scene = new RepairScene(92, { bricks: 4, copies: 3 });
   await scene.begin();
   const { cluster } = scene;

@@ -43,7 +43,7 @@ async function writeLatencies(
       await new Promise<void>((resolve) => world.after(prng.unit() * 4, resolve));
     }
   };
-  // The scene never writes the last grain of each range of 80, so the writers use those.
+  // The test data leaves every 80th grain unwritten, so the writers use those grains.
   const writers = Array.from({ length: 8 }, (_, at) => writer((at * 80 + 79) * grainBytes));
   await world.complete(Promise.all(writers), 600_000);
   return tookMs;
@@ -167,7 +167,7 @@ test("chunks with one copy left are copied before those with two", async () => {
     }
     return true;
   };
-  // Both commands at once, as a leader sends them when two bricks are lost.
+  // Declare both bricks failed at once, as the Raft leader does when two bricks are lost.
   const { control } = cluster.anyNode()!;
   const given = lost.map((number) => control.submit({ type: "brickFailed", number }));
   await cluster.world.complete(Promise.all(given));
@@ -178,7 +178,7 @@ test("chunks with one copy left are copied before those with two", async () => {
     const lastWithOne = order.lastIndexOf(1);
     if (firstWithTwo < 0 || lastWithOne < 0) continue;
     both += 1;
-    // The cluster state briefly listed only one of the lost bricks.
+    // Allow a few copies out of order: for a moment, only one of the bricks was known as lost.
     assert.ok(
       firstWithTwo > lastWithOne ||
         order.slice(firstWithTwo).filter((n) => n === 1).length <= copiesInFlightMax,
@@ -203,7 +203,7 @@ test("repair resumes without starting over when a primary or the leader crashes"
   }
   await lose(scene, dead);
   await cluster.world.runUntil(() => cluster.copiedBytes > missingBytes / 8, 120_000);
-  // First the brick that leads most shards and so makes most copies, then the Raft leader.
+  // Crash the primary of most shards, which makes most copies, and then the Raft leader.
   const leads = (brick: BrickNumber) =>
     scene.state.shards.filter(({ primary }) => primary === brick).length;
   const busiest = [...cluster.nodes.keys()].sort((a, b) => leads(b) - leads(a))[0]!;

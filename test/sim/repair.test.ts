@@ -81,7 +81,7 @@ test("a drained brick can be removed and stopped without losing data", async () 
   await scene.readBack([...cluster.nodes.keys()][0]!);
 });
 
-test("a drain moves a volume's attachment even if no I/O has used it on that brick", async () => {
+test("a drain moves an idle volume's attachment off the brick too", async () => {
   const scene = new RepairScene(7);
   await scene.begin();
   const { cluster } = scene;
@@ -94,7 +94,7 @@ test("a drain moves a volume's attachment even if no I/O has used it on that bri
   await cluster.world.runUntil(() => cluster.volumeHolder(volumeName) !== leaving, 60_000);
 });
 
-test("a brick is drained only once another one has space for its copies", async () => {
+test("a drain waits until another brick is available to take the copies", async () => {
   const scene = new RepairScene(4, { bricks: 3, copies: 3 });
   await scene.begin();
   const { cluster } = scene;
@@ -141,7 +141,7 @@ test("chunks written to a draining brick after its shard was scanned are moved t
     () => scene.isEmptied() && scene.isInOrder() && scene.hasLeftViews(leaving),
     300_000,
   );
-  // Name the draining brick as a holder, as a gateway with a stale cluster state would.
+  // Record a copy on the draining brick in the map, as a gateway with stale state would.
   const late = [...scene.extents()].find(({ key }) => held.has(key.toString("hex")))!;
   const { branch, generation, grain, key, replica } = late;
   const { shard, view } = replica;

@@ -30,7 +30,7 @@ async function begin() {
   return { ...scene, name, write, read, state };
 }
 
-test("a repeated clone returns the first clone, unless it asks for another one", async () => {
+test("a repeated clone request returns the same clone, unless its parameters differ", async () => {
   const { operator, order, refusal, name } = await begin();
   const request = { name, snapshot: "first", as: "copy", uuid: operator.id() };
   const first = await order(clone, request);
@@ -42,7 +42,7 @@ test("a repeated clone returns the first clone, unless it asks for another one",
   assert.equal((await order(clone, request)).volume.wwn, first.volume.wwn);
 });
 
-test("a volume shows whether it is read-only, and its source while that exists", async () => {
+test("a volume shows whether it is read-only, and which snapshot it was cloned from", async () => {
   const { order, name } = await begin();
   const show = async (volume: string) => {
     const { readOnly, source } = await order("GET /v1/volumes/{name}", { name: volume });
@@ -60,7 +60,7 @@ test("a volume shows whether it is read-only, and its source while that exists",
   assert.deepEqual(await show("copy"), [false, { volume: name }]);
 });
 
-test("a repeated rollback keeps what was written after the first one", async () => {
+test("repeating a rollback request does not undo the writes made since the rollback", async () => {
   const { operator, order, name, write, read, state } = await begin();
   const request = { name, snapshot: "first", id: operator.id() };
   const { undo } = await order(rollback, request);
@@ -83,7 +83,7 @@ test("a rollback is refused if its id was used for another target or a snapshot"
   assert.equal(await read(), 1);
 });
 
-test("a repeated backup starts no second run, while the first runs or after it", async () => {
+test("repeating a backup request starts no second backup, during or after the first", async () => {
   const { world, operator, store, order, refusal, name, state } = await begin();
   const repository = await world.complete(operator.repository());
   const request = { volumes: [name], repository, id: operator.id() };
@@ -101,7 +101,7 @@ test("a repeated backup starts no second run, while the first runs or after it",
   assert.match(await refusal("POST /v1/backups", elsewhere), /^exists: /);
 });
 
-test("a repeated restore returns the first volume, unless it names another backup", async () => {
+test("a repeated restore request returns the same volume, unless the backup differs", async () => {
   const { world, operator, store, order, refusal, state } = await begin();
   const backup = await world.complete(operator.backup());
   const other = await world.complete(operator.backup());
@@ -117,7 +117,7 @@ test("a repeated restore returns the first volume, unless it names another backu
   assert.equal((await order(restore, request)).wwn, wwn);
 });
 
-test("a repeated repository create gets the recovery file until the key is confirmed", async () => {
+test("repeating repository create returns the recovery file until the key is confirmed", async () => {
   const { operator, order, refusal } = await beginOperating(1, "another brick");
   const create = "POST /v1/repositories";
   const request = { ...operator.newRepository(), secretAccessKey: "mine", id: operator.id() };

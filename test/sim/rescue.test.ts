@@ -7,7 +7,7 @@ import { RescueScene } from "./testing/rescue-scene.ts";
 
 for (const bricks of [2, 3]) {
   for (const seed of [1, 2]) {
-    test(`one disk of ${bricks} has every acknowledged sector, seed ${seed}`, async () => {
+    test(`a rescue from one disk of ${bricks} finds every acknowledged sector, seed ${seed}`, async () => {
       const scene = new RescueScene(seed, { bricks, copies: bricks });
       await scene.begin();
       await scene.pass(1_500);
@@ -38,7 +38,7 @@ for (const seed of [1, 2]) {
     scene.check();
   });
 
-  test(`a stand-in replica's disk has all writes since it joined, seed ${seed}`, async () => {
+  test(`a temporary replica's disk has all writes since it joined, seed ${seed}`, async () => {
     const scene = new RescueScene(seed, { bricks: 4, copies: 3 });
     await scene.begin();
     await scene.pass(800);

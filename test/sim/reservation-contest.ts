@@ -15,7 +15,7 @@ import { choosePortal, type Place, patiently, pause, type Scene } from "./scene.
 const reservation = reservationType.writeExclusiveRegistrantsOnly;
 const contestedSectors = 24;
 const noKey = "0".repeat(16);
-/** A change with unknown outcome may take effect within this time. */
+/** A reservation command whose outcome is unknown may still take effect within this time. */
 const unsureMs = 30_000;
 
 interface Contender {
@@ -23,10 +23,10 @@ interface Contender {
   readonly key: string;
   /** Counts this initiator's attempts to take the volume. Each may preempt the other one. */
   challenges: number;
-  /** True while its latest attempt is in flight. */
+  /** True while this initiator's latest attempt to take the volume is in flight. */
   challenging: boolean;
   unsureUntilMs: number;
-  /** The number of the preempt that certainly fenced it. Null while it may be registered. */
+  /** Sequence number of the PREEMPT that fenced this initiator. Null if it may be registered. */
   fenced: number | null;
 }
 
@@ -42,9 +42,9 @@ export class ReservationContest {
   readonly #volumeName: string;
   readonly #firstSector: number;
   readonly #contenders: readonly [Contender, Contender];
-  /** True once the volume has been reserved. From then on one of the two always holds it. */
+  /** True once the volume has been reserved. From then on, one initiator always holds it. */
   #reserved = false;
-  /** The author of each write, by tag. */
+  /** The number of the initiator that sent each write, indexed by the write's tag. */
   readonly #authors: number[] = [-1];
   #fences = 0;
 

@@ -65,9 +65,9 @@ export class Resets {
   }
 
   /**
-   * Plans to delay the writes between their portal and the gateway, too briefly for any brick to be
-   * declared down, while the reset comes through a third brick. Returns null unless there are at
-   * least three bricks and all are running.
+   * Plans to hold back writes on the link from their portal to the gateway, while the reset goes
+   * through a third brick. The delay is too short for any brick to be declared down. Returns null
+   * if there are fewer than three bricks or one is down.
    */
   #planHang(prng: Prng): Hang | null {
     const { cluster } = this.#scene;

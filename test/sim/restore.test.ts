@@ -17,7 +17,7 @@ import { backupRecord, TestBackup } from "./testing/test-backup.ts";
 const name = "restored";
 const volumeBytes = 128 * MiB;
 const slowMs = 100;
-/** Commands time out after 20 s. */
+/** The longest that a command may take: END's command timeout of 20 s, plus a margin. */
 const commandMsMax = 25_000;
 
 class RestoreScene {
@@ -93,7 +93,7 @@ test("grains that hosts read are restored first, and fetched only once", async (
   assert.equal(backup.timesAsked(1150), 1);
 });
 
-test("writes and unmaps during a restore need no backup and are not overwritten by it", async () => {
+test("hosts can write and unmap while the backup is down, and the restore preserves that", async () => {
   const scene = new RestoreScene(2);
   const { backup, cluster } = scene;
   backup.isAway = true;
@@ -169,7 +169,7 @@ test("a rescue reports unrestored data as missing, not as zeros", async () => {
 
 for (const encrypt of [false, true]) {
   const what = encrypt ? "an encrypted volume" : "a volume";
-  test(`${what} under restore can be copied from, but not yet cloned`, async () => {
+  test(`${what} being restored can be the source of a copy, but not yet of a clone`, async () => {
     const scene = new RestoreScene(4);
     const { backup, cluster } = scene;
     backup.grainMs = slowMs;
@@ -219,7 +219,7 @@ for (const seed of [1, 2]) {
     await scene.begin();
     const violations: string[] = [];
     const endMs = world.clock.nowMs + runMs;
-    // Bring the backup back, so that the last commands can complete.
+    // Make the backup reachable again, so that the last commands can complete.
     world.after(runMs + 10_000, () => {
       backup.isAway = false;
     });

@@ -33,7 +33,7 @@ class UpgradeScene {
       copies: 2,
       gcEveryMs: 500,
       levelsOf: (brick) => this.buildOf(brick),
-      // Defragmentation runs constantly. Only the next level notifies gateways of it.
+      // Defragment constantly: its notice to gateways is a message that only the new build knows.
       defragOptions: { chunksMin: 2, wasteSectorsMin: 8, idleMs: 0, walkEveryMs: 200 },
     });
     const { world } = this.cluster;
@@ -109,7 +109,7 @@ class UpgradeScene {
     this.#builds.set(brick, build);
   }
 
-  /** Checks that the last acknowledged data is there. */
+  /** Stops the writes and checks that all acknowledged data can be read back. */
   async check(): Promise<void> {
     this.#working = false;
     const { world } = this.cluster;

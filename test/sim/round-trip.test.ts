@@ -48,7 +48,7 @@ test("a time with milliseconds is read exactly, by the command line and by the A
   });
 });
 
-test("a past time given in whole seconds extends to the end of that second", () => {
+test("a point in time given in whole seconds includes all of that second", () => {
   holds(wallMs, (ms) => {
     const firstMs = ms - (ms % 1000);
     assert.equal(pastTimeSchema.parse(timeText(ms)), firstMs + 999);
@@ -134,7 +134,7 @@ test("every command that a message or a document recommends exists, with its opt
   assert.ok(named.length > 100);
   const wrong = named.flatMap(({ path, words }) => {
     const fault = faultIn(endisk, words.replaceAll(/[[\]]/g, "").split(/\s+/));
-    // `endisk ready` is a line of output, and `endisk chap` is a key derivation context.
+    // These are not commands: `endisk ready` is output, `endisk chap` a key derivation label.
     return fault === null || /^(?:ready|chap)\b/.test(words)
       ? []
       : [`${path}: endisk ${words}: ${fault}`];

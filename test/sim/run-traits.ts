@@ -20,7 +20,7 @@ export const defragOptions = {
   wasteSectorsMin: 8,
   idleMs: 0,
   walkEveryMs: 300,
-  // A few grains a second, so that other background work is not starved.
+  // Limit defragmentation to a few grains a second, so that other work is not starved.
   bytesPerSecond: 256 * KiB,
   busyBytesPerSecond: 256 * KiB,
 };

@@ -14,11 +14,11 @@ export interface Scene {
   /** True while no new fault may start. */
   calm(): boolean;
   violation(what: string): void;
-  /** Counts a fault by its code. */
+  /** Counts a failed command under its error code. */
   fault(fault: VolumeFault): void;
 }
 
-/** A running portal and its volume. */
+/** A running brick chosen as the portal, and the volume as seen through it. */
 export interface Place {
   readonly brick: BrickNumber;
   readonly volume: Volume;
@@ -39,7 +39,7 @@ export function pause({ cluster }: Pick<Scene, "cluster">, ms: number): Promise<
 
 const restMs = 1_000;
 
-/** Waits, but no longer than the run lasts. */
+/** Sleeps for `ms`, or until the workload ends if that is sooner. */
 export async function rest(scene: Scene, ms: number): Promise<void> {
   for (let left = ms; left > 0 && scene.working(); left -= restMs) {
     await pause(scene, Math.min(left, restMs));

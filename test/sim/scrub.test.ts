@@ -13,7 +13,7 @@ test("a brick that crashes every day and takes no writes still completes its scr
   const { cluster } = scene;
   const last = Buffer.alloc(64 * KiB, "the end of the log ");
   await scene.writeAt(64 * KiB, last);
-  // A start reads the log only from the last checkpoint on.
+  // Checkpoint, so that only the scrub can find the damage, not log replay at start-up.
   await scene.checkpoint(1);
   const disk = scene.disk(1);
   const targets = disk.paths().flatMap((path) => {

@@ -5,7 +5,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { ClusterScene } from "./rules/testing/cluster-scene.ts";
 import { volumeName } from "./sim-cluster.ts";
 
-/** Volumes whose shards follow their gateways (control/planning/shard-gateways.ts). */
+/** Tests that a volume's shards move to its gateway (control/planning/shard-gateways.ts). */
 
 const runGrains = 1024;
 const transferMs = 60_000;
@@ -53,7 +53,7 @@ test("a new volume's shards move to its gateway, and small writes stay on two br
   for (let run = 0; run < 4; run += 1) {
     assert.deepEqual(scene.copiesOf(run * runGrains).sort(), [...kept].sort());
   }
-  // Every shard of the volume is used, and no other.
+  // The volume's data is in exactly its own two shards.
   assert.equal(shardsOf(scene).length, 2);
 });
 
@@ -62,7 +62,7 @@ test("a gateway's reboot moves no map records and copies no chunks", async () =>
   await scene.read(2, 0);
   await scene.until(() => isLedBy(scene, 2));
   await writeAll(scene, 2, "before");
-  // The planner learns periodically which shards hold data.
+  // Wait for the periodic report that tells the planner which shards hold data.
   await scene.run(1000);
   const kept = keepers(scene);
   const heir = scene.otherThan(...kept);

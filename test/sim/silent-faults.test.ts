@@ -74,7 +74,7 @@ test("messages sent into a dead connection are lost; the other direction still w
   assert.ok(between.has("2>1"));
 });
 
-test("a soak record is read back as it was written", () => {
+test("the totals of a soak run are saved to a file and read back unchanged", () => {
   const folder = mkdtempSync(join(tmpdir(), "endisk-soak-"));
   try {
     const path = join(folder, "record.json");

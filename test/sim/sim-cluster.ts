@@ -37,7 +37,7 @@ export interface SimClusterOptions {
   readonly timing?: Partial<MembershipTiming>;
   readonly healOptions?: Partial<HealOptions>;
   readonly copyRates?: Partial<CopyRates>;
-  /** The feature levels that a brick's build knows. */
+  /** The range of feature levels that each brick's software supports. */
   readonly levelsOf?: (brick: BrickNumber) => FeatureLevels;
   readonly defragOptions?: Partial<DefragOptions>;
   /** The volume is encrypted. */
@@ -84,9 +84,9 @@ export class SimCluster {
   #copiedBefore = 0;
   /** Chunk bytes fetched for pinned copies during earlier boots of the bricks. */
   #fetchedBefore = 0;
-  /** Whether fewer machines than copies were ever up, or had free space, in the cluster state. */
+  /** True if too few machines were ever up, or had free space, to hold all copies apart. */
   everShort = false;
-  /** The state version at which `create` finished. */
+  /** The version of the cluster state when `create` finished. */
   #versionMade = Number.POSITIVE_INFINITY;
   readonly #numbers: BrickNumber[] = [];
   #moves = 0;
@@ -126,15 +126,15 @@ export class SimCluster {
     return bytes;
   }
 
-  /** Called for every state that a brick learns, since a brick acts on its own view of it. */
+  /** Called whenever a brick learns a new cluster state. Bricks may act on different versions. */
   #noteMembership(brick: BrickNumber, state: ClusterState): void {
-    // A starting brick replays the log from when the cluster had one brick.
+    // Ignore states from the cluster's creation, which a starting brick replays from Raft.
     if (state.version < this.#versionMade) return;
     const up = Object.values(state.bricks).flatMap((record) =>
       isReachable(record) ? record.number : [],
     );
     const { copies } = this.options;
-    // While a whole machine is full, the others hold several copies, which move away later.
+    // While a machine is full, copies share the other machines and must be moved later.
     const open = up.filter((number) => !state.bricks[number]!.full);
     const isCrowded = open.length >= copies && this.machines.count(open) < copies;
     if (this.machines.count(up) < copies || isCrowded) this.everShort = true;
@@ -193,7 +193,7 @@ export class SimCluster {
     return made.domain;
   }
 
-  /** Each start draws its own random numbers, so that no draw affects another brick's. */
+  /** Key material for one boot of a brick. Its generator is independent of all others. */
   #keysOf(brick: BrickNumber, boot: number) {
     const prng = new Prng(this.options.seed + brick * 65_536 + boot);
     const random = (bytes: number) => prng.fill(Buffer.alloc(bytes));
@@ -289,7 +289,7 @@ export class SimCluster {
 
   #timing() {
     const { gcEveryMs } = this.options;
-    // Runs last only minutes, so shorten the delay until stand-ins get a full map transfer.
+    // Runs last only minutes, so shorten the delay before a down brick's map is rebuilt.
     const timing = { transferAfterMs: 60_000, ...this.options.timing };
     if (gcEveryMs === undefined) return { timing };
     return {
@@ -373,7 +373,7 @@ export class SimCluster {
     this.world.machine(brick).crash();
   }
 
-  /** The brick that knows the newest state. */
+  /** The running brick with the newest cluster state. */
   anyNode(): BrickNode | undefined {
     let newest: BrickNode | undefined;
     for (const node of this.nodes.values()) {
@@ -425,7 +425,7 @@ export class SimCluster {
     throw new Error(`${command.type}: no leader answers`);
   }
 
-  /** Whether every brick is up and every shard has all its replicas, complete. */
+  /** Whether every brick is up and every shard is fully replicated. */
   isWhole(): boolean {
     return this.notWhole() === null;
   }
@@ -434,7 +434,7 @@ export class SimCluster {
   notWhole(): string | null {
     const state = this.anyNode()?.control.state();
     if (state === undefined) return "no brick runs";
-    // Restarted bricks first know only their last snapshot.
+    // A restarted brick has only its last Raft snapshot until it catches up.
     if (state.version < this.#versionSeen) return "the newest state is not known yet";
     const stopped = this.bricks.filter((brick) => !this.nodes.has(brick));
     if (stopped.length > 0) return `bricks ${stopped} do not run`;

@@ -52,7 +52,7 @@ export interface SimulationOptions {
    * the end the volumes are deleted and their space must be freed.
    */
   readonly gcEveryMs?: number;
-  /** Interval of damage to stored data. By default it is drawn from the seed. */
+  /** Interval between injected corruptions of stored data. By default it is drawn from the seed. */
   readonly damageEveryMs?: number;
   /**
    * Fault groups that may be drawn besides crashes, partitions and freezes. A seed reproduces a run
@@ -98,10 +98,10 @@ export interface SimulationReport {
 const workingSetSectors = 48 * sectorsPerGrain;
 /** Large enough to span two shards. */
 const volumeBytes = 128 * MiB;
-/** The volume of the reservation contest. */
+/** The volume on which two initiators compete for a persistent reservation. */
 const contestedName = "disk1";
 const contestedUuid = "fedcba9876543210".repeat(2);
-/** The first sectors of the areas that the special initiators use. */
+/** Each specialized workload has its own range of sectors. These are their first sectors. */
 const counterFirst = 8192;
 const contestedFirstSector = 0;
 const resetFirst = 1024;
@@ -190,7 +190,7 @@ class Run {
     const watched = options.gcEveryMs !== undefined;
     const isHarmed = (brick: BrickNumber) => this.#isHarmed(brick);
     this.#gc = watched ? new GcWatch(this.#cluster, this.#prng.fork(), violated, isHarmed) : null;
-    // A generator of its own, so that newer dials do not change old seeds.
+    // A separate generator, so that newer fault settings do not change what old seeds do.
     this.#morePrng = new Prng(seed + 0.25 * 2 ** 32);
     const drawn = {
       ...drawCrashDials(this.#prng, bricks),
@@ -424,7 +424,7 @@ class Run {
     world.after(prng.unit() * this.#options.pauseMsMax, () => {
       if (!this.#working || this.#violation !== null) return;
       const running = [...nodes.keys()];
-      // Usually one portal, as an initiator does; sometimes another one.
+      // Usually use the same portal, as an initiator does, and sometimes a random one.
       const brick = running.length === 0 ? 0 : prng.chance(0.8) ? running[0]! : prng.pick(running);
       const volume = this.#cluster.volumeAt(brick);
       if (volume === undefined) {
@@ -515,7 +515,7 @@ class Run {
   #checkCopied(): string | null {
     const { copiedBytes, everShort } = this.#cluster;
     const { lost, drained, joined } = this.#turnover.counts;
-    // Full bricks rebalance to a new brick immediately.
+    // Skip the check: full bricks rightly copy chunks to a newly joined brick.
     if (joined > 0 && this.#occupancy.counts.full > 0) return null;
     if (lost + drained + this.#olderCopies.counts.setBacks + damageCount(this.#disks.counts) > 0)
       return null;

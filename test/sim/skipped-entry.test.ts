@@ -21,7 +21,7 @@ const unchecked: readonly Command[] = [
   { type: "drainBrick", number: 0, drain: true },
 ];
 
-/** Runs only Raft on every brick, and commits these entries. */
+/** Commits the invalid commands by running bare Raft on every brick, without validation. */
 async function commitUnchecked({ world, bricks }: SimCluster): Promise<void> {
   const nodes: RaftNode[] = [];
   for (const self of bricks) {

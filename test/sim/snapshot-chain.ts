@@ -11,7 +11,7 @@ import { apiAt } from "./testing/sim-api.ts";
 
 interface Taken extends Span {
   readonly name: string;
-  /** The number in each link when the snapshot was first read. */
+  /** The write number found in each test range when the snapshot was first read. */
   held: ReadonlyMap<number, number> | null;
 }
 
@@ -38,7 +38,7 @@ const triesMax = 40;
 /** An unanswered write may still be applied for as long as the network delays messages. */
 const unsureMs = 120_000;
 const journal = { windowSeconds: 3600, everySeconds: 1 };
-/** How far back in time a journal clone may go. */
+/** The maximum age of a recovery point that the test clones. */
 const travelMsMax = 60_000;
 
 /**
@@ -61,7 +61,7 @@ export class SnapshotChain {
   readonly #scene: Scene;
   readonly #writeOrder: Moments;
   readonly #volumes: readonly string[];
-  /** By link: the time until which a write to it is, or may still be, in flight. */
+  /** For each test range, the time until which a write to it may still be in flight. */
   readonly #busy = new Map<number, number>();
   readonly #taken: Taken[] = [];
   #named = 0;
@@ -83,7 +83,7 @@ export class SnapshotChain {
     this.#writeOrder = new Moments(linksOf(volumes, firstSector, volumeBytes), () => this.#nowMs);
   }
 
-  /** Writes the next number. Some writes follow a read, to model a causal dependency on it. */
+  /** Writes the next sequence number, sometimes after a read on which it then depends. */
   async write(prng: Prng): Promise<void> {
     if (prng.chance(0.3)) await this.#read(prng);
     const at = prng.between(0, this.#writeOrder.links.length - 1);
@@ -122,7 +122,7 @@ export class SnapshotChain {
     return ok;
   }
 
-  /** Reads a link. The number found counts as applied, even if its write is unanswered. */
+  /** Reads a test range. The write that it finds is then known as applied, even if unanswered. */
   async #read(prng: Prng): Promise<void> {
     const { volume, sector } = prng.pick(this.#writeOrder.links);
     const place = choosePortal(this.#scene, prng, volume);
@@ -165,7 +165,7 @@ export class SnapshotChain {
     return reply?.ok === true;
   }
 
-  /** Reads the snapshot through clones, which are then changed. */
+  /** Checks the snapshot by cloning it, reading the clones, and then writing to them. */
   async #check(prng: Prng, taken: Taken): Promise<void> {
     const found = new Map<number, number>();
     for (const volume of this.#volumes) {
@@ -197,7 +197,7 @@ export class SnapshotChain {
     this.#compare(`snapshot ${taken.name}, read without a clone,`, read, found);
   }
 
-  /** The numbers of all links in a snapshot, read at a brick that need not serve the volumes. */
+  /** Reads the snapshot's test ranges as a backup does, at any brick and without a clone. */
   async #readForBackup(name: string): Promise<Map<number, number> | null> {
     const node = this.#scene.cluster.anyNode();
     const state = node?.control.state();
@@ -305,7 +305,7 @@ export class SnapshotChain {
     this.#scene.violation(`${what} was to hold ${texts[0]}, and holds ${texts[1]}`);
   }
 
-  /** Reads the number in each of the source's links from the clone. */
+  /** Reads the write number in each test range from a clone of the volume `source`. */
   async #readAll(prng: Prng, clone: string, source: string): Promise<Map<number, number> | null> {
     const numbers = new Map<number, number>();
     for (const [at, { volume, sector, sectors }] of this.#writeOrder.links.entries()) {
@@ -357,7 +357,7 @@ export class SnapshotChain {
   }
 }
 
-/** The grains that a link covers: one, or two adjacent ones. */
+/** The grains that a test range covers: one, or two adjacent ones. */
 function grainsOf({ sector, sectors }: Link): number[] {
   const [first, last] = [sector, sector + sectors - 1].map((at) =>
     Math.floor(at / sectorsPerGrain),
@@ -371,8 +371,9 @@ function nullIfUnreadable(error: unknown): null {
 }
 
 /**
- * Lays out the links: three sectors in every 64 MiB of each volume, one copy target per volume
- * whose source is in the next volume, and in the last volume one range across a shard boundary.
+ * Lays out the test ranges: three sectors in every 64 MiB of each volume, one copy target per
+ * volume whose source is in the next volume, and in the last volume one range across a shard
+ * boundary.
  */
 function linksOf(volumes: readonly string[], firstSector: number, volumeBytes: number): Link[] {
   const runSectors = runBytes / sectorBytes;

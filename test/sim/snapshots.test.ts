@@ -14,7 +14,7 @@ const runMs = 10_000;
 const lateMsMax = 40;
 /** The journal stores times in whole seconds. */
 const clockSlackMs = 2_000;
-/** Hosts wait no longer than this for a volume that was rolled back. */
+/** After a rollback, the volume must serve I/O again within this time. */
 const promptMs = 1_000;
 
 for (const seed of [1, 2]) {

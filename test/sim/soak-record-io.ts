@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { noRuns, type SoakSum } from "./soak.ts";
 
-/** The totals of a soak that runs in several parts. */
+/** The saved totals of a long simulation (soak) that is run in several sessions. */
 export interface SoakRecord {
   readonly sum: SoakSum;
   seedNext: number;

@@ -12,7 +12,7 @@ const twoYears = {
   operations: 40_000,
 };
 
-test("the number of cluster-years is limited by the rarest kind of event", () => {
+test("a soak's equivalent in years of operation is set by its rarest kind of fault", () => {
   assert.equal(clusterYears(noRuns()), 0);
   assert.equal(clusterYears(twoYears), 2);
   assert.equal(clusterYears({ ...twoYears, clogs: 1_000, freezes: 1_000, reboots: 10_400 }), 2);

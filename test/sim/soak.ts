@@ -17,7 +17,7 @@ export interface SoakSum {
   /** Partitions of all kinds. */
   partitions: number;
   partitionsByKind: Record<PartitionKind, number>;
-  /** Distinct partitions, by which bricks could not reach each other. */
+  /** The distinct partitions seen. Two differ if they break different links. */
   partitionShapes: Set<string>;
   convergence: ConvergenceCounts;
   clogs: number;
@@ -80,7 +80,7 @@ export function addRun(sum: SoakSum, report: SimulationReport): void {
   sum.operations += contest.preempts + contest.writes + contest.conflicts;
 }
 
-/** Events that a cluster sees in a year, for counting cluster-years. */
+/** Assumed events per year in a real cluster, to express a soak in years of operation. */
 const yearly = {
   reboots: 52,
   partitions: 12,
@@ -90,7 +90,7 @@ const yearly = {
   operations: 20_000,
 } as const satisfies Partial<Record<keyof SoakSum, number>>;
 
-/** The number of cluster-years that the events amount to, limited by the rarest kind of event. */
+/** The years of real operation that the simulated events equal, judged by the rarest kind. */
 export function clusterYears(sum: SoakSum): number {
   const ratios = Object.entries(yearly).map(
     ([kind, count]) => sum[kind as keyof typeof yearly] / count,

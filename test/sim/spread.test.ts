@@ -13,13 +13,13 @@ import { SimCluster, volumeName } from "./sim-cluster.ts";
 const span = 2;
 const volumeCount = 8;
 const grains = 64;
-/** Small enough that every shard of the volume has data. */
+/** Distance between written grains. They must reach every shard of the volume. */
 const grainStep = 64;
 const blockBytes = 4 * KiB;
-/** Shorter than in the product, but longer than a reboot. */
+/** The delay before a map rebuild: shorter than in production, but longer than a reboot. */
 const transferMs = 10_000;
 const rebootMs = 5_000;
-/** If no backup replica has moved for this long, none will. */
+/** Rebalancing is considered finished once no backup replica has moved for this long. */
 const restMs = 3 * transferMs;
 
 /** One block's last acknowledged value, and the values of unanswered writes since. */
@@ -184,7 +184,7 @@ test("backup replicas spread to six joining bricks under load; reboots move noth
   let moves = 0;
   let seen = state();
   const short: string[] = [];
-  /** Lets time pass and checks every state on the way. */
+  /** Advances simulated time, checking each cluster state meanwhile. */
   const pass = async (ms: number): Promise<void> => {
     const untilMs = world.clock.nowMs + ms;
     await world.runUntil(() => {

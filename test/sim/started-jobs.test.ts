@@ -42,7 +42,7 @@ test("every brick shows a job while it runs, and its result afterwards", async (
   assert.deepEqual((await order("GET /v1/status")).jobs, []);
 });
 
-test("the same id gives the same job at any brick, and is refused for other work", async () => {
+test("a repeated job id returns the same job at any brick, unless the request differs", async () => {
   const { world, order, refusal, other, name, id } = await begin();
   const started = await order(verify, { name, id });
   assert.deepEqual(await world.complete(other(verify, { name, id })), { ok: true, value: started });
@@ -50,7 +50,7 @@ test("the same id gives the same job at any brick, and is refused for other work
   assert.match(await refusal(prune, { name, id }), /^exists: job \w+ is verifying repository/);
 });
 
-test("a job that fails keeps its error", async () => {
+test("a failed job still shows its error afterwards", async () => {
   const { world, store, order, show, name, id } = await begin();
   await order(verify, { name, id });
   store.repositories.fault = "denied";
@@ -88,7 +88,7 @@ test("a job whose brick is killed is reported as gone, and can be started again"
   assert.equal((await show(id)).state, "done");
 });
 
-test("the digest job tells snapshots of equal content from those that differ", async () => {
+test("snapshots get the same digest only if their content is the same", async () => {
   const { world, operator, order } = await beginOperating(1, "another brick");
   const { name, volume } = await world.complete(operator.snapshot());
   await order("POST /v1/volumes/{name}/clone", { name: volume, snapshot: name, as: "copy" });

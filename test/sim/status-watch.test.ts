@@ -10,7 +10,7 @@ import { problemsAt, untilProblems } from "./testing/status-scene.ts";
 
 /** Checks status under long-lasting faults, which random runs rarely produce. */
 
-/** Checks status for 45 s. At least one reply must have been due to report a fault. */
+/** Checks status for 45 s, and fails unless a fault lasted long enough to require a report. */
 async function watch(scene: ClusterScene): Promise<void> {
   const violations: string[] = [];
   const violation = (what: string) => void violations.push(what);
@@ -47,7 +47,7 @@ test("status does not call data safe while its only copy is on a brick that is d
 
 test("status is not OK while a brick is up but cannot get a lease", async () => {
   const { scene, leader, gateway } = await begin();
-  // Its keepalives arrive, but its state falls behind.
+  // Drop Raft messages to the gateway: it still sends keepalives, but its state goes stale.
   scene.cluster.world.network.filter = (_from, to, { type }) =>
     to !== gateway || type !== messageType.raft;
   await scene.cluster.addVolume("news", "1".repeat(32));

@@ -11,15 +11,15 @@ import type { SimCluster } from "./sim-cluster.ts";
 import { apiAt } from "./testing/sim-api.ts";
 
 /**
- * Checks that status is accurate. The simulator sees what no brick can: which stores really have a
- * chunk, and which links are broken. Twice a second it records which guarantees are breached, and
- * meanwhile requests the status from random bricks, as `endisk status` does.
+ * Checks that `endisk status` is accurate. The simulator sees what no brick can: which bricks
+ * really have a chunk, and which links are broken. Twice a second it records which guarantees are
+ * breached, and meanwhile it requests the status from random bricks.
  *
- * If a breach lasted through the request and its detection delay before, the status must not be OK.
- * If data was unreadable, the status must not call it safe either. And since the simulator never
- * destroys a last copy, the status must never report lost data.
+ * The status must not be OK if a breach began at least `detectionMs` before the request and lasted
+ * until the reply. If data was unreadable, the status must not call it safe either. The simulator
+ * never destroys a last copy, so the status must never report lost data.
  *
- * Latent damage is not seen here: the store still counts a chunk that nothing has read yet.
+ * Corruption that no read has found yet is not treated as a breach.
  */
 
 /** How long status may take to report each kind of breach. */
@@ -42,7 +42,7 @@ const checkEveryMs = 500;
 const pauseMs = 1000;
 
 export interface StatusCounts {
-  /** Status replies received. `judged` counts those that had to report a breach. */
+  /** `answers` counts all status replies, `judged` those during a fault that had to be reported. */
   answers: number;
   judged: number;
 }
@@ -56,9 +56,7 @@ export class StatusWatch {
   readonly counts: StatusCounts = { answers: 0, judged: 0 };
   readonly #scene: Scene;
   readonly #prng: Prng;
-  /**
-   * The current breaches and their start times, keyed by a name that is stable while each lasts.
-   */
+  /** The guarantees that are breached now, each with its start time, keyed by a stable name. */
   #open = new Map<string, Breach & { readonly sinceMs: number }>();
   /** The portal whose latest write is pending or has failed. */
   #refusing: Pick<Place, "brick"> | null = null;
@@ -193,7 +191,7 @@ function mapBreaches(cluster: SimCluster): Map<string, Breach> {
   return found;
 }
 
-/** Finds broken links. A delivery since the last check starts a new breach. */
+/** Finds broken links. If a link has delivered a message, its outage is timed anew. */
 function linkBreaches(cluster: SimCluster): Map<string, Breach> {
   const { network } = cluster.world;
   const found = new Map<string, Breach>();

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { brickOf, isReachable } from "../../brick/cluster/cluster-state.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
-/** For every mapped chunk: how many holders the map names, and how many bricks store it. */
+/** For each mapped chunk: how many copies the map lists, and how many really exist. */
 function copiesOf(scene: RepairScene): { named: number; there: number }[] {
   const nodes = [...scene.cluster.nodes.values()];
   return [...scene.extents()].map(({ key, holders }) => {
@@ -24,7 +24,7 @@ async function trimmedTo(scene: RepairScene, copies: number): Promise<void> {
   await scene.cluster.world.runUntil(isTrimmed, 600_000);
 }
 
-test("surplus copies are removed from the map, then swept", async () => {
+test("surplus copies are removed from the map, then deleted by garbage collection", async () => {
   const scene = new RepairScene(31, { bricks: 4, gcEveryMs: 500 });
   const { cluster } = scene;
   await cluster.create();

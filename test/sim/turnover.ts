@@ -14,7 +14,7 @@ const growBytesMax = 16;
 
 export interface TurnoverCounts {
   lost: number;
-  /** Losses that took several bricks of one machine. */
+  /** The number of times that several bricks of one machine were lost together. */
   lostMachines: number;
   drained: number;
   joined: number;
@@ -34,7 +34,7 @@ export class Turnover {
   readonly #volumeName: string;
   /** True while a brick is being declared lost, drained or added. */
   isInFlight = false;
-  /** The last confirmed size. */
+  /** The volume's size after the last acknowledged resize. */
   #sizeBytes: number;
 
   constructor(scene: Scene, dials: FaultDials, atlas: FaultAtlas, volumeName: string) {
@@ -55,7 +55,7 @@ export class Turnover {
     ];
   }
 
-  /** Checks at the end that all confirmed changes hold. */
+  /** Checks at the end of the run that every acknowledged change is still in effect. */
   check(): string | null {
     const state = this.#state;
     for (const brick of this.#scene.cluster.gone.keys()) {
@@ -174,8 +174,8 @@ export class Turnover {
   }
 
   /**
-   * The condition of `endisk brick remove`: every shard has a primary and needs nothing from
-   * leaving bricks.
+   * Whether `endisk brick remove` would be allowed: every shard has a primary, and none still
+   * depends on a leaving brick.
    */
   #isEmptied(): boolean {
     const { nodes } = this.#scene.cluster;
@@ -199,7 +199,7 @@ export class Turnover {
     }
   }
 
-  /** Repeats the request at running bricks until the newest state confirms it. */
+  /** Resubmits the command until the newest cluster state shows its effect. */
   async #bringAbout(
     command: Command,
     isDone: (state: ClusterState) => boolean,

@@ -43,7 +43,7 @@ test("bricks sized 1:2:4:8 fill to 95 % of usable capacity without moving chunks
     copies,
   );
   await fill(cluster, new Prng(1));
-  // Counted with the chunks' headers.
+  // The used bytes include the chunks' headers.
   const filled = (usedBytes() - usedBefore) / copies / possibleBytes;
   assert.ok(filled >= 0.95, `${filled} of what is possible`);
   const corrections = () => [...cluster.nodes.values()].map(({ gc }) => gc.counters.corrections);

@@ -5,12 +5,12 @@ import { fileURLToPath } from "node:url";
 export const root = fileURLToPath(new URL("../..", import.meta.url));
 
 export interface SourceFile {
-  /** From the root, with "/". */
+  /** The path from the repository's root, with "/" as the separator. */
   readonly path: string;
   readonly text: string;
 }
 
-/** The files of a folder and all below it whose names match. */
+/** Reads the files in a folder and its subfolders whose names match `names`. */
 export function readFolder(folder: string, names: RegExp): SourceFile[] {
   return readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })
     .filter((name) => names.test(name))

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { installStores, storesMissing } from "../../tools/harness/object-stores-io.ts";
 import { missingPackages, tiers } from "./tiers.ts";
 
-/** `npm run test:install [-- TIER...]` installs the programs that the tiers need and lack. */
+/** `npm run test:install [-- TIER...]` installs any missing programs that the tests need. */
 
 function aptGet(...args: string[]): void {
   const sudo = process.getuid?.() === 0 ? [] : ["sudo"];

@@ -18,7 +18,7 @@ export interface Job {
 const node = process.execPath;
 const reporter = "--test-reporter=spec";
 const compileCache = "--import=./test/tiers/compile-cache.js";
-/** The simulator makes much short-lived garbage; `npm run sim` has the same setting. */
+/** A larger V8 young generation: the simulator allocates many short-lived objects. */
 const largeNursery = "--max-semi-space-size=64";
 
 const tsc = [node, "node_modules/typescript/bin/tsc", "--noEmit", "--incremental"];
@@ -29,7 +29,7 @@ const typesAndLint = [
 ];
 const unusedCode = { name: "unused code", command: ["npm", "run", "--silent", "lint:unused"] };
 
-/** The jobs of a tier. If `paths` names files or folders, only the test files in them. */
+/** The processes to run for a tier of tests, limited to the files under `paths` if given. */
 export function tierJobs(tier: Tier, paths: readonly string[]): Job[] {
   const isChosen = (file: string) =>
     paths.length === 0 || paths.some((path) => file === path || file.startsWith(`${path}/`));

@@ -5,7 +5,7 @@ import { runJobs } from "./run-jobs.ts";
 import { isPassed, summaryLines } from "./summary.ts";
 import { root, tiers } from "./tiers.ts";
 
-/** `main.ts check|all|TIER [PATH...]` is behind `npm run check`, `npm test` and `test:TIER`. */
+/** The entry point of `npm run check`, `npm test` and `npm run test:TIER`. */
 
 const [name, ...args] = process.argv.slice(2);
 const paths = args.map((path) => relative(root, resolve(path)));

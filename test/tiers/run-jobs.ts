@@ -38,7 +38,7 @@ export async function runJobs(
   return results;
 }
 
-/** A serial job's output is printed as it comes; that of any other job only if the job fails. */
+/** Runs one job. Serial jobs print their output live; others print it only if they fail. */
 async function runJob(job: Job, print: Print): Promise<Result> {
   if (job.obstacle !== undefined) {
     return { job, passed: 0, failed: 0, notRun: [job.obstacle], seconds: 0 };
@@ -63,7 +63,7 @@ async function runJob(job: Job, print: Print): Promise<Result> {
 
 /** Resolves to true if the process exits with code 0. */
 function runProcess([program, ...args]: readonly string[], onLine: Print): Promise<boolean> {
-  // A test that runs jobs must not pass its own runner's private reporting mode on to them.
+  // Unset NODE_TEST_CONTEXT, or jobs started from a test would report in node's internal format.
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
   const child = spawn(program!, args, { cwd: root, env, stdio: ["ignore", "pipe", "pipe"] });
   const streams = [child.stdout, child.stderr];
@@ -87,14 +87,14 @@ function runProcess([program, ...args]: readonly string[], onLine: Print): Promi
 function countTests(isSuccess: boolean, lines: readonly string[]) {
   const total = (name: string) =>
     Number(lines.findLast((line) => line.startsWith(`ℹ ${name} `))?.split(" ")[2] ?? 0);
-  // The reporter's own total of skipped tests leaves skipped suites out.
+  // Count skips from the output lines, because the reporter's total omits skipped suites.
   const notRun = lines.flatMap((line) => {
     const [, name, reason] = /^\s*﹣ (.*?)(?: \([\d.]+ms\))? # (.*)$/.exec(line) ?? [];
     return name === undefined ? [] : [`${name}: ${reason}`];
   });
   const passed = total("pass");
   const failed = total("fail") + total("cancelled") + total("todo");
-  // A process that crashed, or that has no tests, reports no failure itself.
+  // A process that crashed or ran no tests prints no failure, so count one for it.
   const isBroken = !isSuccess || passed + notRun.length === 0;
   return { passed, failed: Math.max(failed, Number(isBroken)), notRun };
 }

@@ -7,7 +7,7 @@
 export interface SimRun {
   readonly seed: number;
   readonly bricks: number;
-  /** The kinds of faults that may be drawn. The same seed gives another run with other dials. */
+  /** Which optional faults are enabled. A seed reproduces a run only with the same setting. */
   readonly dials: "all" | "none";
   readonly short?: true;
 }
@@ -29,7 +29,7 @@ export const furtherSeeds: readonly SimRun[] = [
   // A new Raft leader started views without a brick that it had not heard from yet.
   { seed: 987_655, bricks: 4, dials: "none" },
   { seed: 555, bricks: 3, dials: "none" },
-  // The simulator took the preempt of an initiator without a reservation for a new reservation.
+  // The simulator mistook a PREEMPT of an initiator that held no reservation for a RESERVE.
   { seed: 24_242, bricks: 5, dials: "none" },
   // Copying a chunk whose two holders were down started more and more retries in parallel.
   { seed: 127_854_567, bricks: 5, dials: "none" },
@@ -37,20 +37,20 @@ export const furtherSeeds: readonly SimRun[] = [
   { seed: 7001, bricks: 4, dials: "all" },
   // A brick that returned while a chunk was being stored never got its copy.
   { seed: 52_152, bricks: 4, dials: "all", short: true },
-  // The simulator reported chunks that were rightly copied while too few bricks were up. Later:
-  // free space was overstated when one machine had more bricks than the others.
+  // The simulator flagged chunk copies that were needed because too few bricks had been up. The
+  // same seed later showed free space overstated when one machine had more bricks than the others.
   { seed: 80_666, bricks: 4, dials: "all", short: true },
-  // The simulator dated a command too early when its portal was down already.
+  // The simulator assumed a wrong order of writes when a portal was down before its command began.
   { seed: 100_754, bricks: 7, dials: "all", short: true },
   // A voter lost the end of its Raft log unnoticed, and the leader never sent it again.
   { seed: 110_022, bricks: 7, dials: "all", short: true },
-  // After a restart, a brick took the answer to an old request for the answer to a new one.
+  // After a restart, a brick mistook the reply to an old request for the reply to a new one.
   { seed: 300_568, bricks: 8, dials: "all", short: true },
-  // A cross-shard write waited for a holder that had never been sent a request.
+  // A cross-shard write waited for a chunk copy on a brick that had never been sent the request.
   { seed: 800_990, bricks: 5, dials: "all", short: true },
-  // A small write committed in a view with fewer bricks was reported on all bricks of the old view.
+  // A small write that committed after its view shrank was recorded as stored on the old bricks.
   { seed: 900_589, bricks: 4, dials: "all", short: true },
-  // A drained brick that had restarted was never released, because of one idle volume.
+  // A drained brick that had restarted never became removable, because of one idle volume.
   { seed: 900_583, bricks: 5, dials: "all", short: true },
   // A recovery kept using a primary with a truncated log after a complete replica had returned.
   { seed: 1_000_850, bricks: 4, dials: "all", short: true },
@@ -58,13 +58,13 @@ export const furtherSeeds: readonly SimRun[] = [
   { seed: 1_200_065, bricks: 3, dials: "all", short: true },
   // The reply to a log merge was lost, and the recovery waited two minutes for it.
   { seed: 1_200_548, bricks: 8, dials: "all", short: true },
-  // New holders of a chunk were reported only to a stand-in without its record, and were lost.
+  // A chunk's new locations were lost: only a temporary replica without its record received them.
   { seed: 1_700_245, bricks: 6, dials: "all", short: true },
-  // A retried small write with too few copies was reported on the bricks of a later view.
+  // A retried, under-replicated small write was recorded as stored on the bricks of a later view.
   { seed: 1_310_133, bricks: 4, dials: "all", short: true },
-  // The primary's greeting was lost in an idle shard, so a restarted replica never joined.
+  // An idle primary's start-of-view message was lost, so a restarted replica never rejoined.
   { seed: 1_410_303, bricks: 6, dials: "all", short: true },
-  // A full brick counted on hidden bytes that lay on other bricks, and held copies back for ever.
+  // A full brick delayed copies for ever, expecting to reclaim garbage that was on other bricks.
   { seed: 5034, bricks: 4, dials: "all", short: true },
 ];
 

@@ -7,7 +7,7 @@ export function isPassed(results: readonly Result[]): boolean {
   return results.every(({ failed, notRun }) => failed === 0 && notRun.length === 0);
 }
 
-/** The end of a run's output. The last line has the totals. */
+/** The summary printed after a test run. Its last line has the totals. */
 export function summaryLines(results: readonly Result[]): string[] {
   const byTier = [...Map.groupBy(results, ({ job }) => job.tier)];
   const tierTotals = byTier.map(([tier, ofTier]) => `${tier}: ${totals(ofTier)}`);

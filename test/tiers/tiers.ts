@@ -12,13 +12,13 @@ import { furtherSeeds, quickSeeds, type SimRun } from "./seeds.ts";
 
 export interface Tier {
   readonly name: string;
-  /** Patterns of the files that run side by side, one on each core. */
+  /** Glob patterns of the test files that run in parallel, one on each core. */
   readonly parallel?: readonly string[];
   /** Patterns of the files that run alone, because they start processes that have timeouts. */
   readonly serial?: readonly string[];
   readonly except?: readonly string[];
   readonly seeds?: readonly SimRun[];
-  /** Debian packages, each with a file that shows that it is installed. */
+  /** The Debian packages that these tests need, each with a file that proves it is installed. */
   readonly packages?: Readonly<Record<string, string>>;
 }
 

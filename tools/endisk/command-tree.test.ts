@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import { routes } from "../../control/api/http/routes.ts";
 import { endiskCommands } from "./command-tree.ts";
 
-/** Commands that are about their own machine, not about a cluster. */
+/** Commands that act on the local machine, and so have no API route. */
 const local: ReadonlySet<string> = new Set([
   "up",
   "init",
@@ -15,7 +15,7 @@ const local: ReadonlySet<string> = new Set([
   "complete",
 ]);
 
-/** "volume create", "status": all that can be run. */
+/** The full names of all runnable subcommands, such as "volume create" and "status". */
 function namesUnder(command: Command, before = ""): string[] {
   return command.commands.flatMap((child) => {
     const name = `${before}${child.name()}`;
@@ -37,7 +37,7 @@ test("the HTTP API can do whatever the command line can", () => {
   );
 });
 
-test("what can be set or ended says which option a new setting requires", () => {
+test("the help of every command with --off says which option is required without it", () => {
   const all = (command: Command): Command[] => [command, ...command.commands.flatMap(all)];
   const settings = all(endiskCommands()).filter(({ options, registeredArguments }) => {
     const isOptional = registeredArguments.some(({ required }) => !required);

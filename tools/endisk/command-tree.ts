@@ -74,7 +74,8 @@ export function endiskCommands(): Command {
 }
 
 /**
- * `endisk brick --data DIR drain 3` would ignore DIR, and might drain a brick of another cluster.
+ * Rejects options given before the subcommand. `endisk brick --data DIR drain 3` would ignore DIR,
+ * and might drain a brick of another cluster.
  */
 function refuseMisplacedOptions({ parent }: Command): void {
   const misplaced = parent?.options.find(

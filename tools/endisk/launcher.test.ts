@@ -15,7 +15,7 @@ for (const name of ["endisk", "node"]) {
 }
 after(() => rmSync(root, { recursive: true }));
 
-/** A runtime that says which it is, of the given major version, and what it was told to start. */
+/** Creates a fake `node` that prints the given major version and its arguments. */
 function placeRuntime(folder: string, major: number): void {
   mkdirSync(folder, { recursive: true });
   const path = join(folder, "node");
@@ -31,7 +31,7 @@ function launch(pathFolder: string) {
   return spawnSync(copy, ["status"], { env, encoding: "utf8" });
 }
 
-test("the package's runtime is preferred; the machine's own must be new enough", () => {
+test("the launcher prefers the bundled Node.js, and refuses a system one that is too old", () => {
   placeRuntime(join(root, "old"), 22);
   placeRuntime(join(root, "new"), 26);
   const program = join(root, "tools/endisk/endisk.js");

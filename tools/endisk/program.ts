@@ -16,11 +16,11 @@ function report(error: unknown): number {
 }
 
 outliveReaders();
-// Errors outside the command's own promises, as in a brick that runs for weeks.
+// Also report errors thrown outside the command's promise, such as by a running brick.
 process.on("uncaughtException", (error) => process.exit(report(error)));
 try {
   await endiskCommands().parseAsync(process.argv);
 } catch (error) {
-  // Exit even if the command still has something open.
+  // Exit explicitly, since open sockets or timers could keep the process alive.
   process.exit(report(error));
 }

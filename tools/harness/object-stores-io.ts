@@ -112,7 +112,7 @@ function runningStore(
   region: string,
 ): RunningStore {
   const close = async () => {
-    // The data are deleted next, and a clean stop takes ten seconds.
+    // Kill the store: a clean stop takes ten seconds, and its data is deleted anyway.
     await endProcess(child, "SIGKILL");
     rmSync(folder, { recursive: true });
   };

@@ -22,7 +22,7 @@ const readyMsMax = 90_000;
 const linesMax = 2_000;
 const answerMsMax = 5_000;
 
-/** The first ports of three consecutive ranges. */
+/** The first port of each kind. Bricks use consecutive ports from there. */
 interface PortPlan {
   portal: number;
   api: number;
@@ -46,16 +46,16 @@ export interface RealClusterOptions {
   capacity?: string;
   /** Memory budget of each brick. */
   memory?: string;
-  /** Defaults to the choice of `endisk up`, which does not encrypt on loopback. */
+  /** Whether to encrypt traffic between bricks. By default it is not encrypted on loopback. */
   peerEncryption?: "on" | "off";
   volumes?: readonly string[];
   /** Additional environment variables. */
   environment?: Readonly<Record<string, string>>;
-  /** Where portals listen; outside loopback, initiators are denied by default. */
+  /** The host address that portals listen on. Outside loopback, access is denied by default. */
   portalHost?: string;
-  /** By default all bricks run on loopback. */
+  /** Runs the bricks on separate addresses. By default all of them use loopback. */
   machines?: Machines;
-  /** The `endisk` of another build. */
+  /** The path of another build's `endisk`, to run instead of this one. */
   program?: string;
 }
 
@@ -72,7 +72,7 @@ export class RealCluster {
     this.#options = options;
   }
 
-  /** Created on first use, removed by dispose(). */
+  /** The cluster's temporary folder, created on first use and removed by dispose(). */
   get folder(): string {
     this.#folder ??= mkdtempSync(join(tmpdir(), "endisk-real-"));
     return this.#folder;
@@ -145,9 +145,7 @@ export class RealCluster {
     this.#ports = await freePorts();
   }
 
-  /**
-   * Starts each brick by its own command, as on separate machines, and waits for full replication.
-   */
+  /** Starts each brick with `endisk brick`, not `endisk up`, and waits for full replication. */
   async startSeparately(): Promise<void> {
     this.#ports ??= await freePorts();
     const { bricks, volumes } = this.#options;
@@ -268,7 +266,7 @@ export class RealCluster {
     });
   }
 
-  /** Restarts a dead brick by its own command, as on a separate machine. */
+  /** Restarts a dead brick with `endisk brick`, as on a separate machine. */
   restartBrick(number: number, options: readonly string[] = []): void {
     this.#spawnBrick(number, ["--data", this.brickFolder(number), ...options]);
   }
@@ -283,7 +281,7 @@ export class RealCluster {
     return join(this.brickFolder(number), "brick.pid");
   }
 
-  /** True for a frozen process, too. */
+  /** Whether the brick's process exists, even if it is frozen. */
   isRunning(number: number): boolean {
     return pidFileHolder(this.#pidFile(number)) !== null;
   }
@@ -307,7 +305,6 @@ export class RealCluster {
     process.kill(this.pid(number), signal);
   }
 
-  /** kill -9. */
   kill(number: number): void {
     this.signal(number, "SIGKILL");
   }

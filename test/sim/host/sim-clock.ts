@@ -6,15 +6,15 @@ import type { Clock, TimerHandle } from "../../../brick/host/host.ts";
  * reads the real clock. The real event loop runs only occasionally and never affects the order.
  */
 
-/** Events between two turns of the real event loop (signals, unhandled rejections). */
+/** How many simulated events run before Node's event loop gets to handle signals and rejections. */
 const eventsPerRealTurn = 512;
-/** Cancelled events that may stay in the queue before it is swept. */
+/** Cancelled events are not purged from the queue until there are this many. */
 const cancelledEventsMin = 1024;
 
 /** Event kinds, as recorded in the trace hash. */
 export const eventKind = { control: 1, timer: 2, soon: 3, disk: 4, message: 5, crash: 6, boot: 7 };
 
-/** The process that owns an event. A dead owner's events never run, and a frozen owner's wait. */
+/** The process that owns an event. Its events are dropped if it dies, and delayed if frozen. */
 export interface EventOwner {
   readonly brick: number;
   readonly alive: boolean;
@@ -270,8 +270,8 @@ export class SimClock {
 }
 
 /**
- * Called before every disk call; throws once the boot has ended. `change` describes what the call
- * will change on the disk.
+ * Called before every disk call; throws if the calling process has crashed. `change` describes what
+ * the call will change on the disk.
  */
 export type Guard = (change?: string) => void;
 
@@ -282,7 +282,7 @@ export class BrickStopped extends Error {
 
 /** One machine's clocks: they may run fast or slow, and the wall clock may be wrong. */
 export class SimMachineClock {
-  /** Added to the wall clock; free to jump. */
+  /** The error of the machine's wall clock. Tests may change it at any time. */
   wallSkewMs = 0;
   readonly #clock: SimClock;
   #rate = 1;
@@ -313,7 +313,7 @@ export class SimMachineClock {
     this.#rate = rate;
   }
 
-  /** The clock of one boot. */
+  /** The clock for one process on this machine. Its timers die with the process. */
   of(owner: EventOwner): Clock {
     const clock = this.#clock;
     return {

@@ -25,7 +25,7 @@ const operation = {
   allocate: 15,
 };
 
-/** Chance that `readNow` returns null, so that the asynchronous path is tested too. */
+/** Chance that a synchronous read (`readNow`) declines, so that the async path is tested too. */
 const readsNotNowChance = 1 / 2;
 
 /** The latency and fault settings of one machine's disk. They may be changed at any time. */
@@ -202,14 +202,14 @@ export class SimDiskStore {
     this.#inFlight.clear();
   }
 
-  /** The disk as one boot sees it. */
+  /** Returns the disk interface for one run of the brick's process. */
   mount(clock: SimClock, owner: EventOwner, guard: Guard): Disk {
     const prng = this.#prng;
     const { dials } = this;
     const delayOf = ([leastMs, mostMs]: readonly [number, number], bytes = 0) =>
       (leastMs + prng.unit() * (mostMs - leastMs)) * dials.slowness +
       this.#turnMs(clock.nowMs, bytes);
-    /** Resolves after the latency with the result of `act`, or never if the boot has ended. */
+    /** Runs `act` after the disk's latency. Never resolves if the process crashes first. */
     const later = <T>(
       type: number,
       rangeMs: readonly [number, number],

@@ -13,7 +13,7 @@ interface Unsynced {
   before: Buffer;
   sizeBytesBefore: number;
   truncation: { pages: Map<number, Buffer> } | null;
-  /** Synced, but kept because an older change can never be synced. */
+  /** The change is synced. It stays in the undo log because an older change's sync failed. */
   durable: boolean;
   /** Its sync failed, so no later sync makes it durable (as with Linux's page cache). */
   doomed: boolean;
@@ -108,7 +108,7 @@ export class SimFile {
     this.sizeBytes = sizeBytes;
   }
 
-  /** A sync covers what was written before it began. */
+  /** Returns the newest change's sequence number: a sync does not cover later changes. */
   beginSync(): number {
     return this.#sequence;
   }
@@ -159,7 +159,7 @@ export class SimFile {
     const keepChance = prng.pick([0, 0, 1, 0.5, 0.9, 0.1]);
     const inOrder = prng.chance(0.4);
     const cut = prng.between(0, this.#unsynced.length);
-    // Sectors of which a newer version was kept.
+    // Sectors where a newer write survives the crash, so older writes must not be undone.
     const settled = new Set<number>();
     const keepLength = prng.chance(0.5);
     for (let at = this.#unsynced.length - 1; at >= 0; at -= 1) {

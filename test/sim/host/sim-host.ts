@@ -12,7 +12,7 @@ import {
 import { SimDiskStore } from "./sim-disk.ts";
 import { SimNetwork, type SimPort } from "./sim-network.ts";
 
-/** Why a boot ended. */
+/** Records why a brick's process ended. */
 export interface CrashRecord {
   brick: BrickNumber;
   boot: number;
@@ -61,7 +61,7 @@ export class SimMachine {
     this.#world = world;
     this.brick = brick;
     this.#prng = prng;
-    // Each cluster has disks that can allocate space and disks that cannot.
+    // Odd-numbered bricks can preallocate file space and the others cannot, so both are tested.
     this.disk = new SimDiskStore(prng.fork(), { allocates: brick % 2 === 1 });
     this.clock = new SimMachineClock(world.clock, prng.between(0, 1_000_000));
   }
@@ -105,7 +105,7 @@ export class SimMachine {
     };
   }
 
-  /** Power cut: the boot's pending events never run, and unsynced data may be lost. */
+  /** Cuts the power: the process's pending events never run, and unsynced data may be lost. */
   crash(): void {
     if (this.#boot !== null) this.end(this.#boot, "power", "power cut");
   }

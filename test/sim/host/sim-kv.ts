@@ -4,7 +4,7 @@ import { decodeBatch, encodeBatch } from "../../../brick/host/kv-batch.ts";
 import type { Prng } from "../../../brick/host/prng.ts";
 import type { Guard } from "./sim-clock.ts";
 
-/** Most batches that a crash may undo. Older ones are durable, as after a memtable flush. */
+/** A crash may undo at most this many batches. Older ones are durable, as if flushed. */
 const unsyncedBatchesMax = 4096;
 const leafKeysMax = 256;
 
@@ -20,7 +20,7 @@ export interface KvDials {
  */
 export class SimKvStore {
   readonly #values = new Map<string, Buffer>();
-  /** Sorted leaves of sorted keys. No leaf is empty. */
+  /** All keys in sorted order, split into non-empty arrays like the leaves of a B-tree. */
   #leaves: string[][] = [];
   /** The undo records of batches that are not durable yet, oldest first. */
   #undo: [string, Buffer | undefined][][] = [];
@@ -122,7 +122,7 @@ export class SimKvStore {
     }
   }
 
-  /** The last leaf that begins at or before the key; 0 when none does. */
+  /** Index of the last leaf whose first key is not greater than `key`, or 0 if there is none. */
   #leafOf(key: string): number {
     let low = 0;
     let high = this.#leaves.length;
@@ -143,7 +143,7 @@ export class SimKvStore {
     }
     leaf.splice(lowerBound(leaf, key), 0, key);
     if (leaf.length > leafKeysMax) {
-      // Keys often arrive in order: leave the left leaf full then.
+      // Keys often arrive in ascending order. In that case the split leaves the left leaf full.
       const ascending = leafAt === this.#leaves.length - 1 && leaf[leaf.length - 1] === key;
       this.#leaves.splice(leafAt + 1, 0, leaf.splice(ascending ? leafKeysMax : leafKeysMax / 2));
     }
@@ -170,7 +170,7 @@ export interface KvMachine {
   readonly later: (action: () => void) => void;
 }
 
-/** The store as one boot sees it. */
+/** Opens the key-value store for one run of the brick's process. */
 export function openSimKv(
   store: SimKvStore,
   { dials, prng, guard, hasSpace, later }: KvMachine,
@@ -211,7 +211,7 @@ export function openSimKv(
     return new Promise((resolve) => {
       later(() => {
         const found = read();
-        // Other calls may write before the result arrives.
+        // Delay the result, so that it can be stale by the time the caller gets it.
         later(() => resolve(found));
       });
     });

@@ -15,7 +15,7 @@ export interface LinkDials {
   latencyMs: readonly [number, number];
   lossChance: number;
   duplicateChance: number;
-  /** Chance that a message travels alone and may overtake others. */
+  /** Chance that a message is sent apart from its batch, and so may arrive out of order. */
   reorderChance: number;
   /** Bandwidth limit, shared by all messages in this direction. */
   bytesPerSecond: number;
@@ -23,7 +23,7 @@ export interface LinkDials {
   reorderMs: number;
   /** A partition: all messages are lost. */
   cut: boolean;
-  /** Messages wait until this is false again. */
+  /** While true, messages are held back instead of delivered. */
   clogged: boolean;
   /** The other end of the sender's connection is gone without notice: messages are lost. */
   halfOpen: boolean;
@@ -64,26 +64,26 @@ interface Link {
   deliveredCount: number;
 }
 
-/** A boot of a brick, as the network sees it. */
+/** The network endpoint of one running brick process. */
 interface Port {
   owner: EventOwner;
   boot: number;
   receiver: ((from: BrickNumber, message: Message) => void) | null;
   answer: ((from: BrickNumber, question: Buffer) => Buffer) | null;
-  /** The brick number that it claims in inquiries. For a clone this differs from its machine's. */
+  /** The brick number that this process claims to have. A cloned machine claims the original's. */
   self: BrickNumber;
   peers: ReadonlyMap<BrickNumber, string>;
   /** The address it listens on; null: reachable at any address. */
   address: string | null;
-  /** Boots that have sent to this port, by brick. They can be answered even if not in `peers`. */
+  /** The processes that have sent to this one. It can reply to them even if `peers` lacks them. */
   callers: Map<BrickNumber, EventOwner>;
 }
 
 export interface SimPort extends Network, Inquiries {
   setBoot(boot: number): void;
-  /** From now on it is reachable only by bricks that know this address or that it has sent to. */
+  /** Sets the brick's address. Peers reach it only if they know that or it contacted them. */
   listen(address: string): void;
-  /** Makes a clone on another machine send its inquiries as `brick`. */
+  /** Makes this process claim to be `brick`, as a clone of that brick's machine would. */
   actAs(brick: BrickNumber): void;
 }
 
@@ -94,7 +94,7 @@ export class SimNetwork {
   readonly stats = { sent: 0, delivered: 0, dropped: 0, duplicated: 0 };
   /** CPU time that a brick needs per message, handled one at a time. 0 disables the limit. */
   handlingMs = 0;
-  /** By brick: when it will have handled all messages in flight to it. */
+  /** For each brick, the time at which its CPU will have handled all messages sent to it. */
   readonly #busyUntilMs = new Map<BrickNumber, number>();
   readonly #clock: SimClock;
   readonly #prng: Prng;
@@ -108,12 +108,12 @@ export class SimNetwork {
     this.#prng = prng;
   }
 
-  /** The dials of one direction. */
+  /** The latency and fault settings of the link from one brick to another. */
   link(from: BrickNumber, to: BrickNumber): LinkDials {
     return this.#link(from, to).dials;
   }
 
-  /** The messages that have arrived in one direction. */
+  /** The number of messages delivered from one brick to another. */
   deliveredCount(from: BrickNumber, to: BrickNumber): number {
     return this.#link(from, to).deliveredCount;
   }
@@ -125,7 +125,7 @@ export class SimNetwork {
     }
   }
 
-  /** Sets dials of every existing and future link, including those of joining bricks. */
+  /** Changes the settings of all existing links and of links created later. */
   setEvery(dials: Partial<LinkDials>): void {
     for (const { from, to } of [...this.#links.values()])
       if (from !== to) this.set(from, to, dials);
@@ -160,7 +160,7 @@ export class SimNetwork {
     }
   }
 
-  /** Whether anything is cut, clogged or half open. */
+  /** Whether any link currently drops or holds back all its messages. */
   isParted(): boolean {
     for (const { dials } of this.#links.values()) {
       if (dials.cut || dials.clogged || dials.halfOpen) return true;
@@ -168,13 +168,13 @@ export class SimNetwork {
     return false;
   }
 
-  /** Ends all partitions and clogs. Half-open connections remain. */
+  /** Restores all links that were cut or held back. Half-open connections stay broken. */
   heal(): void {
     for (const { from, to } of this.#links.values())
       this.set(from, to, { cut: false, clogged: false });
   }
 
-  /** The network as one boot of a brick sees it. */
+  /** Connects a newly started brick process to the network. */
   plug(owner: EventOwner, boot: number): SimPort {
     const port: Port = {
       owner,
@@ -214,7 +214,7 @@ export class SimNetwork {
     };
   }
 
-  /** Sends an inquiry on its own connection. Both directions must work; a stopped brick refuses. */
+  /** Sends a one-off request on its own connection. It needs both directions and a running peer. */
   #ask(
     asker: Port,
     to: BrickNumber,

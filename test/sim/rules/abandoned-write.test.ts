@@ -13,7 +13,7 @@ async function begin() {
   const gateway = scene.otherThan(scene.raftLeader);
   await scene.write(gateway, 0, "first");
   const portal = scene.otherThan(gateway, scene.raftLeader);
-  // The kernel knows of the reset. The portal's event loop does not, so nothing cancels the task.
+  // Models a TCP reset that the portal has not processed yet, so nothing cancels the write.
   const connection = { isReset: false, isClosedByHost: () => connection.isReset };
   const writeOld = (through: number) => {
     const task = new VolumeTask(null, 0, connection);
@@ -26,7 +26,7 @@ const cancelled = { ok: false, fault: { code: "cancelled" } };
 
 test("a write does not start once its host has reset the connection, at any portal", async () => {
   const { scene, gateway, portal, connection, writeOld } = await begin();
-  // After this, the gateway accepts the portal's next write without asking for confirmation.
+  // After a recent write, the gateway skips asking the portal whether its host is still there.
   await scene.write(portal, 0, "new");
   connection.isReset = true;
   for (const through of [portal, gateway]) {
@@ -49,7 +49,7 @@ test("a forwarded write that arrives late does not overwrite a later one", async
   assert.equal(await scene.read(gateway, 0), "new");
 });
 
-test("a write with a delayed confirmation is still ordered before later commands", async () => {
+test("a forwarded write whose portal confirms it late still precedes later commands", async () => {
   const { scene, gateway, portal, connection, writeOld } = await begin();
   const { network } = scene.cluster.world;
   network.filter = (_from, _to, { type, reply }) => {
@@ -75,7 +75,7 @@ test("a portal that fails to confirm a write delays other commands only for seco
   assert.equal(await scene.answerTo(scene.askRead(gateway, 0)), "first");
 });
 
-test("only a few of a busy portal's writes need a confirmation round trip", async () => {
+test("the gateway asks a busy portal to confirm only a few of its forwarded writes", async () => {
   const { scene, portal } = await begin();
   let questions = 0;
   scene.cluster.world.network.filter = (_from, _to, { type, reply }) => {

@@ -8,7 +8,7 @@ import { MapScene } from "./testing/map-scene.ts";
 
 /** When a map shard may acknowledge an operation, and what that guarantees. */
 
-test("a write is acknowledged only once the candidate replicas have it too", async () => {
+test("a write is acknowledged only once replicas that are still joining have it too", async () => {
   const scene = await MapScene.begin([1, 2]);
   scene.crash(2);
   scene.view({ primary: 1, members: [1], candidates: [3], chain: scene.chain });
@@ -62,7 +62,7 @@ test("acknowledgements from an older view are ignored", async () => {
   assert.deepEqual(write.statuses, ["ok"]);
 });
 
-test("a write inherited from an older view is acknowledged once the new view has it", async () => {
+test("a write pending at a view change is acknowledged once the new view has logged it", async () => {
   const scene = await MapScene.begin([1, 2]);
   scene.cut(1, 2);
   const first = scene.post(1, "taken over", { sequence: 1 });
@@ -78,7 +78,7 @@ test("a write inherited from an older view is acknowledged once the new view has
   assert.deepEqual(again.statuses, ["ok"]);
 });
 
-test("the reply for an inline chunk inherited by a smaller view names that view's bricks", async () => {
+test("a small write that commits after the view shrinks reports only the remaining bricks", async () => {
   const scene = await MapScene.begin([1, 2, 3]);
   scene.cut(1, 2);
   const first = scene.post(1, "taken over", { sequence: 1 });
@@ -91,7 +91,7 @@ test("the reply for an inline chunk inherited by a smaller view names that view'
   assert.deepEqual(again.holders, [1, 3]);
 });
 
-test("the reply for an inline chunk committed in an older view names that view's bricks", async () => {
+test("a small write retried after a view change reports the bricks that first stored it", async () => {
   const scene = await MapScene.begin([1, 2]);
   await scene.put(1, "landed", { sequence: 1 });
   scene.crash(2);
@@ -123,7 +123,7 @@ test("a write that only a crashed primary had is reverted when that brick return
   assert.deepEqual(lost.statuses, []);
 });
 
-test("a sequence number below the low-water mark is refused and changes nothing", async () => {
+test("an operation older than the gateway's completed ones is refused and has no effect", async () => {
   const scene = await MapScene.begin();
   await scene.put(7, "first", { sequence: 1 });
   await scene.put(7, "second", { sequence: 2, lowWater: 2 });
@@ -149,7 +149,7 @@ test("an UNMAP sent again after a view change is applied once", async () => {
   assert.equal(await scene.at(7), "second");
 });
 
-test("a candidate that becomes primary does not reapply a retried operation", async () => {
+test("a newly joined replica that becomes primary does not reapply a retried operation", async () => {
   const scene = await MapScene.begin();
   await scene.put(7, "first", { sequence: 1 });
   await scene.put(7, "second", { sequence: 2 });
@@ -177,7 +177,7 @@ test("retried operations are not reapplied after all bricks lost power", async (
   assert.equal(await scene.at(7), "second");
 });
 
-test("retried operations are not reapplied after recovery from a restarted candidate", async () => {
+test("retries are not reapplied after a shard recovers from a restarted joining replica", async () => {
   const scene = await MapScene.begin();
   await scene.put(7, "first", { sequence: 1 });
   await scene.put(7, "second", { sequence: 2 });
@@ -192,7 +192,7 @@ test("retried operations are not reapplied after recovery from a restarted candi
   assert.equal(await scene.at(7), "second");
 });
 
-test("a fence is answered once every replica has logged it", async () => {
+test("fencing off an old gateway succeeds only once every replica has logged the fence", async () => {
   const scene = await MapScene.begin();
   scene.cut(1, 2);
   const fence = scene.postFence(2);
@@ -207,7 +207,7 @@ test("a fence is answered once every replica has logged it", async () => {
   assert.deepEqual([fence.statuses, old.statuses], [["ok"], ["fenced"]]);
 });
 
-test("a cancel is answered once every replica has logged it", async () => {
+test("cancelling a write succeeds only once every replica has logged the cancellation", async () => {
   const scene = await MapScene.begin();
   scene.cut(1, 2);
   const cancel = scene.postCancel(1);
@@ -222,7 +222,7 @@ test("a cancel is answered once every replica has logged it", async () => {
   assert.deepEqual([cancel.statuses, late.statuses], [["cancelled"], ["cancelled"]]);
 });
 
-test("a sequence number too far ahead of the low-water mark is refused", async () => {
+test("an operation too far ahead of the gateway's oldest pending one is refused", async () => {
   const scene = await MapScene.begin();
   const last = scene.post(7, "just inside", { sequence: windowSpanMax });
   const beyond = scene.post(8, "beyond", { sequence: windowSpanMax + 1 });

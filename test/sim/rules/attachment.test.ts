@@ -38,12 +38,12 @@ test("a gateway restarted within its lease takes a new epoch, fencing its old wr
   assert.deepEqual(await scene.readEverywhere(2), new Set(["third"]));
 });
 
-test("a write of an older attachment is not applied after the takeover", async () => {
+test("a delayed write of the old gateway is not applied after a new gateway takes over", async () => {
   const scene = await ClusterScene.begin({ bricks: 4 });
   const { primary } = scene.shard();
   const gateway = scene.otherThan(primary, scene.raftLeader);
   await scene.write(gateway, 1, "old");
-  // Its write and its keepalives are delayed in the network.
+  // Delay the gateway's write and its keepalives in the network.
   const others = scene.cluster.bricks.filter((brick) => brick !== gateway);
   for (const brick of others) scene.hold(gateway, brick);
   const late = scene.ask(gateway, 1, "late");
@@ -57,7 +57,7 @@ test("a write of an older attachment is not applied after the takeover", async (
   assert.notEqual(late.outcome, "good");
 });
 
-/** A gateway's link to one shard. Brick 1 is the primary until `lead` changes it. */
+/** Sets up a gateway's connection to one shard. Brick 1 is the primary until `lead` is called. */
 function linkScene() {
   const sent: { to: number; type: number; done: (reply: CallReply) => void }[] = [];
   const shard = (view: number, primary: number) => ({ view, primary }) as ShardRecord;
@@ -95,7 +95,7 @@ function linkScene() {
   return { outcomes, answer, asked, lead };
 }
 
-test("an operation answered from an older view is sent again", () => {
+test("a gateway resends an operation whose reply came from an outdated view", () => {
   const { outcomes, answer, asked, lead } = linkScene();
   answer(1);
   assert.deepEqual(asked(), [1]);

@@ -17,7 +17,7 @@ import { MapScene } from "./testing/map-scene.ts";
 
 const gcEveryMs = 200;
 
-/** Runs until every brick has swept for the given epoch. */
+/** Runs until every brick has finished its GC sweep for this epoch. */
 async function swept(scene: ClusterScene, epoch: number): Promise<void> {
   const { nodes } = scene.cluster;
   await scene.until(() => [...nodes.values()].every(({ gc }) => gc.sweptEpoch >= epoch));
@@ -38,7 +38,7 @@ async function epochs(scene: ClusterScene, until: () => boolean): Promise<void> 
   }
 }
 
-test("a chunk whose map operation is delayed by two epochs is stored again", async () => {
+test("a chunk is stored again if its map update is delayed by two GC epochs", async () => {
   const scene = await ClusterScene.begin({ gcEveryMs });
   const gateway = scene.otherThan(scene.shard().primary);
   await scene.write(gateway, 9, "first");
@@ -53,15 +53,15 @@ test("a chunk whose map operation is delayed by two epochs is stored again", asy
   assert.equal(scene.copiesOf(1).length, 2);
 });
 
-test("an old garbage chunk that a PUT reuses is not swept", async () => {
-  // Bricks may sweep one epoch late. Long epochs keep the retried map operation from being stale
-  // even then, which would make the gateway store the chunk again.
+test("GC does not delete a garbage chunk that a new write deduplicates against", async () => {
+  // Use long GC epochs, since bricks may sweep one epoch late. With short ones the retried map
+  // update would be stale, and the gateway would store the chunk again, hiding a wrong sweep.
   const scene = await ClusterScene.begin({ gcEveryMs: 4000 });
   const gateway = scene.shard().primary;
   await scene.write(gateway, 1, "twice", grainBytes);
   const holders = scene.copiesOf(1);
   await scene.unmap(gateway, 1);
-  // The chunk would be swept once the second epoch after this one is marked.
+  // The garbage chunk becomes due for deletion when GC finishes marking, two epochs from now.
   const epoch = scene.state.gcEpoch + 2;
   await scene.until(() => scene.state.gcEpoch === epoch);
   scene.lose(gateway, messageType.mapWrite);
@@ -77,7 +77,7 @@ test("an old garbage chunk that a PUT reuses is not swept", async () => {
   assert.deepEqual(scene.copiesOf(2), holders);
 });
 
-test("the chunks of logged but uncommitted entries are marked", async () => {
+test("GC keeps the chunks of map entries that are logged but not yet committed", async () => {
   const scene = await ClusterScene.begin({ bricks: 4, gcEveryMs });
   const { primary, members } = scene.shard();
   const backup = members.find((brick) => brick !== primary)!;
@@ -97,9 +97,9 @@ test("the chunks of logged but uncommitted entries are marked", async () => {
   assert.equal(scene.copiesOf(1).length, 2);
 });
 
-test("chunks of an unfinished cross-shard write are kept for any number of epochs", async () => {
+test("chunks of an unfinished cross-shard write are kept for any number of GC epochs", async () => {
   const scene = await ClusterScene.begin({ bricks: 4, shardCount: 2, gcEveryMs });
-  // The first grain of the second run, which belongs to another shard.
+  // The first grain past a shard boundary.
   const grain = grainsPerShardRun;
   const { family } = scene.state.volumes[volumeName]!;
   const second = shardOf(scene.state, family, grain);
@@ -121,7 +121,7 @@ test("chunks of an unfinished cross-shard write are kept for any number of epoch
   await epochs(scene, () => scene.state.gcEpoch > gcEpoch + 4);
   await swept(scene, gcEpoch + 3);
   assert.deepEqual(results, []);
-  // For several epochs, only the forwarding shard's map has referenced the chunks.
+  // For several GC epochs, only the first shard's pending write has referenced the chunks.
   const key = chunkKey(data.subarray(grainBytes));
   const having = () =>
     scene.cluster.bricks.filter((brick) => scene.node(brick).store.chunks.has(key));
@@ -140,7 +140,7 @@ test("chunks of an unfinished cross-shard write are kept for any number of epoch
   assert.equal(having().length, 2);
 });
 
-test("marking starts over when the view changes", async () => {
+test("GC marking of a shard starts over when its view changes", async () => {
   const scene = await MapScene.begin();
   for (const grain of [1, 2, 3]) await scene.put(grain, `marked ${grain}`);
   const { host, calls, store, map } = scene.node(1);

@@ -16,7 +16,7 @@ test("a map record that is unreadable at start-up is not treated as absent", asy
   const { members, primary } = scene.shard();
   const backup = members.find((brick) => brick !== primary)!;
   await scene.write(primary, grain, "before the checkpoint");
-  // A backup replica learns a little later that the write has committed.
+  // Wait for the backup replica to learn that the write has committed.
   await scene.run(1000);
   const { map, store } = scene.node(backup);
   store.checkpoint();
@@ -26,7 +26,7 @@ test("a map record that is unreadable at start-up is not treated as absent", asy
   const later = volume.write(offsetBytes, [Buffer.alloc(sectorBytes, "after")]);
   assert.deepEqual(await world.complete(later), { ok: true });
   await scene.run(1000);
-  // This entry records in the backup replica's log that the change has committed.
+  // Write again: this log entry tells the backup replica that the previous one has committed.
   await scene.write(primary, grain + 1, "another grain");
   const { facts, table } = [...map.replicas()][0]!;
   const name = { kind: "base", shard: 0, incarnation: facts.incarnation } as const;
@@ -42,7 +42,7 @@ test("a map record that is unreadable at start-up is not treated as absent", asy
     scene.cluster.start(backup);
     await scene.until(() => scene.cluster.nodes.has(backup) || !machine.running);
   }
-  // The brick stops whenever it reads the damaged record; the log has all data.
+  // If the damaged record has stopped the brick, delete its index: the log has all the data.
   if (!scene.cluster.nodes.has(backup)) {
     machine.disk.loseKv("index");
     await scene.start(backup);

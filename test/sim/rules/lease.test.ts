@@ -27,7 +27,7 @@ test("a lease starts when it was requested, not when it was granted", async () =
   const leader = scene.raftLeader;
   const cut = scene.otherThan(leader);
   scene.watchLeases();
-  // The leader receives the brick's keepalives, but the replies are delayed. Then they stop.
+  // Delay the leader's replies to the brick's keepalives, then drop the keepalives too.
   scene.hold(leader, cut);
   await scene.run(800);
   scene.cluster.world.network.set(cut, leader, { cut: true });

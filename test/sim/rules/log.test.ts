@@ -44,7 +44,7 @@ class LogScene {
   }
 }
 
-test("after a kill, unflushed data is flushed before the next boot answers", async () => {
+test("a restart after a kill flushes the old process's writes before it acknowledges any", async () => {
   const scene = await LogScene.begin();
   const bytes = Buffer.alloc(64 * KiB, "written and not flushed");
   scene.machine.disk.dials.slowness = 100;

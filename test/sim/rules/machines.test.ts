@@ -10,11 +10,11 @@ import { shortOfCopies } from "../copies.ts";
 import type { SimClusterOptions } from "../sim-cluster.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 
-/** Machines with several bricks. In a layout, each letter is the machine of one brick. */
+/** Machines with several bricks. A layout such as "aab" names each brick's machine. */
 
 const grains = Array.from({ length: 12 }, (_, grain) => grain);
 
-/** Bricks that follow a blank in the layout join later. */
+/** Starts a cluster with the bricks before the space in `layout`. The others join later. */
 function begin(layout: string, more: Partial<SimClusterOptions> = {}): Promise<ClusterScene> {
   const bricks = layout.split(" ")[0]!.length;
   return ClusterScene.begin({ bricks, machines: [...layout.replace(" ", "")], ...more });
@@ -114,11 +114,11 @@ test("a write waits for a slow machine rather than put both copies on one machin
   assert.equal(scene.cluster.machines.count(scene.copiesOf(1)), 2);
 });
 
-test("a stand-in map replica is placed on another machine than the surviving one", async () => {
+test("a temporary map replica is not placed on the machine of the surviving replica", async () => {
   const scene = await begin("aaabbbcc", { shardCount: 4 });
   const { machines } = scene.cluster;
   for (const machine of "abc") {
-    // Also stop the idle bricks, so that the preferred stand-in may be down too.
+    // Also stop the idle bricks, so that the first choice for a temporary replica may be down.
     const learners = scene.cluster.bricks.filter((brick) => !scene.state.bricks[brick]!.voter);
     const busy = new Set(scene.state.shards.flatMap(({ members }) => members));
     const idle = learners.filter((brick) => !busy.has(brick));
@@ -134,7 +134,7 @@ test("a stand-in map replica is placed on another machine than the surviving one
   }
 });
 
-test("replicas on one machine spread to a new machine while the preferred one is down", async () => {
+test("replicas that share a machine move to a new one if the preferred machine is down", async () => {
   const scene = await begin("aaab c", { shardCount: 8 });
   scene.crash(4);
   await scene.until(() => scene.state.shards.every((shard) => !replicasOf(shard).includes(4)));
@@ -188,7 +188,7 @@ test("if a disk moves to the machine with its other copies, the copies are sprea
   await readAllWithout(scene, machines.of(stays));
 });
 
-test("a new key is not used while only one machine has it", async () => {
+test("a new encryption key is not used while only one machine has it", async () => {
   const scene = await begin("aaabc");
   scene.cluster.world.network.filter = (_from, to, { type }) =>
     to <= 3 || type !== messageType.keyPut;

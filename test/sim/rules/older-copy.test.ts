@@ -43,7 +43,7 @@ const eventKinds = (scene: ClusterScene) =>
     .control.events()
     .records.map(({ kind }) => kind);
 
-test("a disk reverted within one boot is reported, and its missing data is restored", async () => {
+test("a disk reverted to an image of the same boot is reported, and its data is repaired", async () => {
   const scene = await ClusterScene.begin({ healOptions: { queueKeysMax: 2 } });
   revert(scene, await outdatedCopy(scene, 3));
   await scene.start(3);
@@ -54,7 +54,7 @@ test("a disk reverted within one boot is reported, and its missing data is resto
   assert.deepEqual(await problems(scene), []);
   const told = eventKinds(scene).filter((kind) => /set_back|refilled|log_damaged/.test(kind));
   assert.deepEqual(told, ["brick_set_back", "brick_refilled"]);
-  // The brick votes again: without brick 1, the quorum needs it.
+  // The repaired brick must vote again: with brick 1 down, the quorum needs it.
   scene.crash(1);
   await scene.write(3, 7, "later");
   assert.equal(await scene.read(3, 0), "new 0");
@@ -129,7 +129,7 @@ test("after a power cut of all bricks, only the reverted one is flagged as an ol
   assert.deepEqual(await scene.readEverywhere(0), new Set(["new 0"]));
 });
 
-test("the cluster state reveals a reverted disk when the peers' sightings are damaged", async () => {
+test("a reverted disk is detected even if the peers' records of that brick are damaged", async () => {
   const scene = await ClusterScene.begin();
   const copy = copyDisk(scene.cluster, 3);
   scene.crash(3);
@@ -143,13 +143,13 @@ test("the cluster state reveals a reverted disk when the peers' sightings are da
   await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
 });
 
-/** Fakes a resume from a memory snapshot: brick 1 cites a report that brick 3 has not made yet. */
+/** Makes brick 3 seem resumed from a VM snapshot: brick 1 reports a later heartbeat of it. */
 function pretendResumed(scene: ClusterScene): void {
   const seen = { ...scene.node(1).guard.saved.get(3)!, beat: 1_000_000 };
   scene.node(1).guard.send(3, inquiryMessage(encodeReport({ own: null, seen, seenAgoMs: 60_000 })));
 }
 
-test("a brick resumed from a memory snapshot restarts and is treated as an older copy", async () => {
+test("a brick resumed from a memory snapshot restarts and is treated as a reverted disk", async () => {
   const scene = await ClusterScene.begin();
   await scene.run(2000);
   pretendResumed(scene);
@@ -180,11 +180,11 @@ test("a clone of a running brick is refused and reported, and the original conti
   assert.deepEqual(scene.state.bricks[2], before);
 });
 
-test("a brick at a new address takes over its number only after the old lease expires", async () => {
+test("a brick at a new address is admitted only after its old lease has expired", async () => {
   const scene = await ClusterScene.begin();
   const brick = scene.otherThan(scene.raftLeader);
   const { absences } = scene.state.bricks[brick]!;
-  // Its peers have just restarted, so none of them has seen it alive.
+  // Restart the peers, so that none of them knows when the brick was last alive.
   scene.crash(1, 2, 3);
   await scene.start(...scene.cluster.bricks.filter((peer) => peer !== brick));
   scene.cluster.moveAway();
@@ -193,7 +193,7 @@ test("a brick at a new address takes over its number only after the old lease ex
   assert.equal(scene.state.bricks[brick]!.absences, absences + 1);
 });
 
-test("an idle brick rarely advances the progress counter on its disk", async () => {
+test("an idle brick rarely writes the on-disk counter that reveals a reverted disk", async () => {
   const scene = await ClusterScene.begin();
   await scene.run(20_000);
   const progress = () => scene.node(2).store.superblock.lineage.progress;
@@ -202,7 +202,7 @@ test("an idle brick rarely advances the progress counter on its disk", async () 
   assert.ok(progress() - before < 10, `${progress() - before} steps in 20 s`);
 });
 
-test("a sightings file with unexpected JSON does not prevent a start", async () => {
+test("a brick starts even if control/sightings.json has unexpected content", async () => {
   const scene = await ClusterScene.begin();
   const { world } = scene.cluster;
   await scene.until(() => scene.node(3).guard.saved.size > 0);

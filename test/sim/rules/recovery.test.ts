@@ -4,7 +4,7 @@ import { MapScene } from "./testing/map-scene.ts";
 
 /** How a shard gets a primary again, and how replicas return. */
 
-test("a replica's promise to leave an old view survives a power cut", async () => {
+test("a replica that joined a recovery refuses the old view, even after a power cut", async () => {
   const scene = await MapScene.begin();
   scene.slowDisk(2, 100);
   await scene.world.complete(scene.node(2).map.report(0, 2));
@@ -15,7 +15,7 @@ test("a replica's promise to leave an old view survives a power cut", async () =
   assert.deepEqual(write.statuses, []);
 });
 
-test("a replica's log does not change after it was reported to a recovery", async () => {
+test("a replica accepts no more writes once it has reported its log for a recovery", async () => {
   const scene = await MapScene.begin();
   await scene.world.complete(scene.node(2).map.report(0, 2));
   const { lastOp } = scene.replica(2).facts;
@@ -25,7 +25,7 @@ test("a replica's log does not change after it was reported to a recovery", asyn
   assert.equal(scene.replica(2).facts.lastOp, lastOp);
 });
 
-/** Brick 2 is down, and brick 3 is a candidate that logs new writes. */
+/** Sets up a shard with brick 2 down. Brick 3 replaces it, but has only the new writes. */
 async function withCandidate(): Promise<MapScene> {
   const scene = await MapScene.begin();
   await scene.put(7, "old");
@@ -36,7 +36,7 @@ async function withCandidate(): Promise<MapScene> {
   return scene;
 }
 
-test("a candidate alone never leads; its shard is unavailable, not empty", async () => {
+test("a replica with only recent writes never leads; the shard is unavailable, not empty", async () => {
   const scene = await withCandidate();
   scene.crash(1);
   assert.equal(await scene.mayRecover([3], true), false);
@@ -44,7 +44,7 @@ test("a candidate alone never leads; its shard is unavailable, not empty", async
   await assert.rejects(scene.at(7), /no look-up succeeded/);
 });
 
-test("a shard is not recovered from a member of an older view alone", async () => {
+test("a shard is not recovered if the only replica available belongs to an older view", async () => {
   const scene = await withCandidate();
   scene.crash(1);
   await scene.start(2);
@@ -52,7 +52,7 @@ test("a shard is not recovered from a member of an older view alone", async () =
   assert.equal(await scene.mayRecover([2, 3]), true);
 });
 
-test("a returning replica gets the writes it missed from the candidate", async () => {
+test("a returning replica gets the writes it missed from its temporary replacement", async () => {
   const scene = await withCandidate();
   const last = scene.post(9, "answered a moment ago");
   await scene.world.runUntil(() => last.statuses.length === 1);
@@ -104,7 +104,7 @@ test("data unmapped while a replica was down stays unmapped when it returns", as
   assert.deepEqual([await scene.at(7), await scene.at(8)], ["new", null]);
 });
 
-test("a replica down for longer than tombstones last rebuilds from an empty table", async () => {
+test("a replica that was down until its missed tombstones expired is rebuilt from scratch", async () => {
   const scene = await withCandidate();
   scene.shard = { ...scene.shard, transfer: true };
   scene.tell();
@@ -118,7 +118,7 @@ test("a replica down for longer than tombstones last rebuilds from an empty tabl
   assert.deepEqual([await scene.at(7), await scene.at(8)], ["new", null]);
 });
 
-test("a pinned brick that was down for long keeps its table and applies missed unmaps", async () => {
+test("a pinned brick that was down for long keeps its map and applies missed unmaps", async () => {
   const scene = await withCandidate();
   const awaited = [{ brick: 2, view: scene.chain[0]!.view }];
   scene.shard = { ...scene.shard, transfer: true };
@@ -141,7 +141,7 @@ test("a replica that lost an acknowledged unmap rebuilds from an empty table", a
   const scene = await MapScene.begin();
   await scene.put(7, "old");
   await scene.put(8, "old");
-  // The disk of brick 2 confirms the UNMAP and loses it.
+  // Brick 2's disk reports success for the UNMAP's log write, but drops it.
   const { disk } = scene.world.machine(2);
   disk.stray = (path) => (path.startsWith("log/") ? { atBytes: null } : null);
   await scene.put(8, null);
@@ -167,7 +167,7 @@ test("a replica that lost acknowledged records reports damage until it is rebuil
   await scene.put(8, "lost here");
   disk.stray = null;
   await scene.put(7, "new");
-  // It returns before the loss is known, so the next view counts it as complete.
+  // Brick 2 restarts before its lost write is detected, so the next view treats it as complete.
   await scene.restart(2);
   scene.view({ primary: 1, members: [1, 2], chain: scene.chain });
   await scene.run();
@@ -181,7 +181,7 @@ test("a replica that lost acknowledged records reports damage until it is rebuil
   assert.deepEqual([await scene.at(7), await scene.at(8)], ["new", "lost here"]);
 });
 
-test("entries truncated by a view change stay gone if only a checkpoint records that", async () => {
+test("a log truncation by a view change survives a crash if only a checkpoint records it", async () => {
   const scene = await MapScene.begin([1, 2, 3]);
   await scene.put(7, "old");
   // Brick 2 logs a write that brick 3 never receives. A new view truncates it before the flush.
@@ -194,11 +194,11 @@ test("entries truncated by a view change stay gone if only a checkpoint records 
   await scene.world.runUntil(() => scene.replica(2).cuts.length === 1);
   scene.node(2).store.checkpoint();
   await scene.world.complete(scene.node(2).store.checkpointed());
-  // The flush in flight completes, but the one that records the truncation does not begin.
+  // Crash after the write is flushed, but before the record of its truncation is.
   await scene.world.runUntil(() => scene.replica(2).undurable.size === 0);
   scene.crash(2);
   scene.slowDisk(2, 1);
-  // An UNMAP reuses the op number of the truncated entry.
+  // This UNMAP gets the log position that the truncated entry had.
   const unmap = scene.post(7, null);
   await scene.run();
   scene.view({ primary: 3, members: [3], chain: scene.chain });
@@ -213,7 +213,7 @@ test("entries truncated by a view change stay gone if only a checkpoint records 
   assert.deepEqual([lost.statuses, unmap.statuses], [[], []]);
 });
 
-test("an idle primary resends a lost start message to a restarted backup replica", async () => {
+test("an idle primary resends a lost start-of-view message to a restarted backup replica", async () => {
   const scene = await MapScene.begin([1, 2]);
   await scene.put(1, "before");
   await scene.run(1000);

@@ -24,10 +24,10 @@ function fill(scene: ClusterScene, brick: BrickNumber): () => void {
 
 const isFull = (scene: ClusterScene, brick: BrickNumber) => scene.state.bricks[brick]!.full;
 
-/** Within this time a brick has allocated its startup reserve. */
+/** Time for a brick to set aside the space that it needs to restart on a full disk. */
 const startupReserveMs = 10_000;
 
-/** Appends records of another shard until the log runs out of space. */
+/** Uses up all log space, including the reserve, with filler records of an unused shard. */
 async function useUpReserve(scene: MapScene, brick: BrickNumber): Promise<void> {
   const { store } = scene.node(brick);
   while (!store.mapRecords.isWaitingForSpace) {
@@ -210,7 +210,7 @@ test("a replica with a full log can still join a recovery and become primary", a
     posts.push({ grain, post: scene.post(grain, `of grain ${grain}`) });
     await scene.run(20);
   }
-  // The index has no space either.
+  // Attempt a checkpoint, for which the index has no space either.
   store.checkpoint();
   await scene.run(100);
   assert.equal(store.postponesCheckpoints, true);
@@ -234,7 +234,7 @@ test("a replica with a full log can still join a recovery and become primary", a
   await check();
 });
 
-test("a replica that was too full to log a view does not truncate another's log", async () => {
+test("a replica that was too full to record a view change cannot truncate a peer's log", async () => {
   const scene = await MapScene.begin([1, 3]);
   await scene.put(7, "old");
   await scene.put(8, "acknowledged");
@@ -260,7 +260,7 @@ test("a replica that was too full to log a view does not truncate another's log"
   assert.equal(await scene.at(7), "old");
 });
 
-test("the logs of a recovery are merged on a replica that has space for them", async () => {
+test("a recovery merges the replicas' logs on a brick that has space for the result", async () => {
   const scene = await MapScene.begin([2, 1]);
   await scene.put(7, "old");
   scene.hold(2, 1);

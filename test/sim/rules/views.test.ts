@@ -7,7 +7,7 @@ import { ClusterScene } from "./testing/cluster-scene.ts";
 
 /** View changes when bricks go down and return. */
 
-test("rolling restarts shorter than the transfer delay copy nothing", async () => {
+test("rolling restarts copy nothing if each is shorter than the map rebuild delay", async () => {
   const scene = await ClusterScene.begin({ bricks: 4, shardCount: 2 });
   for (let grain = 0; grain < 6; grain += 1) {
     await scene.write(1, grain, `small ${grain}`);
@@ -54,7 +54,7 @@ test("a stale backup replica never leads; the shard is unavailable, not empty", 
   const [candidate] = scene.shard().candidates;
   await scene.write(primary, 1, "new");
   const portal = scene.otherThan(...members, candidate!);
-  // The only complete member stops: neither its candidate nor the stale member can lead.
+  // Stop the only complete replica. Neither the joining replica nor the stale one may lead.
   scene.crash(primary);
   await scene.until(() => scene.isDown(primary));
   await scene.run(3000);
@@ -71,7 +71,7 @@ test("a stale backup replica never leads; the shard is unavailable, not empty", 
   assert.equal(await scene.read(portal, 1), "new");
 });
 
-test("a primary that has promised a newer view steps down", async () => {
+test("a primary steps down once it has joined the recovery for a newer view", async () => {
   const scene = await ClusterScene.begin();
   const { primary, view } = scene.shard();
   const portal = scene.otherThan(primary);
@@ -82,18 +82,18 @@ test("a primary that has promised a newer view steps down", async () => {
   assert.equal(await scene.read(portal, 1), "before");
 });
 
-test("a recovery does not end the transfer delay early", async () => {
+test("a shard recovery does not start the map rebuild before its delay has passed", async () => {
   const scene = await ClusterScene.begin({ bricks: 4 });
   const { primary, members } = scene.shard();
   const back = members.find((brick) => brick !== primary)!;
   const portal = scene.otherThan(...members);
-  // Write through the primary: any other gateway would be given a replica of the empty shard.
+  // Write through the primary. Using another brick would move the still empty shard there.
   for (let grain = 0; grain < 6; grain += 1) await scene.write(primary, grain, `before ${grain}`);
   scene.crash(back);
   await scene.until(() => scene.shard().candidates.length === 1);
   await scene.write(primary, 1, "on the stand-in");
-  // The only complete replica stops just as the other one returns. The returning replica and the
-  // stand-in together have all writes.
+  // The only complete replica stops just as the other one returns. Together, the returning replica
+  // and its temporary replacement have all writes.
   await scene.start(back);
   await scene.until(() => !scene.isDown(back));
   assert.deepEqual(scene.shard().members, [primary]);
@@ -131,7 +131,7 @@ test("a recovery continues when the request to merge logs is lost", async () => 
   assert.equal(await scene.read(leader, 1), "on the stand-in");
 });
 
-test("a view change does not restart the transfer delay", () => {
+test("a view change does not restart the delay before a map rebuild", () => {
   const cluster = new TestCluster(4, 1);
   const change = (primary: number, members: number[], candidates: number[]) =>
     cluster.ok({
@@ -191,7 +191,7 @@ test("a brick that returns after many GC epochs serves current data and no unmap
   }
   assert.equal(shortOfCopies(scene.cluster), null);
   assert.equal(scene.cluster.copiedBytes, 0);
-  // The returned brick becomes primary, and a gateway with an empty cache asks it.
+  // Make the returned brick primary, then read through a gateway with an empty cache.
   const { primary: last } = scene.shard();
   if (last !== away) scene.crash(last);
   await scene.until(() => scene.shard().primary === away);

@@ -61,7 +61,7 @@ const spanBytes = 64 * GiB;
 const growMs = 5_000;
 /** Time for primaries to spread over the bricks and for shards to move to their gateways. */
 const spreadMs = 90_000;
-/** If no backup replica has moved for this long, none will. */
+/** Rebalancing is considered finished once no backup replica has moved for this long. */
 const restMs = 180_000;
 const restsMax = 100;
 

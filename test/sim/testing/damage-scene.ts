@@ -107,7 +107,7 @@ export class DamageScene {
     }
   }
 
-  /** Reads a part of each large chunk on the brick, verified by the chunk's outboard. */
+  /** Reads a part of each large chunk on the brick, and verifies the chunk's hash tree. */
   async readSlices(brick: BrickNumber): Promise<void> {
     const { store } = this.cluster.nodes.get(brick)!;
     for (const data of this.#written.values()) {
@@ -137,7 +137,7 @@ export class DamageScene {
     }
   }
 
-  /** Overwrites the log except its newest batch, which shows the brick that records are missing. */
+  /** Destroys the log except its newest batch, from which the brick can detect the loss. */
   loseLog(brick: BrickNumber): void {
     const disk = this.disk(brick);
     let newest: { file: SimFile; atBytes: number; position: number } | null = null;
@@ -195,7 +195,7 @@ export class DamageScene {
     this.cluster.world.machine(brick).kill();
   }
 
-  /** Creates a volume, to give Raft an entry. The Raft leader may be stopping. */
+  /** Creates a volume to add a Raft log entry. Retries, since the leader may be stopping. */
   async addVolume(): Promise<void> {
     this.#volumeCount += 1;
     const name = `more${this.#volumeCount}`;

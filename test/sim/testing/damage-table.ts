@@ -40,7 +40,7 @@ export type Outcome = keyof typeof outcomes;
 export interface DamageRow {
   readonly file: string;
   readonly damages: readonly (RestDamage | CallDamage | "missing")[];
-  /** When the damage is done: while the brick runs, or before it starts. */
+  /** Whether the damage is injected while the brick runs or before it starts. */
   readonly when: "running" | "before a start";
   readonly outcome: Outcome;
 }

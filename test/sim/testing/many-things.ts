@@ -19,7 +19,8 @@ const host = "iqn.2026-11.example:host";
 const keep = { daily: 7 };
 
 /**
- * Each volume has a pinned copy, a host, snapshots, a journal, both schedules, a backup and a run.
+ * A cluster state in which each volume has a pinned copy, a host, snapshots, a journal, snapshot
+ * and backup schedules, a finished backup and a running one.
  */
 export function manyThings(volumeCount: number): ClusterState {
   const state = wellState();
@@ -108,14 +109,14 @@ function nodeWith(state: ClusterState): BrickNode {
 
 type Listing = () => Promise<{ readonly ok: boolean }>;
 
-/** The GET routes that need no field. */
+/** The GET routes that have no required parameter. */
 export function listings(state: ClusterState): Map<string, Listing> {
   const node = nodeWith(state);
   const found = new Map<string, Listing>();
   for (const [name, { input }] of Object.entries(routes)) {
     if (!name.startsWith("GET") || !input.safeParse({}).success) continue;
     if (name === "GET /v1/certificate") continue;
-    // The page grows with the cluster, so that the cost of each item counts, too.
+    // Scale the page size with the cluster, so that the cost per listed item is measured too.
     const fields = "limit" in input.shape ? { limit: 2 * Object.keys(state.volumes).length } : {};
     found.set(name, () => apiAt(node)(name as RouteName, fields as never));
   }

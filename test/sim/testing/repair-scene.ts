@@ -4,7 +4,7 @@ import { Prng } from "../../../brick/host/prng.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { SimCluster, type SimClusterOptions } from "../sim-cluster.ts";
 
-/** One run of grains for each of four shards. */
+/** Large enough to span four shards, at 64 MiB each. */
 const volumeBytes = 256 * MiB;
 /**
  * The distance between writes. They alternate between 4 KiB, stored in the map, and whole grains.

@@ -70,9 +70,7 @@ export class RescueScene {
     return state.shards[shardOf(state, state.volumes[volumeName]!.family, 0)]!;
   }
 
-  /**
-   * Waits for a candidate replica, which gets new writes but lacks older data. Returns its brick.
-   */
+  /** Waits for a joining replica, which has new writes but no older data. Returns its brick. */
   async untilJoined(): Promise<BrickNumber> {
     await this.cluster.world.runUntil(() => this.shard.candidates.length > 0);
     const [joined] = this.shard.candidates;
@@ -81,9 +79,7 @@ export class RescueScene {
     return joined!;
   }
 
-  /**
-   * The time of the sector's last write, if that began after `tick` and was not unmapped; or null.
-   */
+  /** When the sector's last write completed. Null if it began before `tick` or was unmapped. */
   writtenSince(tick: number, sector: number): number | null {
     if (this.histories.mayBeUnmapped(sector)) return null;
     const last = this.histories.lastWrite(sector);
@@ -100,8 +96,8 @@ export class RescueScene {
   }
 
   /**
-   * Reads the volume from these bricks' disks alone. Each sector must be at least as new as
-   * `knownAt` says. If that is null, the sector may be missing.
+   * Reads the volume from these bricks' disks alone. `knownAt` gives, for each sector, the time up
+   * to which its writes must be present, or null if the sector may be missing.
    */
   async rescue(
     bricks: readonly BrickNumber[],
@@ -148,7 +144,7 @@ export class RescueScene {
       if (missing.has(sector)) continue;
       const found = bytes.subarray(sector * sectorBytes, (sector + 1) * sectorBytes);
       const start = Math.min(knownAt(sector), now);
-      // Rescues are not ordered: an unacknowledged write may be on one disk and not on another.
+      // Leave the read's end time open: an unacknowledged write may be on only some disks.
       const mixed = this.histories.readBetween(start, Number.POSITIVE_INFINITY, sector, found);
       assert.equal(mixed, null);
     }

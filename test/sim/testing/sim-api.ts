@@ -13,10 +13,10 @@ import type { BrickNode } from "../../../control/node/brick-node.ts";
 const simClusterSecret = Buffer.alloc(32, 7);
 
 interface SimApiOptions {
-  /** The source of ids and secrets. By default the brick's clock and number seed one. */
+  /** Generates ids and secrets. The default is seeded from the brick's clock and number. */
   readonly prng?: Prng;
   readonly requester?: Requester;
-  /** The brick's portals report their hosts. Simulated bricks usually have no portal. */
+  /** Set if the brick has iSCSI portals that list their hosts. Most simulated bricks have none. */
   readonly hasPortals?: true;
 }
 

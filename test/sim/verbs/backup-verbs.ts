@@ -21,7 +21,7 @@ const schedule = {
 const withRepository = (scene: VerbScene) =>
   scene.order((api) => api("POST /v1/repositories", repository));
 
-/** Each run has repositories of its own. */
+/** The backup commands to test. Each call creates new in-memory repositories for them. */
 export function backupVerbs(): readonly Verb[] {
   const repositories = new MemoryRepositories();
   const backupWorker = () => new MemoryWorker(repositories, () => Promise.resolve());

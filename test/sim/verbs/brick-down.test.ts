@@ -11,7 +11,7 @@ import { beginOperating, type Operator, roles } from "./operator.ts";
 
 /** A request that is in flight during the failure waits for the failover, in simulated time. */
 const failoverMsMax = 25_000;
-/** Later requests must not wait for the failed brick: any call to it times out later than this. */
+/** Time limit for requests after the failover. Waiting for the failed brick would exceed it. */
 const atOnceMs = 900;
 
 /** Sends all requests at once, and describes those that fail or take longer than `limitMs`. */

@@ -188,7 +188,7 @@ export function examplesOf(operator: Operator, routes: readonly RouteName[]): Pr
   return Promise.all(examples);
 }
 
-/** Each of these depends on the one before. Most hash a password on a real thread. */
+/** Each of these routes depends on the previous one. Most hash a password on a real thread. */
 export const signInRoutes: readonly RouteName[] = [
   "POST /v1/session/first",
   "POST /v1/session",

@@ -21,7 +21,7 @@ export const outages: readonly Outage[] = [
   { name: "two of five", cluster: { bricks: 5, copies: 4 }, lost: [1, 2, 3] },
 ];
 
-/** Starts a cluster that loses `lost` under load. The operator talks to the last survivor. */
+/** Starts a cluster and kills the `lost` bricks under load. Requests go to the last survivor. */
 async function afterOutage({ cluster: options, lost }: Outage, seed: number) {
   const scene = await VerbScene.begin(seed, options);
   const { cluster, load } = scene;
@@ -45,7 +45,7 @@ export async function forceWithCrash(outage: Outage, seed: number, crash: Crash 
   const { lost } = outage;
   const isForced = () =>
     [...cluster.nodes.values()].some((node) => node.control.members().expelled);
-  // Steps count from this log line on, because the command changes nothing before it.
+  // Crash points are counted from the log line below: before it, the command changes nothing.
   const first = scene.asking((api) =>
     api("POST /v1/force-quorum", { lost: [...lost], acceptLoss: true }),
   );

@@ -17,7 +17,7 @@ for (const outage of outages) {
     const { steps, wrong } = await forceWithCrash(outage, 1, null);
     assert.equal(wrong, null);
     assert.ok(steps > 20);
-    // The first steps rewrite Raft's files, so the sampled cuts are early ones.
+    // Sample early steps for the power cuts, because those steps rewrite Raft's files.
     const all = Array.from({ length: steps }, (_, at) => at + 1);
     for (const step of isThorough ? all : [2, 5, 19]) {
       const role = step % 2 === 0 || outage.lost.length < 3 ? "all" : "subject";
@@ -97,12 +97,12 @@ test("force-quorum keeps the newest Raft log among the survivors", async () => {
   await scene.until(() => scene.cluster.volumeAt(4, "newest") !== undefined);
 });
 
-test("force-quorum does not reuse a generation that only the survivor's map knows", async () => {
+test("force-quorum does not reuse a snapshot generation that the surviving Raft log lacks", async () => {
   const scene = await ClusterScene.begin({ bricks: 2 });
   await scene.write(1, 1, "old");
   await scene.run(2000);
   scene.lose(1, messageType.raft);
-  // Brick 2 replicates these map changes, but misses the Raft entry with the new generation.
+  // Brick 2 gets the map changes after the snapshot, but not the snapshot's Raft entry.
   await must(scene, 1, (api) =>
     api("POST /v1/snapshots", { id: "1".repeat(32), name: "unseen", volumes: [volumeName] }),
   );
@@ -121,7 +121,7 @@ test("force-quorum does not reuse a generation that only the survivor's map know
   assert.equal(await scene.read(2, 1), "new");
 });
 
-test("force-quorum does not reuse a branch that only the survivor's map knows", async () => {
+test("after force-quorum, a new volume does not inherit the data of a forgotten volume", async () => {
   const scene = await ClusterScene.begin({ bricks: 2 });
   const { cluster } = scene;
   await scene.run(2000);
@@ -148,7 +148,7 @@ test("an old majority that returns after force-quorum is expelled and reported",
   await scene.start(2);
   await scene.run(120_000);
 
-  // The old majority forms a quorum and removes the survivor, so it no longer contacts it.
+  // The old majority forms its own quorum, removes the survivor and stops contacting it.
   scene.isolate(2);
   await scene.start(1, 3);
   await scene.write(1, 1, "astray");

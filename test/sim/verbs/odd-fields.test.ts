@@ -28,7 +28,7 @@ function withOddValue(prng: Prng, value: unknown): unknown {
   return copy;
 }
 
-test("every route accepts an odd value or refuses it without internal names", async () => {
+test("every route accepts a boundary value, or refuses it without leaking internal names", async () => {
   const { cluster, operator } = await beginOperating(seed, "another brick");
   const { world } = cluster;
   const prng = new Prng(seed);

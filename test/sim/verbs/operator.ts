@@ -90,7 +90,7 @@ export class Operator {
     return this.#prng.fill(Buffer.alloc(16)).toString("hex");
   }
 
-  /** A volume that a host has written to. */
+  /** Creates a volume and writes to it as a host. Returns its name. */
   async volume(encrypt = false): Promise<string> {
     const name = this.name();
     await this.order("POST /v1/volumes", { name, sizeBytes: 32 * MiB, copies: 2, encrypt });
@@ -118,7 +118,7 @@ export class Operator {
     return name;
   }
 
-  /** A volume, and a host that may use it. */
+  /** Creates a volume and a host that may use it, and returns their names. */
   async access(): Promise<{ name: string; to: string }> {
     const access = { name: await this.volume(), to: await this.host() };
     await this.order("POST /v1/volumes/{name}/allow", access);
@@ -130,7 +130,7 @@ export class Operator {
     return { name, address: `/srv/${name}` };
   }
 
-  /** If `brick` is given, only that brick can reach the repository. */
+  /** Creates a repository. If `brick` is given, only that brick can reach it. */
   async repository(brick?: BrickNumber): Promise<string> {
     const repository = { ...this.newRepository(), brick };
     await this.order("POST /v1/repositories", repository);
@@ -165,8 +165,8 @@ export class Operator {
 export const roles = ["the leader", "the gateway's brick", "another brick"] as const;
 
 /**
- * Starts three voters with different roles. The brick with `role` becomes `operator.absent`.
- * `store.pauseMs` is how long each step of a backup, restore or verify takes.
+ * Starts a three-brick cluster. The brick with `role` is the one that a test may kill
+ * (`operator.absent`). `store.pauseMs` is how long each step of a backup, restore or verify takes.
  */
 export async function beginOperating(seed: number, role: (typeof roles)[number]) {
   const repositories = new MemoryRepositories();

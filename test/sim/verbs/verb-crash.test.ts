@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { type Crash, countSteps, crashAt, crashesOf, type Role } from "./verb-crash.ts";
 import { verbNames } from "./verbs.ts";
 
-/** A sample of `npm run crash:verbs`: a few power cuts per command, more for delicate ones. */
+/** A sample of `npm run crash:verbs`: a few power cuts per command, more for risky commands. */
 
 const seed = 1;
 /** Commands that are a single change of the cluster state. */
@@ -77,7 +77,7 @@ test("an interrupted volume destroy leaves the whole volume or nothing", async (
   await cut("volume delete --now, of a deleted one", some(2));
 });
 
-test("a new encryption key belongs to its volume or is destroyed", async () => {
+test("after a power cut, a new encryption key is either used by its volume or destroyed", async () => {
   await cut("volume create --encrypt", of("asked", 8, 100));
 });
 
@@ -86,7 +86,7 @@ test("a brick is removed only once its data is elsewhere, despite power cuts", a
   await cut("brick remove", some(2));
 });
 
-test("a joining brick gets one number, even if the answer is lost", async () => {
+test("a joining brick gets only one brick number, even if the reply is lost", async () => {
   await cut("brick --join", of("asked", 3, 24));
   await cut("brick --join --spare", some(2));
 });

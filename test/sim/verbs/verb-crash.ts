@@ -4,10 +4,10 @@ import { settleMsMax, type Told, VerbScene } from "./verb-scene.ts";
 import { verbOf } from "./verbs.ts";
 
 /**
- * Cuts the power before each step of an operator's command. A step is a disk change or a message of
- * a brick, from the request until the cluster is at rest. The bricks without power restart later.
- * Then the command must have completed or have had no effect, what the operator was told must be
- * true, repeating the command must complete it, and no acknowledged data may be lost.
+ * Cuts the power before each step of an operator's command. A step is a disk write or a message,
+ * from the request until the cluster is idle. After the bricks restart, the command must have
+ * completed or have had no effect, its reply must be true, repeating it must complete it, and no
+ * acknowledged data may be lost.
  */
 
 /** Outages: shorter than a lease, long enough for a failover, and long enough for a map rebuild. */
@@ -25,7 +25,7 @@ export interface Victim {
 
 export interface Crash {
   readonly role: Role;
-  /** The step before which the power is cut, from 1 on. */
+  /** The power is cut just before this step. Steps are numbered from 1. */
   readonly step: number;
 }
 
@@ -112,7 +112,7 @@ export async function countSteps(name: string, seed: number): Promise<Victim[]> 
   if (found !== null || told?.ok !== true) {
     throw new Error(`${name}, without a crash: ${found}; told ${JSON.stringify(told)}`);
   }
-  // One brick may have several roles but is cut only once.
+  // A brick with several roles is listed under only one of them.
   const bricks = new Set<BrickNumber>();
   return counted.filter(({ role, steps }) => {
     const brick = role === "all" ? -1 : scene[role];
@@ -181,7 +181,7 @@ function checkData(scene: VerbScene, verb: Verb): Promise<string | null> {
   return scene.load.check(scene.asked, (volume) => (volume === spareName ? spare : "kept"));
 }
 
-/** Lists a power cut before every `stride`th step of each victim. */
+/** Lists the power cuts to test: one before every `stride`th step of each chosen brick. */
 export function crashesOf(victims: readonly Victim[], stride: number, first = 1): Crash[] {
   return victims.flatMap(({ role, steps }) => {
     const crashes: Crash[] = [];

@@ -7,7 +7,7 @@ const writeEveryMs = 200;
 const tryAgainMs = 250;
 const triesMax = 40;
 const smallBytes = 4 * KiB;
-/** Writes before the command. Small writes are stored in map records, large ones as chunks. */
+/** The number of writes before the command. Small ones go into the map, large ones are chunks. */
 const firstPieces = 6;
 
 /** Data written once, to a grain of its own. */

@@ -29,8 +29,8 @@ export function disorder(cluster: SimCluster): string | null {
 }
 
 /**
- * Describes under-replicated chunks, or returns null. They are expected while a lost brick has not
- * been removed yet.
+ * Describes under-replicated chunks, or returns null. Under-replication is accepted until a lost
+ * brick has been removed.
  */
 export function copiesAmiss(cluster: SimCluster): string | null {
   const { bricks } = cluster.anyNode()!.control.state();

@@ -11,7 +11,7 @@ import { apiAt } from "../testing/sim-api.ts";
 import { VerbLoad } from "./verb-load.ts";
 import { copiesAmiss, disorder } from "./verb-order.ts";
 
-/** The cluster settles within this time after any power cut. An unused key is kept for 60 s. */
+/** Time limit for settling after a power cut. It covers the 60 s until unused keys are deleted. */
 export const settleMsMax = 180_000;
 const lookEveryMs = 100;
 const calmMs = 1_000;
@@ -34,7 +34,7 @@ export class VerbScene {
   gateway: BrickNumber = 0;
   /** The brick that the operator talks to. */
   asked: BrickNumber = 0;
-  /** The brick that the command concerns, if any. */
+  /** The brick that the command acts on (for example, drains), if any. */
   subject: BrickNumber = 0;
 
   private constructor(options: SimClusterOptions) {
@@ -108,7 +108,7 @@ export class VerbScene {
     }
   }
 
-  /** Machines of bricks that were removed are switched off. */
+  /** Switches off the machines of bricks that were removed from the cluster. */
   #takeAway(): void {
     for (const brick of this.cluster.bricks) {
       if (this.state.bricks[brick]?.status === "removed") this.cluster.dismiss(brick);

@@ -20,9 +20,9 @@ export interface Verb {
   /** How to repeat the command after a power cut, if that differs from `ask`. */
   askAgain?(scene: VerbScene, api: Api): Promise<AdminReply<unknown>>;
   effect(scene: VerbScene): Effect;
-  /** The fault code with which a repeat of the completed command may be refused. */
+  /** The error code that is acceptable when the command is repeated after it has completed. */
   readonly refusedWhenDone?: AdminFaultCode;
-  /** For commands that are answered before they complete: whether the work still runs. */
+  /** Whether the command is still running in the background after its reply. */
   isInFlight?(scene: VerbScene): boolean;
   /** What the command does to the data of the second volume, `spareName`. The default is "kept". */
   spareData?(effect: Effect): "kept" | "erased" | "gone";
@@ -31,7 +31,7 @@ export interface Verb {
 export const spareName = "disk1";
 export const extraBytes = 64 * MiB;
 
-/** A command that is a single change of the cluster state. */
+/** Defines the test of a command that makes a single change to the cluster state. */
 export function change(
   name: string,
   parts: Omit<Verb, "name" | "effect"> & { isDone: (state: ClusterState) => boolean },

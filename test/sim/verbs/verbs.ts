@@ -264,7 +264,7 @@ function erase(): Verb {
       if (changed?.ok === true && changed.outcome === "done") return { ok: true, value: null };
       return { ok: false, fault: { code: "unavailable", message: JSON.stringify(changed) } };
     },
-    // The first key of a cluster has the number 1, and no number is used again.
+    // Key numbers start at 1 and are never reused, so any other number means a new key.
     effect: (scene) => (keyOf(scene) === 1 ? "absent" : "whole"),
     isInFlight: ({ state }) => {
       // Right after a restart, a brick's state may predate the volume.

@@ -2,7 +2,7 @@ export interface Film {
   readonly lengthMs: number;
   /** How much of the film the player loads before it starts to play. */
   readonly bufferMs: number;
-  /** The film is read in whole pieces of this length. */
+  /** The playing time of one piece, the unit in which the film is read. */
   readonly pieceMs: number;
 }
 

@@ -14,11 +14,11 @@ const bricks = 5;
 const copies = 3;
 
 export interface Trial {
-  /** A multiple of 1 MiB. */
+  /** The size of the film. It must be a multiple of 1 MiB. */
   readonly filmBytes: number;
   readonly bytesPerSecond: number;
   readonly bufferMs: number;
-  /** "serving": the brick that serves the volume, then another. "others": two other bricks. */
+  /** Which two bricks are killed. "serving" includes the volume's gateway, "others" does not. */
   readonly killed: "none" | "others" | "serving";
 }
 
@@ -35,12 +35,12 @@ const piecesMax = 8;
 /** The playback positions at which the bricks are killed, as fractions of the film. */
 const killedAt = [1 / 6, 5 / 12];
 const tickMs = 10;
-/** Caps one tick, so that a CPU stall of the player itself does not drain the buffer. */
+/** The most playing time per timer tick, so that a CPU stall of the player drains no buffer. */
 const tickMsMax = 50;
 const retryMs = 50;
 const goodStatus = 0;
 
-/** Each piece has its own content, so that a wrong one is noticed. */
+/** Generates one piece of the film. All pieces differ, so that a misplaced one is detected. */
 function pieceOf(number: number): Buffer {
   const piece = Buffer.alloc(pieceBytes);
   const prng = new Prng(number + 1);
@@ -169,7 +169,7 @@ export async function showFilm(cluster: RealCluster, trial: Trial): Promise<Show
   return { stallsMs: playback.stallsMs, longestReadMs, killed };
 }
 
-/** The player fails over to the next brick, so the second victim is the last brick instead. */
+/** Picks the two bricks to kill. With the gateway dies the last brick, not its failover target. */
 function victimsOf(killed: "others" | "serving", serving: number): number[] {
   const others = Array.from({ length: bricks }, (_, at) => at + 1).filter(
     (brick) => brick !== serving,

@@ -1,8 +1,9 @@
 import { serveParent } from "./serve-parent.ts";
 
 /**
- * Forked by floor.ts. Answers each request of `requestBytes` with `answerBytes`, and all requests
- * of one read with one write. Reports its CPU time in microseconds after each connection.
+ * An echo server, forked by floor.ts. It answers each `requestBytes` with `answerBytes`, and
+ * batches the replies to requests that arrive together. After each connection it reports its CPU
+ * time in microseconds.
  */
 const [requestBytes, answerBytes] = process.argv.slice(2).map(Number) as [number, number];
 const answer = Buffer.alloc(answerBytes);

@@ -182,7 +182,7 @@ async function timeDiskCommit(): Promise<number> {
   return 1e6 / iops;
 }
 
-/** Uses a brick's memory settings, since huge pages reach the disk in fewer pieces. */
+/** Runs commits.ts with a brick's memory settings, since huge pages split disk I/O less. */
 async function timeCommits(folder: string, bytes: number): Promise<CommitTimes> {
   const env = { ...process.env, ...memoryRuntime(memoryBytesDefault).environment };
   const [times] = await once(fork(commitsPath, [folder, String(bytes)], { env }), "message");

@@ -60,13 +60,13 @@ async function openPair(encrypt: boolean): Promise<Pair> {
   let answered = () => {};
   sender.onMessage(() => answered());
 
-  /** Resolves once that many messages are answered. */
+  /** Sends `count` messages and resolves once all are answered. */
   const exchange = (body: Buffer[], count: number) =>
     new Promise<void>((resolve) => {
       let [sent, open] = [0, 0];
       const sendNext = () => {
         for (; open < inFlight && sent < count; sent += 1, open += 1) {
-          // Sent like a chunk, which needs no checksum because its key verifies it.
+          // Send the body without a checksum, as for a chunk, which is verified by its hash.
           const message = { type: 1, request: 0, reply: false, boot: 1, body, sealedParts: 1 };
           sender.send(2, message);
         }

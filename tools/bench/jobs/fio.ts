@@ -13,17 +13,17 @@ interface FioSide {
   clat_ns: { max: number; percentile?: Record<string, number> };
 }
 
-/** Timeout for a preparing job, which is bounded by bytes rather than by time. */
+/** Timeout for a job that fills the volume, and so has no fixed duration. */
 const preparationMsMax = 3_600_000;
 const slackMs = 60_000;
 
 export async function runFio(options: {
   fio: string;
-  /** One for each session. */
+  /** The iSCSI URL of each session. */
   urls: readonly string[];
   job: Job;
   spanBytes: number;
-  /** Ignored by jobs that only prepare. */
+  /** How long the job runs. Jobs that only fill the volume ignore this. */
   seconds: number;
   /** Makes the run use different random offsets from the measured run that follows. */
   warmsUp?: boolean;
@@ -42,7 +42,7 @@ export async function runFio(options: {
   }
 }
 
-/** fio's output without the lines that introduce its sessions. */
+/** Extracts fio's error messages by dropping the header line of each session. */
 function complaints(said: string): string {
   const lines = said.split("\n").filter((line) => !/^\S+: \(g=\d+\): rw=/.test(line));
   return lines.join("\n").slice(-2000);
@@ -57,7 +57,7 @@ export function fioArguments(options: {
   warmsUp?: boolean;
 }): string[] {
   const { job, seconds } = options;
-  // A volume is prepared once, even if several sessions use it.
+  // Fill each volume only once, even if several sessions use it.
   const urls = job.prepares === undefined ? options.urls : [...new Set(options.urls)];
   const spanBytes = job.spanBytes ?? options.spanBytes;
   const skip = job.skipBytes === undefined ? "" : `:${job.skipBytes}`;
@@ -85,7 +85,7 @@ export function fioArguments(options: {
     args.push(`--name=session${at + 1}`);
     // An unescaped colon would separate file names.
     args.push(`--filename=${url.replaceAll(":", "\\:")}`);
-    // Targets limit the number of sessions of one initiator.
+    // Use one initiator name per session: targets limit the sessions of one initiator.
     args.push(`--initiator=iqn.2026-11.endisk.bench:initiator${at + 1}`);
   }
   return args;

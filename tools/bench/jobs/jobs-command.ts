@@ -79,7 +79,7 @@ export function addJobs(bench: Command): void {
     });
 }
 
-/** Three bricks, which one volume fills to two thirds. */
+/** Defaults for the steady-state benchmark: three bricks, filled to two thirds by one volume. */
 const steadyDefaults = { bricks: "3", capacity: "2GiB", span: "2GiB", warmUp: "5", seconds: "10" };
 
 function withSteadyDefaults(given: Given, command: Command): Given {

@@ -8,7 +8,7 @@ function argumentsOf(job: Job, urls: readonly string[] = ["iscsi://a:1/iqn:disk0
   return fioArguments({ urls, job, spanBytes: 512 * MiB, seconds: 5 });
 }
 
-test("the measured jobs of each set have a unique name and depth", () => {
+test("no two measured fio jobs of a set have the same name and queue depth", () => {
   for (const set of Object.keys(jobSets) as JobSet[]) {
     const measured = jobSets[set].filter(({ prepares }) => prepares === undefined);
     const names = measured.map(({ name, depth }) => `${name}/${depth}`);
@@ -18,7 +18,7 @@ test("the measured jobs of each set have a unique name and depth", () => {
   }
 });
 
-test("--only skips measured jobs, never preparing ones", () => {
+test("--only filters the measured jobs, but keeps those that fill the volume", () => {
   const names = jobsOf("aging", /random read, aged, 32/).map(({ name }) => name);
   assert.deepEqual(names, ["fill", "overwrite", "age", "4 KiB random read, aged"]);
 });
@@ -41,7 +41,7 @@ test("each session has its own initiator, and a shared volume is prepared once",
   assert.ok(filling.includes(`--io_size=${512 * MiB}`) && !filling.includes("--time_based"));
 });
 
-test("the map set writes one block per grain and reads at the same offsets", () => {
+test("the 'map' job set writes one block per grain and reads at the same offsets", () => {
   const [made, read] = jobsOf("map", /read, map of 10 GiB, 1$/).slice(1);
   const making = argumentsOf(made!);
   assert.ok(making.includes(`--rw=write:${64 * KiB - 512}`));
@@ -50,7 +50,7 @@ test("the map set writes one block per grain and reads at the same offsets", () 
   assert.ok(reading.includes(`--blockalign=${64 * KiB}`) && reading.includes(`--size=${10 * GiB}`));
 });
 
-test("the database set follows each write with a flush", () => {
+test("the 'database' job set follows each write with a flush", () => {
   const [, write] = jobsOf("database", /./);
   assert.ok(argumentsOf(write!).includes("--fsync=1"));
 });

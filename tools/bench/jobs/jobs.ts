@@ -22,7 +22,7 @@ export interface Job {
   /** Also measure the same writes directly on the disk, as a baseline. */
   rawDisk?: boolean;
   /**
-   * Marks a job that prepares the volume and is not measured. It writes this multiple of the span.
+   * If set, the job only fills the volume and is not measured. It writes its range this many times.
    */
   prepares?: number;
 }
@@ -105,14 +105,14 @@ const agingJobs: readonly Job[] = [
   ...ofAge("aged"),
 ];
 
-/** Reads that fit into half of a brick's chunk cache, and reads of a span that should not fit. */
+/** Reads of two ranges: one fits into half a brick's chunk cache, the other should not fit. */
 const cacheJobs: readonly Job[] = [
   fillJob,
   ...atDepths({ ...randomRead, name: "4 KiB random read, 32 MiB", spanBytes: 32 * MiB }, 1, 32),
   ...atDepths({ ...randomRead, name: "4 KiB random read, all" }, 1, 32),
 ];
 
-/** A map with one small extent in each grain: the smallest map for that many grains. */
+/** Jobs that stress the address map by writing one small block into each grain. */
 function mapJobs(gib: number): Job[] {
   const grainBytes = 64 * KiB;
   const blockBytes = 512;
@@ -147,12 +147,12 @@ export const jobSets = {
   aging: agingJobs,
   cache: cacheJobs,
   map: [...mapJobs(1), ...mapJobs(10), ...mapJobs(100)],
-  // This set has its own procedure, in steady.ts.
+  // Empty, because steady.ts defines and runs this set's jobs itself.
   steady: [],
 } as const satisfies Record<string, readonly Job[]>;
 export type JobSet = keyof typeof jobSets;
 
-/** All preparing jobs, and the measured jobs whose name and depth match. */
+/** The set's jobs whose name and depth match `only`, plus all jobs that fill the volume. */
 export function jobsOf(set: JobSet, only: RegExp): Job[] {
   return jobSets[set].filter(
     ({ name, depth, prepares }) => prepares !== undefined || only.test(`${name}, ${depth}`),

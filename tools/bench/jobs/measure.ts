@@ -15,8 +15,8 @@ export interface JobOptions {
 }
 
 /**
- * Runs the job and measures what it costs the target: CPU, memory, disk, flushes and steps. Returns
- * null for a job that only prepares.
+ * Runs the job and measures the target's CPU, memory, disk writes, flushes and stage latencies.
+ * Returns null for a job that only fills the volume.
  */
 export async function runJob(
   { fio, spanBytes, seconds, warmUpSeconds }: JobOptions,

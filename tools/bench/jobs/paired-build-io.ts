@@ -4,9 +4,7 @@ import { clusterOptions, clusterTarget } from "../targets/cluster-target.ts";
 import { runJob } from "./measure.ts";
 import type { BuildReply, BuildRequest, BuildSetup } from "./paired-run.ts";
 
-/**
- * The child process for one build of a paired run. It starts a cluster and runs jobs on request.
- */
+/** The child process that runs one of two compared builds. It starts a cluster and runs jobs. */
 
 let side: BuildSetup | null = null;
 let cluster: RealCluster | null = null;

@@ -19,7 +19,7 @@ const result = (iops: number, cpuUsPerCommand: number, more: Partial<Measured> =
   ...more,
 });
 
-test("a paired run averages the ratios of each round, not the absolute figures", () => {
+test("a comparison of two builds averages each round's ratio, not the absolute figures", () => {
   // In the second round the machine was five times as fast. Means of the absolute figures would be
   // dominated by that.
   const rows = pairRows([

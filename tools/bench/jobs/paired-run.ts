@@ -16,7 +16,7 @@ export interface BuildSetup extends JobOptions {
 }
 
 export type BuildRequest = { side: BuildSetup } | { job: Job };
-/** `measured` is null after a job that only prepares. */
+/** A reply from a build's process. `measured` is null if the job only filled the volume. */
 export type BuildReply = { ready: true } | { measured: Measured | null } | { failed: string };
 
 /** The results of both builds for one job in one round. */

@@ -3,10 +3,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { MiB } from "../../../brick/sizes.ts";
 import { diskBytes } from "./process-cost.ts";
 
-/** System logs and keepalives write less than this. */
+/** The disk is considered idle below this rate, which allows for system logs and keepalives. */
 const quietBytesPerSecond = 4 * MiB;
 const checkEveryMs = 1000;
-/** More than one, because background work may pause for a second. */
+/** Consecutive idle checks required. One is too few: background work may pause for a second. */
 const quietChecks = 2;
 const waitMsMax = 120_000;
 

@@ -6,7 +6,7 @@ import type { Measured } from "../results/measured.ts";
 import type { Job } from "./jobs.ts";
 import { waitForQuietDisk } from "./quiet-disk-io.ts";
 
-/** The target name of the baseline, which writes the same blocks directly to the disk. */
+/** The label in the results for the baseline, which writes directly to the disk. */
 const rawDiskName = "disk";
 
 const write = promisify(fs.write) as (

@@ -127,7 +127,7 @@ async function measureAll(
 ): Promise<Measured[]> {
   const { spanBytes, seconds, warmUpSeconds, jobs } = plan;
   const measured: Measured[] = [];
-  // A set with one preparing job only fills the volume, which is needed only in the first round.
+  // If a set has just one preparing job, that job is a plain fill, which only round 1 needs.
   const preparesEachRound = jobs.filter(({ prepares }) => prepares !== undefined).length > 1;
   for (let round = 1; round <= plan.rounds; round += 1) {
     for (const job of jobs) {

@@ -17,7 +17,7 @@ import { makeTrace, paperTrace, type Trace } from "./trace.ts";
 
 /** `npm run peerstripe`: reproduces the PeerStripe paper's tables, and adds END's placement. */
 
-/** The shares of nodes that are down at once, and that are lost in sequence, as in the paper. */
+/** The paper's shares of nodes that are down at the same time, and that are lost one by one. */
 const awayShare = 50 / 500;
 const lostShare = 100 / 500;
 /** Number of random sets of down nodes. The table shows the mean. */

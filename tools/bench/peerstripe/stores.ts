@@ -21,7 +21,7 @@ interface Piece {
 /** Stores one file. Returns null if it does not fit, in which case none of it is kept. */
 export type StoreFile = (mb: number) => Piece[] | null;
 
-/** The paper's fixed chunk size. `probedChunkMb` is the most that a probed node takes at once. */
+/** The paper's fixed chunk size, and the largest chunk that a node accepts when it is asked. */
 const fixedChunkMb = 4;
 export const probedChunkMb = 12;
 
@@ -39,7 +39,7 @@ export function storeAll(trace: Trace, storeFile: StoreFile): StoreResult {
   return { failedFiles, failedShare, failedBytesShare: failedMb / totalMb, chunks };
 }
 
-/** Tracks the free space of nodes on Pastry's ring. A name is stored at the nearest node. */
+/** Tracks the free space of nodes in a Pastry hash ring. Objects go to the nearest node. */
 class RingStore {
   readonly #prng: Prng;
   readonly #ring: readonly { place: number; node: number }[];
@@ -53,7 +53,7 @@ class RingStore {
       .sort((a, b) => a.place - b.place);
   }
 
-  /** Hashes a new name, and returns the nearest node with its free space. */
+  /** Picks a random ring position, and returns the nearest node with its free space. */
   lookUp(): Piece {
     const place = this.#prng.unit();
     let [from, to] = [0, this.#ring.length];
@@ -132,7 +132,7 @@ export function probedChunks(trace: Trace, seed: number): StoreFile {
   };
 }
 
-/** The cluster state's usage figures are updated each time this share of all space is written. */
+/** Placement gets fresh usage figures each time this share of the total space is written. */
 const reportedShare = 1 / 500;
 
 /**

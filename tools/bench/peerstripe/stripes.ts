@@ -29,7 +29,7 @@ export const codes = {
 
 export interface Stripes {
   readonly code: Code;
-  /** The index of each stripe's file. */
+  /** For each stripe, the index of the file that it belongs to. */
   readonly files: readonly number[];
   readonly chunksMb: readonly number[];
   /** The nodes of all stripes, concatenated. */

@@ -7,7 +7,7 @@ import { Prng } from "../../../brick/host/prng.ts";
  * `sizeQuantiles`. All sizes are in MB.
  */
 export interface Trace {
-  /** In the order in which the files are stored. */
+  /** The file sizes, in the order in which the files are stored. */
   readonly files: readonly number[];
   readonly nodes: readonly number[];
 }
@@ -35,8 +35,8 @@ const [sizeA, sizeB] = [0.732721, 0.0318128];
 const sizeSteps = 20_000;
 
 /**
- * Files are stored roughly from largest to smallest. The sort key is their rank with this weight,
- * plus noise. In a purely random order, PAST would fail a tenth as often as the paper reports.
+ * Files are stored roughly from largest to smallest: they are sorted by size rank, with this
+ * weight, plus noise. In random order, PAST would fail only a tenth as often as in the paper.
  */
 const rankWeight = 0.6;
 

@@ -42,7 +42,7 @@ test("rounds are combined into medians by job, depth and target", () => {
   );
 });
 
-test("a row compares with tgtd, Ceph and an earlier run", () => {
+test("each result row shows its ratio to tgtd, to Ceph and to an earlier run", () => {
   const rows = resultRows(
     [
       result({ iops: 200 }),

@@ -1,6 +1,6 @@
 import type { StageBudget } from "./stages.ts";
 
-/** One job on one target, in one round or as the median of several. */
+/** The result of one fio job on one target: a single round, or the median of several. */
 export interface Measured extends Omit<JobResult, "writtenBytes" | "writeCount" | "maxUs"> {
   target: string;
   job: string;
@@ -134,7 +134,7 @@ export function resultRows(
   });
 }
 
-/** Empty if there is nothing to compare with. */
+/** The IOPS ratio of two results as text, or "" if there is nothing to compare with. */
 function ratioText(row: Measured, other: Measured | undefined): string {
   return other === undefined || other === row ? "" : `${(row.iops / other.iops).toFixed(2)}x`;
 }

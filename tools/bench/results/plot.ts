@@ -67,7 +67,7 @@ function latencyChart(measured: readonly Measured[], where: string): BarChart {
   };
 }
 
-/** Returns null if no stage was timed. */
+/** The chart of latency per I/O stage. Null if no stage was timed. */
 function stageChart(measured: readonly Measured[], where: string): BarChart | null {
   const groups = measured.flatMap((result) =>
     (result.stages ?? []).map(({ op, stage, meanUs, p99Us }) => {

@@ -13,7 +13,7 @@ export interface StageBudget {
 
 const metric = "endisk_stage_seconds";
 
-/** The stage times between two scrapes, combined over all bricks. */
+/** The latency of each I/O stage between two metrics scrapes, over all bricks. */
 export function stageBudgets(before: readonly Samples[], after: readonly Samples[]): StageBudget[] {
   return stageTable.flatMap(([op, stage]) => {
     const labels = { op, stage };
@@ -37,7 +37,7 @@ function total(scrapes: readonly Samples[], name: string, labels: Record<string,
   return scrapes.reduce((sum, samples) => sum + samples.sum(name, labels), 0);
 }
 
-/** `buckets` are cumulative. Values are assumed to be spread evenly within a bucket. */
+/** Estimates a quantile from cumulative histogram buckets, by linear interpolation. */
 export function quantileUs(
   buckets: readonly { upToUs: number; count: number }[],
   part: number,

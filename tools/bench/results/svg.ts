@@ -17,7 +17,7 @@ export interface BarChart {
   readonly unit: string;
   readonly series: readonly string[];
   readonly groups: readonly BarGroup[];
-  /** For figures that differ by orders of magnitude. */
+  /** Use a logarithmic scale, for values that differ by orders of magnitude. */
   readonly logarithmic?: boolean;
 }
 

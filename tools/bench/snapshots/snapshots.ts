@@ -97,7 +97,7 @@ async function measurePauses(cluster: RealCluster, initiator: Initiator): Promis
   }
 }
 
-/** Writes for at least one window and until `work` is done. Returns the longest latency. */
+/** Writes for at least `pauseWindowMs` and until `work` is done. Returns the longest latency. */
 async function longestWrite(initiator: Initiator, work: Promise<void>): Promise<number> {
   const endMs = performance.now() + pauseWindowMs;
   let isWorking = true;

@@ -77,7 +77,7 @@ async function coldStart(grains: number, bricks: number): Promise<number> {
   }
 }
 
-/** The grain's number, repeated. */
+/** The test data for a grain: its number, repeated. */
 function contentOf(grain: number): Buffer {
   const content = Buffer.alloc(writtenBytes);
   for (let at = 0; at < writtenBytes; at += 8) content.writeBigUInt64BE(BigInt(grain + 1), at);

@@ -23,8 +23,8 @@ const firstOffsetBytes = 4 * KiB;
 const changesPerBatch = 16_384;
 
 /**
- * Adds `bytes` of fake chunks to a closed store. The index entries and segment rows are real, but
- * the segments are sparse files. That is enough to time a start, which reads no closed segment.
+ * Adds `bytes` of fake chunks to a closed store. The index is real, but the segments are sparse
+ * files. That is enough to time a start-up, which does not read full segments.
  */
 export async function fillStore(storeFolder: string, bytes: number): Promise<number> {
   const disk = await openRealDisk(storeFolder);

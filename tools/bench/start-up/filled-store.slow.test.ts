@@ -9,7 +9,7 @@ import { Store } from "../../../brick/store/store.ts";
 import { LateNetwork } from "../../endisk/server/late-network.ts";
 import { fillStore } from "./filled-store-io.ts";
 
-test("a store accepts the chunks that were added to its index, and keeps working", async () => {
+test("a store filled with fake chunks for the start-up benchmark opens and keeps working", async () => {
   const folder = mkdtempSync(join(tmpdir(), "endisk-filled-"));
   const identity = { clusterId: "0".repeat(32), brick: 1, uuid: "1".repeat(32) };
   const open = async () => {

@@ -72,7 +72,7 @@ async function crashAndStart(cluster: RealCluster): Promise<StartTimes> {
   return timeStart(cluster);
 }
 
-/** Differs between grains and between runs, so that nothing is deduplicated. */
+/** Test data that differs between grains and between runs, so that nothing is deduplicated. */
 function uniqueContent(grain: number): Buffer {
   const content = Buffer.alloc(writtenBytes);
   content.writeUInt32LE(grain + 1, 0);

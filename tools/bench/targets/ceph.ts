@@ -71,7 +71,7 @@ export class Ceph {
     mkdirSync(join(folder, "mon"), { recursive: true });
     mkdirSync(join(folder, "mgr"));
     writeFileSync(this.configuration, settings({ folder, id, monitor, copies, capacityBytes }));
-    // A missing program fails here, with the packages to install.
+    // Run each program once, so that a missing one fails early and names the packages.
     for (const program of programs) await this.#run(program, ["--version"]);
     const monitorMap = join(folder, "monmap");
     const mapArgs = ["--create", "--fsid", id, "--addv", "a", `[${monitor}]`, monitorMap];
@@ -149,7 +149,7 @@ function settings(of: {
     "mgr data": `${folder}/mgr`,
     "osd data": `${folder}/osd.$id`,
     "bluestore block size": capacityBytes,
-    // Virtual disks report themselves as rotating.
+    // Force the SSD settings, because virtual disks report themselves as rotating.
     "bluestore debug enforce settings": "ssd",
     "osd pool default size": copies,
     "osd pool default min size": 1,

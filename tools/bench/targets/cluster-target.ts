@@ -9,7 +9,7 @@ export interface ClusterPlan {
   volumes: number;
   capacity: string;
   memory: string | null;
-  /** Null uses the default of `endisk up`. */
+  /** Whether traffic between bricks is encrypted. Null uses the default of `endisk up`. */
   peerEncryption: "on" | "off" | null;
   /** Folder for CPU profiles of the bricks, or null. */
   profile: string | null;
@@ -38,7 +38,7 @@ export function clusterTarget(cluster: RealCluster, plan: ClusterPlan): Target {
   const bricks = Array.from({ length: plan.bricks }, (_, at) => at + 1);
   return {
     name: "END",
-    // A volume attaches at the first brick that is used, so this spreads them over the bricks.
+    // A volume's gateway is the first brick to get I/O for it, so this spreads the gateways.
     urls: sessionUrls(plan, (volume) =>
       cluster.url((volume % plan.bricks) + 1, volumeName(volume)),
     ),

@@ -10,11 +10,11 @@ export interface Peer extends Target {
 }
 
 export interface PeerPlan {
-  /** A folder for this peer alone, created if missing. */
+  /** The data folder of this target, created if missing. */
   readonly folder: string;
   readonly volumes: number;
   readonly volumeBytes: number;
-  /** Returns the URL of each session, given that of each volume. */
+  /** Returns each session's URL. `urlOf` gives the URL of a volume. */
   sessionUrls(urlOf: (volume: number) => string): string[];
 }
 

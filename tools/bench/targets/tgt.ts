@@ -10,7 +10,7 @@ import { runTool } from "../../harness/run-tool-io.ts";
 const target = "iqn.2026-11.endisk.bench:beside";
 
 export class Tgt {
-  /** One URL for each store. */
+  /** The iSCSI URL of each LUN. */
   readonly urls: readonly string[];
   readonly #child: ChildProcess;
   readonly #env: NodeJS.ProcessEnv;
@@ -36,7 +36,7 @@ export class Tgt {
         reject(new Error(`${message}: apt-get install tgt, or measure with --no-tgt`));
       });
     });
-    // tgtd uses LUN 0 itself.
+    // LUNs start at 1, because tgtd uses LUN 0 itself.
     const urls = stores.map((_, at) => `iscsi://${portal}/${target}/${at + 1}`);
     const tgt = new Tgt(child, urls, env);
     try {

@@ -69,7 +69,7 @@ test("a repository on two backup servers is readable from one after its restart"
   }
 });
 
-test("nothing is sent to a server with another certificate", async (t) => {
+test("a client sends nothing to a backup server whose certificate is not the expected one", async (t) => {
   const server = await openAt(makeFolder(t), await freePort());
   try {
     const other = server.accessToken.replace(/#.*/, `#${"0".repeat(64)}`);

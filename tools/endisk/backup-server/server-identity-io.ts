@@ -21,7 +21,6 @@ const identitySchema = z.object({
   name: z.string(),
   accessKeyId: z.string().regex(/^[0-9a-f]{20}$/),
   secretAccessKey: z.string().regex(/^[0-9a-f]{40}$/),
-  /** PEM text. */
   certificate: z.string(),
   privateKey: z.string(),
 });
@@ -73,7 +72,7 @@ function makeServer(folder: string, name: string): ServerIdentity {
     }),
     privateKey: keys.privateKey.export({ type: "pkcs8", format: "pem" }).toString(),
   };
-  // The access token is printed only after this, so an interrupted start leaves nothing behind.
+  // Save the identity before the token is printed, so that a crash leaves no unusable token.
   const path = join(folder, identityFileName);
   try {
     writePrivateFile(path, `${JSON.stringify(identity, null, 2)}\n`);

@@ -3,8 +3,8 @@ import { readSync } from "node:fs";
 const lineBytesMax = 4096;
 
 /**
- * Asks a person for a line, or reads the first one of standard input. Secrets are given this way,
- * because every process of the machine can see the arguments of a command.
+ * Prompts for one line, or reads it from piped standard input. Secrets are entered this way,
+ * because every process on the machine can see a command's arguments.
  */
 export function askLine(question: string): string {
   if (process.stdin.isTTY) process.stderr.write(question);

@@ -8,7 +8,7 @@ import { UsageError } from "../command-line/options.ts";
  * every process of the machine can see.
  */
 
-/** `file` is a path, or "-" for standard input. One line end after the secret is ignored. */
+/** `file` is a path, or "-" for standard input. One trailing newline is ignored. */
 export function readChapSecret(option: string, file: string): Buffer {
   const text = file === "-" ? readFileSync(0, "utf8") : readPrivateFile(file);
   if (text === null) throw new UsageError(`${option} ${file} does not exist`);

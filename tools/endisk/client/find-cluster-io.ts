@@ -22,15 +22,15 @@ export interface ClusterOptions {
 export interface FoundCluster {
   addresses: string[];
   secret: Buffer;
-  /** The folder with that secret. */
+  /** The folder in which the cluster's secret was found. */
   secretFolder: string;
-  /** The folders of its bricks on this machine, as far as they are known. */
+  /** The known data folders of the cluster's bricks on this machine. */
   brickFolders: string[];
 }
 
 export function findCluster(options: ClusterOptions): FoundCluster {
   const folder = options.data ?? dataFolderDefault;
-  // A forgotten variable must not send a command to another cluster than the one that --data names.
+  // --data overrides ENDISK_API, so that a forgotten variable cannot select another cluster.
   const fromEnvironment =
     options.data === undefined ? process.env.ENDISK_API || undefined : undefined;
   const given = options.api ?? fromEnvironment;
@@ -41,7 +41,7 @@ export function findCluster(options: ClusterOptions): FoundCluster {
       .map((text) => addressHere(parseOption(from, text, addressSchema)));
     const folders = [...bricksUnder(folder), ...addresses.flatMap(rememberedFolder)];
     const ours = folders.filter((brick) => hasApiAt(brick, addresses));
-    // A machine without bricks has the secret alone in a folder.
+    // On a machine without bricks, the folder may contain only the cluster's secret.
     const found = secretIn([...ours, folder, ...folders]);
     if (found !== null) return { addresses, brickFolders: ours, ...found };
     throw new CommandError(
@@ -58,8 +58,7 @@ export function findCluster(options: ClusterOptions): FoundCluster {
     );
   }
   const identities = bricks.map((brick) => readIdentity(brick)!);
-  // Addresses from the time of joining may be outdated, so they count only for bricks on other
-  // machines.
+  // Peer addresses saved at join time may be stale, so a local brick's own address wins.
   const addresses = new Map(identities.map(({ number, api }) => [number, addressHere(api)]));
   for (const { number, apiAddress } of identities.flatMap(({ peers }) => peers)) {
     if (!addresses.has(number)) addresses.set(number, apiAddress);

@@ -54,7 +54,7 @@ function addressesOf(options: ClusterOptions): string[] {
   return findCluster(options).addresses;
 }
 
-test("the command line beats ENDISK_API, which beats the default folder", () => {
+test("command-line options override ENDISK_API, which overrides the default folder", () => {
   process.env.ENDISK_API = "127.0.0.1:5280";
   assert.deepEqual(addressesOf({}), ["127.0.0.1:5280"]);
   assert.deepEqual(addressesOf({ data: other }), [inOther]);
@@ -80,7 +80,7 @@ test("a machine without bricks needs only the cluster's secret in a folder", () 
   });
 });
 
-test("a brick is waited for while its process runs, up to the limit", async (t) => {
+test("a command waits for a starting brick while its process runs, up to a timeout", async (t) => {
   const pidFile = await takePidFile(pidFileIn(other));
   let nowMs = 0;
   t.mock.method(performance, "now", () => nowMs);

@@ -6,11 +6,11 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 
-/** Reads and writes recovery files, which only their owner may be able to read. */
+/** Reads and writes recovery files. They must be readable by their owner only. */
 
 /**
- * What is needed to open a repository: its recovery file, or the address and a file with the key.
- * If both have an address, the given one counts: the repository may have been copied elsewhere.
+ * Reads a repository's address and key from a recovery file, or its key from a key file. `address`
+ * overrides the address in the file, because the repository may have been copied.
  */
 export function accessBy(
   address: string | null,
@@ -45,7 +45,7 @@ function readKeyFile(option: string, path: string): string {
   return text;
 }
 
-/** A new, empty file for a recovery file that is still to come. */
+/** An empty file, created in advance, to which a recovery file will be written. */
 export class NewRecoveryFile {
   readonly #path: string;
   readonly #file: number;
@@ -63,7 +63,7 @@ export class NewRecoveryFile {
     }
   }
 
-  /** False: there was no space for it, and the file is gone. */
+  /** Returns false, and deletes the file, if the file system is full. */
   write(recoveryFile: string): boolean {
     try {
       writeSync(this.#file, recoveryFile);

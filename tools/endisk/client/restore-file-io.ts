@@ -9,22 +9,22 @@ import type { RepositoryAccess } from "../../../brick/backup/store/repository-ac
 import { grainBytes } from "../../../brick/sizes.ts";
 import { writeAll } from "../data-folder/write-all-io.ts";
 
-/** Gets backups back without any cluster: a recovery file is enough. */
+/** Restores backups without a cluster, using only a recovery file. */
 
-/** Newest first. Rejects with a StoreError. */
+/** Lists the repository's backups, newest first. Rejects with a StoreError. */
 export async function backupsIn(access: RepositoryAccess): Promise<NamedBackup[]> {
   return listBackups(await Repository.open(openStore(access), access.identity));
 }
 
-/** The target is a disk of another size. */
+/** The restore target is a block device whose size differs from the backup's. */
 class TargetSizeError extends Error {
   override readonly name = "TargetSizeError";
 }
 
 /**
- * Writes the backup whose digest begins with these digits to a file or a disk. What is there
- * already is not fetched, so an interrupted restore goes on where it was. Rejects with a
- * StoreError, a DamagedBackupError, or what the file system says.
+ * Writes a backup, chosen by a prefix of its digest, to a file or a disk. Data that the target
+ * already has is not fetched, so an interrupted restore resumes. Rejects with a StoreError, a
+ * DamagedBackupError or a file system error.
  */
 export async function restoreToFile(
   access: RepositoryAccess,
@@ -46,7 +46,7 @@ export async function restoreToFile(
   }
 }
 
-/** Made if there is none. */
+/** Opens the target file, and creates it if it does not exist. */
 async function openTarget(path: string): Promise<FileHandle> {
   try {
     return await fs.open(path, "r+");

@@ -4,7 +4,7 @@ import { credentialsIn } from "./s3-credentials.ts";
 
 const expected = { accessKeyId: "AKIA2", secretAccessKey: "x/y+z=" };
 
-test("credentials are two lines, or what AWS's own tools keep", () => {
+test("S3 credentials are read from two plain lines or from an AWS credentials file", () => {
   const texts = [
     "AKIA2\nx/y+z=\n",
     "# for END\r\n\r\nAKIA2\r\nx/y+z=",
@@ -15,7 +15,7 @@ test("credentials are two lines, or what AWS's own tools keep", () => {
   for (const text of texts) assert.deepEqual(credentialsIn(text), expected, text);
 });
 
-test("anything else is refused, and not guessed at", () => {
+test("a credentials file in any other format is rejected", () => {
   const texts = ["", "AKIA2", "AKIA2 x/y+z=", "a\nb\nc", "[default]\naws_access_key_id = AKIA2\n"];
   for (const text of texts) assert.equal(credentialsIn(text), null, text);
 });

@@ -1,4 +1,4 @@
-/** Credentials for S3, as people keep them in files. */
+/** Parses files with S3 credentials. */
 
 export interface S3Credentials {
   readonly accessKeyId: string;
@@ -6,8 +6,8 @@ export interface S3Credentials {
 }
 
 /**
- * Two lines, or the form of ~/.aws/credentials, of which the part [default] or else the first one
- * counts. null: it is neither.
+ * Accepts two lines (key id, secret), or the format of ~/.aws/credentials, from which it takes the
+ * [default] profile or else the first. Returns null for any other text.
  */
 export function credentialsIn(text: string): S3Credentials | null {
   const lines = text

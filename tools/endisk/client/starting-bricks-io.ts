@@ -1,14 +1,13 @@
 import { hasApiAt } from "./find-cluster-io.ts";
 
-/** A brick that was started together with the command takes this long to lock its folder. */
+/** How long a brick that has just been started may take to lock its data folder. */
 const lockMsMax = 1500;
 const sayAfterMs = 5000;
 
 /**
- * Tells a client whether to wait for a brick of this machine whose api port is still closed: a
- * script may call `endisk join-token` right after it has started `endisk brick`. A brick is
- * starting while a process holds its folder. `say` tells of a long wait, which ends after
- * `waitMsMax`.
+ * Decides whether a client should wait for a local brick whose API port is still closed: a script
+ * may call `endisk join-token` right after starting `endisk brick`. The client waits while a
+ * process has locked the brick's folder, up to `waitMsMax`. `say` reports a long wait.
  */
 export function startingBricks(
   folders: readonly string[],
@@ -22,7 +21,7 @@ export function startingBricks(
     const waitedMs = performance.now() - sinceMs;
     if (folder === undefined || waitedMs > waitMsMax) return false;
     if (waitedMs < lockMsMax) return true;
-    // Locks need a native library, which most commands never load.
+    // Import late: file locks need a native library that most commands do not use.
     const { pidFileHolder, pidFileIn } = await import("../server/pid-file-io.ts");
     if (pidFileHolder(pidFileIn(folder)) === null) return false;
     if (!isSaid && waitedMs >= sayAfterMs) {

@@ -2,7 +2,7 @@ import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
 import { UsageError } from "../command-line/options.ts";
 import { credentialsIn, type S3Credentials } from "./s3-credentials.ts";
 
-/** What opens a repository's store, from files that only their owner can read. */
+/** Reads S3 credentials from a file that only its owner can read. */
 
 export function readCredentials(option: string, path: string): S3Credentials {
   const found = credentialsIn(readSecrets(option, path));
@@ -12,9 +12,7 @@ export function readCredentials(option: string, path: string): S3Credentials {
   );
 }
 
-/**
- * Access tokens to backup servers, one a line. The brick that serves the repository checks them.
- */
+/** Reads backup servers' access tokens, one per line. The brick validates them later. */
 export function readAccessTokens(option: string, path: string): string {
   const lines = readSecrets(option, path)
     .split("\n")

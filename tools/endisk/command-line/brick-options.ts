@@ -3,15 +3,12 @@ import { isLoopback } from "../../../control/state/access.ts";
 
 /** Options of one brick, from the command line or the supervisor. */
 export interface BrickOptions {
-  /** The brick's data folder. */
   dataFolder: string;
   /** "HOST:PORT" for the other bricks; null takes the one in the brick's identity file. */
   listen: string | null;
   /** "HOST:PORT" for initiators; null takes the one in the identity file. */
   portal: string | null;
-  /**
-   * "HOST:PORT" that discovery reports; null keeps the old one, or uses `portal` if that is given.
-   */
+  /** The portal "HOST:PORT" in iSCSI discovery. Null uses `portal` if given, else the old value. */
   announce: string | null;
   /**
    * "HOST:PORT" for administration, metrics and health; null takes the one in the identity file.
@@ -21,7 +18,7 @@ export interface BrickOptions {
   capacityBytes: number | null;
   /** Memory budget of the process. */
   memoryBytes: number;
-  /** Failure domain; "" means its machine; null keeps the old one. */
+  /** The failure domain. "" means the brick's machine; null keeps the stored value. */
   domain: string | null;
   /** The machine's name; detected if absent. It is not stored, because a disk may be moved. */
   machine?: string;
@@ -33,7 +30,7 @@ export interface BrickOptions {
   encrypt: boolean | null;
   /** Create a new cluster with this brick. */
   init: boolean;
-  /** File with the master key; null: the brick makes its own. */
+  /** The file with the master key. If null, the brick generates its own key. */
   masterKeyFile: string | null;
   /** Logs one line for the operator. */
   log(line: string): void;
@@ -62,7 +59,7 @@ export class BrickStartError extends Error {
 }
 
 export type BrickStartCode =
-  /** The folder has no brick, or one that does not fit what was asked. */
+  /** The folder has no brick, or its brick conflicts with the given options. */
   | "invalid"
   /** The folder has a brick already, and a new one was asked for. */
   | "exists"

@@ -78,7 +78,7 @@ function answering(t: TestContext, shell: Shell, word: string): { path: string; 
   return { path, folder };
 }
 
-test("bash completes a word with colons, which it splits itself", (t) => {
+test("completion works in bash for a word with colons, although bash splits it there", (t) => {
   const { path, folder } = answering(t, "bash", "iqn.a:");
   const line = "endisk volume deny disk0 iqn.a:";
   const code = `${completionScript("bash", path)}

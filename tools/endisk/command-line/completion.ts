@@ -1,6 +1,6 @@
 import { type Command, Help, type Option } from "commander";
 
-/** A word that may come next, and what it means. */
+/** One shell completion, with its description. */
 export interface Candidate {
   readonly value: string;
   readonly meaning: string;
@@ -13,7 +13,7 @@ export type Completion = readonly Candidate[] | "files";
 export interface ValuePlace {
   /** The subcommand, such as "volume delete". "" for `endisk` itself. */
   readonly command: string;
-  /** "--weakest"; absent for an argument. */
+  /** The option being completed, such as "--weakest". Absent for a positional argument. */
   readonly option?: string;
   /** The value's name in the help text, such as "NAME" or "FILE". */
   readonly placeholder: string;

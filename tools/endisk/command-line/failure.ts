@@ -105,7 +105,7 @@ function systemFailure(error: unknown): Failure | null {
     return { text: `${text} (${code})`, exit: exitCode.usage };
   }
   const [what, exit] = systemFaults[code] ?? [null, exitCode.failed];
-  // The system's own message names the code, the call and perhaps the path.
+  // Fall back to the system's message, which has the error code, the call and often the path.
   if (what === null || where === null) return { text: firstLine(error.message), exit };
   return { text: `${where} ${what} (${code})`, exit };
 }
@@ -116,7 +116,7 @@ interface SystemError extends NodeJS.ErrnoException {
   readonly hostname?: string;
 }
 
-/** A bug in END: the stack trace helps to find it. */
+/** Reports an unexpected error as a bug in END, with its stack trace. */
 function ownFault(error: unknown): Failure {
   const trace = error instanceof Error ? (error.stack ?? error.message) : String(error);
   const text = `this is a bug in endisk; please report it with these lines:\n${trace}`;

@@ -1,4 +1,4 @@
-/** Wraps lines at the width of a terminal, and leaves out what would not fit below. */
+/** Wraps text to the terminal's width and truncates it to the terminal's height. */
 export function fittedText(
   text: string,
   { columns, rows }: { readonly columns: number; readonly rows: number },

@@ -34,7 +34,7 @@ export function timeText(time: string | number | undefined): string {
   return exactTimeText(time).replace(/\.\d+Z/, "Z");
 }
 
-/** With milliseconds, for a time that chooses a snapshot: one second may have several. */
+/** Formats a time with milliseconds, to tell apart snapshots taken in the same second. */
 export function exactTimeText(time: string | number | undefined): string {
   return time ? new Date(time).toISOString().replace("T", " ") : "-";
 }

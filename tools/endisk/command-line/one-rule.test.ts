@@ -36,7 +36,7 @@ function assertTaken(command: Command): void {
   assert.ok(decoded.ok, decoded.ok ? "" : decoded.fault.message);
 }
 
-/** Joins pieces of valid values in any order, so that many texts are nearly valid and some are. */
+/** Generates random strings from fragments of valid values, so that many are nearly valid. */
 function textOf(...pieces: string[]): fc.Arbitrary<string> {
   return fc.array(fc.constantFrom(...pieces), { maxLength: 12 }).map((parts) => parts.join(""));
 }

@@ -48,7 +48,7 @@ test("an invalid size is refused with the option, the value and what would be va
   assert.throws(() => parseOption("--size", undefined, sizeSchema), /--size is missing/);
 });
 
-test("any whole number of bytes survives being written and read", () => {
+test("any byte count is unchanged by formatting and parsing it", () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 52 }), (bytes) => {
       assert.equal(sizeOf(`${bytes}B`), bytes);
@@ -65,7 +65,7 @@ test("a printed size is rounded down by at most 1 %", () => {
   );
 });
 
-test("volumes are whole MiB, up to 4PiB", () => {
+test("a volume size must be a whole number of MiB, up to 4PiB", () => {
   const size = (text: string) => parseOption("--size", text, volumeSizeSchema);
   assert.equal(size("64TiB"), 64 * 2 ** 40);
   assert.equal(size("1500KiB"), 2 * 2 ** 20);

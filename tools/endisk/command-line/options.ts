@@ -54,7 +54,7 @@ const sizeUnits: Readonly<Record<string, number>> = {
   PB: 1e15,
 };
 
-/** "1TiB", "512 MiB", "1.5GiB", "1048576". K, M, G, T, P alone are powers of 1024. */
+/** Parses a size: "1TiB", "512 MiB", "1.5GiB", "1048576". K, M, G, T, P are powers of 1024. */
 export const sizeSchema = z.string().transform((text, context) => {
   const match = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(text.trim());
   const unit = match === null ? undefined : sizeUnits[match[2]!.toUpperCase()];
@@ -76,20 +76,20 @@ export const sizeSchema = z.string().transform((text, context) => {
   return Math.round(bytes);
 });
 
-/** "20MiB" or "20MiB/s". */
+/** Parses a rate in bytes per second: "20MiB" or "20MiB/s". */
 export const rateSchema = z
   .string()
   .transform((text) => text.replace(/\/s$/, ""))
   .pipe(sizeSchema);
 
-/** "5%" is 0.05. */
+/** Parses a percentage into a fraction: "5%" becomes 0.05. */
 export const shareSchema = z
   .string()
   .regex(/^\d{1,3}(?:\.\d{1,3})?%$/, "is not a share: write it as in 5%")
   .transform((text) => Number(text.slice(0, -1)) / 100)
   .refine((share) => share > 0 && share <= 1, "must be above 0% and at most 100%");
 
-/** Volumes are whole MiB; other sizes, such as 10GB, are rounded up. */
+/** Parses a volume size and rounds it up to whole MiB, as is needed for "10GB". */
 export const volumeSizeSchema = sizeSchema
   .refine((bytes) => bytes >= volumeBytesStep, "is below the smallest volume, 1MiB")
   .transform((bytes) => Math.ceil(bytes / volumeBytesStep) * volumeBytesStep);
@@ -115,7 +115,7 @@ export const capacitySchema = sizeSchema.superRefine((bytes, context) => {
   }
 });
 
-/** "127.0.0.1:3260", "brick1.example:3260", "[::1]:3260". */
+/** Parses HOST:PORT, such as "127.0.0.1:3260", "brick1.example:3260" or "[::1]:3260". */
 export const endpointSchema = address.transform((text) => readAddress(text)!);
 /** Like `endpointSchema`, but refuses wildcards, because other machines connect to the address. */
 export const reachedEndpointSchema = reachableAddress.transform((text) => readAddress(text)!);
@@ -134,7 +134,7 @@ export function endpointAfter(endpoint: Address, by: number): Address {
   return { host: endpoint.host, port: endpoint.port + by };
 }
 
-/** The address at which a program on this machine reaches that listener. */
+/** Turns a listening address into one to connect to locally: a wildcard becomes loopback. */
 export function endpointHere({ host, port }: Address): Address {
   if (!isWildcard(host)) return { host, port };
   return { host: host.includes(":") ? "::1" : "127.0.0.1", port };
@@ -148,7 +148,7 @@ export function addressHere(text: string): string {
 export const addressSchema = endpointSchema.transform(addressText);
 export const reachedAddressSchema = reachedEndpointSchema.transform(addressText);
 
-/** Returns the canonical form, by which the cluster compares names. */
+/** Parses an iSCSI initiator name into the canonical form that the cluster compares. */
 export const initiatorNameSchema = z.string().transform((text, context) => {
   const name = canonicalName(text);
   if (name !== undefined) return name;
@@ -159,7 +159,7 @@ export const initiatorNameSchema = z.string().transform((text, context) => {
   return z.NEVER;
 });
 
-/** "disk0:1TiB". */
+/** Parses a volume given as NAME:SIZE, such as "disk0:1TiB". */
 export function volumeSpecOption(
   what: string,
   given: string,

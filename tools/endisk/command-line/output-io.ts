@@ -7,7 +7,7 @@
 /** Limit of characters that are buffered for a slow reader. */
 const waitingMax = 256 * 1024;
 
-/** Call this once in each process, before it prints. */
+/** Makes the process ignore errors on stdout and stderr. Call it once, before printing. */
 export function outliveReaders(): void {
   // Write errors arrive here. Later writes are still tried, because the disk may have space again.
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
@@ -16,20 +16,19 @@ export function outliveReaders(): void {
 /** Writes one line of a log. */
 export function sayLine(line: string, stream: NodeJS.WriteStream = process.stdout): void {
   if (stream.writableLength > waitingMax) return;
-  // Node.js writes to terminals synchronously. That suits short commands, but Ctrl-S would stop a
-  // brick.
+  // Make terminal writes non-blocking. Otherwise Ctrl-S would stop the whole brick.
   (stream as MaybeBlocking)._handle?.setBlocking?.(false);
   stream.write(`${line}\n`);
 }
 
-/** Internal to Node.js; files have no handle. */
+/** A stream's undocumented handle in Node.js. Streams that write to files have none. */
 interface MaybeBlocking {
   readonly _handle?: { setBlocking?(isBlocking: boolean): void };
 }
 
 /**
- * Whether the program was started with nohup. Node.js resets the signal when it starts, so
- * `tools/bin/endisk` checks first and passes the result on.
+ * Whether the program was started with nohup. Node.js resets SIGHUP handling when it starts, so the
+ * launcher `tools/bin/endisk` detects nohup and sets this variable.
  */
 export function ignoresHangup(): boolean {
   return process.env.ENDISK_NOHUP === "1";

@@ -10,7 +10,7 @@ export function showAgain(text: string, stream: NodeJS.WriteStream = process.std
     return;
   }
   const lines = fittedText(text, { columns: stream.columns, rows: stream.rows });
-  // From the top left: each line clears its rest, and the last one clears everything below.
+  // Move the cursor home, clear to the end of each line, then clear the rest of the screen.
   stream.write(`\x1b[H${lines.map((line) => `${line}\x1b[K`).join("\n")}\x1b[J`);
 }
 

@@ -13,7 +13,7 @@ export function completionScript(shell: Shell, endisk: string): string {
 }
 
 const scripts: Record<Shell, string> = {
-  // Bash also splits words at ":" and "=", so it passes the whole line.
+  // Bash splits words at ":" and "=" too, so its script passes the unsplit command line.
   bash: `_endisk() {
   local found
   found=$(ENDISK complete bash -- "\${COMP_LINE:0:COMP_POINT}" 2>/dev/null)
@@ -43,7 +43,7 @@ complete -c endisk -e
 complete -c endisk -f -a '(__endisk_complete)'`,
 };
 
-/** The words that a shell's script passes; the last one is to be completed. */
+/** Recovers the typed words from the script's arguments. The last word is the one to complete. */
 export function wordsFrom(shell: Shell, given: readonly string[]): string[] {
   if (shell !== "bash") return [...given];
   return (given[0] ?? "").trimStart().split(/\s+/).slice(1);

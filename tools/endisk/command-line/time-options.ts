@@ -26,7 +26,7 @@ function durationMs(text: string): number | null {
   return parts.reduce((sum, [, count, unit]) => sum + Number(count) * unitsMs[unit!]!, 0);
 }
 
-/** "10s", "90m", "2d". */
+/** Parses a duration such as "10s", "90m" or "2d". */
 export const durationSchema = z.string().transform((text, context) => {
   const ms = durationMs(text);
   if (ms !== null && ms > 0) return ms;
@@ -38,7 +38,7 @@ export const durationSchema = z.string().transform((text, context) => {
 const timeHint =
   'is not a time: write "YYYY-MM-DD HH:MM:SS" in local time, with Z behind it for UTC';
 
-/** `read` returns milliseconds since 1970. They may also be given as such. */
+/** Builds a parser for times. It accepts milliseconds since 1970, or text that `read` converts. */
 function timeSchema(relative: string, read: (text: string) => number | undefined) {
   return z.string().transform((text, context) => {
     const ms = wallTime.safeParse(/^\d{12,15}$/.test(text) ? Number(text) : read(text));
@@ -48,19 +48,19 @@ function timeSchema(relative: string, read: (text: string) => number | undefined
   });
 }
 
-/** "2026-12-23 21:17:05", "2026-12-23 21:17Z", or "15m" for a quarter of an hour ago. */
+/** Parses a past time: "2026-12-23 21:17:05", "2026-12-23 21:17Z", or "15m" (ago). */
 export const pastTimeSchema = timeSchema("how long ago it was, as in 15m", (text) => {
   const agoMs = durationMs(text.replace(/ ago$/, ""));
   return agoMs === null ? readTime(text)?.lastMs : Date.now() - agoMs;
 });
 
-/** "2027-02-01", or "30d" for in thirty days. */
+/** Parses a future time: "2027-02-01", or "30d" (from now). */
 export const futureTimeSchema = timeSchema("how long from now, as in 30d", (text) => {
   const inMs = durationMs(text);
   return inMs === null ? readTime(text)?.ms : Date.now() + inMs;
 });
 
-/** "hourly=48,daily=14". */
+/** Parses a retention rule such as "hourly=48,daily=14". */
 export const keepSchema = z.string().transform((text, context): KeepRule => {
   const counts: { [Period in SchedulePeriod]?: number } = {};
   let isWellFormed = true;

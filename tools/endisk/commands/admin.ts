@@ -14,7 +14,7 @@ import { clusterOptionsHeading } from "../command-line/help.ts";
 
 /** Shared by all commands that talk to a running cluster. */
 
-/** How long a command waits for a brick of this machine that is starting. */
+/** How long a command waits for a local brick that is still starting. */
 const startMsMax = 60_000;
 
 export interface AdminOptions extends ClusterOptions {
@@ -34,7 +34,7 @@ export function withClusterOptions(command: Command): Command {
   return command;
 }
 
-/** Calls a route of the API. A fault ends the command with its exit code. */
+/** Calls an API route. An error reply ends the command with the matching exit code. */
 export async function ask<Name extends RouteName>(
   options: AdminOptions,
   route: Name,
@@ -50,7 +50,7 @@ export async function ask<Name extends RouteName>(
   return reply.value;
 }
 
-/** Calls a route, and prints its reply: as it came with --json, and otherwise as `text` has it. */
+/** Calls an API route and prints the reply: as JSON with --json, else formatted by `text`. */
 export async function askAndPrint<Name extends RouteName>(
   options: AdminOptions,
   route: Name,
@@ -75,13 +75,13 @@ export async function askPatiently<Name extends RouteName>(
   }
 }
 
-/** For the event log: "ada on server1". */
+/** Identifies the caller for the event log, as in "ada on server1". */
 function personHere(): string {
   let person = process.env.SUDO_USER;
   try {
     person ??= userInfo().username;
   } catch {
-    // In a container, users may have numbers alone.
+    // In a container, the user may have a uid but no name.
     person = `user ${process.getuid?.()}`;
   }
   return `${person} on ${hostname()}`;

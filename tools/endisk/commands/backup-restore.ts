@@ -17,7 +17,7 @@ import { volumesText } from "./status.ts";
 import { openingStore } from "./store-failure.ts";
 import { waitForRestore } from "./wait-for-job.ts";
 
-/** Damaged places that are named. */
+/** At most this many damaged ranges are printed. */
 const rangesShown = 10;
 
 interface RestoreOptions extends AdminOptions {
@@ -86,7 +86,7 @@ async function restoreFile(digest: string, file: string, options: RestoreOptions
     const message = `${file} exists: choose another name, or give --overwrite to lose what is in it`;
     throw new CommandError(exitCode.conflict, message);
   }
-  // Loaded only here, since other commands need none of it.
+  // Imported on demand, so that other commands do not load this code.
   const { restoreToFile } = await import("../client/restore-file-io.ts");
   const startMs = performance.now();
   const { record, damaged } = await openingStore(() =>

@@ -54,7 +54,7 @@ async function open(given: string, options: OpenOptions): Promise<void> {
   if (options.data === undefined) throw new UsageError("--data is missing");
   const folder = resolve(options.data);
   const pidFile = await takePidFile(`${folder}/server.pid`);
-  // Loaded only here, since other commands need none of it.
+  // Imported on demand, so that other commands do not load this code.
   const { openBackupServer } = await import("../backup-server/server-process-io.ts");
   const { handOverAccessToken } = await import("../backup-server/server-identity-io.ts");
   const reached = isWildcard(listen.host)

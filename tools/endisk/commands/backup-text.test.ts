@@ -15,7 +15,7 @@ const backupStatus: BackupStatus = {
   digest: "60".repeat(32),
 };
 
-test("the status says how old each backup is, how far a run is, and what is wrong", () => {
+test("backup status shows each backup's age, the progress of running ones, and errors", () => {
   const run = { doneBytes: gib, totalBytes: 4 * gib, bytesPerSecond: gib };
   const fault = "access denied; check the credentials";
   const text = backupStatusText(
@@ -40,7 +40,7 @@ test("the status says how old each backup is, how far a run is, and what is wron
   ]);
 });
 
-test("digests are as short as they can be without naming two backups", () => {
+test("digests are abbreviated, but stay long enough to tell the backups apart", () => {
   const backup = {
     repository: "offsite",
     volume: "disk0",

@@ -11,7 +11,7 @@ import type {
 import { ageText, timeText } from "../command-line/health-text.ts";
 import { table } from "../command-line/table.ts";
 
-/** Backups and how old they are, as the command line shows them. */
+/** Formats a list of backups for the command line. */
 
 export function backupsText(backups: readonly Backup[]): string {
   if (backups.length === 0) return "no backups";
@@ -26,7 +26,7 @@ export function backupsText(backups: readonly Backup[]): string {
   return table(["digest", "volume", "taken", "size", "locked until"], rows);
 }
 
-/** Backups as they are found in a repository without any cluster. */
+/** Formats backups that were listed directly from a repository, without a cluster. */
 export function recordsText(records: readonly BackupRecord[]): string {
   if (records.length === 0) return "no backups";
   const shown = shortDigests(records);
@@ -41,7 +41,7 @@ export function recordsText(records: readonly BackupRecord[]): string {
 
 const shownDigitsMin = 8;
 
-/** As many digits as tell every digest in the list from all others. */
+/** Abbreviates the digests, keeping enough digits to tell them apart. */
 function shortDigests(backups: readonly { readonly digest: string }[]): string[] {
   const digests = [...new Set(backups.map(({ digest }) => digest))];
   let digits = shownDigitsMin;

@@ -97,7 +97,7 @@ function addSchedule(backup: Command): void {
 
 const everySchema = durationSchema.pipe(backupEveryMs);
 
-/** Commands for backups that exist already. */
+/** Adds the subcommands that act on existing backups. */
 function addStored(backup: Command): void {
   withClusterOptions(
     backup
@@ -153,7 +153,7 @@ async function list(options: ListOptions): Promise<void> {
   const address = parseOptional("--from", options.from, repositoryAddress);
   const access = accessBy(address, options.recoveryFile);
   if (access !== null) {
-    // Loaded only here, since other commands need none of it.
+    // Imported on demand, so that other commands do not load this code.
     const { backupsIn } = await import("../client/restore-file-io.ts");
     const found = (await openingStore(() => backupsIn(access)))
       .map(({ record }) => record)

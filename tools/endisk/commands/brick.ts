@@ -266,15 +266,15 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
       await brick.stop();
     }
   } finally {
-    // A start that was cut short may still write.
+    // Keep the folder locked until exit: an interrupted start-up may still be writing to it.
     pidFile.endWithProcess();
   }
-  // Open connections or an interrupted start must not keep a stopped brick alive. Ending a start at
-  // any moment is safe, like a crash.
+  // Exit explicitly, or open connections or an interrupted start-up could keep the process alive.
+  // Aborting a start-up is safe, because it is no worse than a crash.
   process.exit(0);
 }
 
-/** A supervisor starts a new brick early, and writes the token file when it is its turn to join. */
+/** Waits for the join token. The supervisor writes it when it is this brick's turn to join. */
 async function tokenGiven(tokenFile: string): Promise<void> {
   const isWritten = () => (statSync(tokenFile, { throwIfNoEntry: false })?.size ?? 0) > 0;
   while (!isWritten()) await sleep(tokenLookEveryMs);

@@ -38,7 +38,7 @@ export function hasChapOptions(options: ChapOptions): boolean {
   return given.some((value) => value !== undefined);
 }
 
-/** Returns the API's fields. With --generate they have no secret, and the cluster makes one. */
+/** Converts the options to API fields. With --generate, the cluster creates the secret. */
 export function givenChap(options: ChapOptions): InputOf<"POST /v1/discovery-chap"> {
   const { secretFile, generate, mutualUser, mutualSecretFile } = options;
   if ((secretFile === undefined) === (generate === undefined)) {

@@ -3,7 +3,7 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { parseOption, UsageError } from "../command-line/options.ts";
 import { type AdminOptions, ask } from "./admin.ts";
 
-/** The repository that was named, or the only one that there is. */
+/** The repository that the user specified, or by default the cluster's only repository. */
 export async function chosenRepository(
   option: string,
   given: string | undefined,

@@ -19,7 +19,7 @@ import {
 } from "../command-line/shell-scripts.ts";
 import { endiskCommand } from "../runtime/program-path-io.ts";
 
-/** A cluster that does not answer at once has no say, because somebody waits at the keyboard. */
+/** Timeout for looking up names in the cluster. It is short because the user is typing. */
 const answerMsMax = 1000;
 
 const help = `
@@ -38,7 +38,7 @@ export function addCompletion(endisk: Command): void {
       process.stdout.write(`${completionScript(shell, endiskCommand())}\n`);
     });
 
-  // The scripts call this one.
+  // The shells' completion scripts call this hidden command.
   endisk
     .command("complete <SHELL> [WORDS...]", { hidden: true })
     .action(async (given: string, passed: string[]) => {
@@ -53,7 +53,7 @@ function shellOf(given: string): Shell {
   return parseOption("SHELL", given, z.enum(shells, `is none of ${shells.join(", ")}`));
 }
 
-/** Values that never change, by option, or by command and argument. */
+/** Fixed lists of completions, keyed by option or by command and argument. */
 const fixed: Readonly<Record<string, readonly string[]>> = {
   "--weakest": chapAlgorithms,
   "--role": roles,
@@ -92,9 +92,9 @@ const hostNames = source(
 );
 
 /**
- * Names that the cluster knows, by command and placeholder. A row for "volume" holds for every
- * command below it that has no row of its own, and one without a command for all. null: the name is
- * a new one.
+ * Where to look up completions in the cluster, keyed by command and placeholder. The most specific
+ * key wins: "volume create NAME", then "volume NAME", then "NAME". Null means that the argument is
+ * a new name, so there is nothing to complete.
  */
 const sources: Readonly<Record<string, Source | null>> = {
   "brick NUMBER": source(
@@ -135,12 +135,12 @@ async function valuesAt(place: ValuePlace, words: readonly string[]): Promise<Ca
     const cluster = findCluster(clusterOptionsIn(words));
     return await names(apiClient({ ...cluster, deadlineMs: answerMsMax }));
   } catch {
-    // There is no cluster here, and an error message would disturb the shell.
+    // No cluster is reachable. Offer nothing, since an error message would garble the prompt.
     return [];
   }
 }
 
-/** The cluster that the typed command is for. */
+/** Extracts the options that select a cluster from the command line being completed. */
 function clusterOptionsIn(words: readonly string[]): ClusterOptions {
   const given = (name: string) => {
     const at = words.findIndex((word) => word === name || word.startsWith(`${name}=`));

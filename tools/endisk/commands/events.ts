@@ -6,7 +6,7 @@ import { timeText } from "../command-line/health-text.ts";
 import { parseOption } from "../command-line/options.ts";
 import { type AdminOptions, ask, askPatiently, print, withClusterOptions } from "./admin.ts";
 
-/** How often `--follow` asks, even while the cluster is unreachable. */
+/** The polling interval of `--follow`. Polling continues while the cluster is unreachable. */
 const followEveryMs = 1000;
 
 const sequenceSchema = z

@@ -25,7 +25,7 @@ const everySchema = durationSchema.refine(
   "must be from 1s to 1h",
 );
 
-/** Commands that take a volume back to an earlier state of it. */
+/** Adds the commands for point-in-time recovery of a volume. */
 export function addPointInTime(volume: Command): void {
   withClusterOptions(
     volume

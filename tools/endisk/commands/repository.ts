@@ -159,7 +159,7 @@ async function create(given: string, options: CreateOptions): Promise<void> {
       parseOptional("--rate", options.rate, rateSchema.pipe(backupRate)) ?? undefined,
     brick: parseOptional("--brick", options.brick, brickNumberSchema) ?? undefined,
   };
-  // The file is made first: a recovery file that has no place to go would be lost.
+  // Create the file before the repository, so that a bad path cannot lose the recovery key.
   const file = path === undefined || isKnown ? null : new NewRecoveryFile(path);
   const made = await ask(options, "POST /v1/repositories", asked).catch((error) => {
     file?.remove();
@@ -182,7 +182,7 @@ async function create(given: string, options: CreateOptions): Promise<void> {
   print(options, isKept ? { repository } : made, () => lines.join("\n"));
 }
 
-/** Where the repository lies, and what opens it there. */
+/** The repository's address and credentials, from the command's options. */
 function placeOf(name: string, options: CreateOptions) {
   const { at, accessTokens: tokensFile, code, credentialsFile } = options;
   if ((at === undefined) === (tokensFile === undefined)) {

@@ -6,7 +6,7 @@ import { deletionText } from "./volume.ts";
 
 const brick = (number: number, level: number) => ({ number, level: level || undefined }) as Brick;
 
-test("the status names the bricks that keep the feature level from rising", () => {
+test("status lists the bricks whose older software holds back the feature level", () => {
   const text = (level: number, ...newest: number[]) =>
     levelText({ level, bricks: newest.map((one, at) => brick(at + 1, one)) });
   assert.equal(text(2, 2, 2, 2), "2, the newest");
@@ -19,13 +19,13 @@ test("the status names the bricks that keep the feature level from rising", () =
   assert.equal(text(1, 2, 2), "1, until every brick supports 2");
 });
 
-test("garbage is said to count as free only if that much is free", () => {
+test("status says that garbage is counted as free only if free space is at least as large", () => {
   const space = { reclaimableBytes: 20, hiddenBytes: 0, capacityBytes: 1000 };
   assert.match(reclaimableLine({ ...space, freeBytes: 20 })[0]!, /counted as free$/);
   assert.match(reclaimableLine({ ...space, freeBytes: 0 })[0]!, /counted as free or reserve$/);
 });
 
-test("a deletion that a full cluster made final says why", () => {
+test("deleting a volume explains why a nearly full cluster destroyed it at once", () => {
   assert.equal(deletionText("db", undefined, true), "volume db is destroyed");
   assert.match(deletionText("db", undefined, false), /nearly full; it cannot be restored$/);
 });

@@ -21,7 +21,7 @@ import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 type StatusOptions = AdminOptions & { check?: boolean; watch?: boolean; all?: boolean };
 
 const watchEveryMs = 2000;
-/** More volumes would push the problems, which come first, off the screen. */
+/** Limit on listed volumes, so that the problems printed above them stay on the screen. */
 const volumesShownMax = 20;
 
 export function addStatus(endisk: Command): void {
@@ -43,7 +43,7 @@ export function addStatus(endisk: Command): void {
     });
 }
 
-/** Runs until it is interrupted. While the cluster cannot be reached, it says so and goes on. */
+/** Refreshes the status until it is interrupted, even while the cluster is unreachable. */
 async function watchStatus(options: AdminOptions, all: boolean): Promise<never> {
   for (;;) {
     try {
@@ -58,7 +58,7 @@ async function watchStatus(options: AdminOptions, all: boolean): Promise<never> 
   }
 }
 
-/** `all`: with what only matters to people who know how END works. */
+/** Formats the output of `endisk status`. `all` adds internal details. */
 export function statusText(status: Status, wallMs: number, all: boolean): string {
   const { space } = status;
   const used = `${sizeText(space.usedBytes)} used of ${sizeText(space.capacityBytes)}`;
@@ -89,13 +89,13 @@ function largestVolumesText(volumes: readonly Volume[]): string {
   return `${shown}\nand ${counted(moreCount, "more volume")}, see \`endisk volume list\``;
 }
 
-/** The rest of the capacity: a brick that does not answer has no free space and no reserve. */
+/** The line for unused space on unreachable bricks, which is neither free space nor reserve. */
 function unreachableLine(space: Status["space"]): string[] {
   const bytes = space.capacityBytes - space.usedBytes - space.freeBytes - space.reserveBytes;
   return bytes > 0 ? [`        ${sizeText(bytes)} unused on bricks that do not answer`] : [];
 }
 
-/** Every log has some padding and old map entries, which are not worth a line. */
+/** The line for reclaimable space. Omitted below 1 % of capacity, as logs always have some. */
 export function reclaimableLine({
   reclaimableBytes,
   hiddenBytes,
@@ -112,7 +112,7 @@ export function reclaimableLine({
   return [`        ${sizeText(reclaimableBytes)} reclaimable, counted as ${part}${hidden}`];
 }
 
-/** Jobs that no problem tells of. */
+/** The lines for running jobs, except those already covered by a reported problem. */
 function jobLines({ jobs, health: { problems } }: Status): string[] {
   const subjects = new Set(problems.map(({ subject }) => subject));
   const others = jobs.filter(({ brick }) => !subjects.has(`brick ${brick}`));
@@ -125,7 +125,7 @@ function jobText(job: Job): string[] {
   return job.waitsFor === undefined ? [line] : [line, `        it waits: ${job.waitsFor}`];
 }
 
-/** Jobs that callers start do not count their bytes. */
+/** A job's progress, or its start time for jobs that count no bytes, such as prune and verify. */
 export function jobProgressText(job: Job): string {
   return job.startedAt === undefined ? progressText(job) : `since ${timeText(job.startedAt)}`;
 }
@@ -158,7 +158,7 @@ function deletedLine(deleted: readonly DeletedVolume[]): string[] {
   ];
 }
 
-/** The cluster's feature level, and which bricks keep it from rising. */
+/** Shows the cluster's feature level, and the bricks whose older software holds it back. */
 export function levelText({ level, bricks }: Pick<Status, "level" | "bricks">): string {
   const newest = Math.max(level, ...bricks.map((brick) => brick.level ?? 0));
   if (newest === level) return `${level}, the newest`;
@@ -172,7 +172,7 @@ export function levelText({ level, bricks }: Pick<Status, "level" | "bricks">): 
   return `${level}, until every brick supports ${newest}${why === "" ? "" : `: ${why}`}`;
 }
 
-/** `all`: with what only matters to people who know how END works. */
+/** Formats the table of bricks. `all` adds internal details. */
 export function bricksText(bricks: readonly Brick[], all = false): string {
   const raft = (brick: Brick) => (brick.leader ? "leader" : brick.voter ? "voter" : "learner");
   const build = ({ build: name, level }: Brick) =>
@@ -209,7 +209,7 @@ function statusWord({ status, full, spare, rebalancing }: Brick): string {
 
 export function volumesText(volumes: readonly Volume[]): string {
   if (volumes.length === 0) return "no volumes";
-  // Few clusters have pinned copies, and the table is wide.
+  // Show the column of pinned copies only if there are any: the table is wide already.
   const hasPins = volumes.some(({ pin }) => pin !== undefined);
   const rows = volumes.map((volume) => [
     volume.name,

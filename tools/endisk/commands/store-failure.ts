@@ -10,13 +10,13 @@ const exits: Readonly<Record<StoreFault, number>> = {
   wrong: exitCode.usage,
 };
 
-/** Carries out work on a repository in this process. What is wrong there ends the command. */
+/** Runs `work` on a repository, and turns repository errors into the command's exit code. */
 export async function openingStore<Result>(work: () => Promise<Result>): Promise<Result> {
   try {
     return await work();
   } catch (error) {
     if (!(error instanceof Error)) throw error;
-    // The classes come with libraries that most commands do not load.
+    // Match by name: importing the error classes would load libraries that few commands need.
     if (error.name === "StoreError" && "fault" in error) {
       throw new CommandError(exits[error.fault as StoreFault], error.message);
     }

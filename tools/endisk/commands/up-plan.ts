@@ -21,7 +21,7 @@ import { sayNote } from "../command-line/output-io.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import type { WantedVolume } from "../up/wanted-volumes-io.ts";
 
-/** What the options of `endisk up` ask for, with defaults in place, and which brick is where. */
+/** Turns the options of `endisk up` into a plan with each brick's folder and addresses. */
 
 export const bricksDefault = 3;
 /** Default distance between the ports of --listen and --api. */
@@ -47,20 +47,20 @@ export interface UpPlan {
   folder: string;
   brickCount: number;
   portal: Address;
-  /** The address of the first portal that discovery reports. */
+  /** The first brick's portal address, as reported by iSCSI discovery. */
   announce: Address;
   api: Address;
   listen: Address;
   capacityBytes: number | null;
   memoryBytes: number;
   volumes: WantedVolume[];
-  /** No --volume was given. */
+  /** True if no --volume was given, so that the default volume applies. */
   isDefaultVolume: boolean;
   /** Encrypt new volumes. */
   encrypt: boolean;
-  /** Used by every brick; null: each makes its own key. */
+  /** The master key file that all bricks use. If null, each generates its own key. */
   masterKeyFile: string | null;
-  /** As in `BrickOptions`. */
+  /** Whether to encrypt traffic between bricks. Null encrypts it except on loopback. */
   encryptPeers: boolean | null;
   restart: boolean;
 }
@@ -108,9 +108,7 @@ function brickCountOf({ data, bricks }: UpCommandOptions): number {
   return count;
 }
 
-/**
- * `endisk up` makes a new cluster where there is no first brick, which must not be beside others.
- */
+/** Fails if brick 1 is missing but others exist: `endisk up` would create a second cluster. */
 function requireFirstBrick(data: string): void {
   const folders = bricksUnder(data);
   const [first] = folders;
@@ -167,7 +165,7 @@ export function brickFolder(plan: UpPlan, number: number): string {
   return join(plan.folder, `brick-${number}`);
 }
 
-/** The brick's address in a range. */
+/** The address of brick `number`, when bricks use consecutive ports from `range` on. */
 export function addressOf(range: Address, number: number): string {
   return addressText(endpointAfter(range, number - 1));
 }

@@ -42,11 +42,11 @@ import {
   upPlan,
 } from "./up-plan.ts";
 
-/** After this time the cluster is announced even if some bricks are not ready. */
+/** After this time, `endisk up` prints how to connect even if some bricks are not ready. */
 const readyWaitMsMax = 60_000;
 const bricksGoneMsMax = 30_000;
 const joinWaitMsMax = 60_000;
-/** A brick whose process runs is waited for this long: a busy machine may start it very slowly. */
+/** How long to wait for a brick that is starting. On a busy machine that can be very slow. */
 const startMsMax = 30 * 60_000;
 /** How long to wait for full replication once all bricks serve. */
 const wholeWaitMsMax = 20_000;
@@ -145,8 +145,8 @@ async function bricksGone(plan: UpPlan): Promise<void> {
 }
 
 /**
- * Checks that all addresses are free, to report a conflict before any brick starts. A missing
- * address is an error for new bricks; existing ones wait for it, as after a boot.
+ * Checks that all addresses are free, to report a conflict before any brick starts. An address that
+ * this machine lacks is an error for a new brick. An existing brick waits for it to appear.
  */
 async function checkFree(plan: UpPlan, mayWait: boolean): Promise<void> {
   for (const range of [plan.portal, plan.api, plan.listen]) {
@@ -208,7 +208,7 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
   for (const number of joining) await addBrick(plan, supervisor, anyBrick, number);
   const removed = await removedBricks(plan, anyBrick);
   const members = numbers.filter((number) => !removed.includes(number));
-  // A removed brick answers each call only after seconds, and only that it cannot help.
+  // Do not call removed bricks: they take seconds to answer, and then only with an error.
   const api = clientOf(members);
   const volume = await provideVolumes(api, {
     volumes: plan.volumes,
@@ -222,7 +222,7 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
   unmarkNewCluster(first);
   const missing = await waitReady(plan, supervisor, members);
   if (missing.length === 0) await waitFullyReplicated(api);
-  // They ran until now to learn of their removal, because they then destroy their keys.
+  // Stop removed bricks only now, after they could learn of their removal and destroy their keys.
   for (const number of removed) dropRemoved(plan, supervisor, number);
   announce(plan, volume, members, missing);
 }
@@ -232,7 +232,7 @@ async function removedBricks(plan: UpPlan, api: Api): Promise<number[]> {
   const { items: bricks } = await patiently(readyWaitMsMax, () => api("GET /v1/bricks"));
   const present = bricks.filter(({ status }) => status !== "removed");
   const members = new Set(present.map(({ number }) => number));
-  // A brick that replaced a removed one has another number than its folder.
+  // Use the stored number: a replacement brick's number differs from its folder's.
   return brickNumbers(plan).filter(
     (number) => !members.has(readIdentity(brickFolder(plan, number))!.number),
   );
@@ -241,7 +241,7 @@ async function removedBricks(plan: UpPlan, api: Api): Promise<number[]> {
 function dropRemoved(plan: UpPlan, supervisor: SupervisorLink, number: number): void {
   supervisor.drop(number);
   const folder = resolve(brickFolder(plan, number));
-  // Without the first folder, the next start would make a new cluster.
+  // Folder brick-1 must stay: without it, `endisk up` cannot find the existing cluster.
   const advice =
     number === 1
       ? `keep its folder ${folder}, which \`endisk up\` needs to find the cluster`
@@ -267,7 +267,7 @@ function brickArgs(plan: UpPlan, number: number, capacityBytes: number | null): 
   }
   if (capacityBytes !== null) args.push("--capacity", `${capacityBytes}B`);
   if (readIdentity(folder) !== null) {
-    // All addresses may have changed since the last start, so bricks could not find each other.
+    // Pass the peers' current addresses, which may all have changed since the last start.
     const fresh = newBricks(plan);
     const others = brickNumbers(plan).filter((one) => one !== number && !fresh.includes(one));
     return [...args, ...others.flatMap((one) => ["--peer", addressOf(plan.listen, one)])];
@@ -275,7 +275,7 @@ function brickArgs(plan: UpPlan, number: number, capacityBytes: number | null): 
   return [...args, "--join", apiOf(plan, 1), "--token-file", tokenFileOf(plan, number)];
 }
 
-/** Starts a new brick, which loads its program while it waits for its token. */
+/** Starts a new brick early, so that it loads its code while it waits for its join token. */
 async function startJoining(
   plan: UpPlan,
   supervisor: SupervisorLink,
@@ -284,7 +284,7 @@ async function startJoining(
 ): Promise<void> {
   await withStartSpace(brickFolder(plan, number), say, () => {
     mkdirSync(brickFolder(plan, number), { recursive: true, mode: 0o700 });
-    // With the token file of an interrupted start, the brick would join too early.
+    // Remove a token left by an interrupted start, or the brick would join out of turn.
     rmSync(tokenFileOf(plan, number), { force: true });
   });
   supervisor.start(number, brickArgs(plan, number, capacityBytes));
@@ -318,7 +318,7 @@ async function addBrick(
   say(await joinedText(plan, api, number));
 }
 
-/** A folder that was lost or not mounted looks like a new one, and its brick gets no other. */
+/** The message for a joined brick. Warns if its folder used to hold another brick's data. */
 async function joinedText(plan: UpPlan, api: Api, place: number): Promise<string> {
   const folder = brickFolder(plan, place);
   const { number } = readIdentity(folder)!;
@@ -362,8 +362,8 @@ async function waitReady(
 }
 
 /**
- * Waits until any one brick can fail. That takes all voters and full replication, and "endisk
- * ready" promises it.
+ * Waits until the cluster can survive the loss of any one brick, which "endisk ready" promises.
+ * That requires all Raft voters and full replication.
  */
 async function waitFullyReplicated(api: Api): Promise<void> {
   const until = performance.now() + wholeWaitMsMax;
@@ -396,7 +396,7 @@ async function isReady(plan: UpPlan, number: number): Promise<boolean> {
   }
 }
 
-/** `volume` is null if the cluster has none. */
+/** Prints that the cluster is ready and how to use it. `volume` is null if there is none. */
 function announce(
   plan: UpPlan,
   volume: string | null,
@@ -405,7 +405,7 @@ function announce(
 ): void {
   const name = volume ?? "NAME";
   const target = `iqn.2026-11.endisk:${name}`;
-  // The user will run these commands in another terminal and folder.
+  // Use absolute paths: the user will run these commands in another terminal and folder.
   const endisk = endiskCommand();
   const data = `--data ${shellWord(resolve(plan.folder))}`;
   const { host, port } = plan.announce;

@@ -7,7 +7,7 @@ import { parseOption, parseOptional, wholeNumberSchema } from "../command-line/o
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 
-/** People and programs that use the dashboard and the HTTP API. */
+/** Commands that manage the users and tokens of the dashboard and the HTTP API. */
 
 const daysSchema = wholeNumberSchema(1, 3650);
 

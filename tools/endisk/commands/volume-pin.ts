@@ -40,7 +40,7 @@ export function addVolumePin(volume: Command): void {
     });
 }
 
-/** How complete the full copy is; null: there is none. */
+/** Describes how complete the volume's pinned copy is. Null if the volume has none. */
 export function pinText({ name, pin }: Volume): string | null {
   if (pin === undefined) return null;
   const { brick, complete, doneBytes, totalBytes, waitsFor } = pin;
@@ -51,7 +51,7 @@ export function pinText({ name, pin }: Volume): string | null {
   return `brick ${brick} is to have a full copy of volume ${name}: ${how}${waits}`;
 }
 
-/** Names the volumes that lost their pinned copy with a removed brick; empty if none did. */
+/** Lists the volumes that lose their pinned copy with this brick, or returns "". */
 export function pinsEndedText(volumes: readonly Volume[], number: number): string {
   const ended = volumes.filter(({ pin }) => pin?.brick === number);
   return ended

@@ -16,7 +16,7 @@ function summary(change: { pin?: number; copies?: number }, reports = stats) {
   return volumeViews({ node, stats: reports, activity }, [{ ...disk0, ...change }])[0]!;
 }
 
-test("the list of volumes names their pinned bricks if there are any", () => {
+test("the volume list shows pinned bricks only if some volume has one", () => {
   assert.doesNotMatch(volumesText([summary({})]), /pinned/);
   const [heads, withPin, without] = volumesText([summary({ pin: 3 }), summary({})]).split("\n");
   assert.match(heads!, / copies +pinned +encrypted/);
@@ -24,7 +24,7 @@ test("the list of volumes names their pinned bricks if there are any", () => {
   assert.match(without!, / 2 +- +no/);
 });
 
-test("how much a volume has is not told before it is counted", () => {
+test("a volume's used space is shown as unknown until it has been counted", () => {
   const [, known] = volumesText([summary({})]).split("\n");
   assert.match(known!, /^disk0 +\S+ +3MiB /);
   for (const change of [{ mappedGuesses: [disk0.branch] }, { mappedShards: 0 }]) {
@@ -39,7 +39,7 @@ test("a volume with a single copy comes with a warning", () => {
   assert.match(protectionText(summary({ copies: 1 })), /disk0 has one copy.*loses data for good/);
 });
 
-test("who removes a brick learns which volumes had their pinned brick there", () => {
+test("removing a brick lists the volumes that had their pinned copy on it", () => {
   const volumes = [summary({ pin: 3 }), summary({ pin: 2 }), summary({})];
   assert.equal(pinsEndedText(volumes, 1), "");
   assert.equal(pinsEndedText(volumes, 3).trim().split("\n").length, 1);

@@ -150,7 +150,7 @@ function sourceText({ name, readOnly, source = {} }: Volume): string | null {
   return facts.length === 0 ? null : `volume ${name} ${facts.join(", and ")}`;
 }
 
-/** `kept` is absent if the volume cannot be restored. `now` is whether the operator wanted that. */
+/** Reports a delete. Without `kept` it is final. `now` is true if the user asked for that. */
 export function deletionText(
   name: string,
   kept: { restorableUntil: string } | undefined,

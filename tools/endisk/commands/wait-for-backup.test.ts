@@ -9,7 +9,7 @@ function backupStatus(volume: string, lastGoodMs: number, isRunning = false): Ba
   return { volume, repository: "offsite", lastGoodAt: knownTime(lastGoodMs), run };
 }
 
-test("a run is over when nothing goes on, and has made what is newer than before", () => {
+test("waiting ends once no backup is running, and reports the newly made backups", () => {
   const before = [backupStatus("a", 5)];
   const going = [backupStatus("a", 5, true), backupStatus("b", 0, true)];
   assert.deepEqual(runOf(before, going, ["a", "b"]), { isOver: false, at: going[0] });
@@ -17,7 +17,7 @@ test("a run is over when nothing goes on, and has made what is newer than before
   assert.deepEqual(runOf(before, done, ["a", "b"]), { isOver: true, made: done, lacking: [] });
 });
 
-test("a run that was given up has made nothing, also if there is an older backup", () => {
+test("an aborted backup is reported as missing, even if the volume has an older one", () => {
   const before = [backupStatus("a", 5)];
   const after = runOf(before, before, ["a", "b"]);
   assert.deepEqual(after, { isOver: true, made: [], lacking: ["a", "b"] });

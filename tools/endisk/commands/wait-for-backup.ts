@@ -5,7 +5,7 @@ import { showProgress } from "../command-line/screen-io.ts";
 import { type AdminOptions, ask, askPatiently } from "./admin.ts";
 import { noteOnInterrupt, pollEveryMs, showJob } from "./wait-for-job.ts";
 
-/** Begins a run, and shows how far it is until every volume has its backup. */
+/** Starts a backup of the volumes, and shows its progress until it has ended. */
 export async function waitForBackups(
   options: AdminOptions,
   given: string[],
@@ -13,7 +13,7 @@ export async function waitForBackups(
 ): Promise<BackupStatus[]> {
   const known = await ask(options, "GET /v1/backup-status");
   const begun = await ask(options, "POST /v1/backups", { volumes: given, repository });
-  // Volumes may have been given by their uuids.
+  // Prefer the volume names in the reply, because the user may have given uuids.
   const named = begun.items.map(({ volume }) => volume);
   const volumes = named.length === new Set(given).size ? named : given;
   const ofRun = (backupStatuses: readonly BackupStatus[]) =>
@@ -43,11 +43,11 @@ type Run =
   | {
       readonly isOver: true;
       readonly made: BackupStatus[];
-      /** Volumes that got no backup, because the run was given up. */
+      /** Volumes that got no backup, because the backup was aborted. */
       readonly lacking: string[];
     };
 
-/** How far a run is, by what was known of its volumes before and is known now. */
+/** Determines a backup's progress by comparing the current status with that before it began. */
 export function runOf(
   before: readonly BackupStatus[],
   now: readonly BackupStatus[],

@@ -21,7 +21,7 @@ export function waitForJob(options: AdminOptions, number: number): Promise<Brick
   return pollUntil(options, ({ bricks }) => {
     const brick = bricks.find((brick) => brick.number === number) ?? null;
     if (brick?.job !== undefined) return { job: brick.job };
-    // A drained brick stays a voter a little longer, and cannot be removed before.
+    // Keep waiting: a drained brick cannot be removed until it has handed over its Raft vote.
     return brick?.status === "draining" && brick.voter ? {} : { ended: brick };
   });
 }
@@ -30,7 +30,7 @@ export function waitForJob(options: AdminOptions, number: number): Promise<Brick
 export function waitForCopies(options: AdminOptions, volume: Volume): Promise<Volume> {
   return waitForVolume(options, volume, ({ copies, copiesMade }, jobs) => {
     if (copiesMade >= copies) return null;
-    // The copies of a lost brick are rebuilt first.
+    // Show a repair job too, since a lost brick's copies are rebuilt before new ones are added.
     return { job: jobs.find(({ kind }) => kind === "replicate" || kind === "repair") };
   });
 }
@@ -51,7 +51,7 @@ export function waitForRestore(options: AdminOptions, volume: Volume): Promise<V
   });
 }
 
-/** Returns the volume once `pending` returns null, or as it last was if it is deleted meanwhile. */
+/** Polls the volume until `pending` returns null or it is deleted. Returns its last state. */
 function waitForVolume(
   options: AdminOptions,
   volume: Volume,
@@ -65,7 +65,7 @@ function waitForVolume(
   });
 }
 
-/** Goes on polling while the cluster is unreachable. */
+/** Polls the status until the wait is over, even while the cluster is unreachable. */
 async function pollUntil<Result>(
   options: AdminOptions,
   check: (status: Status) => { job?: Shown | undefined; ended?: Result },
@@ -88,12 +88,12 @@ export function showJob(job: Shown): void {
   showProgress({ text, step: `${job.what} ${percentDone(job)}${waits}` });
 }
 
-/** A job belongs to the cluster, so Ctrl-C ends only this command. Returns the undo. */
+/** On Ctrl-C, notes that the job continues in the cluster. Returns a function to undo this. */
 export function noteOnInterrupt(advice: string): () => void {
   const onInterrupt = () => {
     showProgress(null);
     sayNote(`the cluster goes on with it; ${advice}`);
-    // Ends this process as if nothing had listened.
+    // Raise the signal again, so that the process exits as it would without this handler.
     process.kill(process.pid, "SIGINT");
   };
   process.once("SIGINT", onInterrupt);

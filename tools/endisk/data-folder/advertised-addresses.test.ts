@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { addressFault } from "./advertised-addresses.ts";
 
-test("one port for two purposes is refused", () => {
+test("a brick refuses to use the same port for two of its listeners", () => {
   const portal = "10.0.0.1:3260";
   const brick = { listen: "10.0.0.1:3300", portal, announce: portal, api: "10.0.0.1:3280" };
   assert.equal(addressFault(brick), null);

@@ -9,9 +9,9 @@ export interface BrickAddresses {
 }
 
 /**
- * The addresses that a brick reports to the cluster. If its API listens on all addresses, other
- * machines use the host of `listen`. A wildcard portal is reported as it is: each portal replaces
- * it by an address that suits the initiator.
+ * The addresses that a brick reports to the cluster. A wildcard API address gets the host of
+ * `listen`. A wildcard portal address is kept, and replaced later by one that the asking initiator
+ * can reach.
  */
 export function advertisedAddresses({ listen, announce, api }: BrickAddresses) {
   return { peer: listen, portal: announce, api: withHostFor(api, parseAddress(listen).host) };

@@ -46,9 +46,9 @@ const identitySchema = z.object({
   version: z.literal(1),
   clusterId: z.string().regex(/^[0-9a-f]{32}$/),
   number: z.int().min(1).max(65_535),
-  /** Identity of the store, made before the brick joined. */
+  /** The uuid of the brick's store, generated before the brick joined. */
   uuid: z.string().regex(/^[0-9a-f]{32}$/),
-  /** The first brick of a cluster starts the control plane; others join it. */
+  /** "init" if this brick created the cluster, "join" if it joined an existing one. */
   origin: z.enum(["init", "join"]),
   /** Whether the store was created. If so, a missing store means that data was lost. */
   begun: z.boolean(),
@@ -120,7 +120,7 @@ export function writeIdentity(folder: string, identity: BrickIdentity): void {
   syncFolder(folder);
 }
 
-/** Call this once the store is durable, and before the brick answers anybody. */
+/** Records that the store exists. Call it once the store is durable, before serving requests. */
 export function markBegun(folder: string, identity: BrickIdentity): BrickIdentity {
   const begun = { ...identity, begun: true };
   writeIdentity(folder, begun);
@@ -159,8 +159,8 @@ export async function establishIdentity(
     throw new BrickStartError("invalid", `${folder} holds no brick: ${how}`);
   }
   const secretPath = join(folder, secretFileName);
-  // A secret without an identity is left from an interrupted `init`, which can continue with it. A
-  // brick that joins gets its cluster's secret instead.
+  // Reuse a secret that an interrupted `init` left behind. A joining brick gets its cluster's
+  // secret instead.
   const isGiven = options.join === null && readSecret(folder) !== null;
   let isWritten = false;
   try {
@@ -178,7 +178,7 @@ export async function establishIdentity(
     return { identity, secret: readSecret(folder)! };
   } catch (error) {
     rmSync(newIdentityPath(folder), { force: true });
-    // After an interrupted join, the cluster may know this brick already.
+    // A joining brick keeps its saved uuid for the retry: the cluster may know it already.
     if (options.join === null) endJoining(folder);
     const isMade = existsSync(join(folder, identityFileName));
     if (isWritten && !isMade) rmSync(secretPath, { force: true });
@@ -195,7 +195,7 @@ function withOptions(known: BrickIdentity, options: BrickOptions): BrickIdentity
     ...known,
     listen: options.listen ?? known.listen,
     portal: options.portal ?? known.portal,
-    // An announced address belongs to its portal: drop it when the portal changes.
+    // Forget the stored discovery address if a new portal address is given.
     announce: options.announce ?? options.portal ?? known.announce,
     api: options.api ?? known.api,
     domain: options.domain ?? known.domain,
@@ -252,7 +252,7 @@ async function joinOne(
     throw new BrickStartError("invalid", `--token-file ${tokenFile} does not hold a join token`);
   }
   const brick = newBrick(options);
-  // A brick that cannot listen would use up its token, and stay in the cluster without a process.
+  // Check the ports first, or the brick would use up its token and join, but never run.
   for (const address of [brick.listen, brick.portal, brick.api]) {
     await requireFree(parseAddress(address));
   }
@@ -278,8 +278,7 @@ async function joinOne(
     const { code, message } = reply.fault;
     const isRefused = code !== "unavailable" && code !== "failed";
     if (isRefused) endJoining(options.dataFolder);
-    // The cluster may refuse an old uuid, for instance with a new token: ask once more as a new
-    // brick.
+    // The uuid saved by an earlier attempt may be why the join was refused. Retry with a new one.
     if (isRefused && hasAsked) continue;
     throw new BrickStartError(
       code === "refused" || code === "unavailable" ? code : "invalid",

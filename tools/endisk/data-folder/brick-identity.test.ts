@@ -49,7 +49,7 @@ function inFolder(action: (folder: string) => void): void {
   }
 }
 
-test("a damaged or truncated identity is refused, unless its content is intact", () => {
+test("a damaged or truncated identity file is refused, never read with wrong values", () => {
   inFolder((folder) => {
     writeIdentity(folder, identity);
     assert.deepEqual(readIdentity(folder), identity);
@@ -89,7 +89,7 @@ interface Joining {
   joinIt(): ReturnType<typeof establishIdentity>;
 }
 
-/** Runs `action` with an empty folder and a fake cluster that answers by the attempt's number. */
+/** Runs `action` with an empty folder and a fake cluster. `answer` gives the nth join's reply. */
 async function joining(
   answer: (times: number) => Awaited<ReturnType<Join>>,
   action: (joining: Joining) => Promise<void>,
@@ -189,7 +189,7 @@ test("a joining brick whose old uuid is refused retries once with a new one", as
   });
 });
 
-test("a brick whose port is taken does not use up its token", async () => {
+test("a brick whose port is in use fails before it uses up its join token", async () => {
   await joining(
     () => taken,
     async ({ asked, portal, joinIt }) => {

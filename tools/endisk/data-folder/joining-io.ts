@@ -17,9 +17,9 @@ const uuidPattern = /^[0-9a-f]{32}\n/;
 const uuidLineBytes = 33;
 
 /**
- * Makes the brick's uuid durable, and reserves space for its other small files, because the
- * reported free space ignores quotas. `hasAsked` is true if an earlier start may have used the
- * uuid.
+ * Saves the brick's uuid durably, and allocates space for its other small files, since a disk quota
+ * may leave less than the reported free space. `hasAsked` is true if an earlier start may have
+ * tried to join with this uuid.
  */
 export function beginJoining(folder: string): { uuid: string; hasAsked: boolean } {
   const known = readUuid(folder);
@@ -47,7 +47,7 @@ export function endJoining(folder: string): void {
   rmSync(join(folder, joiningFileName), { force: true });
 }
 
-/** Returns null for an incomplete uuid, which was never used. */
+/** Reads the saved uuid. Null if it was only partly written, and so was never sent. */
 function readUuid(folder: string): string | null {
   let text: string;
   try {

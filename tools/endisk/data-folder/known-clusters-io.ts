@@ -11,7 +11,7 @@ function stateFolder(): string {
   return join(base, "endisk", "api");
 }
 
-/** Best effort: without this file, commands need --data besides --api. */
+/** Records the data folder for an API address. If that fails, commands need --data too. */
 export function rememberCluster(api: string, folder: string): void {
   try {
     mkdirSync(stateFolder(), { recursive: true, mode: 0o700 });

@@ -1,6 +1,6 @@
 import { closeSync, fsyncSync, openSync } from "node:fs";
 
-/** Makes new and removed files of a folder durable. */
+/** Syncs a folder, so that the creation and removal of its files are durable. */
 export function syncFolder(folder: string): void {
   const file = openSync(folder, "r");
   try {

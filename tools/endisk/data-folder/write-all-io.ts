@@ -1,8 +1,6 @@
 import type { FileHandle } from "node:fs/promises";
 
-/**
- * Retries short writes, which happen when a disk has just become full. The next call then throws.
- */
+/** Writes all bytes. A full disk first causes a short write; the retry then throws the error. */
 export async function writeAll(
   file: FileHandle,
   bytes: Buffer,

@@ -58,7 +58,7 @@ function isStore(path: string): boolean {
   return [...superblockPaths, logFolder].some((name) => existsSync(join(path, name)));
 }
 
-/** Returns null for a damaged identity file, because the store records the same identity. */
+/** Reads the brick's identity file. Null if it is damaged; the store has the identity too. */
 function identityIn(path: string): StoreIdentity | null {
   try {
     const identity = readIdentity(path);
@@ -71,7 +71,7 @@ function identityIn(path: string): StoreIdentity | null {
   }
 }
 
-/** The file's mode does not matter here: a copy of the folder may have lost it. */
+/** Reads the master key without checking permissions, which copying a folder may change. */
 function masterKeyIn(path: string): Buffer | null {
   const file = join(path, masterKeyFileName);
   return existsSync(file) ? parseMasterKey(readFileSync(file)) : null;

@@ -69,7 +69,7 @@ function copyNewest(tables: TableReader[], wanted: KeyRange, into: Kv): void {
   write();
 }
 
-/** The newest change of each key, in order of the keys. */
+/** Merges the tables, and yields the newest change of each key in key order. */
 function* newestIn(tables: TableReader[]): IterableIterator<TableChange> {
   const left = tables.filter(({ change }) => change !== null).sort(byChange);
   let last: Buffer | null = null;
@@ -83,7 +83,7 @@ function* newestIn(tables: TableReader[]): IterableIterator<TableChange> {
       left.shift();
       continue;
     }
-    // Insertion sort: few tables overlap, so the table seldom moves far.
+    // Restore the sort order by insertion. That is cheap, because few tables overlap.
     for (let at = 1; at < left.length && byChange(table, left[at]!) > 0; at += 1) {
       left[at - 1] = left[at]!;
       left[at] = table;
@@ -91,14 +91,14 @@ function* newestIn(tables: TableReader[]): IterableIterator<TableChange> {
   }
 }
 
-/** Orders by key, then newest first. The oldest changes have no sequence, so the table decides. */
+/** Orders by key, then newest first. Old entries have sequence 0; then the newer file wins. */
 function byChange(a: TableReader, b: TableReader): number {
   const [first, second] = [a.change!, b.change!];
   return first.key.compare(second.key) || second.sequence - first.sequence || b.number - a.number;
 }
 
 class TableReader {
-  /** Newer tables have higher numbers. */
+  /** The number in the table's file name. Newer tables have higher numbers. */
   readonly number: number;
   readonly #changes: Iterator<TableChange>;
   /** The next change, or null at the end of the table. */

@@ -42,7 +42,7 @@ export class ReadOnlyVolume extends VolumeCommands<unknown> implements Volume {
     return { ...record, sizeBytes };
   }
 
-  /** The target refuses all writes before they get here. */
+  /** Handles read commands only. The iSCSI target has already refused all writes. */
   async run(command: VolumeCommand): Promise<VolumeResult> {
     const { sizeBytes } = this.info;
     const { type, offsetBytes } = command;

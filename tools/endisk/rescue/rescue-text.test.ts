@@ -24,7 +24,7 @@ const whole: VolumeFindings = {
 const unknown = { fromMs: 0, toMs: 0 };
 const incomplete = { code: "incomplete", changes: 0, isOutdated: false, absent: [2] } as const;
 
-test("the report says that nothing is missing only if no data can be stale", () => {
+test("the rescue report says 'Nothing is missing' only if no data can be stale", () => {
   assert.ok(isAllThere(whole));
   assert.match(
     findingsText(whole, unknown),
@@ -44,7 +44,7 @@ test("the report says that nothing is missing only if no data can be stale", () 
   }
 });
 
-test("the report says so if the folders hold nothing of a volume", () => {
+test("the rescue report points out a volume of which the folders hold nothing", () => {
   const missing = [{ offsetBytes: 0, lengthBytes: 64 * MiB, loss: "unmapped" }] as const;
   const nowhere: VolumeFindings = { ...whole, dataBytes: 0, missing, freshness: incomplete };
   assert.ok(!isAllThere(nowhere));
@@ -55,7 +55,7 @@ test("the report says so if the folders hold nothing of a volume", () => {
   assert.match(second!, /^disk1: Every write that was acknowledged/);
 });
 
-test("a single absent brick is named in the singular", () => {
+test("the rescue report uses the singular when one brick is absent", () => {
   const volume: VolumeFindings = { ...whole, freshness: { code: "may_be_older", absent: [1] } };
   assert.match(
     findingsText(volume, unknown),

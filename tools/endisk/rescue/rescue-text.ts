@@ -14,7 +14,7 @@ import type { Freshness } from "./stopped-bricks.ts";
 export interface TimeRange {
   /** The lower bound, from the brick's own records. */
   readonly fromMs: number;
-  /** The upper bound, from the modification times of files, which may have been copied since. */
+  /** The upper bound, from file modification times. Copying the files may have made it later. */
   readonly toMs: number;
 }
 
@@ -38,9 +38,9 @@ export interface VolumeFindings {
   /** A deleted volume that could still have been restored. */
   readonly isDeleted: boolean;
   readonly isEncrypted: boolean;
-  /** The volume's record is lost. It was found in the address map, by its branch number. */
+  /** True if the cluster state lacks the volume, and it was found only in the address map. */
   readonly isLost: boolean;
-  /** The newest first. */
+  /** The volume's snapshots, newest first. */
   readonly snapshots: readonly { readonly name: string; readonly id: string; takenMs: number }[];
   readonly dataBytes: number;
   readonly missing: readonly MissingRange[];
@@ -79,7 +79,7 @@ function faultText(fault: StoreFault): string {
   }
 }
 
-/** `fault`: why the cluster state may be older than the data. */
+/** The warning that the cluster state may be older than the data. `fault` is the reason. */
 export function stateFaultText(fault: string): string {
   const what = `The cluster state is incomplete: ${fault}.`;
   const therefore = "There may be more volumes than it knows, and these may have changed since.";
@@ -122,7 +122,7 @@ function snapshotsText({ name, snapshots }: VolumeFindings): string {
   return [table([`snapshot of ${name}`, "taken"], rows), ...rest].join("\n");
 }
 
-/** Whether no data is known to be missing, or older than what these bricks acknowledged. */
+/** True unless some data is known to be missing or stale. */
 export function isAllThere({ missing, freshness }: VolumeFindings): boolean {
   return missing.length === 0 && freshness.code !== "incomplete";
 }

@@ -6,7 +6,7 @@ import {
 } from "../../../brick/rescue/stopped-volume.ts";
 import { grainBytes, sectorBytes } from "../../../brick/sizes.ts";
 
-/** Grains that are visited at the same time. */
+/** The number of grains that are read concurrently. */
 const inFlightMax = 16;
 
 /** A range of a volume that cannot be recovered. */
@@ -16,11 +16,11 @@ export interface MissingRange {
   readonly loss: Loss;
 }
 
-/** What a walk through a volume has found so far. */
+/** The result so far of scanning a volume for recoverable data. */
 export interface Findings {
   /** The bytes found. Ranges that were never written, or were unmapped, do not count. */
   foundBytes: number;
-  /** Sorted by offset. Adjacent ranges with the same kind of loss are merged. */
+  /** The unrecoverable ranges by offset. Adjacent ones with the same cause are merged. */
   readonly missing: MissingRange[];
 }
 

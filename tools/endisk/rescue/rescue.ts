@@ -38,7 +38,7 @@ export interface RescueSources {
 
 /** The volume to rescue, and its destination: a new file or an iSCSI portal. */
 export interface RescueRequest {
-  /** Name or uuid. */
+  /** The volume's name or uuid. */
   readonly volume: string;
   /** A snapshot's name or id, or null for the volume's latest state. */
   readonly snapshot: string | null;
@@ -162,7 +162,7 @@ function completenessOf({ bricks, written }: RescueSession, found: VolumeFinding
   return texts;
 }
 
-/** Looks up which data should be there, without reading them. */
+/** Finds the volume's present and missing ranges from metadata, without reading the data. */
 function scan(volume: StoppedVolume): Promise<Findings> {
   return walkVolume(volume, async (grain) => volume.look(grain));
 }

@@ -20,11 +20,11 @@ export interface TableChange {
   readonly key: Buffer;
   /** Null if the key was deleted. */
   readonly value: Buffer | null;
-  /** For each key, the change with the highest sequence wins. */
+  /** RocksDB's sequence number. For each key, the change with the highest one wins. */
   readonly sequence: number;
 }
 
-/** Where a block is, without its trailer. */
+/** The byte range of a block in its file, without the trailer. */
 export interface BlockPlace {
   readonly atBytes: number;
   readonly endBytes: number;
@@ -43,8 +43,8 @@ export type Hash = (bytes: Buffer) => number;
 
 interface FoundBlock extends BlockPlace {
   /**
-   * The stored checksum minus the computed one, with the block's offset factored out. It is the
-   * same for all blocks of a file, which tells real blocks from chance matches.
+   * The per-file salt of RocksDB's checksums, recovered from this block's stored checksum. All real
+   * blocks of a file give the same value; bytes that only look like a block do not.
    */
   readonly context: number;
 }
@@ -77,7 +77,7 @@ export function salvageTable(bytes: Buffer, hash: Hash): SalvagedTable {
   let nextBytes = 0;
   let before = Buffer.alloc(0);
   for (const block of whole) {
-    // The table's own index and its properties follow the data.
+    // Stop at the end of the data blocks: only the table's index and properties follow.
     if (dataBytes !== undefined && block.atBytes >= dataBytes) break;
     const first = changesIn(contentOf(block)).next().value;
     if (first === undefined || first.key.compare(before) <= 0) continue;
@@ -107,7 +107,7 @@ function blocksIn(bytes: Buffer, hash: Hash): FoundBlock[] {
     const endBytes = endOfPairs(bytes, at) ?? endOfFrame(bytes, at);
     const block = endBytes === null ? null : blockAt(bytes, at, endBytes, hash);
     const alike = block === null ? [] : (byContext.get(block.context) ?? []);
-    // Bytes that resemble a block by chance share their context with no other block.
+    // Skip false matches: their checksum salt differs from that of most blocks.
     if (block === null || (most.length > 1 && alike !== most)) {
       at += 1;
       continue;
@@ -135,7 +135,7 @@ function endOfPairs(bytes: Buffer, atBytes: number): number | null {
   if (bytes[atBytes] !== 0 || bytes[atBytes + 1] === 0) return null;
   const varints = new Varints(bytes, atBytes);
   let keyBytes = 0;
-  // The first restart point is 0; no pair begins with four zeros.
+  // The entries end at the restart array, which starts with four zero bytes. No entry does.
   while (varints.at + 4 <= bytes.length && bytes.readUInt32LE(varints.at) !== 0) {
     const shared = varints.next();
     const unshared = varints.next();

@@ -45,14 +45,14 @@ export interface KnownState {
 export type Freshness =
   /** Everything that was ever acknowledged is in these folders. */
   | { readonly code: "newest" }
-  /** Nothing is known to be missing, but the absent bricks may have continued without these. */
+  /** Nothing is known to be missing, but bricks that were not supplied may have newer data. */
   | { readonly code: "may_be_older"; readonly absent: readonly BrickNumber[] }
   /** Acknowledged changes may be missing. */
   | {
       readonly code: "incomplete";
       /** The number of changes that are certainly missing. */
       readonly changes: number;
-      /** Other bricks went on without these, so there may be any number of newer changes. */
+      /** True if other bricks kept running after these stopped, so any data may be stale. */
       readonly isOutdated: boolean;
       readonly absent: readonly BrickNumber[];
     };
@@ -70,7 +70,7 @@ export class StoppedBricks {
   /** True if a majority of voters have intact Raft logs here, so the state is the newest. */
   readonly #isStateNewest: boolean;
   readonly #shards = new Map<number, MergedShard | null>();
-  /** Volumes that only the address map knows. They are searched for if the state may be stale. */
+  /** Volumes found in the address map but not in the cluster state, which may be stale. */
   readonly #lost: readonly LostVolume[];
 
   static async open(
@@ -108,7 +108,7 @@ export class StoppedBricks {
     this.#lost = this.stateFault === null ? [] : this.#findLost();
   }
 
-  /** Branch numbers are never reused, so a branch from `branchNext` on is newer than the state. */
+  /** Finds volumes newer than the cluster state, by branch numbers that it has not assigned yet. */
   #findLost(): LostVolume[] {
     const numbers = this.stores.flatMap(({ maps }) => maps.flatMap(({ shards }) => shards));
     const merged = new Map<number, MergedShard>();
@@ -133,7 +133,7 @@ export class StoppedBricks {
     return [...Object.values(volumes), ...Object.values(deleted), ...lost];
   }
 
-  /** Whether only the address map still knows the volume. */
+  /** Whether the volume is missing from the cluster state and was found only in the map. */
   isLost(record: VolumeRecord): boolean {
     return this.#lost.some((lost) => lost.record === record);
   }
@@ -169,12 +169,12 @@ export class StoppedBricks {
     const isComplete = merged.every((shard) => shard?.isComplete === true);
     if (!isComplete || this.stateFault !== null) {
       const changes = merged.reduce((sum, shard) => sum + (shard?.missingOps ?? 0), 0);
-      // A stale cluster state does not know the shards' later views.
+      // If the cluster state is stale, the shards may have moved on to other bricks since.
       const isOutdated =
         this.stateFault !== null || merged.some((shard) => shard?.isOutdated !== false);
       return { code: "incomplete", changes, isOutdated, absent };
     }
-    // A majority of voters committed every view change, so a majority here has seen them all.
+    // View changes are committed by a Raft majority, so a majority of disks proves none is missed.
     return this.#isStateNewest ? { code: "newest" } : { code: "may_be_older", absent };
   }
 

@@ -9,12 +9,12 @@ import type { SalvagedKv, StoppedFiles } from "../../../brick/rescue/stopped-dis
 import { salvageTables } from "./kv-salvage-io.ts";
 import { copyQuietly, openQuietly } from "./quiet-file-io.ts";
 
-/** RocksDB is called on the main thread, which has nothing else to do. */
+/** RocksDB needs no worker threads here, since a rescue's main thread is otherwise idle. */
 const kvMemory = { ...memoryPartsDefault, kvThreads: 0 } as const;
 const manifestName = /^MANIFEST-\d+$/;
 const journalName = /^(\d+)\.log$/;
 /**
- * Added to the numbers of salvaged write-ahead logs, so that they follow a new store's own files.
+ * Offset for the file numbers of salvaged write-ahead logs, so that RocksDB sees them as newest.
  */
 const salvagedJournals = 1e6;
 

@@ -10,7 +10,7 @@ import { KiB, MiB } from "../../../brick/sizes.ts";
 import { damageBytes, pageDamages } from "../../../test/crash-states/page-damage.ts";
 import { RealStoppedFiles } from "./stopped-files-io.ts";
 
-/** So little memory that RocksDB soon has tables on several levels, and compresses the last. */
+/** A tiny memtable, so that RocksDB soon has several levels and compresses the lowest one. */
 const kvMemory = { kvCacheBytes: MiB, kvMemtableBytes: 64 * KiB, kvThreads: 0 } as const;
 const keyCount = 10_000;
 const batchKeys = 20;
@@ -20,7 +20,7 @@ const store = path.join(root, "store");
 /** Every value that each key ever had, the newest last. "" stands for a delete. */
 const history = new Map<number, string[]>();
 
-/** Every key once in order, so that later changes are merged into what RocksDB compresses. */
+/** First write every key in order, so that later changes get compacted into compressed tables. */
 const inOrder = Array.from({ length: keyCount / batchKeys }, (_, batch) =>
   Array.from({ length: batchKeys }, (_, at) => batch * batchKeys + at),
 );

@@ -11,7 +11,7 @@ function scene(t: { after(done: () => void): void }) {
   return { home, folder: join(home, ".cache", "endisk", "code") };
 }
 
-test("compiled code lies in the user's cache folder, readable only by its owner", (t) => {
+test("compiled code is cached in the user's cache folder, readable only by its owner", (t) => {
   const { home, folder } = scene(t);
   assert.equal(compiledCodeFolder({}, home), folder);
   assert.equal(statSync(folder).mode & 0o777, 0o700);

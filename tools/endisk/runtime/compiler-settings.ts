@@ -7,7 +7,7 @@ import { setFlagsFromString } from "node:v8";
  */
 const compilerFlag = "--invocation-count-for-turbofan=1500";
 
-/** Call this when the start is over: code that runs once need not be optimized. */
+/** Makes V8 optimize sooner. Call it after start-up, whose code need not be optimized. */
 export function settleCompiler(): void {
   setFlagsFromString(compilerFlag);
 }

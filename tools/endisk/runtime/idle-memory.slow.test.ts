@@ -5,12 +5,12 @@ import { KiB, MiB } from "../../../brick/sizes.ts";
 import { collectWhenIdle, idleLooksToTrim, lookEveryMs } from "./idle-memory.ts";
 
 test("an idle process collects its garbage, a busy one does not", async (t) => {
-  // Utilization counts from the event loop's first turn.
+  // Let the event loop start, since its utilization is measured only from then on.
   await delay(1);
   t.mock.timers.enable({ apis: ["setInterval"] });
   collectWhenIdle();
   const left = leaveGarbage();
-  // Targets of new weak references stay alive until the end of the turn.
+  // Yield once: a new WeakRef keeps its target alive until the current tick ends.
   await delay(1);
   work(100);
   t.mock.timers.tick(lookEveryMs);
@@ -29,7 +29,7 @@ test("a process that stays idle returns fragmented heap memory to the system", a
     await delay(200);
     t.mock.timers.tick(lookEveryMs);
   };
-  // The first check still sees the work.
+  // Run several idle checks. The first one still measures the preceding work.
   for (let check = 0; check < idleLooksToTrim; check += 1) await rest();
   const beforeBytes = process.memoryUsage.rss();
   await rest();

@@ -4,21 +4,19 @@ import { trimHeap } from "../../../brick/machine/c-library-io.ts";
 import { dropSpareMemory } from "../../../brick/memory/lent-memory.ts";
 
 /**
- * An idle process returns unused memory. V8 alone would keep garbage until it needs the space;
- * collecting it makes a started brick 35 MiB smaller. The C library would keep free memory between
- * blocks in use, up to half of its total. That is returned after a longer rest, because the next
- * work has to touch it again page by page.
+ * An idle process returns unused memory to the system. V8 alone would keep garbage until it needs
+ * the space; collecting it makes a started brick 35 MiB smaller. malloc would keep fragmented free
+ * memory, up to half of its total. That is released only after a longer idle time, because using it
+ * again costs page faults.
  */
 
 export const lookEveryMs = 5000;
-/** Idle checks in a row before the C library's memory is returned. */
+/** The number of consecutive idle checks before malloc's free memory is released. */
 export const idleLooksToTrim = 3;
 /** A process counts as idle below this utilization. */
 const idleShareMax = 0.1;
 
-/**
- * Call this when the start is over. A collection takes about 80 ms, once after each period of work.
- */
+/** Runs V8's GC (about 80 ms) whenever the process becomes idle. Call it after start-up. */
 export function collectWhenIdle(): void {
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as (how: Readonly<Record<string, string>>) => void;

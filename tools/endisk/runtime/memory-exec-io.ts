@@ -1,9 +1,9 @@
 import { memoryRuntime } from "../../../brick/memory/memory-budget.ts";
 
 /**
- * V8 and the C library read their limits when a process starts. A process without them, such as a
- * brick without a supervisor, replaces itself by execve, which keeps its pid, parent and standard
- * streams.
+ * V8 and malloc read their memory limits only at process start. If the limits were not set, as for
+ * a brick without a supervisor, this re-executes the process with them. execve keeps the pid, the
+ * parent and the standard streams.
  */
 export function beginWithin(memoryBytes: number): void {
   const { nodeFlags, environment } = memoryRuntime(memoryBytes);

@@ -3,7 +3,7 @@
  * one when it starts.
  */
 export function openFilesMax(): number {
-  // Otherwise the report resolves the names of all peers.
+  // Exclude network details, or Node's diagnostic report does a DNS lookup for every peer.
   const report = Object.assign(process.report, { excludeNetwork: true });
   const { userLimits } = report.getReport() as unknown as {
     userLimits?: { open_files: { soft: number | "unlimited" } };

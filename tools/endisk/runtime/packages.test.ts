@@ -10,8 +10,8 @@ const { packages } = JSON.parse(rootFile("package-lock.json")) as {
   packages: Record<string, { version: string; hasInstallScript?: boolean }>;
 };
 
-test("package.json allows or denies every install script", () => {
-  // npm 11 warns about undecided scripts, and npm 12 skips them with a warning.
+test("package.json explicitly allows or denies each dependency's install script", () => {
+  // npm 11 warns about install scripts that are not listed, and npm 12 skips them.
   const scripted = Object.entries(packages)
     .filter(([, { hasInstallScript }]) => hasInstallScript)
     .map(([path]) => path.replace(/^.*node_modules\//, ""));

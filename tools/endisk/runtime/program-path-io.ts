@@ -3,14 +3,14 @@ import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /**
- * A command that starts this program from any folder: its name if the PATH leads to it, else its
- * path. Never `npx`, which elsewhere runs whatever is published under that name.
+ * The command that runs this program from any folder: `endisk` if it is on the PATH, else the full
+ * path. It is never `npx endisk`, which could download and run an unrelated package.
  */
 export function endiskCommand(searchPath = process.env.PATH ?? ""): string {
   const program = realpathSync(fileURLToPath(new URL("../../bin/endisk", import.meta.url)));
   const found = searchPath
     .split(delimiter)
-    // npm adds these folders only while it runs a script.
+    // Ignore node_modules/.bin, which is on the PATH only while npm runs a script.
     .filter((folder) => folder !== "" && !folder.endsWith("node_modules/.bin"))
     .map((folder) => realPath(join(folder, "endisk")))
     .find((path) => path !== null);

@@ -47,7 +47,7 @@ test("any path is quoted as one word for the shell", () => {
   }
 });
 
-test("no document uses npx, which elsewhere runs whatever is published as `endisk`", () => {
+test("no document recommends `npx endisk`, which could run an unrelated package", () => {
   const top = fileURLToPath(new URL("../../..", import.meta.url));
   const documents = globSync("**/*.md", { cwd: join(top, "docs") });
   assert.ok(documents.length > 0);

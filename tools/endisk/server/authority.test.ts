@@ -54,7 +54,7 @@ function setUp(loopback: boolean) {
   return { cluster, authority, logged, common };
 }
 
-test("an initiator sees the targets that it may use, including the common one", () => {
+test("an initiator discovers the targets it may use, including the multi-volume target", () => {
   const { authority, common } = setUp(false);
   assert.deepEqual(authority.targets(prover), [
     { name: common, luns: new Map([[4, "disk"]]) },
@@ -122,7 +122,7 @@ test("discovery requires the discovery credentials once they are set", () => {
 
 test("a secret that cannot be decrypted denies access and is logged", () => {
   const { cluster, authority, logged } = setUp(false);
-  // This secret was encrypted for a different owner.
+  // The secret was encrypted for a different host, so it cannot be decrypted for this one.
   cluster.ok({ type: "setInitiator", name: stranger, chap: { ...chapOf(null), weakest: "md5" } });
   cluster.ok({ type: "allowVolume", name: "disk", initiator: stranger, lun: null });
   const proof = authority.proof(stranger, target("disk"));
@@ -130,7 +130,7 @@ test("a secret that cannot be decrypted denies access and is logged", () => {
   assert.ok(logged.length > 0 && logged.every((line) => line.includes(stranger)));
 });
 
-test("listeners are notified only when access rules or the redirect change", () => {
+test("listeners are notified only when access rules or the login redirect change", () => {
   const { cluster, authority } = setUp(false);
   let heard = 0;
   authority.onState(cluster.state);

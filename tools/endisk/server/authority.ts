@@ -28,9 +28,9 @@ import type { Authority, ChapAccount, Proof, TargetView } from "../../../iscsi/l
 interface AuthorityDeps {
   readonly self: BrickNumber;
   state(): ClusterState;
-  /** Whether `state` has caught up with the leader at least once since this boot. */
+  /** Whether this brick's cluster state has caught up with the Raft leader since it started. */
   isStateKnown(): boolean;
-  /** Resolves to true once `state` has every earlier commit, or to false after `withinMs`. */
+  /** Waits for the cluster state to include all commits so far. False after `withinMs`. */
   refresh(withinMs: number): Promise<boolean>;
   /** The cluster secret, which encrypts the CHAP secrets. */
   readonly secret: Buffer;
@@ -39,7 +39,7 @@ interface AuthorityDeps {
   readonly log: (line: string) => void;
 }
 
-/** IANA ppp-numbers, CHAP algorithms. */
+/** The CHAP algorithm numbers, from IANA's ppp-numbers registry. */
 const chapNumbers = {
   md5: 5,
   sha1: 6,
@@ -118,8 +118,8 @@ export class ClusterAuthority implements Authority {
     const accessRules = volumes.map((volume) => accessRule(state, volume, login));
     const isUnproven = accessRules.includes("unproven") && !accessRules.includes("proven");
     if (isUnproven) return noProof;
-    // Challenge even logins that will be refused, to hide which targets exist. Only loopback
-    // portals reveal that.
+    // Challenge even logins that will be refused, so that they cannot probe which targets exist.
+    // Only a loopback portal admits that a target is missing.
     const chap = initiatorOf(state, login)?.chap ?? null;
     if (chap !== null) return this.#account(login.initiator, chap);
     return volumes.length === 0 && login.loopback ? noProof : failingProof;
@@ -154,7 +154,7 @@ export class ClusterAuthority implements Authority {
   }
 
   #login(initiatorName: string): PortalLogin {
-    // An invalid name matches no record, so it gets access only where everyone does.
+    // An invalid initiator name matches no host, so it can use only volumes that are open to all.
     const initiator = canonicalName(initiatorName) ?? initiatorName;
     return { initiator, loopback: this.#parts.loopback };
   }
@@ -202,7 +202,7 @@ function volumeOf(state: ClusterState, targetName: string): VolumeRecord | null 
   return name === undefined ? null : (volumeNamed(state, name) ?? null);
 }
 
-/** The volumes of a target. For the common target, only those that the initiator may use. */
+/** A target's volumes. The multi-volume target has only those that the initiator may use. */
 function volumesBehind(
   state: ClusterState,
   login: PortalLogin,

@@ -157,7 +157,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     isStateKnown: () => node.control.isStateKnown(),
     refresh: (withinMs) => node.control.refresh(withinMs),
     secret,
-    // A portal that announces another address is reachable from outside, by a tunnel or proxy.
+    // Treat the portal as local only if its announced address is too; else it may be proxied.
     loopback: [identity.portal, identity.announce].every((address) =>
       isLoopback(parseAddress(address).host),
     ),
@@ -171,7 +171,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     open: () => openPortal(portalParts),
     opened: (opened) => {
       const { boot } = node.store.superblock;
-      // After a restart, the users of a volume are unknown until hosts have had time to reconnect.
+      // After a restart, report a volume's sessions as unknown until hosts could reconnect.
       const knownFromMs = boot === 1 ? 0 : performance.now() + hostsReturnMs;
       node.usersOf = (uuid) => (performance.now() < knownFromMs ? null : opened.usersOf(uuid));
       log(`brick ${self} (boot ${boot}): portal ${opened.address}`);

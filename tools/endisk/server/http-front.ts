@@ -34,7 +34,7 @@ export function httpFront(
   };
 }
 
-/** The certificate for browsers, opened anew when the cluster gets another one. */
+/** Provides the HTTPS certificate, and reloads it when the cluster's certificate changes. */
 export function certificateOf(
   { control }: BrickNode,
   clusterSecret: Buffer,
@@ -52,7 +52,7 @@ export function certificateOf(
   };
 }
 
-/** Names of this machine, of the brick's addresses, and of the certificate. */
+/** Returns a test of whether a host name belongs to this machine, brick or certificate. */
 function isNameOf({ control, number }: BrickNode): (name: string) => boolean {
   let chain: string | null = null;
   let certificate: X509Certificate | null = null;

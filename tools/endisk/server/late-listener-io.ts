@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { failureOf } from "../command-line/failure.ts";
 
 const retryEveryMs = 2_000;
-/** At boot, network addresses and the name server may come up after the brick. */
+/** Errors that may be temporary at boot, before network addresses and DNS are up. */
 const notYetCodes: ReadonlySet<unknown> = new Set(["EADDRNOTAVAIL", "ENOTFOUND", "EAI_AGAIN"]);
 
 export function isNotYetThere(error: unknown): boolean {

@@ -1,7 +1,7 @@
 /** Checks that the RocksDB binary can run on this machine. */
 
 export interface Machine {
-  /** Node.js' names, such as "linux" and "x64". */
+  /** The operating system and CPU as Node.js names them, such as "linux" and "x64". */
   readonly platform: string;
   readonly arch: string;
   /** The origin of the RocksDB binary; "own" means compiled by tools/bin/build-store. */

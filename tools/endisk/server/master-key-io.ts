@@ -16,7 +16,7 @@ export interface MasterKey {
   readonly path: string;
 }
 
-/** `storeFolder` holds the encrypted volume keys. Throws BrickStartError. */
+/** Loads or creates the master key for the keys in `storeFolder`. Throws BrickStartError. */
 export function masterKeyOf(
   dataFolder: string,
   storeFolder: string,
@@ -57,7 +57,7 @@ export function parseMasterKey(content: Buffer): Buffer | null {
   return /^[0-9a-fA-F]{64}\r?\n?$/.test(text) ? Buffer.from(text.slice(0, 64), "hex") : null;
 }
 
-/** Written atomically, because a partial file would be refused forever. */
+/** Writes a new key file atomically: a partial one would block every later start. */
 function makeMasterKey(path: string): void {
   const made = `${path}.${randomBytes(4).toString("hex")}`;
   writePrivateFile(made, `${randomBytes(masterKeyBytes).toString("hex")}\n`);

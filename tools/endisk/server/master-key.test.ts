@@ -38,7 +38,7 @@ test("a brick creates its master key once, readable only by its owner", (context
   assert.deepEqual(masterKeyOf(data, join(data, "store"), null), made);
 });
 
-test("a given key file needs 32 bytes or 64 hex digits and mode 0600", (context) => {
+test("a supplied master key file must have 32 bytes or 64 hex digits, and mode 0600", (context) => {
   const data = folder(context);
   const store = join(data, "store");
   const path = join(data, "key");
@@ -73,7 +73,7 @@ test("a given key file needs 32 bytes or 64 hex digits and mode 0600", (context)
   }
 });
 
-test("a missing master key is not replaced while encrypted volume keys exist", (context) => {
+test("a missing master key is not regenerated while encrypted volume keys exist", (context) => {
   const data = folder(context);
   const store = join(data, "store");
   mkdirSync(join(store, "keys"), { recursive: true });

@@ -4,7 +4,7 @@ import { identifyBrick } from "../../../brick/rpc/identify-brick-io.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 
 const retryEveryMs = 1000;
-/** Bricks that start together come up at different times, so the first failures are not logged. */
+/** Failed attempts to reach a peer before that is logged. The peer may still be starting. */
 const attemptsBeforeLog = 5;
 
 /** Finds out which brick listens at each `--peer` address. Retries, as a brick may start later. */

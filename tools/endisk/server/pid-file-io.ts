@@ -5,7 +5,7 @@ import { DiskError } from "../../../brick/host/host.ts";
 import { lockFile } from "../../../brick/machine/c-library-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 
-/** Wait for the lock: a killed process takes time to exit, and `pidFileHolder` locks briefly. */
+/** How long to retry the lock. A dying process or a `pidFileHolder` check may hold it briefly. */
 const lockWaitMsMax = 500;
 const lockRetryMs = 20;
 
@@ -20,14 +20,14 @@ export interface PidFile {
 }
 
 /**
- * Reserves a folder for this process. The lock decides, not the process id in the file, because ids
- * are reused and differ between containers. The kernel releases the lock when the process ends;
- * children do not inherit it, because Node.js opens files with O_CLOEXEC. The file is never
- * removed: otherwise two processes could lock two files of the same name.
+ * Locks a folder for this process. Ownership is decided by the file lock, not by the pid in the
+ * file, because pids are reused and differ between containers. The kernel releases the lock when
+ * the process ends; children do not inherit it (O_CLOEXEC). The file is never removed: otherwise
+ * two processes could lock two different files of the same name.
  */
 export async function takePidFile(path: string): Promise<PidFile> {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  // NFS locks only files that are open for writing.
+  // Open for writing, because NFS refuses the lock otherwise.
   const file = openSync(path, "a+", 0o600);
   try {
     const until = performance.now() + lockWaitMsMax;
@@ -115,7 +115,7 @@ export function keepStopped(path: string): void {
   throw new BrickStartError("in_use", `${where} is in use by ${holderName(path)}: stop it first`);
 }
 
-/** Describes the lock's holder. An unknown pid belongs to another container or machine. */
+/** Describes the process that has the lock. It may be in another container or machine. */
 function holderName(path: string): string {
   const pid = readPid(path);
   if (pid === null) return "another process";

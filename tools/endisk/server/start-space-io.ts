@@ -10,13 +10,13 @@ import { BrickStartError } from "../command-line/brick-options.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 
 export const storeFolderName = "store";
-/** Space taken from the startup reserve for one small file. */
+/** How much reserved space is released so that one small file can be written on a full disk. */
 const smallFileBytes = 64 * 1024;
 
 /** Disk space that an empty brick uses; 20 MiB were measured. */
 const newBrickBytes = 24 * MiB;
 
-/** Free space that new bricks on one file system need so that they do not start full. */
+/** The free space that this many new bricks need on one file system, to not start out full. */
 function newBricksSpaceBytes(bricks: number): number {
   return diskFloorBytesDefault * (1 + spaceAboveFloorShare) + bricks * newBrickBytes;
 }
@@ -53,9 +53,9 @@ function freeBytesOf(folder: string): number {
 }
 
 /**
- * Runs `action`, which writes a small file before the store is open. If the disk is full, releases
- * part of the startup reserve; when that is used up, retries until there is space. A new brick has
- * no reserve and no data to protect, so it fails and reports how much space it needs.
+ * Runs `action`, which writes a small file before the store is open. If the disk is full, it
+ * shrinks the reserve file that a brick keeps for this case; once that is used up, it retries until
+ * there is space. A new brick has no reserve file, so it fails and reports the space it needs.
  */
 export async function withStartSpace<T>(
   dataFolder: string,

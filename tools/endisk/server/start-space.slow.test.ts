@@ -55,7 +55,7 @@ test("new bricks without enough space are refused before anything is created", a
     const three = isNoSpace(/cannot make 3 new bricks in .* 151MiB, 3 new bricks need 152MiB/);
     assert.throws(() => requireSpace(data, 3, 152 * MiB - 1), three);
     requireSpace(data, 3, 152 * MiB);
-    // A missing folder counts as part of the file system that it will be in.
+    // For a folder that does not exist yet, its parent's file system is checked.
     requireSpace(data, 1);
     assert.deepEqual(readdirSync(folder), []);
   });
@@ -92,7 +92,7 @@ test("an existing brick on a full file system retries until there is space", asy
 test("a failed write leaves no file behind", async () => {
   await inFolder((folder) => {
     const path = join(folder, "cluster.secret");
-    // A value that cannot be written stands in for a full disk.
+    // An unwritable value makes the write fail, as a full disk would.
     assert.throws(() => writePrivateFile(path, Symbol("no text") as unknown as string), TypeError);
     assert.equal(existsSync(path), false);
     writePrivateFile(path, "text");

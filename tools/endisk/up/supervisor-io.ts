@@ -10,7 +10,7 @@ const endiskPath = fileURLToPath(new URL("../endisk.js", import.meta.url));
 /** The pause before a restart doubles while a brick keeps failing early. */
 const restartPauseMsMin = 2_000;
 const restartPauseMsMax = 30_000;
-/** A brick that ran this long counts as started, which resets the pause. */
+/** A brick that has run this long is considered stable, and its restart delay is reset. */
 const startedWellMs = 30_000;
 /** A brick that takes longer to stop is killed. */
 const stopMsMax = 20_000;
@@ -61,8 +61,7 @@ export class Supervisor {
   #spawn(child: BrickChild): void {
     const { number } = child.brick;
     child.startedMs = performance.now();
-    // The pipe to standard input closes when this process ends, however it ends; the brick then
-    // stops.
+    // The brick stops when its stdin pipe closes, so it never outlives the supervisor.
     const { nodeFlags, environment } = this.#runtime;
     const args = [...nodeFlags, endiskPath, ...child.brick.args];
     let process_: ChildProcess;
@@ -72,7 +71,7 @@ export class Supervisor {
         env: { ...environment, ...process.env },
       });
     } catch (error) {
-      // For instance, the system has no memory for another process. The other bricks keep running.
+      // Spawning can fail, for example for lack of memory. The other bricks keep running.
       this.#ended(child, null, `it cannot start: ${(error as Error).message}`);
       return;
     }
@@ -159,6 +158,6 @@ interface BrickChild {
   startedMs: number;
   pauseMs: number;
   timer: NodeJS.Timeout | null;
-  /** It is not started again. */
+  /** True if the brick was stopped for good and must not be restarted. */
   isDropped: boolean;
 }

@@ -3,7 +3,7 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 import type { Begin, TakeFault, ToStarter, ToSupervisor } from "./up-messages.ts";
 
-/** The starter's link to the supervisor process. */
+/** Lets the short-lived setup process of `endisk up` control the supervisor process. */
 export class SupervisorLink {
   readonly #started = new Set<number>();
   readonly #gone = new Set<number>();
@@ -18,7 +18,7 @@ export class SupervisorLink {
       else this.#whenTaken(message.fault);
     });
     process.on("disconnect", () => process.exit(exitCode.failed));
-    // Both processes get these signals; the supervisor decides when the starter ends.
+    // Ignore these signals. The supervisor gets them too, and ends this process.
     for (const signal of ["SIGINT", "SIGHUP"] as const) process.on(signal, () => {});
   }
 
@@ -57,7 +57,7 @@ export class SupervisorLink {
     return !this.#gone.has(number);
   }
 
-  /** Without any brick the starter would wait forever. */
+  /** Records that a brick is gone. Throws if none is left, rather than wait forever. */
   #lose(number: number): void {
     this.#gone.add(number);
     if (this.#gone.size < this.#started.size) return;

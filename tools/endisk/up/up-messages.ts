@@ -3,8 +3,8 @@ import type { SupervisedBrick } from "./supervisor-io.ts";
 
 /**
  * `endisk up` is two processes. The supervisor keeps the bricks running. The starter parses the
- * options, creates what is missing of the cluster, and ends when it is ready, which frees the 50
- * MiB that its code takes.
+ * options, creates any missing bricks and volumes, and exits once the cluster is ready, which frees
+ * the 50 MiB that its code takes.
  */
 
 /** What the supervisor needs before it starts a brick. */
@@ -14,7 +14,7 @@ export interface Begin {
   readonly runtime: MemoryRuntime;
 }
 
-/** From the starter to the supervisor. */
+/** Messages from the setup process (the starter) to the supervisor. */
 export type ToSupervisor =
   /** Lock this file, and so the cluster's folder, while the supervisor runs. */
   | { readonly is: "take"; readonly pidFile: string }
@@ -23,13 +23,13 @@ export type ToSupervisor =
   /** Stop this brick and do not start it again. */
   | { readonly is: "drop"; readonly number: number };
 
-/** From the supervisor to the starter. */
+/** Messages from the supervisor to the setup process (the starter). */
 export type ToStarter =
   | { readonly is: "taken"; readonly fault: TakeFault | null }
   /** This brick will not be restarted. */
   | { readonly is: "gone"; readonly number: number };
 
-/** Why the folder could not be locked: the members of a BrickStartError or a system error. */
+/** Why the folder could not be locked: a serialized BrickStartError or system error. */
 export interface TakeFault {
   readonly name: string;
   readonly message: string;

@@ -11,7 +11,7 @@ import type { TakeFault, ToStarter, ToSupervisor } from "./up-messages.ts";
  * cluster runs.
  */
 
-/** `npm start` forwards a Ctrl-C that the terminal has already delivered. */
+/** Signals this close together count as one, since `npm start` delivers a Ctrl-C twice. */
 const sameRequestMs = 500;
 
 outliveReaders();
@@ -20,7 +20,7 @@ const starter = spawn(process.execPath, [...process.execArgv, program!, ...args,
   stdio: ["inherit", "inherit", "inherit", "ipc"],
 });
 let pidFile: PidFile | null = null;
-/** null until the starter has checked everything. */
+/** Null until the setup process has validated the options. */
 let supervisor: Supervisor | null = null;
 let stopAskedMs: number | null = null;
 
@@ -44,7 +44,7 @@ function tell(news: ToStarter): void {
 
 async function take(path: string): Promise<TakeFault | null> {
   try {
-    // Loaded while the starter parses its options, which saves time.
+    // Imported late, so that it loads while the setup process parses the options.
     const { takePidFile } = await import("../server/pid-file-io.ts");
     pidFile = await takePidFile(path);
     return null;
@@ -59,7 +59,7 @@ starter.on("error", (error) => {
   void end(exitCode.failed);
 });
 
-// The starter has printed its error, unless it was killed.
+// If the setup process fails, it has printed its own error, unless it was killed.
 starter.on("close", (code, signal) => {
   if (stopAskedMs !== null) return;
   if (code === exitCode.done && supervisor !== null) {
@@ -73,7 +73,7 @@ starter.on("close", (code, signal) => {
 for (const signal of ["SIGINT", "SIGTERM"] as const) {
   process.on(signal, () => {
     if (stopAskedMs === null) stop();
-    // A second request kills the bricks at once.
+    // A second stop signal kills the bricks at once.
     else if (performance.now() - stopAskedMs > sameRequestMs) supervisor?.kill();
   });
 }

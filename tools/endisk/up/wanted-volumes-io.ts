@@ -14,9 +14,9 @@ export interface WantedVolume {
 
 interface Wanted {
   readonly volumes: readonly WantedVolume[];
-  /** The volumes are the default ones, so existing ones may have any size. */
+  /** True if no --volume was given. An existing volume may then have any size. */
   readonly isDefault: boolean;
-  /** Only a new cluster gets the default volumes: later, a missing one was deleted. */
+  /** Only a new cluster gets the default volumes. If one is missing later, it was deleted. */
   readonly isNewCluster: boolean;
   readonly copies: number;
   readonly encrypt: boolean;
@@ -24,7 +24,7 @@ interface Wanted {
   readonly say: (line: string) => void;
 }
 
-/** Returns the name of a volume that hosts can use: a wanted one if possible. */
+/** Creates or grows the requested volumes. Returns a usable volume's name, preferring those. */
 export async function provideVolumes(api: Api, wanted: Wanted): Promise<string | null> {
   const { isDefault, isNewCluster, copies, encrypt, waitMsMax, say } = wanted;
   for (const { name, sizeBytes } of wanted.volumes) {
@@ -37,7 +37,7 @@ export async function provideVolumes(api: Api, wanted: Wanted): Promise<string |
       continue;
     }
     if (isDefault && !(isNewCluster && volumes.length === 0)) continue;
-    // Hosts that still look for the old name would find an empty disk there.
+    // Do not recreate a renamed volume: hosts that use the old name would find an empty disk.
     const renamed = volumes.find(({ formerName }) => formerName === name);
     if (renamed !== undefined) {
       const create = `\`endisk volume create ${name}\` makes a new one`;
@@ -51,7 +51,7 @@ export async function provideVolumes(api: Api, wanted: Wanted): Promise<string |
     }
     await patiently(waitMsMax, async () => {
       const reply = await api("POST /v1/volumes", { name, sizeBytes, copies, encrypt });
-      // The volume exists if an earlier answer was lost.
+      // "exists" can mean that an earlier attempt succeeded but its reply was lost.
       if (!reply.ok && reply.fault.code === "exists")
         return api("GET /v1/volumes/{name}", { name });
       return reply;
@@ -64,7 +64,7 @@ export async function provideVolumes(api: Api, wanted: Wanted): Promise<string |
   return wanted.volumes.find(({ name }) => names.includes(name))?.name ?? names[0] ?? null;
 }
 
-/** Changes an existing volume as far as possible, and reports the rest. */
+/** Applies the requested settings to an existing volume, and reports those it cannot change. */
 async function adapt(
   api: Api,
   { isDefault, encrypt, waitMsMax, say }: Wanted,
@@ -97,7 +97,7 @@ export async function patiently<T>(
   for (;;) {
     const reply = await call();
     if (reply.ok) return reply.value;
-    // The first call may have waited long for bricks to start.
+    // Start the timeout only after the first call, which may wait long for bricks to start.
     until ??= performance.now() + waitMsMax;
     if (reply.fault.code !== "unavailable" || performance.now() > until) {
       throw new CommandError(exitOfFault(reply.fault), reply.fault.message);

@@ -5,7 +5,7 @@ import { apiOver } from "../../../control/api/client/api-call.ts";
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
 import { patiently, provideVolumes } from "./wanted-volumes-io.ts";
 
-/** A cluster with these volumes. `onChange` gets the route and body of each POST. */
+/** A fake API of a cluster with these volumes. `onChange` gets each POST's route and body. */
 function apiWith(volumes: readonly Volume[], onChange: (request: string) => void = () => {}) {
   return apiOver(async ({ method, route, body }) => {
     if (method === "POST") onChange(`${route} ${body}`);
@@ -35,7 +35,7 @@ async function linesOf(
   return lines;
 }
 
-test("an existing volume grows to the requested size and keeps what cannot change", async () => {
+test("an existing volume grows to the requested size, but keeps its immutable settings", async () => {
   const there = { sizeBytes: 2 * GiB };
   assert.deepEqual(await linesOf(there, { sizeBytes: 2 * GiB }), []);
   assert.deepEqual(await linesOf(there, { sizeBytes: 3 * GiB }), [
@@ -79,7 +79,7 @@ test("the default volume is created only in a new cluster without volumes", asyn
   }
 });
 
-test("the wait for a slow brick does not use up the time for its first election", async (t) => {
+test("the timeout for the first Raft election starts only once a slow brick has answered", async (t) => {
   let nowMs = 0;
   t.mock.method(performance, "now", () => nowMs);
   const noLeader = { ok: false, fault: { code: "unavailable", message: "no leader" } } as const;

@@ -4,7 +4,7 @@ import { CounterHistory, decodeCounter, encodeCounter } from "./counter-history.
 
 const zero = { value: 0, mark: 0 };
 
-test("a counter has a value and a mark, and a torn one is detected", () => {
+test("a counter sector round-trips its value and writer id, and a torn one is detected", () => {
   const [first, second] = [
     encodeCounter({ value: 5, mark: 9 }),
     encodeCounter({ value: 6, mark: 10 }),
@@ -14,7 +14,7 @@ test("a counter has a value and a mark, and a torn one is detected", () => {
   assert.equal(decodeCounter(Buffer.concat([first.subarray(0, 256), second.subarray(256)])), null);
 });
 
-test("consecutive increments and a justified miscompare are valid", () => {
+test("increments are valid, and so is a miscompare caused by a competing write", () => {
   const history = new CounterHistory();
   history.read(zero);
   const first = history.begin(0, 1);
@@ -26,7 +26,7 @@ test("consecutive increments and a justified miscompare are valid", () => {
   assert.deepEqual(history.violations({ value: 2, mark: 3 }), []);
 });
 
-test("an attempt of unknown outcome explains the miscompare of its retry", () => {
+test("a retry may miscompare if its unanswered first attempt could have been applied", () => {
   const landed = new CounterHistory();
   landed.begin(0, 1)("unknown");
   landed.begin(0, 1)("miscompared");
@@ -37,7 +37,7 @@ test("an attempt of unknown outcome explains the miscompare of its retry", () =>
   assert.deepEqual(dropped.violations({ value: 1, mark: 1 }), []);
 });
 
-test("an unjustified miscompare is detected", () => {
+test("a miscompare that no other write explains is reported", () => {
   const alone = new CounterHistory();
   alone.begin(0, 1)("miscompared");
   assert.match(alone.violations(zero).join(), /told a miscompare while 0 was there/);
@@ -47,7 +47,7 @@ test("an unjustified miscompare is detected", () => {
   assert.match(tooEarly.violations({ value: 1, mark: 2 }).join(), /1 was told a miscompare/);
 });
 
-test("a lost update is detected, whether it was replaced or not", () => {
+test("a lost update is detected, whether or not another update took its place", () => {
   const both = new CounterHistory();
   both.begin(0, 1)("written");
   both.begin(0, 2)("written");

@@ -1,23 +1,23 @@
 /**
  * The history of one sector that many initiators increment with COMPARE AND WRITE: each reads the
- * counter, and writes the next value only if the sector is unchanged. Every new content has a
- * unique mark, so each step of the counter can be traced to one attempt.
+ * counter, and writes the next value only if the sector is unchanged. Each attempt also writes a
+ * unique id (its mark), so that every increment can be traced to one attempt.
  */
 
-/** A counter's value and the mark of the attempt that wrote it; both start at 0. */
+/** A counter's value, and the id (`mark`) of the attempt that wrote it. Both start at 0. */
 export interface CounterContent {
   value: number;
   mark: number;
 }
 
-/** "unknown" after a lost connection or an aborted command. */
+/** The result of a COMPARE AND WRITE. "unknown" after a lost connection or an abort. */
 export type Outcome = "written" | "miscompared" | "unknown";
 
 interface Attempt {
   /** The attempt replaces `value` by `value` + 1. */
   value: number;
   mark: number;
-  /** Event numbers, in the order in which the events were observed. */
+  /** When the attempt began and ended, as positions in the order of observed events. */
   beganAt: number;
   endedAt: number;
   outcome: Outcome | null;
@@ -25,7 +25,7 @@ interface Attempt {
 
 export class CounterHistory {
   readonly #attempts: Attempt[] = [];
-  /** By value, the mark that was read with it. */
+  /** For each counter value, the id of the attempt that wrote it, as reads showed. */
   readonly #makers: number[] = [0];
   readonly #forks: string[] = [];
   #now = 0;
@@ -39,7 +39,7 @@ export class CounterHistory {
     }
   }
 
-  /** Records an attempt to replace `value`; a retry may use the same mark again. */
+  /** Records the start of an attempt to increment `value`. A retry may reuse the id `mark`. */
   begin(value: number, mark: number): (outcome: Outcome) => void {
     const attempt: Attempt = {
       value,
@@ -83,8 +83,8 @@ export class CounterHistory {
       return [`the update of ${value} by ${mark} was lost: ${maker ?? "nobody"} made ${value + 1}`];
     }
     if (outcome !== "miscompared") return [];
-    // A miscompare is right only if another attempt could have replaced the value by then, or an
-    // earlier attempt of the same mark whose outcome is unknown.
+    // A miscompare is justified only if another attempt could have changed the value by then. That
+    // includes an earlier, unanswered try of the same update.
     const reason = (byMark.get(maker ?? -1) ?? []).some(
       (other) => other !== attempt && mayHaveMade(other, value + 1) && other.beganAt < endedAt,
     );
@@ -99,7 +99,7 @@ function mayHaveMade(attempt: Attempt, value: number): boolean {
 const magic = 0x454e4463;
 export const counterBytes = 512;
 
-/** Counter, 512 bytes, big-endian: magic[4]="ENDc" value[6] mark[6], repeated; zeros at first. */
+/** Encodes a counter sector: "ENDc", value (6 bytes), mark (6), big-endian and repeated. */
 export function encodeCounter({ value, mark }: CounterContent): Buffer {
   const bytes = Buffer.alloc(counterBytes);
   if (mark === 0) return bytes;
@@ -111,7 +111,7 @@ export function encodeCounter({ value, mark }: CounterContent): Buffer {
   return bytes;
 }
 
-/** null if the sector holds no counter or a torn one. */
+/** Decodes a counter sector. Null if it holds no counter, or a torn one. */
 export function decodeCounter(bytes: Buffer): CounterContent | null {
   const content = { value: bytes.readUIntBE(4, 6), mark: bytes.readUIntBE(10, 6) };
   return encodeCounter(content).equals(bytes) ? content : null;

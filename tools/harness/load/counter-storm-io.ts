@@ -20,7 +20,7 @@ export interface StormOptions {
   portals: readonly string[];
   target: string;
   workersPerSession: number;
-  /** Sectors that all sessions increment, besides one for each session. */
+  /** The number of sectors that all sessions increment. Each also has one of its own. */
   sharedSectors: number;
   seed: number;
 }
@@ -150,7 +150,7 @@ export class CounterStorm {
     return content;
   }
 
-  /** Retries with the same mark until the outcome is known or the storm stops. */
+  /** Increments a counter, and retries until the outcome is known or the load stops. */
   async #countUp(member: SessionSlot, sector: number, from: CounterContent): Promise<void> {
     const mark = this.#markNext++;
     const write = Buffer.concat([
@@ -214,7 +214,7 @@ export class CounterStorm {
   }
 
   #refused(result: CommandResult): void {
-    // A new session always reports POWER ON; any other unit attention counts as a refusal.
+    // Ignore the POWER ON unit attention that every new session gets. Count all others.
     if (result.status === checkCondition && result.sense === "6/29/00") return;
     const name =
       result.status === checkCondition ? `sense ${result.sense}` : `status ${result.status}`;
@@ -231,7 +231,7 @@ function compareAndWriteCdb(sector: number): Buffer {
   return cdb;
 }
 
-/** After any other answer the block may or may not have been written. */
+/** Classifies a response. Unless it is GOOD or a miscompare, the outcome is unknown. */
 function outcomeOf(result: CommandResult | null): Outcome {
   if (result?.status === goodStatus) return "written";
   if (result?.status === checkCondition && result.sense === "e/1d/00") return "miscompared";

@@ -38,7 +38,7 @@ export interface InitiatorOptions {
   isid?: number;
   lun?: number;
   loginMsMax?: number;
-  /** Ping a silent target, and disconnect after this much silence. By default it waits forever. */
+  /** Ping an idle target, and disconnect if it is silent for this long. Default: no limit. */
   silentMsMax?: number;
   /** Ignores the target's requests to log out. */
   isStubborn?: boolean;
@@ -107,7 +107,7 @@ export class Initiator {
     return this.#lost !== null;
   }
 
-  /** Sends a command as soon as the target's window has space. */
+  /** Sends a command as soon as the target's command window (MaxCmdSN) allows it. */
   command(cdb: Buffer, transfer: { readBytes?: number; write?: Buffer }): Promise<CommandResult> {
     return new Promise((resolve, reject) => {
       if (this.#lost !== null) {
@@ -168,7 +168,7 @@ export class Initiator {
     clearTimeout(timer);
   }
 
-  /** Any PDU, including a ping's answer, shows that the target is alive. */
+  /** Pings an idle target and drops a silent one. Any received PDU counts as a sign of life. */
   #watchSilence(silentMsMax: number): void {
     this.#receivedMs = performance.now();
     this.#pinging = setInterval(() => {
@@ -367,7 +367,7 @@ export function transferCdb(operation: "read" | "write", offset: number, bytes: 
   return cdb;
 }
 
-/** READ CAPACITY(16) -> size in bytes. */
+/** Sends READ CAPACITY(16) and returns the size in bytes. */
 export async function readCapacityBytes(initiator: Initiator): Promise<number> {
   const cdb = Buffer.alloc(16);
   cdb[0] = 0x9e;
@@ -378,7 +378,7 @@ export async function readCapacityBytes(initiator: Initiator): Promise<number> {
     if (result.status === 0) {
       return (Number(result.data.readBigUInt64BE(0)) + 1) * result.data.readUInt32BE(8);
     }
-    // A unit attention is reported once (SAM-5 §5.14).
+    // Retry: a pending unit attention fails only one command (SAM-5 §5.14).
     if (attempt >= 5) throw new Error(`READ CAPACITY: status ${result.status} ${result.sense}`);
   }
 }

@@ -4,7 +4,7 @@ import { PduCutter, textOf, withData, withDigests } from "./pdus.ts";
 import { SectorHistory } from "./sector-history.ts";
 import { readTag, taggedSectorBytes, tagSectors } from "./sector-tags.ts";
 
-test("a tag identifies its write and reveals any changed byte", () => {
+test("a tagged sector identifies its write, and any changed byte is detected", () => {
   const bytes = Buffer.alloc(2 * taggedSectorBytes);
   tagSectors(bytes, 7, 99, 1000);
   assert.equal(readTag(bytes, 0, 7, 1000), 99);
@@ -19,7 +19,7 @@ test("a tag identifies its write and reveals any changed byte", () => {
   assert.equal(readTag(Buffer.alloc(taggedSectorBytes), 0, 7, 1000), 0);
 });
 
-test("a mixture of two writes is detected", () => {
+test("a sector that mixes two writes is detected", () => {
   const [first, second] = [1, 2].map((write) => {
     const bytes = Buffer.alloc(taggedSectorBytes);
     tagSectors(bytes, 7, write, 5);
@@ -29,7 +29,7 @@ test("a mixture of two writes is detected", () => {
   assert.match(String(readTag(mixed, 0, 7, 5)), /torn/);
 });
 
-test("an acknowledged write must be read back; an unanswered one stays once it is read", () => {
+test("reads must return acknowledged writes, and an unanswered write once it was read", () => {
   const history = new SectorHistory(4);
   history.acknowledged(0, 2, 5);
   assert.equal(history.observed(0, 5), null);

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { addressSchema, parseOption, sizeSchema } from "../../endisk/command-line/options.ts";
 import { VerifiedLoad } from "./verified-load-io.ts";
 
-/** Verified load against any iSCSI target, from the command line. Overwrites the area. */
+/** Runs a self-checking load against any iSCSI target. It overwrites the range under test. */
 
 const countSchema = z
   .string()

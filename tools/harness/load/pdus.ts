@@ -33,7 +33,7 @@ export const opcode = {
 export interface ReceivedPdu {
   header: Buffer;
   data: Buffer;
-  /** Whether the negotiated digests are correct. */
+  /** False if the PDU's header or data digest is wrong. */
   intact: boolean;
 }
 
@@ -188,7 +188,7 @@ export function keysOf(data: Buffer): Map<string, string> {
 
 const zeros = Buffer.alloc(3);
 
-/** Fills in the data segment's length and pads. */
+/** Builds a PDU: sets DataSegmentLength in the header, and pads the data. */
 export function withData(header: Buffer, ...data: readonly Buffer[]): Buffer[] {
   let bytes = 0;
   for (const part of data) bytes += part.length;
@@ -210,7 +210,7 @@ export function commandHeader(fields: CommandFields): Buffer {
   const header = Buffer.alloc(headerBytes);
   header[0] = opcode.scsiCommand;
   const direction = fields.readBytes > 0 ? 0x40 : fields.writeBytes > 0 ? 0x20 : 0;
-  // Final: no unsolicited Data-Out follows; task attribute simple.
+  // Set the Final bit (no unsolicited Data-Out follows) and the task attribute SIMPLE.
   header[1] = 0x80 | direction | 1;
   header.writeUInt32BE(fields.tag, 16);
   header.writeUInt32BE(fields.readBytes || fields.writeBytes, 20);

@@ -1,6 +1,6 @@
 /**
- * What each sector may hold by END's guarantees: the last acknowledged write or a later unanswered
- * one. Once a read has returned a content, it stays until the next write.
+ * Tracks what each sector may hold: the last acknowledged write, or a later unanswered one. Once a
+ * read has returned some data, later reads must return the same until the next write.
  */
 export class SectorHistory {
   /** The write that each sector holds; 0 for zeros, `anything` when unknown. */

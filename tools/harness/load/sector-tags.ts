@@ -10,7 +10,7 @@ export const taggedSectorBytes = 512;
 const magic = 0x454e4474;
 const tailAt = taggedSectorBytes - 12;
 
-/** Filler that barely compresses and differs between neighbours. */
+/** Filler for test sectors. It barely compresses, and differs between adjacent sectors. */
 const filling = makeFilling();
 
 function makeFilling(): Buffer {

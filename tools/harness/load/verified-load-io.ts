@@ -14,9 +14,9 @@ export interface LoadOptions {
   portals: readonly string[];
   target: string;
   areaBytes: number;
-  /** Where the area begins on the volume. */
+  /** The offset in the volume of the range under test. */
   offsetBytes?: number;
-  /** Distance between pieces of the area, which spreads it over many map shards. */
+  /** If set, the tested range is split into pieces this far apart, to cover many shards. */
   strideBytes?: number;
   depth: number;
   seed: number;
@@ -28,7 +28,7 @@ export interface LoadOptions {
   lun?: number;
   /** Fail over after a portal has been silent this long. By default the load keeps waiting. */
   silentMsMax?: number;
-  /** The area's initial content. With "zeros", unwritten sectors are checked too. */
+  /** The initial content of the tested range. With "zeros", unwritten sectors are checked too. */
   start?: "zeros" | "anything";
   log?: (line: string) => void;
 }
@@ -51,7 +51,7 @@ export interface LoadReport {
 }
 
 const sizesDefault = [512, 1024, 4096, 4096, 4096, 8192, 16_384, 65_536, 131_072, 262_144];
-/** Size of one piece of a spread area; no command crosses its end. */
+/** The size of each piece when the tested range is spread out. No command spans two pieces. */
 const pieceBytes = 512 * 1024;
 const violationsMax = 20;
 const reconnectPauseMs = 100;
@@ -108,7 +108,7 @@ export class VerifiedLoad {
     this.#workers = Array.from({ length: this.#options.depth }, () => this.#work());
   }
 
-  /** The longest pause or command since the last call, including a current pause. */
+  /** The longest I/O stall or command latency since the last call, including a current stall. */
   takePauseMs(): number {
     const { report } = this;
     const presentMs = performance.now() - this.#succeededMs;
@@ -238,7 +238,7 @@ export class VerifiedLoad {
     return Math.floor(first / sectors) !== Math.floor((first + count - 1) / sectors);
   }
 
-  /** Offset on the volume of a sector of the area. */
+  /** The byte offset in the volume of a sector of the tested range. */
   #offsetOf(sector: number): number {
     const at = sector * taggedSectorBytes;
     const { offsetBytes = 0, strideBytes = pieceBytes } = this.#options;
@@ -311,14 +311,14 @@ export class VerifiedLoad {
   }
 
   #refused(result: CommandResult): void {
-    // A new session always reports POWER ON; any other unit attention counts as a refusal.
+    // Ignore the POWER ON unit attention that every new session gets. Count all others.
     if (result.status === checkCondition && result.sense === "6/29/00") return;
     const name =
       result.status === checkCondition ? `sense ${result.sense}` : `status ${result.status}`;
     this.report.refusals[name] = (this.report.refusals[name] ?? 0) + 1;
   }
 
-  /** Reads and checks the whole area through one portal. Returns all violations. */
+  /** Reads and checks the whole tested range through one portal. Returns all violations. */
   async verify(portal: string): Promise<string[]> {
     this.usePortals([portal], { drop: true });
     this.#succeededMs = performance.now();

@@ -14,7 +14,7 @@ const smallBytes = 4 * KiB;
 const tryAgainMs = 100;
 const answerMsMax = 3_000;
 const checkEveryMs = 5;
-/** If a view is going to change again, it does so within this time. */
+/** The shards are considered settled once no view has changed for this long. */
 const calmMs = 1_000;
 
 /** The outcome of a command; null while it is in flight, or if its brick has stopped. */
@@ -31,7 +31,7 @@ export class ClusterScene {
   /** The times at which a brick still held a lease although the cluster had declared it down. */
   readonly staleLeases: string[] = [];
   #watching = false;
-  /** Map bytes transferred by earlier boots of the bricks. */
+  /** Bytes of map records sent to new replicas by brick processes that have since ended. */
   #transferredBefore = 0;
 
   private constructor(options: SimClusterOptions) {
@@ -98,7 +98,7 @@ export class ClusterScene {
     return found;
   }
 
-  /** The outcome, or null if there is none in time. */
+  /** Waits for the command's outcome. Returns null on timeout. */
   async answerTo(asked: Asked, withinMs = answerMsMax): Promise<string | null> {
     const { clock } = this.cluster.world;
     await clock.run({ until: () => asked.outcome !== null, untilMs: clock.nowMs + withinMs });
@@ -228,14 +228,14 @@ export class ClusterScene {
     return [];
   }
 
-  /** The bricks on which a large write puts its chunk. */
+  /** The bricks that placement would choose for a chunk with this text. */
   holdersFor(text: string, lengthBytes: number): readonly BrickNumber[] {
     const { copies } = this.cluster.options;
     const order = repairPlacement(this.state, copies).order(keyOf(text, lengthBytes));
     return order.slice(0, copies);
   }
 
-  /** Bytes of map records that primaries have sent to candidates. */
+  /** Total bytes of map records that primaries have sent to build new replicas. */
   get transferBytes(): number {
     let bytes = this.#transferredBefore;
     for (const { map } of this.cluster.nodes.values()) bytes += map.counters.transferBytes;
@@ -292,7 +292,7 @@ export class ClusterScene {
   }
 }
 
-/** The key of the chunk that a write of the text makes. */
+/** The key (hash) of the chunk that a write of this text creates. */
 export function keyOf(text: string, lengthBytes: number): Buffer {
   return chunkKey(bytesOf(text, lengthBytes));
 }

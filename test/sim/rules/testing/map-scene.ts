@@ -19,10 +19,10 @@ const sectorCount = 8;
 const soonMs = 300;
 const answerMsMax = 60_000;
 
-/** The answers to one message, possibly none. */
+/** The replies received so far for one request to the shard. */
 export interface Post {
   readonly statuses: MapStatus[];
-  /** The holders of the chunk, from the last answer. */
+  /** The bricks that store the chunk, according to the last reply. */
   holders: readonly BrickNumber[];
 }
 
@@ -40,7 +40,7 @@ interface Numbers {
 export class MapScene extends MapCluster {
   readonly #texts = new Map<string, string>();
 
-  /** Starts with a view of these members, the first as primary, and a gateway that may write. */
+  /** Starts a shard on `members`, with the first as primary, and attaches a gateway to it. */
   static async begin(
     members: readonly BrickNumber[] = [1, 2],
     leaseMs = Number.POSITIVE_INFINITY,
@@ -156,7 +156,7 @@ export class MapScene extends MapCluster {
     return replica!;
   }
 
-  /** Whether the reports of these bricks are enough for a recovery. */
+  /** Whether the logs of these bricks alone are enough to recover the shard. */
   async mayRecover(
     bricks: readonly BrickNumber[],
     everyoneReported = false,

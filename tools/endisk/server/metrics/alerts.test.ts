@@ -13,7 +13,7 @@ const text = readFileSync(new URL("../../../../docs/alerts.yml", import.meta.url
 
 interface Rule {
   alert: string;
-  /** Values of expr, for, labels, severity, problem, annotations, summary and action. */
+  /** The rule's YAML fields by key, such as expr, for, severity, summary and action. */
   fields: Map<string, string>;
 }
 
@@ -43,7 +43,7 @@ function readRules(yaml: string): Rule[] {
   return rules;
 }
 
-/** A plain YAML scalar must not contain ": " or " #". Summaries and actions must be quoted. */
+/** Whether the value is valid YAML: summary and action quoted, others without ": " or " #". */
 function isPlain(key: string, value: string): boolean {
   if (key === "summary" || key === "action") return /^"[^"\\]*"$/.test(value);
   return !/: | #|^["'&*!|%@`]/.test(value);

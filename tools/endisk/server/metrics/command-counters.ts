@@ -20,7 +20,7 @@ export class CommandCounters implements TargetMetrics {
   sessionCount = 0;
   loginsRefused = 0;
   protocolErrors = 0;
-  /** Index: opcode * 256 + status. */
+  /** Command counts, indexed by opcode * 256 + status. */
   readonly #counts = new Float64Array(65_536);
 
   constructor(stages: StageTimes) {

@@ -135,8 +135,8 @@ interface Sample {
 }
 
 /**
- * How often the event loop's delay is measured. The default of 100 times a second causes half of an
- * idle brick's wake-ups.
+ * How often the event loop's delay is sampled. The library's default, every 10 ms, would cause half
+ * of an idle brick's wake-ups.
  */
 const loopDelayEveryMs = 100;
 /** How often the event loop's utilization is sampled; the default is ten times a second. */
@@ -199,10 +199,7 @@ function registerBackups(registry: Registry, backupStatuses: () => BackupFigures
   );
 }
 
-/**
- * Registers a metric whose samples are computed at each scrape, which the client's own classes
- * cannot do.
- */
+/** Registers a metric that is computed at each scrape, which the library's classes cannot do. */
 function register(
   registry: Registry,
   name: string,
