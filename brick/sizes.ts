@@ -5,7 +5,7 @@ export const MiB = 1024 * KiB;
 export const GiB = 1024 * MiB;
 export const TiB = 1024 * GiB;
 
-/** The smallest unit that a write may change; extents count in it. */
+/** The smallest unit that a write may change. Extents are measured in sectors. */
 export const sectorBytes = 512;
 /** The unit of the address map. */
 export const grainBytes = 64 * KiB;

@@ -14,7 +14,7 @@ const letters = new Map<number, string>([
   [grainState.changed, "C"],
 ]);
 
-/** A state letter for each of eight grains, or null if the primary cannot answer now. */
+/** Compares two snapshots: one letter for each of 8 grains, or null if the primary is not ready. */
 function changes(
   cluster: MapCluster,
   points: readonly Point[],
@@ -41,13 +41,13 @@ test("a primary reports which grains changed between two snapshots", async () =>
   assert.equal(changes(cluster, pointsAt(4), 2), "sCC-Cs--");
 });
 
-test("a run of grains unchanged since the older snapshot is skipped without a scan", async () => {
+test("a range of grains unchanged since the older snapshot is skipped without a scan", async () => {
   const { cluster, expected } = await begin(2, 2);
   await cut(cluster, 2);
   const second = grainsPerShardRun;
   await writeAll(cluster, expected, second, second + 1, 2000);
   await cut(cluster, 3);
-  // Empty grains show as "-" only where the records are actually read.
+  // An empty grain shows as "-" only if its range was scanned, and as "s" (same) if skipped.
   assert.equal(changes(cluster, pointsAt(3), 2), "ssssssss");
   assert.equal(changes(cluster, pointsAt(3), 2, second), "C-------");
   assert.equal((await cluster.fence(cluster.epoch + 1)).status, "ok");
@@ -73,7 +73,7 @@ test("after a restart, comparing snapshots scans all records until the next snap
   assert.equal(changes(cluster, pointsAt(5), 4), "ssssssss");
 });
 
-test("only an up-to-date primary that has begun a snapshot's generation serves it", async () => {
+test("a snapshot is served only by an up-to-date primary that has committed its fence", async () => {
   const { cluster } = await begin(4, 2);
   assert.equal(changes(cluster, pointsAt(2), 0), null);
   assert.equal(changes(cluster, pointsAt(liveGeneration), 0), null, "the present is no snapshot");
@@ -86,7 +86,7 @@ test("only an up-to-date primary that has begun a snapshot's generation serves i
   assert.equal(changes(cluster, pointsAt(2), 0), "CC------");
 });
 
-test("a destroyed volume's snapshot is readable after its dedup window is retired", async () => {
+test("a deleted volume's snapshot is readable after its request dedup state is freed", async () => {
   const { cluster } = await begin(5, 2);
   await cut(cluster, 2);
   const { windows } = replicaOf(cluster, 1).facts;
@@ -98,9 +98,9 @@ test("a destroyed volume's snapshot is readable after its dedup window is retire
   assert.equal(changes(cluster, pointsAt(2), 2), "ss------", "the records are read");
 });
 
-test("a branch that is still being restored cannot be read as a snapshot yet", async () => {
+test("a volume that is still being restored cannot be read as a snapshot yet", async () => {
   const { cluster } = await begin(7, 2);
-  // A restore writes to a branch that never has a snapshot.
+  // The volume that a restore writes to has no snapshot, so the request is refused.
   assert.equal(changes(cluster, pointsAt(2), 0), null);
   cluster.volumes = volumesOf([]);
   cluster.tell();

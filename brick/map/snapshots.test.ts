@@ -17,7 +17,7 @@ import { announce, clone, cut, keysAt, pointsAt } from "./testing/map-snapshots.
 const generationOf = (cluster: MapCluster, brick = 1) =>
   replicaOf(cluster, brick).facts.windows.get(branch)?.generation;
 
-/** The past records of the volume, each by its grain and the generation that changed it. */
+/** Lists the records saved for snapshots, each as its grain and the generation that changed it. */
 function pastKeys(cluster: MapCluster): string[] {
   const { table, facts } = replicaOf(cluster, 1);
   const after = { branch: pastBranch(branch), grain: 0, generation: 0 };
@@ -25,7 +25,7 @@ function pastKeys(cluster: MapCluster): string[] {
   return entries.map(({ grain, generation }) => `${grain} before ${generation}`);
 }
 
-test("a snapshot keeps what every grain held, on all replicas", async () => {
+test("a snapshot keeps the old content of every grain, on all replicas", async () => {
   const { cluster, expected } = await begin(1);
   const taken = new Map<number, Map<number, string>>();
   for (const generation of [2, 3, 4]) {
@@ -62,7 +62,7 @@ test("writes wait for a snapshot's fence to commit, and then proceed at once", a
   const { facts } = scene.replica(1);
   assert.equal(facts.lastOp - facts.commitOp, 1, "only the fence is in flight");
   scene.hold(2, 1, false);
-  // Far less than the gateway's retry timer.
+  // 5 ms is far less than the gateway's retry timer, so a retry cannot explain the result.
   await scene.run(5);
   assert.deepEqual(
     [fence, ...writes].map(({ statuses }) => statuses),
@@ -73,7 +73,7 @@ test("writes wait for a snapshot's fence to commit, and then proceed at once", a
   assert.deepEqual([...keysAt(scene, 1, pointsAt(2)).keys()], [1, 2]);
 });
 
-test("a record is preserved once per generation, and only if a snapshot reads it", async () => {
+test("an old map record is saved at most once per snapshot, and only if one reads it", async () => {
   const { cluster, expected } = await begin(2, 4);
   await writeAll(cluster, expected, 0, 4, 2000);
   assert.deepEqual(pastKeys(cluster), []);
@@ -88,7 +88,7 @@ test("a record is preserved once per generation, and only if a snapshot reads it
   assert.deepEqual(pastKeys(cluster), ["0 before 2", "1 before 2"], "nobody reads generation 3");
 });
 
-test("only the first of several in-flight writes to a grain preserves its record", async () => {
+test("of several in-flight writes to a grain, only the first saves its old record", async () => {
   const scene = await MapScene.begin();
   await scene.put(1, "before");
   await cut(scene, 2);
@@ -99,7 +99,7 @@ test("only the first of several in-flight writes to a grain preserves its record
   assert.deepEqual(preserved, [1, 0, 0]);
 });
 
-test("a primary preserves records for a snapshot that its cluster state lacks", async () => {
+test("a primary saves old records for a snapshot that is not in its cluster state yet", async () => {
   const { cluster, expected } = await begin(3, 4);
   const before = new Map(expected);
   // The gateway knows generation 2 already, the bricks do not.
@@ -108,7 +108,7 @@ test("a primary preserves records for a snapshot that its cluster state lacks", 
   assert.deepEqual(keysAt(cluster, 1, pointsAt(2)), before);
 });
 
-test("the generation survives a gateway takeover, a new replica and a restart", async () => {
+test("the snapshot counter survives a gateway takeover, a new replica and a restart", async () => {
   const { cluster, expected } = await begin(4, 4);
   await cut(cluster, 2);
   const before = new Map(expected);
@@ -131,7 +131,7 @@ test("the generation survives a gateway takeover, a new replica and a restart", 
   }
 });
 
-test("a member that was down receives the records preserved meanwhile", async () => {
+test("a replica that was down receives the records saved for snapshots meanwhile", async () => {
   const { cluster, expected } = await begin(8, 4);
   cluster.crash(2);
   cluster.view({ primary: 1, members: [1], chain: [cluster.shard] });
@@ -146,7 +146,7 @@ test("a member that was down receives the records preserved meanwhile", async ()
   assert.deepEqual(keysAt(cluster, 2, pointsAt(2)), before);
 });
 
-test("a write waits while the record that it must preserve is being rewritten", async () => {
+test("a write waits while the record that it must save for a snapshot is being rewritten", async () => {
   const scene = await MapScene.begin();
   await scene.put(1, "before");
   await cut(scene, 2);
@@ -163,11 +163,11 @@ test("a write waits while the record that it must preserve is being rewritten", 
   scene.hold(2, 1, false);
   await scene.run(5);
   assert.deepEqual(write.statuses, ["ok"]);
-  // The old chunk may be swept now.
+  // The snapshot must point to the rewritten chunk, because GC may now delete the old one.
   assert.deepEqual(keysAt(scene, 1, pointsAt(2)), new Map([[1, key.toString("hex")]]));
 });
 
-test("a rehint updates the holders in a snapshot's record without touching the live one", async () => {
+test("updating a chunk's location in a snapshot's record leaves the live record alone", async () => {
   const { cluster, expected } = await begin(9, 1);
   await cut(cluster, 2);
   const key = Buffer.from(expected.get(0)!, "hex");
@@ -182,7 +182,7 @@ test("a rehint updates the holders in a snapshot's record without touching the l
   assert.deepEqual(holders(pointsAt(liveGeneration)), [[1, 2]]);
 });
 
-test("an unmap that must preserve many records spreads them over several entries", async () => {
+test("an unmap that must save many records for a snapshot uses several log entries", async () => {
   const { cluster } = await begin(5, 1);
   const extentAt = (firstSector: number, grain: number): Extent => {
     const key = Buffer.alloc(32, 1 + grain);
@@ -228,7 +228,7 @@ test("a clone reads its origin, except where it was written or unmapped", async 
   await verify(cluster, expected);
 });
 
-test("a look-up is not answered while the origins of the volume are unknown", async () => {
+test("a look-up is not answered until the brick knows whether the volume is a clone", async () => {
   const { cluster } = await begin(7, 2);
   await cut(cluster, 2);
   clone(cluster, 2, 2);

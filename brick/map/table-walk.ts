@@ -2,10 +2,10 @@ import type { Replica } from "./replica/replica-state.ts";
 import type { TableEntry } from "./table/cached-records.ts";
 import type { GrainKey } from "./table/map-table-keys.ts";
 
-/** Map records scanned in one step of a walk. */
+/** How many map records are read in one step of a table scan. */
 const pageRecords = 128;
 
-/** How a walk turns a page of records into tasks, and runs them. */
+/** Callbacks that turn a page of scanned map records into tasks, and run them. */
 interface PageWork<T> {
   plan(entries: readonly TableEntry[]): T[] | Promise<T[]>;
   carryOut(task: T): Promise<void>;

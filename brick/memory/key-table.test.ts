@@ -11,7 +11,7 @@ test("a KeyTable behaves like a Map, and removed entries keep no others alive", 
   const prng = new Prng(1);
   const table = new KeyTable<Entry>();
   const model = new Map<string, Entry>();
-  // Few first bytes, so that entries share buckets.
+  // The keys have only a few distinct first bytes, so that they collide in the hash table.
   const names = Array.from({ length: 200 }, (_, at) => {
     return String.fromCharCode(at % 7, 0) + String(at).padStart(30);
   });

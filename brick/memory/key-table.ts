@@ -1,8 +1,8 @@
 import { assert } from "../assert.ts";
 
-/** An entry of a `KeyTable`, which owns `next`. */
+/** An entry of a `KeyTable`. Only the table may change `next`, its collision chain link. */
 export interface Keyed<T> {
-  /** The chunk's key, one character a byte. */
+  /** The chunk's key as a latin1 string: one character per byte. */
   readonly name: string;
   next: T | null;
 }
@@ -24,7 +24,7 @@ export class KeyTable<T extends Keyed<T>> {
     return undefined;
   }
 
-  /** The name must not be in the table. */
+  /** Adds an entry. The table must not already have one with the same `name`. */
   add(entry: T): void {
     const bucket = bucketOf(entry.name);
     entry.next = this.#buckets[bucket]!;

@@ -10,14 +10,14 @@ import {
   spareMemoryBytes,
 } from "./lent-memory.ts";
 
-test("giving a buffer back detaches it, so that every view of it is empty", () => {
+test("returning a buffer to the pool detaches it, so that every view of it is empty", () => {
   const bytes = Buffer.allocUnsafeSlow(100).fill(7);
   const views = [bytes.subarray(0, 10), bytes.subarray(50), new Uint8Array(bytes.buffer)];
   giveBack(bytes);
   for (const view of [bytes, ...views]) assert.equal(view.length, 0);
 });
 
-test("a slice of shared memory cannot be given back", () => {
+test("a slice of a larger buffer cannot be returned to the pool", () => {
   const bytes = Buffer.allocUnsafeSlow(100);
   assert.throws(() => giveBack(bytes.subarray(0, 50)));
   assert.throws(() => giveBack(bytes.subarray(50)));
@@ -26,7 +26,7 @@ test("a slice of shared memory cannot be given back", () => {
   assert.throws(() => giveBack(bytes));
 });
 
-test("LentMemory frees all its pieces on the last release, and only once", () => {
+test("LentMemory frees all its buffers on the last release, and only once", () => {
   const memory = new LentMemory();
   const given: number[] = [];
   memory.add(() => given.push(1));
@@ -41,7 +41,7 @@ test("LentMemory frees all its pieces on the last release, and only once", () =>
   assert.throws(() => memory.add(() => {}));
 });
 
-test("memory that was given back is lent again, for data of about the same length", () => {
+test("the pool reuses a returned buffer for a request of about the same length", () => {
   dropSpareMemory();
   const lengthBytes = 16 * lentBytesMin - 100;
   const first = lend(lengthBytes).fill(7);

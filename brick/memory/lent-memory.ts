@@ -13,7 +13,7 @@ import { MiB } from "../sizes.ts";
  * new memory for the next large buffer.
  */
 
-/** Shorter buffers share their memory with others and are never given back. */
+/** Buffers shorter than this share their memory with others, so they cannot be pooled here. */
 export const lentBytesMin = 64 * 1024;
 
 const spareBytesMax = 8 * MiB;
@@ -21,7 +21,7 @@ const spareBytesMax = 8 * MiB;
 const spare = new Map<number, ArrayBuffer[]>();
 let spareBytes = 0;
 
-/** Memory for `lengthBytes`; its content is undefined. */
+/** Takes an uninitialized buffer of `lengthBytes` from the pool, or allocates one. */
 export function lend(lengthBytes: number): Buffer {
   const memoryBytes = memoryBytesOf(lengthBytes);
   const memory = spare.get(memoryBytes)?.pop();
@@ -40,12 +40,12 @@ export function isWhole(bytes: Buffer): boolean {
   );
 }
 
-/** Whether the buffer should be given back after use: it is long and owns its memory. */
+/** Whether to return the buffer to the pool after use: it is large and owns all its memory. */
 export function isLent(bytes: Buffer): boolean {
   return bytes.length >= lentBytesMin && isWhole(bytes);
 }
 
-/** Gives the memory back. No system call may still be using it. */
+/** Returns the buffer to the pool. No system call may still be using it. */
 export function giveBack(bytes: Buffer): void {
   assert(isWhole(bytes), "only whole memory is given back");
   const memory = bytes.buffer as ArrayBuffer;
@@ -84,19 +84,19 @@ function dropOldest(): void {
   }
 }
 
-/** Rounds up to a few distinct lengths, by a quarter at most, so that memory can be reused. */
+/** Rounds a length up by at most 25 % to one of a few sizes, so that buffers can be reused. */
 function memoryBytesOf(lengthBytes: number): number {
   if (lengthBytes < lentBytesMin) return lengthBytes;
   const stepBytes = 2 ** (Math.floor(Math.log2(lengthBytes)) - 2);
   return Math.ceil(lengthBytes / stepBytes) * stepBytes;
 }
 
-/** Several pieces of memory that are given back together when their last user releases them. */
+/** A reference-counted group of buffers, all returned to the pool on the last release. */
 export class LentMemory {
   readonly #returns: (() => void)[] = [];
   #holders = 1;
 
-  /** Adds a function that gives one piece back. */
+  /** Adds a buffer to the group, as the function that returns it to the pool. */
   add(giveBack: () => void): void {
     assert(this.#holders > 0, "the memory has been given back");
     this.#returns.push(giveBack);
@@ -107,7 +107,7 @@ export class LentMemory {
     this.#holders += 1;
   }
 
-  /** Call once for each `hold`, and once for the creation. */
+  /** Drops a reference. Call it once for each `hold`, and once more for the constructor. */
   release(): void {
     assert(this.#holders > 0, "the memory has been given back");
     this.#holders -= 1;

@@ -9,7 +9,7 @@ import { Stamps, slotBytesFor } from "../store/upkeep/stamps.ts";
 import { MapCache } from "../volume/gateway/map-cache.ts";
 import { locationSlotBytes, memoryParts } from "./memory-budget.ts";
 
-/** Checks the memory needed for a terabyte, by filling caches far beyond their limits. */
+/** The memory limits under test. Each test fills a cache as a terabyte of data would. */
 
 const parts = memoryParts(256 * MiB);
 
@@ -51,7 +51,7 @@ function endlessKv(entries: number): Kv {
 
 test("the chunk index of a 512 GiB brick stays within its memory budget", () => {
   const segments = { byNumber: new Map([[1, { epoch: 1 }]]) } as unknown as SegmentTable;
-  // One brick's share of 1 TiB in chunks of 4 KiB. The start reads the first part of the index.
+  // One brick's share of 1 TiB in 4 KiB chunks. Only the first 200,000 index entries are loaded.
   const totals = { count: 2 ** 27, bytes: 2 ** 39 };
   const learnt = 200_000;
   const index = new ChunkIndex(endlessKv(learnt), segments, totals, parts);
@@ -79,7 +79,7 @@ test("an overfull map cache stays within its limit", () => {
   assert.ok(cache.grainCount > grainsMax / 2);
 });
 
-test("garbage-collection stamps for a full 512 GiB brick fit into their memory budget", () => {
+test("the GC marks of a full 512 GiB brick fit into their memory budget", () => {
   const capacityBytes = 0.5 * TiB;
   const segmentBytes = 64 * MiB;
   const stamps = new Stamps(segmentBytes, slotBytesFor(capacityBytes, parts.stampBytes));

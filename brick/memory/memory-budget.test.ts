@@ -43,7 +43,7 @@ test("with any budget, full caches leave memory for requests in flight", () => {
     }
     assert.equal(Math.log2(parts.keyFilterBytes) % 1, 0);
     assert.equal(Math.log2(parts.locationCacheSlots) % 1, 0);
-    // One grain with 128 extents of a sector each, and another one being read.
+    // The cache must fit two fully fragmented grains (128 extents each): one held, one being read.
     assert.ok(parts.mapCacheCellsMax >= 2 * 128);
   }
 });
@@ -75,19 +75,19 @@ test("the memory budget sets V8's heap flags and the allocator's trim threshold"
   assert.deepEqual(ofMuch, ["--max-old-space-size=4096", "--max-semi-space-size=16"]);
 });
 
-test("with a small budget, stamps use longer slots so that a 512 GiB brick fits", () => {
+test("with a small memory budget, GC marks get coarser so that a 512 GiB brick still fits", () => {
   const { stampBytes } = memoryParts(256 * MiB);
-  // 1 TiB in two copies on four bricks.
+  // One brick's share when four bricks store 1 TiB in two copies.
   const capacityBytes = 0.5 * TiB;
   const slot = slotBytesFor(capacityBytes, stampBytes);
-  // Chunks of at least 4 KiB never share a slot.
+  // Even the coarsest GC marks (one per 4 KiB slot) must tell 4 KiB chunks apart.
   assert.equal(slot, slotBytesMax);
   assert.ok(capacityBytes / slot / 4 <= stampBytes);
   assert.equal(slotBytesFor(capacityBytes, memoryParts(1 * GiB).stampBytes), slotBytes);
   assert.equal(slotBytesFor(8 * GiB, stampBytes), slotBytes);
 });
 
-test("garbage-collection stamps of very large bricks take at most 64 MiB per TiB", () => {
+test("the GC marks of very large bricks take at most 64 MiB of memory per TiB", () => {
   for (const capacityBytes of [1 * TiB, 4 * TiB, 20 * TiB]) {
     const slot = slotBytesFor(capacityBytes, memoryParts(1 * GiB).stampBytes);
     const stampBytes = capacityBytes / slot / 4;

@@ -28,7 +28,7 @@ export interface MemoryParts {
   readonly kvMemtableBytes: number;
   /** Threads for RocksDB's large batches and long reads. With 0, these block the brick. */
   readonly kvThreads: 0 | 1;
-  /** Chunks read by this brick's gateways, and the outboards that it has made for other bricks. */
+  /** The caches of chunks that gateways read here, and of slice hashes made for other bricks. */
   readonly chunkCacheBytes: number;
   readonly outboardCacheBytes: number;
   /** Data fetched ahead of reads and not used yet, over all volumes attached here. */
@@ -38,14 +38,14 @@ export interface MemoryParts {
   readonly mapCacheCellsMax: number;
   /** The cache of map records for this brick's shard replicas. */
   readonly mapTableBytes: number;
-  /** Changes since the last checkpoint: entries of the chunk index, and records of replicas. */
+  /** Limits on changes awaiting a checkpoint: chunk index entries, and bytes of map records. */
   readonly changedChunksMax: number;
   readonly changedRecordBytes: number;
   readonly keyFilterBytes: number;
   readonly locationCacheSlots: number;
   /**
-   * Garbage-collection stamps for the whole capacity (store/upkeep/stamps.ts). Very large bricks
-   * may need more: slots do not get longer than 4 KiB, which takes 64 MiB for each TiB.
+   * Memory for the GC marks of all chunks (store/upkeep/stamps.ts). Very large bricks may exceed
+   * it: one mark covers at most 4 KiB of the log, which takes 64 MiB for each TiB.
    */
   readonly stampBytes: number;
   /** Bytes that may queue for one peer, and for the log, before more is refused. */
@@ -55,28 +55,28 @@ export interface MemoryParts {
   readonly connectionBytes: number;
 }
 
-/** The thread itself takes about 10 MiB. */
+/** The smallest budget that gets a RocksDB background thread, which itself takes about 10 MiB. */
 const kvThreadMemoryBytesMin = 256 * MiB;
 
-/** Shares of the memory above the base. The rest is for data in flight, garbage, fragmentation. */
+/** Each cache's share of the budget above `memoryBaseBytes`. The rest is for I/O and heap slack. */
 const shares = {
   kvCache: 1 / 16,
   kvMemtable: 1 / 16,
   chunkCache: 7 / 64,
   outboardCache: 1 / 32,
-  // 1.5 MiB of the smallest budget: three streams, each two reads of 256 KiB ahead.
+  // In the smallest budget this is 1.5 MiB: enough for three streams to read 2 x 256 KiB ahead.
   readAhead: 1 / 32,
   mapCache: 1 / 16,
   mapTable: 1 / 16,
   keyFilter: 1 / 32,
   locationCache: 1 / 22,
-  // With 256 MiB: the stamps of a brick of 512 GiB, in slots of 4 KiB.
+  // With a 256 MiB budget, this holds the GC marks of a 512 GiB brick at one mark per 4 KiB.
   stamps: 19 / 64,
 } as const;
 /** Bytes of one extent in the map cache, and of one grain in a half-full table. */
 const cellBytes = 64;
 const grainBytes = 2 * 13;
-/** Enough for the largest record, message or grain. */
+/** The smallest queue limit. The largest log record, message or grain must still fit. */
 const queueBytesMin = 8 * MiB;
 const cellsMin = 1024;
 /** A larger memtable gains nothing, however large the budget. */
@@ -84,30 +84,26 @@ const kvMemtableBytesMax = 64 * MiB;
 /** Bytes that may queue for one peer; further messages are dropped. */
 export const sendQueueBytesMax = 64 * MiB;
 const logQueueBytesMax = 256 * MiB;
-/**
- * Allows stamp slots of 512 bytes up to 512 GiB; from 4 TiB on, slots have their maximum, 4 KiB.
- */
+/** The most memory for GC marks: one per 512 bytes up to 512 GiB, or one per 4 KiB at 4 TiB. */
 const stampBytesMax = 256 * MiB;
 const grainsMax = 2 ** 20;
 const locationsMax = 2 ** 20;
 /**
- * Checkpointing this many changes takes 20 to 100 ms, which stalls a brick that has no background
- * thread.
+ * The lowest limit on chunk index changes per checkpoint. Writing this many takes 20 to 100 ms,
+ * which stalls a brick that has no background thread.
  */
 const changedChunksMin = 8192;
-/**
- * Just below the size at which the table of changes doubles, leaving a margin for late arrivals.
- */
+/** The most chunk index changes per checkpoint: a little below where their table would double. */
 const changedChunksMax = 30_000;
 const changedRecordBytesMin = 8 * MiB;
 
-/** Divides the budget. The caller refuses one below `memoryBytesMin`. */
+/** Divides the memory budget among caches and queues. It must be at least `memoryBytesMin`. */
 export function memoryParts(memoryBytes: number): MemoryParts {
   const restBytes = memoryBytes - memoryBaseBytes;
   const share = (part: number, bytesMax = Number.POSITIVE_INFINITY) =>
     Math.min(bytesMax, Math.floor((restBytes * part) / KiB) * KiB);
   const mapBytes = restBytes * shares.mapCache;
-  // Two extents for each grain.
+  // Size the map cache for an average of two extents per grain.
   const grains = Math.min(grainsMax, Math.floor(mapBytes / (grainBytes + 2 * cellBytes)));
   const locations = (restBytes * shares.locationCache) / locationSlotBytes;
   const kvThreads = memoryBytes < kvThreadMemoryBytesMin ? 0 : 1;
@@ -144,9 +140,9 @@ export interface MemoryRuntime {
   readonly environment: Readonly<Record<string, string>>;
 }
 
-/** V8 uses three semi-spaces, and would grow each to 64 MiB. */
+/** Caps V8's young generation: it has three semi-spaces, and would grow each to 64 MiB. */
 const semiSpaceMiBMax = 16;
-/** V8 ends the process when its heap exceeds the limit. */
+/** The lowest heap limit. It is generous, because V8 aborts the process if it is exceeded. */
 const heapMiBMin = 1024;
 
 /**

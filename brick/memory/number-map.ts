@@ -15,7 +15,7 @@ export class NumberMap<V> {
   #buckets: Int32Array;
   #keys: Float64Array;
   #values: (V | undefined)[];
-  /** Slots in use, holes included. */
+  /** How many slots have been filled, including those of deleted entries. */
   #filled = 0;
 
   constructor(entries?: Iterable<readonly [number, V]>) {

@@ -9,7 +9,7 @@ export class PartsCursor {
     this.#at = fromBytes;
   }
 
-  /** The next bytes, as slices of the parts; null when there are fewer. */
+  /** Consumes the next bytes and returns them as slices. Null if not enough bytes are left. */
   take(lengthBytes: number): Buffer[] | null {
     const taken: Buffer[] = [];
     for (let missing = lengthBytes; missing > 0; ) {

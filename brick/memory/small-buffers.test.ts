@@ -11,7 +11,7 @@ test("copyIfPinning copies a small slice of a large buffer, but not a large slic
   assert.equal(copyIfPinning(most), most);
 });
 
-test("buffers from a pool share its pieces of memory without overlapping", () => {
+test("small buffers from a pool share slabs of memory without overlapping", () => {
   const pool = new SmallBufferPool(1024);
   const lengths = [300, 300, 300, 300, 513, 0, 512, 1, 2000];
   const taken = lengths.map((length, at) => pool.take(length).fill(at + 1));

@@ -1,6 +1,6 @@
 /**
- * Memory for small buffers that live long. A slice of a receive buffer, or of Node's shared pool,
- * keeps the whole piece alive: tens of kilobytes for a record of a few hundred bytes.
+ * Allocation of small, long-lived buffers. A slice of a receive buffer, or of Node's shared pool,
+ * keeps the whole slab alive: tens of kilobytes for a record of a few hundred bytes.
  */
 
 /** A buffer may keep at most this many times its own length alive. */
@@ -15,8 +15,8 @@ export function copyIfPinning(bytes: Buffer): Buffer {
 }
 
 /**
- * Allocates small buffers of one kind from pieces of memory reserved for that kind. That is cheaper
- * than separate allocations, and buffers made together are usually freed together.
+ * Allocates small buffers of one kind from slabs reserved for that kind. That is cheaper than
+ * separate allocations, and buffers made together are usually freed together.
  */
 export class SmallBufferPool {
   readonly #pieceBytes: number;

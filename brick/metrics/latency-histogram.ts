@@ -1,6 +1,6 @@
 import { assert } from "../assert.ts";
 
-/** Upper bounds of a command's buckets, in milliseconds; the last bucket has none. */
+/** The upper bounds of the command latency buckets, in ms. One more bucket takes the rest. */
 const latencyBoundsMs: readonly number[] = [
   0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 30_000,
 ];

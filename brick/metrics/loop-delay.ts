@@ -1,18 +1,18 @@
 import type { Clock, TimerHandle } from "../host/host.ts";
 
 /**
- * A brick that gets too little processor time misses leases and elections, and looks to the others
- * like one behind a bad network. Only the brick itself can tell the difference: its timers fire
- * late. So it sets one twice a second, and counts as starved while many of them are late. A single
- * long pause, as when a virtual machine is moved, does not count.
+ * Detects CPU starvation. A starved brick misses leases and elections, which looks to other bricks
+ * like a bad network. Only the brick itself can tell the difference: its timers fire late. So it
+ * sets a timer twice a second, and counts as starved while many of them are late. A single long
+ * pause, as when a virtual machine is migrated, does not count.
  */
 
 const sampleEveryMs = 500;
-/** A turn of the event loop takes a few milliseconds under full load. */
+/** A timer delayed by this much is late. Even under full load, delays are only a few ms. */
 const lateMs = 200;
-/** The window of samples: half a minute, if none is late. */
+/** How many recent timer samples are considered: half a minute's worth, if none is late. */
 const samplesKept = 60;
-/** Starvation begins at the first number of late samples in the window, and ends at the second. */
+/** The brick counts as starved once 8 recent samples are late, and recovers when only 2 are. */
 const lateSamplesToBegin = 8;
 const lateSamplesToEnd = 2;
 

@@ -26,7 +26,7 @@ export function progressOf(doneBytes: number, leftBytes: number, bytesPerSecond:
 /** Progress as the API reports it: unknown values are absent. */
 type Reported = { [Field in keyof Progress]?: number | undefined };
 
-/** "1.2GiB of 5GiB (24 %), 60MiB/s, about 1 min left". */
+/** Formats progress, as in "1.2GiB of 5GiB (24 %), 60MiB/s, about 1 min left". */
 export function progressText(progress: Reported): string {
   const { doneBytes = 0, totalBytes = 0, bytesPerSecond = 0 } = progress;
   if (totalBytes === 0) return "still counting how much there is to copy";

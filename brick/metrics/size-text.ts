@@ -1,6 +1,6 @@
 const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 
-/** Three significant digits, rounded down: "1TiB", "512MiB", "1.23GiB". */
+/** Formats a size with three significant digits, rounded down: "1TiB", "512MiB", "1.23GiB". */
 export function sizeText(bytes: number): string {
   let unit = 0;
   let value = bytes;

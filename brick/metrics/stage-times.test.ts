@@ -10,7 +10,7 @@ test("each stage constant points to the row of stageTable with the same name", (
   assert.equal(Object.keys(stage).length, stageTable.length);
 });
 
-test("each stage is sampled evenly, whatever the order of stages", () => {
+test("the latency of each command stage is sampled evenly, in any order of stages", () => {
   let nowMs = 100;
   const times = new StageTimes({ nowMs: () => nowMs });
   const pattern: readonly Stage[] = [stage.writeHash, stage.writeMap];

@@ -62,7 +62,7 @@ export class StageTimes {
   readonly histograms: readonly LatencyHistogram[] = stageTable.map(
     () => new LatencyHistogram(stageBoundsMs),
   );
-  /** Counted for each stage, so that a regular pattern of commands is sampled evenly. */
+  /** A sampling counter per stage. With a shared one, regular workloads could skip some stages. */
   readonly #turns = new Uint8Array(stageTable.length);
   readonly #clock: { nowMs(): number };
 

@@ -1,4 +1,4 @@
-/** After this long without a byte the rate is 0; the average alone would only approach it. */
+/** After this long without data the rate is reported as 0; the average never quite gets there. */
 const idleMsMax = 30_000;
 
 /** Bytes a second, averaged over about the last `spanMs`. */
@@ -7,7 +7,7 @@ export class Throughput {
   #sinceMs: number | null = null;
   #asOfMs = 0;
   #addedMs = 0;
-  /** Weighted: older bytes count less. */
+  /** The sum of recent bytes, with exponential decay. */
   #bytes = 0;
 
   constructor(spanMs = 10_000) {

@@ -7,7 +7,7 @@ import type { MergedShard } from "./merged-shard.ts";
 /** The shards that hold a volume's address map. */
 export interface VolumeShards {
   readonly all: readonly number[];
-  /** The grain's shard, or null if no shard has data in its run of grains. */
+  /** The shard that maps the grain, or null if no shard has data in that region of the volume. */
   of(grain: number): number | null;
 }
 
@@ -20,13 +20,13 @@ export interface LostVolume {
 interface FoundBranch {
   endGrain: number;
   keyDomain: number | undefined;
-  /** The shard of each run of grains that has data. */
+  /** The shard of each region (`grainsPerShardRun` grains) that has data, by region number. */
   readonly shardByRun: Map<number, number>;
 }
 
 /**
- * Finds volumes with data in the map under `firstBranch` or a later branch. Each is named after its
- * branch, and its size is the end of its last mapped grain.
+ * Finds volumes that have data in the map under a branch number (the map's id for a volume) of
+ * `firstBranch` or higher. Each is named after that number, and ends at its last mapped grain.
  */
 export function findLostVolumes(
   shards: ReadonlyMap<number, MergedShard>,

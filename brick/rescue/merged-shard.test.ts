@@ -25,7 +25,7 @@ const firstView: ShardView = {
 };
 const nextView: ShardView = { ...firstView, view: 2, primary: 2, members: [2] };
 
-/** The map of brick 1, which took part in the first view and saw only the old branch. */
+/** The map of brick 1, which left the shard after the first view and knows only the old volume. */
 async function stoppedMap(changes: Partial<ReplicaMetadata> = {}): Promise<StoppedMap> {
   const kv = await stoppedFiles(new SimDiskStore(new Prng(1))).emptyKv();
   const map = new StoppedMap(1, { kv, lost: [], fault: null });
@@ -43,20 +43,20 @@ function wholeGrains(shard: MergedShard, branch: number): boolean {
     .every((grain) => grain.isWhole);
 }
 
-test("a stale replica reports a branch created after it left as unknown, not as empty", async () => {
+test("a stale replica reports a volume created after it left as unknown, not as empty", async () => {
   const map = await stoppedMap();
   const left = MergedShard.merge(0, [map], [nextView])!;
   assert.ok(left.isOutdated && !left.isComplete);
   assert.ok(wholeGrains(left, oldBranch));
   assert.equal(left.lookup([{ branch: newBranch, generation: liveGeneration }], 0, 2).length, 2);
   assert.ok(!wholeGrains(left, newBranch));
-  // Had it stayed in the shard, it would know of every branch that was written.
+  // Had the brick stayed in the shard, it would know of every volume that was written.
   const stayed = MergedShard.merge(0, [map], [firstView])!;
   assert.ok(!stayed.isOutdated && stayed.isComplete);
   assert.ok(wholeGrains(stayed, newBranch));
 });
 
-test("a base table that was only in the lost index makes the shard incomplete", async () => {
+test("a shard is incomplete if its map records existed only in an index that is lost", async () => {
   // The records came from another brick, and were only in the index, which is lost.
   const map = await stoppedMap({
     incarnation: 2,

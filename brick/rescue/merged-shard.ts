@@ -19,7 +19,7 @@ import { type GrainKey, uint32Max } from "../map/table/map-table-keys.ts";
 import type { StoppedMap } from "./stopped-map.ts";
 
 const pageRecords = 1024;
-/** A brick's additional replicas of a shard get ids above the range of brick numbers. */
+/** Replicas are identified by brick number. Further ones on a brick add multiples of this. */
 const brickNumbers = 2 ** 16;
 
 /** The recovered mapping of a grain. */
@@ -30,7 +30,7 @@ export interface StoppedGrain {
   readonly isWhole: boolean;
 }
 
-/** A grain's extents in one branch. */
+/** A grain's extents in one branch (one line of a volume's history). */
 interface BranchGrain {
   readonly branch: number;
   readonly grain: number;
@@ -48,7 +48,7 @@ interface Source {
  * included: an unacknowledged write may read as written.
  */
 export class MergedShard {
-  /** True if the replicas have everything that committed in the cluster state's views. */
+  /** True if the merged replicas hold every change committed in the shard's known views. */
   readonly isComplete: boolean;
   /** True if the shard continued on other bricks, so any number of changes may be missing. */
   readonly isOutdated: boolean;
@@ -58,7 +58,7 @@ export class MergedShard {
   readonly #sources: readonly Source[];
   /** True if the oldest ops are missing, so an unmapped sector may have held data. */
   readonly #lacksBase: boolean;
-  /** The shard merged from the other replicas, to fill in grains whose records are lost here. */
+  /** The same shard merged without the damaged brick. It supplies grains that were lost there. */
   readonly #spare: MergedShard | null;
 
   /** Returns null if no brick has any of the shard. */
@@ -126,8 +126,9 @@ export class MergedShard {
   }
 
   /**
-   * Whether the branch existed when one of these bricks last took part in the shard; a brick that
-   * has left may keep a stale replica. Each shard fences a branch before its first write.
+   * Whether these replicas know of the volume's branch. A brick that left the shard may keep a
+   * stale replica from before the branch existed. A fence registers each branch before its first
+   * write.
    */
   #knows(branch: number): boolean {
     if (!this.isOutdated) return true;
@@ -141,9 +142,9 @@ export class MergedShard {
   }
 
   /**
-   * Rebuilds a grain whose records are lost here: newer writes are laid over the other replicas'
-   * data. If the grain may inherit from an origin or a snapshot, `found` is ignored, because a lost
-   * record could have overridden it.
+   * Rebuilds a grain whose records are lost on this brick, by laying its newer writes (`found`)
+   * over the other replicas' data. If the grain may inherit from a clone origin or a snapshot,
+   * `found` is ignored, because a lost record could have overridden it.
    */
   #fill(points: readonly Point[], grain: number, found: readonly Extent[]): StoppedGrain {
     const isOwn = points.length === 1 && points[0]!.generation === liveGeneration;
@@ -157,7 +158,7 @@ export class MergedShard {
     };
   }
 
-  /** The current records of this branch and of all later ones. A grain may appear twice. */
+  /** Yields the live map records with branch numbers from `firstBranch` on. Grains may repeat. */
   *recordsFrom(firstBranch: number): IterableIterator<BranchGrain> {
     const after = { branch: firstBranch - 1, grain: uint32Max, generation: uint32Max };
     for (const record of this.#recordsAfter(after)) {
@@ -168,8 +169,8 @@ export class MergedShard {
   }
 
   /**
-   * The parts of atomic writes that this shard has yet to hand off to the next shard. The first
-   * part of each such write has taken effect, so the rest must as well.
+   * The parts of atomic writes that this shard has yet to forward to the next shard. The first part
+   * of each such write has taken effect, so the rest must as well.
    */
   *handoffs(branch: number): IterableIterator<BranchGrain> {
     const own = handoffBranch(branch);
@@ -193,14 +194,14 @@ export class MergedShard {
   }
 }
 
-/** Whether a replica has accepted the newest view, or each view has one of its bricks here. */
+/** Whether these replicas are current: one accepted the newest view, or every view has one. */
 function isUpToDate(views: readonly ShardView[], reports: readonly ReplicaReport[]): boolean {
   const newest = views.at(-1)?.view ?? 0;
   if (reports.some(({ accepted }) => accepted >= newest)) return true;
   return views.every((view) => reports.some(({ brick }) => replicasOf(view).includes(brick)));
 }
 
-/** Merges the parts of the plan into the leader's base, in order. */
+/** Applies the merge plan's steps, in order, to the base table of its leading replica. */
 function carryOut(
   { steps }: MergePlan,
   { replica, map }: Source,

@@ -16,7 +16,7 @@ import type { KeyRange } from "./key-range.ts";
 import type { SalvagedKv, StoppedFiles } from "./stopped-disk.ts";
 
 const folder = "index";
-/** The map, the checkpoint and the segments: everything in the index but chunk locations. */
+/** The key range of all index data except chunk locations: map, checkpoint and segment rows. */
 const mapKeys: KeyRange = { first: indexEnd, end: Buffer.from([0xff]) };
 const pagePairs = 1024;
 
@@ -49,7 +49,7 @@ async function orNull<T>(act: () => Promise<T>): Promise<T | null> {
   }
 }
 
-/** The key ranges that may be lost. After a gap of unknown length, each table's totals decide. */
+/** The key ranges that may be lost. If a gap's end is unknown, sector counts reveal the losses. */
 function lostIn({ kv, gaps }: SalvagedKv): KeyRange[] {
   const known = gaps.flatMap(({ first, end }) => (end === null ? [] : [{ first, end }]));
   const truncations = gaps.filter(({ end }) => end === null).map(({ first }) => first);
@@ -64,11 +64,11 @@ function lostIn({ kv, gaps }: SalvagedKv): KeyRange[] {
 }
 
 /**
- * Finds base tables with fewer mapped sectors than their replica's checkpoint records. RocksDB
- * silently opens without its newest files if it has lost their list.
+ * Finds map tables that hold fewer mapped sectors than the checkpoint says they should. This
+ * happens because RocksDB silently opens without its newest files if it has lost their list.
  */
 function incompleteTables(kv: Kv): KeyRange[] {
-  /** Mapped sectors by table and branch, minus the number that the replica records. */
+  /** For each table and branch: the mapped sectors found, minus the checkpoint's count. */
   const differences = new Map<string, number>();
   const count = (table: Buffer, branch: number, sectors: number) => {
     const name = `${table.toString("latin1", 0, tablePrefixBytes)}${branch}`;
@@ -82,7 +82,7 @@ function incompleteTables(kv: Kv): KeyRange[] {
     const table = tablePrefix("base", state.shard, state.facts.incarnation);
     for (const [branch, sectors] of state.mapped) count(table, branch, -sectors);
   }
-  // A surplus is harmless: it occurs in a table that is being swept.
+  // More sectors than expected are harmless: that happens in a table that is being deleted.
   const short = [...differences].filter(([, difference]) => difference < 0);
   const tables = new Set(short.map(([name]) => name.slice(0, tablePrefixBytes)));
   return [...tables].map((name) => {

@@ -40,11 +40,11 @@ interface LogBytes {
   readonly lengthBytes: number;
 }
 
-/** The state of the log according to an intact index. */
+/** What an intact index records about the log. */
 export interface KnownLog {
   /** The index covers every record before this boundary. */
   readonly boundary: LogBoundary;
-  /** Each segment's epoch; 1 if it is not listed. */
+  /** Each segment's epoch, which rises when the segment is reused. Segments not listed have 1. */
   readonly epochs: ReadonlyMap<number, number>;
   /** Segments that hold only records from before the checkpoint. */
   readonly closed: ReadonlySet<number>;
@@ -144,7 +144,7 @@ export class StoppedLog {
     for (const [at, { segment, head }] of heads.entries()) {
       const { position, offsetBytes, previousChecksum, epoch } = head;
       const start = { position, segment: segment.number, offsetBytes, previousChecksum };
-      // After a torn tail, the next start reused the same position in another segment.
+      // Stop where the next segment begins: after a torn tail, it reused the same log positions.
       const until = heads[at + 1]?.head.position ?? Number.POSITIVE_INFINITY;
       const replayed = await this.#replay(start, [this.#source(segment, epoch)], {
         record: (header, ...more) => {
@@ -172,7 +172,7 @@ export class StoppedLog {
       for (let at = 0; at < segment.sizeBytes; ) {
         const bytes = await reader.read(at, searchBytes);
         const isLast = at + bytes.length >= segment.sizeBytes;
-        // A record that begins after this offset may be truncated in this window.
+        // A record that begins after this offset may extend past the bytes that were read.
         let next = bytes.length - recordBytesMax;
         for (const { header, bodyAt, bodyWhole } of salvageRecords(bytes, () => true, this.salt)) {
           const { bodyBytes: lengthBytes, chunk } = header;
@@ -229,7 +229,7 @@ export class StoppedLog {
     return this.#window.bytes.subarray(at, at + endBytes - offsetBytes);
   }
 
-  /** The first intact batch header of the segment's newest epoch; null if it was never used. */
+  /** The first intact batch header since the segment was last reused; null if it was never used. */
   async #headOf(segment: StoppedSegment): Promise<BatchHeader | null> {
     const reader = this.#readerOf(segment);
     let first: BatchHeader | null = null;

@@ -27,7 +27,7 @@ import {
 import { type BrickNumber, MiB } from "../sizes.ts";
 import type { OpenedIndex } from "./opened-index.ts";
 
-/** Replicas that the rescue creates get incarnation numbers from here on. */
+/** Tables created by the rescue are numbered from here, so as not to clash with the brick's own. */
 const ownIncarnations = 2 ** 31;
 const changesBytesMax = 64 * MiB;
 
@@ -74,7 +74,7 @@ export class StoppedMap {
     return this.#byShard.get(shard) ?? [];
   }
 
-  /** Whether records of these grains may be missing in the replica's base. */
+  /** Whether index damage may have lost this replica's map records of these grains. */
   hasLost({ shard, facts }: Replica, branch: number, firstGrain: number, count: number): boolean {
     if (this.#lost.length === 0) return false;
     const table = { kind: "base", shard, incarnation: facts.incarnation } as const;
@@ -94,7 +94,7 @@ export class StoppedMap {
       this.table.collected();
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      // A store that has met damage takes no more writes. Everything then stays in memory.
+      // A damaged key-value store refuses writes, so keep all further changes in memory.
       this.#canSpill = false;
     }
   }
@@ -132,8 +132,8 @@ export class StoppedMap {
   }
 
   /**
-   * Recreates replicas whose tables survived but whose state was lost. A base table is complete up
-   * to its newest op; the log replays any later ones.
+   * Recreates replicas whose map tables survived but whose metadata was lost. A table is taken as
+   * complete up to the newest op in it; later ops are replayed from the log.
    */
   #restoreStates(): void {
     const known = new Set(this.#byShard.keys());
@@ -165,7 +165,7 @@ export class StoppedMap {
     return newest;
   }
 
-  /** Starts a new replica at the record that `last` could not apply. Null if it is malformed. */
+  /** After a hole in the log, starts a new replica at `record`. Null if the record is malformed. */
   #beginAfterHole(last: Replica, record: Buffer): Replica | null {
     const replica = newReplica(last.shard, this.#brick, this.table, stoppedEffects);
     const facts = { ...emptyMetadata(this.#incarnationNext), damaged: true };
@@ -196,7 +196,7 @@ function isFromElsewhere({ facts }: Replica, record: Buffer): boolean {
   return next.incarnation > facts.incarnation && next.baseOp > 0;
 }
 
-/** The metadata of an overlay that begins after this op. */
+/** The metadata of a replica that holds only the changes after `commitOp`. */
 function endAt(commitOp: number) {
   return { commitOp, lastOp: commitOp, overlayFrom: commitOp + 1 };
 }
@@ -220,7 +220,7 @@ function refuse(): never {
   throw new Error("a replica of a stopped brick takes part in no view");
 }
 
-/** These replicas are only replayed, merged and read. */
+/** A rescue only replays, merges and reads replicas, so it needs no running brick's services. */
 const stoppedEffects: ReplicaEffects = {
   nowMs: refuse,
   leaseValid: refuse,

@@ -28,7 +28,7 @@ const batchEntriesMax = 4096;
 
 /** What is wrong with a stopped brick's folder. */
 export type StoreFault =
-  /** Neither copy can be read. */
+  /** Neither copy of the superblock can be read. */
   | { readonly code: "superblocks_damaged" }
   /** The index is missing, or cannot be opened. */
   | { readonly code: "index_lost" }
@@ -46,9 +46,8 @@ interface StoreParts {
   readonly maps: readonly StoppedMap[];
   readonly faults: readonly StoreFault[];
   readonly log: StoppedLog;
-  /** The index entries of chunks that were found in the log. */
   readonly kv: Kv;
-  /** Places of chunks that were found in the log. */
+  /** The locations of chunks that were found by reading the log. */
   readonly found: Kv;
   readonly lastSegment: number;
 }
@@ -59,7 +58,7 @@ interface StoreParts {
  */
 export class StoppedStore {
   readonly superblock: Superblock;
-  /** The map from the index and the log; if the index is damaged, also one from the log alone. */
+  /** The map rebuilt from index and log and, if the index is damaged, one from the log alone. */
   readonly maps: readonly StoppedMap[];
   readonly faults: readonly StoreFault[];
   /** The segment in which the log ends; 0 if the log is empty. */
@@ -95,7 +94,7 @@ export class StoppedStore {
     changes.write();
     const missing = log.missingSegments(checkpoint?.boundary.segment ?? 0);
     const faults = logFaults(read, missing);
-    // Closed segments hold no map records that an intact index lacks.
+    // A missing segment matters unless the checkpoint lists it as closed, and so has its records.
     const mayLack = missing.some((number) => !checkpoint?.closed.has(number));
     const isLossy = superblock.tornTail || superblock.damaged || superblock.boot === 0 || mayLack;
     // The map records of recycled segments survive only in the index.
@@ -121,7 +120,7 @@ export class StoppedStore {
     this.#found = parts.found;
   }
 
-  /** Whether the chunk should be here. Its bytes may be damaged. */
+  /** Whether the chunk appears to be on this brick. Its bytes are not verified. */
   mayHave(key: Buffer): boolean {
     const location = this.#locationOf(key);
     if (typeof location === "string") return location === "unreadable";

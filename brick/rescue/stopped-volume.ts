@@ -21,13 +21,13 @@ export type Loss =
   /** The map references a chunk of which no brick folder has an intact copy. */
   | "chunk";
 
-/** Neighbouring sectors of a grain. */
+/** A contiguous range of sectors in a grain. */
 interface Sectors {
   readonly firstSector: number;
   readonly sectorCount: number;
 }
 
-/** Sectors with their bytes, or the reason why there are none. */
+/** A range of sectors with its data, or with the reason why the data is lost. */
 export interface SectorRun extends Sectors {
   readonly content: Buffer | Loss;
 }
@@ -35,7 +35,7 @@ export interface SectorRun extends Sectors {
 export interface StoppedVolumeDeps {
   readonly shards: VolumeShards;
   readonly stores: readonly StoppedStore[];
-  /** Returns null if no brick folder has any of the shard. */
+  /** Returns null if none of the bricks' data folders has a replica of the shard. */
   shard(number: number): MergedShard | null;
 }
 
@@ -43,11 +43,11 @@ export interface StoppedVolumeDeps {
 export class StoppedVolume {
   readonly record: VolumeRecord;
   readonly sizeBytes: number;
-  /** The branches and generations in which data is looked up, in order. */
+  /** The layers that a read goes through: the volume or snapshot, then its clone origins. */
   readonly #points: readonly Point[];
   readonly #deps: StoppedVolumeDeps;
   readonly #cipher: VolumeCipher | null;
-  /** Parts of atomic writes that have not reached their own shard. */
+  /** By grain, the parts of atomic writes that were not yet forwarded to the grain's own shard. */
   readonly #handoffs = new Map<number, readonly Extent[]>();
 
   /** Reads `snapshot` if given, else the volume's latest state. */
@@ -64,7 +64,7 @@ export class StoppedVolume {
     const { origins, branch } = record;
     const { branch: own, generation } = snapshot ?? { branch, generation: liveGeneration };
     this.#points = [{ branch: own, generation }, ...(snapshot ?? { origins }).origins];
-    // Snapshots are never taken while a handoff between shards is pending.
+    // A snapshot is never taken while a write is only partly forwarded between shards.
     if (snapshot !== null) return;
     for (const shard of this.shards) {
       for (const { grain, extents } of deps.shard(shard)?.handoffs(branch) ?? []) {
@@ -82,7 +82,7 @@ export class StoppedVolume {
     return Math.ceil(this.sizeBytes / grainBytes);
   }
 
-  /** The grains of one run, from `firstGrain` on, that have data or may have some; in order. */
+  /** The grains in the range that have or may have data, in order. See `grainsToRunEnd`. */
   lookup(firstGrain: number, count: number): readonly StoppedGrain[] {
     const grains = this.#mapped(firstGrain, count);
     const unrestored = unrestoredGrains(this.record.restore);
@@ -164,7 +164,7 @@ export class StoppedVolume {
   }
 }
 
-/** The longest range that `lookup` takes from this grain on. */
+/** How many grains one `lookup` may cover from `firstGrain` on: it must stay within one shard. */
 export function grainsToRunEnd(firstGrain: number, endGrain: number): number {
   const runEnd = firstGrain + grainsPerShardRun - (firstGrain % grainsPerShardRun);
   return Math.min(runEnd, endGrain) - firstGrain;
@@ -176,7 +176,7 @@ function unknownGrains(firstGrain: number, count: number): StoppedGrain[] {
   });
 }
 
-/** The extents and, unless `isWhole`, the unknown ranges between them. */
+/** The grain's extents and, unless `isWhole`, the gaps between them, whose content is unknown. */
 function partsOf(extents: readonly Extent[], isWhole: boolean): (Extent | Sectors)[] {
   if (isWhole) return [...extents];
   const parts: (Extent | Sectors)[] = [];

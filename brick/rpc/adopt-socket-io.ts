@@ -20,7 +20,7 @@ export function takeHandle(socket: net.Socket): object {
   const handle = held._handle;
   assert(handle !== null, "the socket is open");
   held._handle = null;
-  // A server waits for each accepted socket to close.
+  // Destroy the emptied socket, or its server would wait for it forever when closing.
   socket.destroy();
   return handle;
 }

@@ -7,7 +7,7 @@ import { type CallReply, Calls, type Reply } from "./calls.ts";
 
 const type = 40;
 
-/** One boot of a brick, whose messages the test delivers by hand. */
+/** One run of a brick's process. The test delivers its messages by hand. */
 class Start {
   readonly calls: Calls;
   readonly sent: { to: BrickNumber; message: Message }[] = [];
@@ -72,7 +72,7 @@ test("a request is not answered once its sender is known to have restarted", () 
   const before = new Start(4, 1);
   before.ask("old");
   start.take(before);
-  // With an unlucky clock the new boot uses the same request numbers.
+  // With unlucky timing, the restarted brick reuses the same request numbers.
   const after = new Start(4, 2);
   const asked = after.ask("new");
   start.take(after);
@@ -83,7 +83,7 @@ test("a request is not answered once its sender is known to have restarted", () 
   assert.ok(asked.reply?.ok && asked.reply.body.toString() === "done: new");
 });
 
-test("a reply meant for an earlier boot is not matched to a request of the new boot", () => {
+test("a reply to a request from before a restart is not matched to a new request", () => {
   const { start, answers } = server();
   const before = new Start(4, 1);
   for (let count = 0; count < 100; count += 1) {

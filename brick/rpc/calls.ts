@@ -10,13 +10,13 @@ export type CallFault =
   | { code: "timeout" }
   /** Too many calls are in flight. */
   | { code: "busy" }
-  /** Some brick of the cluster does not know this message yet. */
+  /** The cluster's feature level is too low: some brick's version lacks this message type. */
   | { code: "level" };
 
 /** The body of a received message. It has several parts only if this brick sent it to itself. */
 export class Received {
   readonly ok = true;
-  /** See `Message.release`. */
+  /** Frees the body's buffer; see `Message.release`. */
   readonly release: (() => void) | null;
   readonly #body: readonly Buffer[];
   readonly #localBody: LocalMessage | null;
@@ -108,9 +108,9 @@ export class Calls {
     this.#host = host;
     this.#self = self;
     this.#levels = levels;
-    // Replies to an earlier boot may still arrive, so each boot starts at a different number. Two
-    // boots can collide only within the same 17 minutes, at over 4096 calls a millisecond, or when
-    // the wall clock goes back.
+    // Late replies from before a restart must not match new requests, so request numbers start from
+    // the clock. They can collide only within the same 17 minutes, at over 4096 calls a
+    // millisecond, or when the wall clock goes back.
     this.#requestNext = (Math.floor(host.clock.wallMs()) % 2 ** 20) * 2 ** 12;
     host.network.onMessage((from, message) => this.#receive(from, message));
   }

@@ -27,9 +27,9 @@ const requireHere = createRequire(import.meta.url);
 
 /** Time for the whole handshake, from the TCP connection to the last step of TLS. */
 export const handshakeDeadlineMs = 2000;
-/** Parts up to this size are copied next to their header: cheaper than another entry in writev. */
+/** Buffers up to this size are copied next to the header: cheaper than another writev entry. */
 const copiedPartBytesMax = 2 * KiB;
-/** Size of the buffers for headers and copied parts. No part of one is written twice. */
+/** The size of the send buffers for headers and small bodies. Their bytes are never reused. */
 const sendSlabBytes = 64 * KiB;
 
 export interface ConnectionEvents {
@@ -57,11 +57,11 @@ export class Connection {
   readonly dialed: boolean;
   authenticated = false;
   encrypted = false;
-  /** True if the connection carries only one question and its answer (`Inquiries` in host.ts). */
+  /** True if this is a one-off connection for a single request (`Inquiries` in host.ts). */
   isInquiry = false;
   lastReceivedMs = performance.now();
   lastSentMs = performance.now();
-  /** Noted at the start, because a socket that has closed no longer knows it. */
+  /** Saved on connect, because a closed socket no longer reports its remote address. */
   readonly remoteAddress: string;
   readonly #identity: HandshakeIdentity;
   readonly #events: ConnectionEvents;
@@ -173,7 +173,7 @@ export class Connection {
       }
     });
     socket.on("close", () => {
-      // The first socket closes when TLS takes its connection over.
+      // Ignore the close of the plain socket that TLS has replaced.
       if (socket === this.#socket) this.#noteClosed();
     });
   }
@@ -214,7 +214,7 @@ export class Connection {
     }
   }
 
-  /** Takes one record of the handshake; returns false if the connection ends. */
+  /** Processes one handshake message. Returns false if the connection must close. */
   #takeHandshakeRecord(handshake: Handshake, record: Buffer): boolean {
     let next = handshake.receive(record);
     // Bytes that arrive between the handshake and TLS were injected by a third party.

@@ -13,18 +13,18 @@ import { openNetwork, type RealNetwork, strangersMax } from "./network-io.ts";
 /** Bytes of a connection in one direction, as a man in the middle sees them. */
 interface Passing {
   readonly from: "dialer" | "accepter";
-  /** Where the bytes begin in that direction. */
+  /** The offset of these bytes in that direction's stream. */
   readonly at: number;
   readonly bytes: Buffer;
 }
 
 /** A man in the middle between brick 1, which dials, and brick 2. */
 class Middle {
-  /** What the dialer of the last connection sent first. */
+  /** The first bytes that the connecting brick sent on the most recent connection. */
   recorded = Buffer.alloc(0);
   /** Returns the bytes to forward instead; null stalls that direction. */
   pass: (passing: Passing) => Buffer | null = ({ bytes }) => bytes;
-  /** The side of the last connection where the dialer's bytes arrive. */
+  /** The proxy's socket to the connecting brick, on the most recent connection. */
   dialer: net.Socket | null = null;
   readonly #server: net.Server;
   readonly #sockets = new Set<net.Socket>();
@@ -233,7 +233,7 @@ test("an impostor with a TLS certificate but without the secret is refused", asy
 
 test("stalled handshakes time out, and real bricks can then connect", async (t) => {
   const { dialer, accepter, middle, arrived, send } = await open(t);
-  // The hello passes, the first bytes of TLS do not.
+  // Forward the dialer's hello, but stall its TLS handshake.
   middle.pass = ({ from, at, bytes }) => (from === "dialer" && at > 0 ? null : bytes);
   await until(() => middle.recorded.length > handshakeRecordBytes);
   const hello = middle.recorded.subarray(0, handshakeRecordBytes);

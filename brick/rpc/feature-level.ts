@@ -17,13 +17,13 @@ export interface FeatureLevels extends LevelRange {
   readonly commands: ReadonlyMap<string, number>;
 }
 
-/** The levels at which a brick can work, both ends included. */
+/** The inclusive range of cluster feature levels that a brick's software supports. */
 export interface LevelRange {
   readonly oldest: number;
   readonly newest: number;
 }
 
-/** The levels of this build. */
+/** The feature levels that this build supports. */
 export const ownLevels: FeatureLevels = {
   oldest: 1,
   newest: 1,

@@ -91,7 +91,7 @@ test("frames are reassembled however the byte stream is split", () => {
   );
 });
 
-test("frames with the maximum body size, larger than a receive slab, are read intact", () => {
+test("frames with the maximum body size, larger than a receive buffer, are read intact", () => {
   const body = Buffer.alloc(frameBodyBytesMax, 5);
   assert.ok(body.length > receiveSlabBytes);
   const message = { type: 1, request: 1, reply: false, boot: 1, body: [body] };
@@ -138,7 +138,7 @@ test("any flipped bit in a frame is reported as a fault", () => {
   }
 });
 
-test("the frame checksum detects flipped bits in the sealed parts, and only there", () => {
+test("the frame checksum detects flipped bits only in the part of the body that it covers", () => {
   const body = [Buffer.from("what is in it"), Buffer.from("chunks"), Buffer.from("more")];
   const message = { type: 7, request: 8, reply: true, boot: 9, body, sealedParts: 1 };
   const sealedBits = 8 * (frameHeaderBytes + body[0]!.length);

@@ -27,7 +27,7 @@ import { KiB, MiB } from "../sizes.ts";
  * Only chunks are outside the sealed bytes: the receiver checks each of them by its key.
  */
 export const frameHeaderBytes = 48;
-/** A mebibyte of data plus its metadata. */
+/** The largest message body: 1 MiB of data plus its metadata. */
 export const messageBodyBytesMax = 1 * MiB + 64 * KiB;
 /** The header that a relayed message adds (relay-messages.ts). */
 export const relayHeaderBytes = 24;
@@ -57,7 +57,7 @@ export interface FrameHeader {
   boot: number;
   bodyBytes: number;
   sealedBytes: number;
-  /** Checksum of the sealed bytes. */
+  /** The CRC-32 of the body up to its chunks. Chunks are verified by their keys instead. */
   sealedCrc: number;
 }
 
@@ -135,7 +135,7 @@ export function decodeFrameHeader(
 
 /** Size of the receive buffers. Bodies are slices of them and may be kept. */
 export const receiveSlabBytes = 512 * KiB;
-/** With less space left than this, reading continues in a new slab, not in tiny pieces. */
+/** With less space than this left in a receive buffer, a new one is used, to avoid tiny reads. */
 const receiveBytesMin = 16 * KiB;
 /** How much is read after a long body: enough for the next header. */
 const peekBytes = 4 * KiB;
@@ -143,7 +143,7 @@ const peekBytes = 4 * KiB;
 export interface Frame {
   header: FrameHeader;
   body: Buffer;
-  /** True if the body has its own pooled buffer, which the receiver may give back. */
+  /** True if the body has its own buffer, which the receiver may return to the pool. */
   lent: boolean;
 }
 

@@ -96,7 +96,7 @@ test("different secrets or altered handshake records yield different TLS keys", 
   }
 });
 
-test("dialing any brick reveals its number, but a brick cannot connect to itself", () => {
+test("a brick may dial a peer of unknown number and learn it, but cannot connect to itself", () => {
   assert.deepEqual(shake({ peer: anyBrick }), { accepter: "peer 1", dialer: "peer 2" });
   const refused = { accepter: "refused brick", dialer: "refused brick" };
   assert.deepEqual(shake({ dialer: { self: 2 }, peer: anyBrick }), refused);
@@ -164,14 +164,14 @@ test("a changed bit in any record fails the handshake", () => {
         if (index === at) record[byte]! ^= 0x10;
         return record;
       });
-      // Only the last record can fail after the accepter has accepted.
+      // The dialer always fails. The accepter may succeed only if the last record was corrupted.
       assert.notEqual(ends.dialer, "peer 2", `record ${at}, byte ${byte}`);
       if (at < 3) assert.notEqual(ends.accepter, "peer 1", `record ${at}, byte ${byte}`);
     }
   }
 });
 
-test("a proof replayed under another nonce, or reflected, is refused", () => {
+test("a handshake proof that is replayed, or reflected to its sender, is refused", () => {
   const dialer = new Handshake(identity(1), nonce(1), 2);
   const first = new Handshake(identity(2), nonce(2), null);
   const hello = Buffer.from(dialer.hello());

@@ -89,9 +89,9 @@ export interface HandshakeIdentity {
   secret: Buffer;
   /** Whether this brick requires encryption. A connection is also encrypted if the peer does. */
   encrypt: boolean;
-  /** True for a one-question connection, which must not replace the brick's regular one. */
+  /** True for a one-off, single-request connection, which must not replace the regular one. */
   isInquiry?: boolean;
-  /** For tests: other versions than this build's. */
+  /** Lets tests override the frame versions that this build supports. */
   frames?: FrameVersions;
 }
 
@@ -127,7 +127,7 @@ export class Handshake {
 
   /**
    * `nonce` must be new and from a secure generator. `peer` is the brick that we dial (`anyBrick`
-   * if its number is unknown), or null if we were called.
+   * if its number is unknown), or null if we accepted the connection.
    */
   constructor(identity: HandshakeIdentity, nonce: Buffer, peer: BrickNumber | null) {
     assert(identity.secret.length >= secretBytesMin, "the cluster secret is too short");
@@ -144,12 +144,12 @@ export class Handshake {
       .subarray(0, clusterBytes);
   }
 
-  /** The other side's number: 0 until it has named it, and proven only after the handshake. */
+  /** The peer's brick number: 0 until it is received, and unverified until the handshake ends. */
   get peer(): BrickNumber {
     return this.#peer;
   }
 
-  /** Whether this is a one-question connection. Trustworthy only after the handshake. */
+  /** Whether this is a one-off, single-request connection. Unverified until the handshake ends. */
   get isInquiry(): boolean {
     return this.#hello?.[12] === 1;
   }
@@ -204,7 +204,7 @@ export class Handshake {
     return { type: "done", peer: this.#peer, frameVersion: this.#frameVersion } as const;
   }
 
-  /** `record` is the hello or challenge of the other side. */
+  /** Whether either side wants encryption. `record` is the peer's hello or challenge. */
   #encrypts(record: Buffer): boolean {
     return this.#identity.encrypt || record[11] === 1;
   }

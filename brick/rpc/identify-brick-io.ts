@@ -45,7 +45,7 @@ export function identifyBrick(identity: HandshakeIdentity, address: string): Pro
     if (received.length < handshakeRecordBytes) return;
     const next = handshake.receive(received.subarray(0, handshakeRecordBytes));
     if (next.type !== "refused") end({ type: "brick", number: handshake.peer });
-    // The hello named no brick, so this refusal can only come from a brick with our own number.
+    // We dialed "any brick", so a refusal over the brick number means the listener has our own.
     else if (next.reason === "brick") end({ type: "self" });
     else nothing(`it refuses: ${refusalTexts[next.reason]}`);
   });

@@ -14,7 +14,7 @@ function open(self: number) {
   return openNetwork({ ...identity, self, boot: 1, listen: "127.0.0.1:0", log: () => {} });
 }
 
-test("identifyBrick tells a peer, this brick itself and a foreign brick apart", async () => {
+test("identifyBrick distinguishes a peer, this brick itself and another cluster's brick", async () => {
   const network = await open(7);
   const { address } = network;
   const asker = { ...identity, self: 1 };

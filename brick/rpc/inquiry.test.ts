@@ -11,7 +11,7 @@ async function open(context: TestContext, self: number, secret = Buffer.alloc(32
 
 const message = { type: 1, request: 0, reply: false, boot: 0, body: [Buffer.from("x")] };
 
-test("an inquiry from a cloned brick does not displace the original brick's connection", async (context) => {
+test("a one-off request from a copy of a brick does not displace the original's connection", async (context) => {
   const [original, clone, peer] = [
     await open(context, 1),
     await open(context, 1),
@@ -31,7 +31,7 @@ test("an inquiry from a cloned brick does not displace the original brick's conn
   assert.equal(original.stats.dials, 1);
 });
 
-test("an inquiry without the cluster's secret gets no answer", async (context) => {
+test("a one-off request without the cluster's secret gets no answer", async (context) => {
   const [stranger, peer] = [await open(context, 1, Buffer.alloc(32, 2)), await open(context, 2)];
   peer.onQuestion(() => Buffer.from("told"));
   assert.equal(await stranger.ask(2, peer.address, Buffer.from("asked"), 10_000), null);

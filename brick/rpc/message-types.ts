@@ -8,7 +8,7 @@ export const messageType = {
   keepalive: 2,
   /** control: a request forwarded to the Raft leader. */
   propose: 3,
-  /** control/recovery: promise a view, and report what the replica holds. */
+  /** control/recovery: asks a replica to ignore older views and to report what it holds. */
   shardReport: 4,
   /** control/recovery: merge the reported logs on one brick. */
   shardMerge: 5,
@@ -29,7 +29,7 @@ export const messageType = {
    */
   forceQuorum: 13,
   expelled: 14,
-  /** control/membership: the sender's store progress, and the last it saw of the receiver's. */
+  /** control/membership: exchanges progress counters, to detect a rolled-back disk. */
   lineage: 15,
 
   /** map: gateway to primary. */
@@ -40,13 +40,13 @@ export const messageType = {
   /** map: between the replicas of a shard. */
   mapReplica: 20,
   mapRehint: 21,
-  /** map: the brick that merges the logs of a recovery fetches entries. */
+  /** map: in a shard recovery, the merging brick fetches log entries from the others. */
   mapFetch: 22,
   /** map: gateway to primary, changes of several grains at once. */
   mapGroup: 23,
-  /** map: primary to gateway, a grain has moved to another chunk. */
+  /** map: primary to gateway, invalidates a cached grain whose data has moved to another chunk. */
   mapForget: 24,
-  /** map: snapshot reader to primary: grains as of a snapshot, and the changes that led to it. */
+  /** map: reads a snapshot's extents from a primary; lists the grains changed between snapshots. */
   mapPast: 25,
   mapChanges: 26,
 
@@ -56,17 +56,15 @@ export const messageType = {
   chunkHas: 34,
   /** chunk: fetch a chunk from another brick and keep it. */
   chunkCopy: 35,
-  /** gc: keep these chunks for an epoch, and say which of them are present. */
+  /** gc: marks chunks as live for this GC epoch; the reply says which of them are present. */
   chunkMark: 36,
   /** chunk: fetch parts of chunks. */
   chunkSlices: 37,
-  /**
-   * chunk: the map lists the receiver as a holder of chunks that it lacks; it should fetch them.
-   */
+  /** chunk: asks a brick to fetch chunks that it should hold, according to the map, but lacks. */
   chunkHeal: 38,
   /** chunk: store several at once. */
   chunkPuts: 39,
-  /** chunk: ask whether several grains reference these chunks. */
+  /** chunk: asks, for each chunk, whether more than one grain references it. */
   chunkShared: 47,
 
   /** crypt: store a new data key; fetch a missing one; ask whether a retired one is gone. */
@@ -74,7 +72,7 @@ export const messageType = {
   keyGet: 41,
   keyGone: 42,
 
-  /** volume: a portal to the gateway that holds the attachment. */
+  /** volume: host commands that a portal forwards to the gateway that serves the volume. */
   volumeRead: 48,
   volumeWrite: 49,
   volumeUnmap: 50,
@@ -83,10 +81,10 @@ export const messageType = {
   volumeCompareAndWrite: 53,
   volumeOrWrite: 54,
   volumeCopy: 55,
-  /** volume: asks the holder of the attachment to pass it to another brick. */
+  /** volume: asks the brick that serves a volume to hand it over to another brick. */
   volumeMove: 56,
   /**
-   * volume: asks whether a brick has applied a logical unit's record and drained what it aborted.
+   * volume: asks whether a brick has applied a LUN's new state and drained the aborted commands.
    */
   unitSettle: 57,
   /** volume: more commands from a portal to the gateway. */
@@ -95,7 +93,7 @@ export const messageType = {
   volumeReadPart: 59,
   /** volume: lists the initiators that use a volume at a portal. */
   volumeUsers: 60,
-  /** volume: a step of a snapshot, for the gateway. */
+  /** volume: tells a volume's gateway to carry out one step of taking a snapshot. */
   volumeCut: 61,
   /** volume: a gateway asks a portal whether the host still waits for a forwarded change. */
   volumeConfirm: 62,

@@ -21,9 +21,9 @@ import { inquiryMessage } from "./message-types.ts";
  * and secret. A brick that was down may not know the address of the current leader.
  */
 
-/** Accepted connections still in their handshake. Further ones are closed at once. */
+/** The most accepted connections still in their handshake. Further ones are closed at once. */
 export const strangersMax = 64;
-/** A limit per peer. A peer has several connections only until dead ones are detected. */
+/** The most connections per peer. There are several only until dead ones are detected. */
 const connectionsPerPeerMax = 4;
 const redialDelayMsMin = 20;
 const redialDelayMsMax = 2000;
@@ -35,14 +35,14 @@ const silenceMsMax = 6000;
 const refusalLogEveryMs = 1000;
 /** Messages wait at most this many turns of the event loop for further messages. */
 const lingerTurnsMax = 3;
-/** Messages wait only if recent flushes sent at least this many on average. */
+/** Sends are delayed for batching only if recent flushes averaged at least this many messages. */
 const lingerMessagesMin = 1.5;
 /**
  * This many queued messages for one peer are sent at once, even within a turn. Otherwise two bricks
  * would alternate, each idle while the other works through a long batch.
  */
 const flushAtMessages = 8;
-/** The average covers about this many flushes. */
+/** The moving average of messages per flush covers about this many flushes. */
 const flushesAveraged = 16;
 
 export interface NetworkOptions extends HandshakeIdentity {
@@ -174,7 +174,7 @@ class TcpNetwork implements RealNetwork {
     }
     message.boot = this.#options.boot;
     if (to === this.#options.self) {
-      // Delivered after the current callback, so that messages it causes leave in this turn.
+      // Deliver right after this callback, so that any messages it triggers go out in this turn.
       if (this.#toSelf.length === 0) queueMicrotask(() => this.#deliverToSelf());
       this.#toSelf.push(message);
       return;
@@ -407,7 +407,7 @@ class TcpNetwork implements RealNetwork {
   }
 
   #noteAuthenticated(connection: Connection): void {
-    // An inquiry counts against `strangersMax` until it is closed.
+    // A one-off request connection counts against `strangersMax` until it is closed.
     if (connection.isInquiry) return;
     this.#strangers.delete(connection);
     const peer = this.#findOrAddPeer(connection.peer);
@@ -421,7 +421,7 @@ class TcpNetwork implements RealNetwork {
     this.#chooseConnection(peer);
     for (const duplicate of [...peer.connections]) {
       if (duplicate === peer.current) continue;
-      // The dialer closes a duplicate, so both sides agree. Of two accepted ones, the newer wins.
+      // Only its dialer closes a duplicate connection. Of two accepted ones, the newer is kept.
       if (duplicate.dialed) duplicate.end();
       else if (duplicate.dialed === connection.dialed && duplicate !== connection) {
         duplicate.close({ code: "closed", detail: "the peer called again" });
@@ -434,7 +434,7 @@ class TcpNetwork implements RealNetwork {
     if (encrypted) this.stats.encryptedConnections += by;
   }
 
-  /** Sends on the lower number's connection if there is one, else on the newest. */
+  /** Prefers the connection dialed by the lower-numbered brick, and otherwise the newest. */
   #chooseConnection(peer: Peer): void {
     const lowerDials = this.#options.self < peer.number;
     let best: Connection | null = null;
@@ -468,7 +468,7 @@ class TcpNetwork implements RealNetwork {
       this.#countConnection(connection, -1);
     }
     this.#chooseConnection(peer);
-    // Two bricks that dial each other briefly have two connections.
+    // Another connection remains, as when two bricks dial each other at once. Nothing is lost.
     if (peer.current !== null) return;
     if (at >= 0 && this.#open) {
       this.#options.log(`network: lost brick ${peer.number}: ${describe(why)}`);

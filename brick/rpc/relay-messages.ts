@@ -7,13 +7,13 @@ import { messageType } from "./message-types.ts";
 const version = 1;
 
 /**
- * A heartbeat, version 1, big-endian; there is no reply:
+ * The heartbeat that bricks exchange to detect broken links. It gets no reply. Big-endian:
  *
- *     version[1] = 1, the sender hears the receiver[1] (0 or 1), then 2 bytes for each brick with
- *     which the sender's link is broken
+ *      version[1] = 1, hearsUs[1] (0 or 1), then a brick number[2] for each brick with which the
+ *      sender's link is broken
  */
 export interface Heartbeat {
-  /** Whether the heartbeat's sender hears its receiver ("us"). */
+  /** Whether the heartbeat's sender has recently received messages from its receiver ("us"). */
   readonly hearsUs: boolean;
   readonly unreached: readonly BrickNumber[];
 }

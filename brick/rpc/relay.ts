@@ -31,9 +31,9 @@ export const linkReportMsMax = (silentBeatsMax + 1 + reportAfterBeats) * heartbe
 
 interface Link {
   readonly peer: BrickNumber;
-  /** Counted in heartbeats, not in time: a brick that was suspended must not blame its peers. */
+  /** Heartbeats sent since the peer's last message. A timer would misfire after we were paused. */
   silentBeats: number;
-  /** What the peer's last heartbeat said. */
+  /** From the peer's last heartbeat: whether it receives our messages, and its broken links. */
   hearsUs: boolean;
   unreached: readonly BrickNumber[];
   /** Heartbeats for which the link has been broken while both ends were up. */

@@ -14,7 +14,7 @@ let context: tls.SecureContext | null = null;
 function sharedKeyContext(): tls.SecureContext {
   context ??= tls.createSecureContext({
     minVersion: "TLSv1.3",
-    // The only suite that OpenSSL uses with such a key.
+    // The only cipher suite that OpenSSL uses with a pre-shared key.
     ciphers: "TLS_AES_128_GCM_SHA256",
     // No session tickets: each connection must prove the key itself.
     secureOptions: constants.SSL_OP_NO_TICKET,
@@ -31,7 +31,7 @@ declare module "node:tls" {
     _wrapHandle(wrap: null, handle: object | undefined, isWriting: boolean): object;
     /** Begins the handshake. */
     _start(): void;
-    /** From now on errors are emitted. */
+    /** Makes the socket emit its errors from now on. */
     _releaseControl(): void;
   }
 }
@@ -50,7 +50,7 @@ const encryptedBytesMax = 2 * MiB;
 
 interface TlsStart {
   readonly key: Buffer;
-  /** One end has to be the server, as TLS calls it. */
+  /** Whether this end takes the server role in the TLS handshake. */
   readonly isServer: boolean;
   readonly onread: OnRead;
   /** Called once the other end has proven that it has the key. */

@@ -1,11 +1,11 @@
 import type { MemoryParts } from "../memory/memory-budget.ts";
 import { MiB } from "../sizes.ts";
 
-/** Growth since the last checkpoint. */
+/** How much has accumulated since the last checkpoint. */
 export interface SinceCheckpoint {
   /** Changed entries of the chunk index. */
   readonly indexEntries: number;
-  /** Memory that participants hold until the next checkpoint. */
+  /** Memory that other components, such as the address map, hold until the next checkpoint. */
   readonly participantBytes: number;
   readonly logBytes: number;
 }

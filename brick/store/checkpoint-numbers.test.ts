@@ -25,7 +25,7 @@ test("an index that lacks one of its recent checkpoints is refused", async () =>
     [2, 1, 2],
     [10, 1, 9],
     [kept + 1, 2, 3],
-    // The lost checkpoints' deletions are lost too, so the count of numbers still looks right.
+    // A lost checkpoint also fails to delete an old number, so counting the numbers misses this.
     [3000, 2500, 2600],
     [3000, 1, 2999],
   ] as const;

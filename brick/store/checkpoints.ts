@@ -11,7 +11,7 @@ import { changedRows, markRowsWritten, rowChange } from "./segment-rows.ts";
 import type { IndexSpace } from "./space/index-space.ts";
 import type { StoreParticipant } from "./store-options.ts";
 
-/** Changes encoded in one turn of the event loop, in about 0.2 ms. */
+/** How many changes are encoded per turn of the event loop. That takes about 0.2 ms. */
 const changesPerTurn = 32;
 
 interface CheckpointDeps {
@@ -79,7 +79,7 @@ export class Checkpoints {
       this.#deps.clock.soon(() => this.beginPostponed());
   }
 
-  /** Call after a step of a sweep. */
+  /** Begins a checkpoint if one is due. Call it after each step of a GC sweep. */
   checkDue(): void {
     this.#noteIfDue();
     this.beginPostponed();

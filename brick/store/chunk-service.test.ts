@@ -76,7 +76,7 @@ test("other bricks can put, look up and get chunks", async () => {
   ]);
 });
 
-test("a chunk counts as shared if two grains referenced it in recent, consecutive epochs", async () => {
+test("a chunk counts as shared if two grains reference it in consecutive recent GC epochs", async () => {
   const world = new SimWorld(7);
   const { store, ask } = await serviceOf(world);
   const chunks = [1, 2, 3, 4].map((fill) => Buffer.alloc(64 * KiB, fill));
@@ -94,12 +94,12 @@ test("a chunk counts as shared if two grains referenced it in recent, consecutiv
   assert.deepEqual(await shared(), [false, true, true, false], "written twice; copied");
   for (const epoch of [1, 2, 3]) {
     await mark(epoch, "present", 0, 1, 2, 3);
-    // A snapshot of the same grain does not count.
+    // A second GC mark from a snapshot of the same grain does not make the chunk shared.
     await mark(epoch, "other", 0);
     await mark(epoch, "present", 3);
   }
   assert.deepEqual(await shared(), [false, false, false, true]);
-  // A new primary marks again.
+  // A new primary repeats the GC marks of this epoch. That does not make the chunk shared.
   await mark(3, "present", 0);
   assert.deepEqual(await shared(), [false, false, false, true]);
 });
@@ -160,7 +160,7 @@ test("the first read of a slice reads the whole chunk, later ones only slices", 
   const wishes: SliceRequest[] = [
     { key, first: 2, count: 1, withOutboard: true },
     { key, first: 6, count: 2, withOutboard: false },
-    // Beyond the end of the chunk; a chunk without slices; an absent chunk.
+    // Three bad requests: past the chunk's end, a chunk too small to slice, and an absent chunk.
     { key, first: 7, count: 2, withOutboard: true },
     { key: chunkKey(small), first: 0, count: 1, withOutboard: true },
     { key: chunkKey(Buffer.alloc(4096, 4)), first: 0, count: 1, withOutboard: true },

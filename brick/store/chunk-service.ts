@@ -71,7 +71,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
       });
       return;
     }
-    // The caller verifies each chunk, and requests any that fails again on its own.
+    // Chunks are sent unverified. The caller verifies them, and requests a bad one again singly.
     store.chunks.readMany(keys).then(({ reads, giveBack }) => {
       reply(encodeChunkGetReply(getResults(reads)), giveBack, 1);
     });
@@ -113,7 +113,7 @@ function putChecked(
     return;
   }
   store.stamps.advanceTo(put.gcEpoch);
-  // The gateway that serves a volume will probably read from its own brick what it wrote.
+  // A chunk written by this brick's own gateway will probably be read back from this brick.
   const { purpose } = put;
   const isRead = isOwn && purpose !== "upkeep";
   const answer = (result: PutResult) => done(statusOfPut(result));

@@ -129,11 +129,11 @@ export class ChunkStore {
       written?.(location);
       done(location === null ? this.#refusal(purpose) : { ok: true, deduplicated: false });
     });
-    // After the append, so that the log begins to write first.
+    // Hash the chunk's slices only after the append, so that the disk write starts first.
     if (isRead) written = this.#deps.earlyOutboards.begin(parts, lengthBytes);
   }
 
-  /** A brick that lacks space only until garbage is reclaimed is busy, not full. */
+  /** The fault for a refused put: `busy` if reclaiming garbage will make space, else `no_space`. */
   #refusal(purpose: PutPurpose): PutResult {
     const isFull = this.#deps.gauge.refuses(purpose);
     return { ok: false, fault: { code: isFull ? "no_space" : "busy" } };
@@ -241,7 +241,7 @@ export class ChunkStore {
   #indexChunk(name: string, chunk: RecordChunk, location: RecordLocation): void {
     const { index, stamps, counters } = this.#deps;
     const known = index.find(chunk.key, name);
-    // A chunk inside a map record may be a duplicate. Its first location is kept, as in a replay.
+    // A small chunk inside a map record may be stored already. Keep the first copy, as replay does.
     if (known !== null && !known.damaged) {
       stamps.stamp(known);
       return;

@@ -3,16 +3,14 @@
  * acknowledged since. The boot number cannot detect this: the copy may date from the current boot,
  * and restarts raise the number.
  *
- * So a store keeps a progress counter, and records which start advanced it over which range. Other
- * bricks remember the last mark (start and progress) that they saw. A store whose lineage lacks
- * that mark was rolled back (control/membership/lineage-guard.ts).
+ * So a store keeps a progress counter, and a history (its lineage) of which process start advanced
+ * it over which range. Other bricks remember the last start and progress that they saw. A store
+ * whose history lacks that pair was rolled back (control/membership/lineage-guard.ts).
  */
 export interface Lineage {
-  /** Grows with each start, and about once a second while anything is written. */
+  /** A counter that rises at each process start, and about once a second during writes. */
   readonly progress: number;
-  /**
-   * The last starts, oldest first: a random id of 16 hex digits, and the progress at that start.
-   */
+  /** The recent process starts, oldest first: a random id of 16 hex digits, and `progress` then. */
   readonly starts: readonly { readonly id: string; readonly progress: number }[];
   /** The boot number at which a rollback was last detected; 0 if never. */
   readonly setBackBoot: number;
@@ -20,7 +18,7 @@ export interface Lineage {
   readonly termFloor: number;
 }
 
-/** A point in a store's history: the id of a start, and the progress counter. */
+/** A point in a store's history: the id of a process start, and the progress counter. */
 export interface Mark {
   readonly start: string;
   readonly progress: number;
@@ -43,15 +41,15 @@ export function withStart(lineage: Lineage, id: string): Lineage {
 }
 
 /**
- * Whether this lineage reached the mark's progress under the mark's start. A rolled-back store
- * reaches it under a different start. A mark older than all recorded starts counts as an ancestor.
+ * Whether `mark` is in this store's history: the same process start reached that progress. A
+ * rolled-back store reaches it under another start. A mark older than all recorded starts passes.
  */
 export function descendsFrom({ starts }: Lineage, mark: Mark): boolean {
   const start = starts.findLast((known) => known.progress <= mark.progress);
   return start === undefined || start.id === mark.start;
 }
 
-/** The new lineage of a rolled-back store, given the highest numbers known for this brick. */
+/** The new history for a rolled-back store, beyond the highest numbers known for this brick. */
 export function afterRevert(highest: { boot: number; progress: number; term: number }): Lineage {
   return {
     progress: highest.progress + progressGap,
@@ -62,8 +60,8 @@ export function afterRevert(highest: { boot: number; progress: number; term: num
 }
 
 /**
- * The lineage of a survivor of a forced quorum. The operator has chosen this copy, however old it
- * is, so every mark that a lost brick may bring back counts as an ancestor.
+ * The new history for a brick that survives a forced quorum. The operator has chosen this copy,
+ * however old it is, so no returning brick may make it look rolled back.
  */
 export function afterForcedQuorum(lineage: Lineage): Lineage {
   const { id } = lineage.starts.at(-1)!;

@@ -52,7 +52,7 @@ export class MapRecordWriter {
     return this.#deps.segments.isWaitingForSpace;
   }
 
-  /** Refuses the stream's records if they are waiting for space. Returns whether any were. */
+  /** Fails the records of this stream (shard) that wait for log space. True if there were any. */
   refuseWaiting(stream: number): boolean {
     return this.#deps.log.refuseWaiting(stream);
   }

@@ -18,7 +18,7 @@ export class PendingChunks {
     return this.#table.get(name) !== undefined;
   }
 
-  /** The name must not be pending. */
+  /** Tracks a chunk until it is durable. It must not be tracked already. */
   add(name: string, parts: readonly Buffer[], chunk: RecordChunk): PendingChunk {
     assert(!this.has(name), "a chunk is pending only once");
     const added: PendingChunk = { name, next: null, parts, chunk, waiters: [] };
@@ -31,9 +31,7 @@ export class PendingChunks {
     this.#table.get(name)!.waiters.push(done);
   }
 
-  /**
-   * Returns a copy, since the parts are released once durable. Null if the chunk is not pending.
-   */
+  /** Copies a pending chunk's bytes, as its buffers are freed once durable. Null if not pending. */
   read(name: string): Buffer | null {
     const pending = this.#table.get(name);
     if (pending === undefined) return null;

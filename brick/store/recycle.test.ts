@@ -86,7 +86,7 @@ test("on a full disk, a recycled segment with a short file is not written past i
   let appended = 0;
   while ((await Promise.race([append(store), turns()])) === true) appended += 1;
   assert.ok(store.mapRecords.isWaitingForSpace);
-  // All prepared space of both segments is used, and nothing beyond it.
+  // The writes used the preallocated space of both segments, but the files did not grow.
   assert.ok(appended * recordBytes > before / 2, `${appended} records`);
   assert.equal(await logBytes(third), before);
   assert.equal(third.crashed, null);

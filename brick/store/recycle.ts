@@ -25,7 +25,7 @@ export async function recycleSegments(
 ): Promise<number> {
   const found = segments.table.recyclable(coveredPosition);
   if (found.length === 0) return 0;
-  // 1. Make the new epoch durable, which invalidates every pointer into the old contents.
+  // 1. Persist each segment's new epoch (reuse count), which invalidates all pointers into it.
   const rows = found.map((segment) => {
     const anew = { ...segment };
     startNewEpoch(anew);
@@ -45,7 +45,7 @@ export async function recycleSegments(
       await file.write(0, [Buffer.alloc(batchAlignBytes)]);
       await file.sync();
       // A segment closed on a full disk, or at a torn tail, has a shorter file. Only the existing
-      // part counts as prepared: a commit must never run into a full disk.
+      // part counts as preallocated, because a commit must never run into a full disk.
       const sizeBytes = Math.min(await file.sizeBytes(), segments.table.segmentBytes);
       segment.preparedBytes = sizeBytes - (sizeBytes % batchAlignBytes);
     });

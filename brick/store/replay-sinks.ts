@@ -21,7 +21,7 @@ export function replaySinks(
     record: (header: RecordHeader, body: Buffer, location: RecordLocation) => {
       if (header.chunk !== null) indexChunk(header.chunk, location, false);
       if (header.type !== recordType.map) return;
-      // A copy, because participants may keep the record and the read buffer is large.
+      // Copied, because a component may keep the record, which would pin the large read buffer.
       const record = Buffer.from(body);
       for (const participant of participants) participant.replay(record, location);
     },

@@ -4,22 +4,22 @@ import type { Segment } from "../log/segment.ts";
 import type { SegmentTable } from "../log/segment-table.ts";
 import { encodeSegmentRow, segmentKvKey } from "./index/store-keys.ts";
 
-/** A segment's encoded row, which a checkpoint is writing to the index. */
+/** A segment's encoded state (its row in the index), which a checkpoint is writing. */
 export interface WrittenRow {
   readonly segment: Segment;
   readonly value: Buffer;
 }
 
 /**
- * The rows of changed segments for a checkpoint at `boundary`. They exclude the commit in flight,
- * which comes after it.
+ * Encodes the state of each changed segment for a checkpoint that covers the log up to `boundary`.
+ * The commit in flight comes after that, and is excluded.
  */
 export function changedRows(segments: SegmentTable, boundary: LogBoundary): WrittenRow[] {
   const rows: WrittenRow[] = [];
   for (const segment of segments.byNumber.values()) {
     if (!segment.dirty || segment.state === "free" || segment.state === "ready") continue;
     const isLast = segment.number === boundary.segment;
-    // The replay finds segments that were begun after `boundary`.
+    // Skip segments that were begun after `boundary`: the log replay finds them.
     if (segment.lastPosition >= boundary.position && !isLast) continue;
     const row: Segment = isLast
       ? {

@@ -53,7 +53,7 @@ function afterPowerCut(host: TraceHost): TraceHost {
   return new TraceHost(image);
 }
 
-test("when other programs fill the file system, mandatory records still fit", async () => {
+test("when other programs fill the file system, log records that cannot be refused still fit", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   await turns();
@@ -68,7 +68,7 @@ test("when other programs fill the file system, mandatory records still fit", as
   assert.deepEqual([store.space().full, told], [true, 1]);
   for (let record = 0; record < 2; record += 1) assert.equal(await append(store), true);
   assert.equal(host.crashed, null);
-  // Slightly above the floor the disk still counts as full, so that its state does not flap.
+  // Just above `diskFloorBytes` the disk still counts as full, so that its state does not flap.
   host.freeBytes = diskFloorBytes + 4 * KiB;
   await later(host);
   await later(host);
@@ -80,7 +80,7 @@ test("when other programs fill the file system, mandatory records still fit", as
   assert.deepEqual(await put(store, 1000), { ok: true, deduplicated: false });
 });
 
-test("a mandatory record waits for space and is not acknowledged meanwhile", async () => {
+test("a log record that cannot be refused waits for space, unacknowledged", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   await turns();
@@ -117,7 +117,7 @@ test("a checkpoint without space is postponed, and its changes are kept", async 
   assert.deepEqual([host.crashed, kept, store.counters.checkpoints], [null, [], 0]);
   assert.deepEqual([store.postponesCheckpoints, store.space().full], [true, true]);
   assert.equal(store.chunks.has(chunkKey(chunkOf(1))), true);
-  // Everything is in the log.
+  // A power cut now would lose nothing, because the log still has every change.
   const meanwhile = await openStore(afterPowerCut(host));
   assert.equal(meanwhile.chunks.has(chunkKey(chunkOf(1))), true);
   // Enough space for a batch, but not for reopening the index.
@@ -190,7 +190,7 @@ test("a start on a full file system logs that once and waits for space", async (
   assert.equal(host.crashed, null);
 });
 
-test("a control record overtakes waiting records of other streams, but not of its own", async () => {
+test("a failover record overtakes other shards' records that wait for space, not its own", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   await turns();

@@ -56,7 +56,7 @@ test("a killed process loses nothing that it has acknowledged", async () => {
       record = counting.applied;
       if (prng.chance(0.5)) await store.close();
       else {
-        // Closed like a killed process, except that RocksDB must be released for the next one.
+        // Release RocksDB for the next process, but leave the log unsealed, as a kill would.
         store.checkpoint();
         await store.checkpointed();
         await store.kv.close();

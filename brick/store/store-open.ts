@@ -110,7 +110,7 @@ export function logIdentity(superblock: Superblock): LogIdentity {
   return { brick, boot, salt: logSalt(uuid) };
 }
 
-/** Step 2: reads the last checkpoint, its number, and the rows of all segments. */
+/** Step 2: reads the last checkpoint, its number, and the recorded state of all segments. */
 export function readCheckpoint(kv: Kv): {
   checkpoint: Checkpoint;
   checkpointNumber: number;
@@ -149,7 +149,7 @@ function lastCheckpointNumber(kv: Kv): number {
   throw new StoreOpenError({ code: "index_damaged", what: "a checkpoint is missing" });
 }
 
-/** Step 3: finds all segments, from the files and from the rows of the last checkpoint. */
+/** Step 3: finds all segments, from their files and from the last checkpoint's records of them. */
 export async function findSegments(
   host: Host,
   segments: SegmentTable,
@@ -211,7 +211,7 @@ function refuseOldIndex(superblock: Superblock, segments: SegmentTable): void {
   throw new StoreOpenError({ code: "index_damaged", what: "older than the log" });
 }
 
-/** The number of recyclings so far; each one increments a segment's epoch. */
+/** How many times segments have been recycled in total. Each time increments a segment's epoch. */
 export function recycledIn(segments: Iterable<{ readonly epoch: number }>): number {
   let recycled = 0;
   for (const { epoch } of segments) recycled += epoch - 1;
@@ -256,7 +256,7 @@ export async function replayFrom(
   const start: LogBoundary = checkpoint;
   const replayed = await new LogReplay(host, identity, sources, start, sinks).run();
   for (const { segment, file, reader } of opened) {
-    // A new reader: replayed records may still refer to the memory of the first one.
+    // Use a new reader, because replayed records may still refer to the first reader's buffer.
     const again = new SegmentReader(file, reader.sizeBytes, { reuses: true });
     await settleSegment(segment, again, replayed);
     again.end();
@@ -282,7 +282,7 @@ async function settleSegment(
     segment.lastPosition = reached?.lastPosition ?? segment.lastPosition;
     return;
   }
-  // Prepared but unused, recycled, or abandoned after a torn tail: usable from its start.
+  // The segment holds no valid records (unused, recycled or left after a torn tail), so it is free.
   segment.state = "free";
   segment.lastPosition = 0;
   assert(segment.liveBytes === 0, "chunks are indexed in a segment that holds no batch");

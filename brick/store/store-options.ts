@@ -12,14 +12,11 @@ export interface StoreParticipant {
   begin?(kv: Kv): void;
   /** Replays a record, in log order; some may predate the checkpoint. The buffer may be kept. */
   replay(record: Buffer, location: RecordLocation): void;
-  /**
-   * The changes for a checkpoint, as of this call, even if the state changes while they are being
-   * read.
-   */
+  /** Returns the changes for a checkpoint. They must stay as of this call while they are read. */
   collect(): Iterable<KvChange>;
   /** Called when the changes from `collect` are durable. */
   collected(): void;
-  /** Memory held until the next checkpoint. */
+  /** The memory that this component holds until the next checkpoint. */
   readonly dirtyBytes: number;
 }
 
@@ -27,10 +24,10 @@ export const diskFloorBytesDefault = 64 * MiB;
 
 export interface StoreOptions {
   capacityBytes: number;
-  /** Used only for a new data directory. */
+  /** The size of a log segment. Used only when creating a new data directory. */
   segmentBytes?: number;
   participants: readonly StoreParticipant[];
-  /** Used only for a new data directory. */
+  /** The brick's identity. Used only when creating a new data directory. */
   identity?: StoreIdentity;
   /** With less free space in the file system, the log does not grow and the brick becomes full. */
   diskFloorBytes?: number;

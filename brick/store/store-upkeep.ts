@@ -43,7 +43,7 @@ export class StoreUpkeep {
   /** Drops unprotected chunks among the next `limit` in the index. */
   async sweepStep(from: Buffer | null, limit: number, rules: RulesNow): Promise<SweepStep | null> {
     const { checkpoints, counters } = this.#deps;
-    // Dropped chunks count as changes too, and no commit may follow to trigger the check.
+    // Dropped chunks are index changes. Check here, as no commit may come to trigger a checkpoint.
     checkpoints.checkDue();
     const step = await sweepStep(this.#deps, from, limit, rules);
     counters.sweptChunks += step?.droppedChunks ?? 0;
@@ -51,10 +51,7 @@ export class StoreUpkeep {
     return step;
   }
 
-  /**
-   * Copies live chunks out of a segment of which at most `liveShareMax` is live; see
-   * SegmentCleaner.
-   */
+  /** Copies live chunks out of a segment whose live share is at most `liveShareMax`. */
   async cleanStep(
     budgetBytes: number,
     liveShareMax: number,
@@ -82,7 +79,7 @@ export class StoreUpkeep {
     if (this.#isRecycling) return 0;
     this.#isRecycling = true;
     const { checkpoints, counters } = this.#deps;
-    // A checkpoint in progress could overwrite the row that holds a segment's new epoch.
+    // Wait, or a running checkpoint could overwrite a recycled segment's new state in the index.
     await checkpoints.idle();
     const count = await recycleSegments(this.#deps, checkpoints.coveredPosition);
     counters.recycledSegments += count;

@@ -24,7 +24,7 @@ async function bench(folder: string, lengthBytes: number): Promise<void> {
   const store = await Store.open(host, { capacityBytes: 64 * GiB, participants: [], identity });
   const puts = (bytes: number) => Math.floor(bytes / lengthBytes);
   await run(store, lengthBytes, puts(4 * MiB), null);
-  // Lets the log prepare its space.
+  // Gives the log time to preallocate its segments.
   await new Promise((resolve) => setTimeout(resolve, 2000));
   await run(store, lengthBytes, puts(32 * MiB), "burst into prepared zeros");
   await run(store, lengthBytes, puts(384 * MiB), "sustained");

@@ -104,7 +104,7 @@ function collector(records: Buffer[]): StoreParticipant {
   };
 }
 
-test("a full brick refuses ordinary records, but logs mandatory ones beyond its capacity", async () => {
+test("a full brick refuses ordinary log records, but takes mandatory ones beyond its capacity", async () => {
   const host = new TraceHost();
   const store = await openStore(host, [], { capacityBytes: 4 * 64 * KiB });
   let stored = 0;
@@ -219,7 +219,7 @@ test("changes made while a checkpoint is written belong to the next one", async 
     [store.chunks.has(chunkKey(kept)), store.chunks.has(chunkKey(dropped))],
     [true, false],
   );
-  // The removal was not durable yet.
+  // After a power cut now, the dropped chunk is back: its removal was not durable yet.
   const before = await openStore(new TraceHost(imageOf(host)));
   assert.deepEqual([before.chunks.has(chunkKey(dropped)), before.space().chunkCount], [true, 3]);
   store.checkpoint();
@@ -402,7 +402,7 @@ test("damage in the middle of the log is reported; records before and after it a
   }
 });
 
-test("a torn tail is discarded, and stays flagged across restarts until it is settled", async () => {
+test("a torn log tail is discarded, and reported across restarts until the flag is cleared", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   for (let seed = 0; seed < 3; seed += 1) await put(store, chunkOf(seed));

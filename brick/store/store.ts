@@ -76,7 +76,7 @@ export class Store {
   readonly throttle: Throttle;
   /** When each chunk was last protected from garbage collection. */
   readonly stamps: ChunkStamps;
-  /** Damaged ranges between whole batches that the replay found. */
+  /** The damaged ranges in the middle of the log that the replay at startup found. */
   readonly damage: readonly DamagedRange[];
   /** Chunks whose bytes the replay found damaged, up to a limit. */
   readonly damagedAtOpen: readonly Buffer[];
@@ -253,7 +253,7 @@ export class Store {
     return this.superblock.damaged;
   }
 
-  /** Clears `tornTail` and `damaged`, once the participants have durably dealt with the loss. */
+  /** Clears `tornTail` and `damaged`. Call it once the address map has durably handled the loss. */
   settleLoss(): Promise<void> {
     return this.changeSuperblock({ tornTail: false, damaged: false });
   }
@@ -263,7 +263,7 @@ export class Store {
     return this.#copies.write(Object.assign(this.superblock, change));
   }
 
-  /** Bytes queued for the log, including repair's. Used by work that yields to repair. */
+  /** Bytes queued for the log, including repair writes. Lower-priority work backs off on it. */
   get queuedBytes(): number {
     return this.#log.queuedBytes;
   }
@@ -313,7 +313,7 @@ export class Store {
     return this.#checkpoints.idle();
   }
 
-  /** Ends the log with a seal, which tells the next start that nothing is missing. */
+  /** Closes the store. A final record in the log shows the next startup that nothing is missing. */
   async close(): Promise<void> {
     this.throttle.close();
     this.#segments.endWaiting();

@@ -35,7 +35,7 @@ export interface Superblock {
   uuid: string;
   boot: number;
   segmentBytes: number;
-  /** The log's tail was torn. Stays set until the participants have dealt with the loss. */
+  /** The log's tail was torn. Stays set until the address map has handled the loss. */
   tornTail: boolean;
   damaged: boolean;
   /** Segments recycled so far. An index that knows of fewer has lost its last checkpoints. */
@@ -109,7 +109,7 @@ export function decodeSuperblock(
   return { superblock, writeCount: readUint64(bytes, 16) };
 }
 
-/** The format version, or 0 if damaged. All versions keep magic, version and checksum in place. */
+/** The format version, or 0 if damaged. Magic, version and checksum never change their offsets. */
 function versionOf(bytes: Buffer): number {
   if (bytes.length < superblockBytes || bytes.readUInt32BE(0) !== superblockMagic) return 0;
   return bytes.readUInt32BE(508) === crc32(bytes.subarray(0, 508)) ? bytes[4]! : 0;

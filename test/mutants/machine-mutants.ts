@@ -103,14 +103,15 @@ export const machineMutants: readonly Mutant[] = [
       file: "brick/upkeep/gc/mark-page.ts",
       text: "if (full.length === 0 ||",
       instead: "if (full.length >= 0 ||",
-      scenario: "a full brick that lacks a chunk is unlisted, so that repair copies it elsewhere",
+      scenario:
+        "a full brick that lacks a chunk is dropped from its locations, so that repair runs",
     },
     {
       name: "machines: the copy on a machine that is away counts as surplus",
       file: "brick/upkeep/gc/mark-page.ts",
       text: "if (areTogether(state, named, copies))",
       instead: "if (named.length === 0)",
-      scenario: "the only copy on another machine is never surplus",
+      scenario: "a chunk's only copy on a second machine is never dropped as surplus",
     },
   ]),
   ...inFile("test/sim/rules/machines.test.ts", [

@@ -41,7 +41,8 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/store/store.ts",
       text: "replayed.clean ? table",
       instead: "replayed.end.segment > 0 ? table",
-      scenario: "a torn tail is discarded, and stays flagged across restarts until it is settled",
+      scenario:
+        "a torn log tail is discarded, and reported across restarts until the flag is cleared",
     },
     {
       name: "a segment is recycled before a checkpoint has passed it",
@@ -86,7 +87,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/store/index/chunk-index.ts",
       text: "      else this.#cache.put(keyName(key), entry);\n",
       instead: "",
-      scenario: "a stale cached location is not returned after a checkpoint",
+      scenario: "a stale cached chunk location is not returned after a checkpoint",
     },
   ]),
   ...inFile("brick/store/upkeep/sweep.test.ts", [
@@ -102,7 +103,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/store/upkeep/sweep.ts",
       text: "if (rules === null) return null;",
       instead: "if (rules === null) return { next: null, droppedChunks: 0, droppedBytes: 0 };",
-      scenario: "a sweep drops nothing if its rules are withdrawn during the scan",
+      scenario: "a GC sweep drops nothing if it is cancelled during its index scan",
     },
   ]),
   ...inFile("brick/map/table/map-table.slow.test.ts", [
@@ -118,7 +119,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/map/table/map-table.ts",
       text: "after = before(after.grain + 1);",
       instead: "after = before(after.grain + 2);",
-      scenario: "past records of one grain do not hide those of the next",
+      scenario: "one grain's snapshot records do not hide those of the next grain",
     },
   ]),
   ...inFile("brick/store/store-full.test.ts", [
@@ -134,14 +135,15 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/log/segments.ts",
       text: 'return waits ? "later" : found;',
       instead: "return found;",
-      scenario: "a mandatory record waits for space and is not acknowledged meanwhile",
+      scenario: "a log record that cannot be refused waits for space, unacknowledged",
     },
     {
       name: "a control record overtakes waiting records of its own stream",
       file: "brick/log/log.ts",
       text: 'claim === "control" && !held.has(stream)',
       instead: 'claim === "control"',
-      scenario: "a control record overtakes waiting records of other streams, but not of its own",
+      scenario:
+        "a failover record overtakes other shards' records that wait for space, not its own",
     },
     {
       name: "a start without space for its index fails",
@@ -387,7 +389,7 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/upkeep/gc/mark-page.ts",
       text: "      if (having.length >= copies) continue;\n",
       instead: "      if (having.length > 0) continue;\n",
-      scenario: "with too few copies found, every other brick is asked and the map corrected",
+      scenario: "if GC finds too few copies, it asks all other bricks and corrects the map",
     },
   ]),
   ...inFile("brick/upkeep/repair/repair-plan.test.ts", [
@@ -480,14 +482,14 @@ export const moduleMutants: readonly Mutant[] = [
       file: "brick/upkeep/gc/epoch-demand.ts",
       text: "isShort || isReached(this.#hurriedTo) ||",
       instead: "isShort ||",
-      scenario: "the sweep for a destroyed volume does not wait for epochs requested later",
+      scenario: "the GC sweep for a deleted volume does not wait for GC epochs requested later",
     },
     {
       name: "epochs are requested endlessly although no host waits",
       file: "brick/upkeep/gc/epoch-demand.ts",
       text: "? isShort && isAny",
       instead: "? isAny",
-      scenario: "a brick requests no more GC epochs before its sweep, unless hosts are waiting",
+      scenario: "a brick requests no more GC marking until it has swept, unless hosts are waiting",
     },
   ]),
   ...inFile("brick/log/segment-files.test.ts", [

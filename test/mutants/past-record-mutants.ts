@@ -14,35 +14,35 @@ const keeping = inFile("brick/map/snapshots.test.ts", [
     file: "brick/cluster/branches.ts",
     text: "if (known !== undefined && upTo !== liveGeneration && upTo > known) return true;",
     instead: "",
-    scenario: "a primary preserves records for a snapshot that its cluster state lacks",
+    scenario: "a primary saves old records for a snapshot that is not in its cluster state yet",
   },
   {
     name: "a record is set aside again by each write in flight",
     file: "brick/map/replica/snapshot-rules.ts",
     text: "if (role.preserving.get(branch)?.has(grain) === true) return false;",
     instead: "",
-    scenario: "only the first of several in-flight writes to a grain preserves its record",
+    scenario: "of several in-flight writes to a grain, only the first saves its old record",
   },
   {
     name: "a record is set aside while it is being rewritten",
     file: "brick/map/replica/snapshot-rules.ts",
     text: "if (entry) return { entry };",
     instead: "",
-    scenario: "a write waits while the record that it must preserve is being rewritten",
+    scenario: "a write waits while the record that it must save for a snapshot is being rewritten",
   },
   {
     name: "a takeover begins with the first generation again",
     file: "brick/map/replica/windows.ts",
     text: "Math.max(window?.generation ?? firstGeneration, generation)",
     instead: "Math.max(window?.epoch === epoch ? window.generation : firstGeneration, generation)",
-    scenario: "the generation survives a gateway takeover, a new replica and a restart",
+    scenario: "the snapshot counter survives a gateway takeover, a new replica and a restart",
   },
   {
     name: "a record that was set aside keeps the number of its last change",
     file: "brick/map/replica/apply-entry.ts",
     text: "withOp(record, op)",
     instead: "record",
-    scenario: "a member that was down receives the records preserved meanwhile",
+    scenario: "a replica that was down receives the records saved for snapshots meanwhile",
   },
   {
     name: "UNMAP in a clone leaves a gap",
@@ -56,7 +56,7 @@ const keeping = inFile("brick/map/snapshots.test.ts", [
     file: "brick/cluster/branches.ts",
     text: "return this.#written.get(branch)?.origins ?? null;",
     instead: "return this.#written.get(branch)?.origins ?? [];",
-    scenario: "a look-up is not answered while the origins of the volume are unknown",
+    scenario: "a look-up is not answered until the brick knows whether the volume is a clone",
   },
 ]);
 
@@ -112,7 +112,7 @@ const reading = [
       file: "brick/map/replica/snapshot-lookup.ts",
       text: "return begun >= generation || effects.isDead(branch);",
       instead: "return begun > 0 || effects.isDead(branch);",
-      scenario: "only an up-to-date primary that has begun a snapshot's generation serves it",
+      scenario: "a snapshot is served only by an up-to-date primary that has committed its fence",
     },
     {
       name: "a change in the first generation after a snapshot counts as none",
@@ -126,7 +126,7 @@ const reading = [
       file: "brick/map/replica/windows.ts",
       text: "changes.changedIn(grain) >= generation",
       instead: "changes.changedIn(grain) > generation",
-      scenario: "a run of grains unchanged since the older snapshot is skipped without a scan",
+      scenario: "a range of grains unchanged since the older snapshot is skipped without a scan",
     },
     {
       name: "what changed before a restart counts as unchanged",

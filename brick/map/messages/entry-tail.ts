@@ -12,26 +12,26 @@ import {
 } from "./group.ts";
 
 /**
- * What follows the head of an entry: the parts of a group, the keys of a drop or the bits of an
- * unmap; then the preserved or rewritten records. The inline chunk comes last (entry.ts).
+ * The variable-length part of a log entry, between its fixed head and its inline chunk (entry.ts).
+ * It holds a group's parts, a drop's keys or an unmap's bitmap, and then whole map records.
  */
 export interface EntryTail {
   readonly parts: readonly GroupPart[];
-  /** For a drop: the keys of the unreferenced records to remove, all in the entry's branch. */
+  /** Only in a `drop` entry: the keys of the unreferenced map records that it removes. */
   readonly dropped: readonly DroppedKey[];
-  /** For an unmap in a clone: which grains of the origin it hides (`hidesOrigin`). */
+  /** Only in a clone's unmap: a bitmap of the grains whose origin data must now read as zeros. */
   readonly hidden: Buffer | null;
-  /** Records that the entry copies for snapshots before it changes them. */
+  /** The old map records that this entry saves for snapshots before it overwrites them. */
   readonly preserved: readonly PreservedRecord[];
-  /** For a rewrite: whole records of the entry's grain. */
+  /** Only in a `rewrite` entry: the new map records that replace those of the entry's grain. */
   readonly rewritten: readonly RewrittenRecord[];
 }
 
 export type DroppedKey = Pick<GrainKey, "grain" | "generation">;
 
 /**
- * A grain's record as it was before the entry changed it. A snapshot or clone still reads that
- * content, so it is stored as a past record under the entry's generation.
+ * A grain's map record as it was before a log entry changed it. A snapshot or clone still reads
+ * that content, so a copy (a "past record") is stored under the entry's snapshot generation.
  */
 export interface PreservedRecord {
   readonly grain: number;
@@ -39,24 +39,24 @@ export interface PreservedRecord {
 }
 
 export interface RewrittenRecord {
-  /** The generation in a past record's key, or 0 for the current record. */
+  /** 0 for the grain's live record; else the generation in the key of a snapshot's record. */
   readonly generation: number;
   readonly record: Buffer;
 }
 
 const droppedKeysMax = 1024;
-/** A key of a drop: grain[6], generation[4]. */
+/** The encoded size of a dropped record's key: grain[6], generation[4]. */
 const droppedKeyBytes = 10;
-/** Bytes per unit of the head's `partCount`: a group part, a dropped key or a bitmap byte. */
+/** The size of each item that `partCount` counts: a group part, a dropped key or a bitmap byte. */
 const partBytes: Partial<Record<EntryKind, number>> = {
   group: groupPartBytes,
   drop: droppedKeyBytes,
   unmap: 1,
 };
-/** A preserved record: grain[6], length[2], record. A rewritten one has generation[6] first. */
+/** The header of a preserved record: grain[6], length[2]. Rewritten ones prepend generation[6]. */
 const preservedHeadBytes = 8;
 export const preservedBytesMax = 256 * KiB;
-// A group preserves the records of all its grains, or none.
+// An atomic group cannot be split, so the old records of all its grains must fit one entry.
 assert(groupPartsMax * (preservedHeadBytes + grainRecordBytesMax) <= preservedBytesMax);
 export const tailBytesMax = droppedKeysMax * droppedKeyBytes + preservedBytesMax;
 assert(groupPartsMax * groupPartBytes <= droppedKeysMax * droppedKeyBytes);
@@ -73,7 +73,6 @@ export function partCountOf({ parts, dropped, hidden }: EntryTail): number {
   return parts.length + dropped.length + (hidden?.length ?? 0);
 }
 
-/** The encoded size of a record in the tail. */
 export function preservedBytesOf({ record }: { readonly record: Buffer }): number {
   return preservedHeadBytes + record.length;
 }
@@ -85,7 +84,6 @@ export function recordBytesIn({ preserved, rewritten }: EntryTail): number {
   return bytes;
 }
 
-/** The bytes of the tail before the preserved records. */
 export function partsBytesOf(kind: EntryKind, partCount: number): number {
   return partCount * (partBytes[kind] ?? 0);
 }

@@ -41,7 +41,7 @@ const head = (kind: string, part: string) =>
     "",
   );
 
-test("golden bytes of a write and of a reference", () => {
+test("write and chunk-reference log entries encode to their golden bytes", () => {
   assert.equal(encodeEntryHead(entry, 6, false).toString("hex"), head("06", "1040"));
   const bytes = encodeEntryHead(write, 6, false);
   assert.equal(bytes.toString("hex"), head("01", "0000"));
@@ -52,7 +52,7 @@ test("golden bytes of a write and of a reference", () => {
   }
 });
 
-test("a reference entry with a bad range, inline bytes or parts is malformed", () => {
+test("a chunk-reference entry is refused if it has a bad range, inline data or parts", () => {
   const wrong: [string, number, number][] = [
     ["past the end of the chunk", 78, 0x3f],
     ["of a chunk of no sectors", 79, 0],
@@ -71,7 +71,6 @@ test("a reference entry with a bad range, inline bytes or parts is malformed", (
   }
 });
 
-/** A grain record of one extent. */
 const record = encodeGrain({
   op: 3,
   generation: 2,
@@ -97,7 +96,7 @@ const rewrite: Entry = {
   rewritten: [{ generation: 4, record }],
 };
 
-test("entry tails survive encoding and decoding, and truncated ones are refused", () => {
+test("the variable-length tail of an entry round-trips, and is refused if truncated", () => {
   const tailOf = (entry: Entry) => encodeEntryHead({ ...entry }, 6, false).toString("hex", 152);
   const recordHex = record.toString("hex");
   assert.equal(tailOf(preserving), `0000000006070048${recordHex}`);
@@ -114,21 +113,21 @@ test("entry tails survive encoding and decoding, and truncated ones are refused"
   }
 });
 
-test("an inline chunk comes after the preserved records", () => {
+test("an entry's inline chunk is encoded after the records preserved for snapshots", () => {
   const inline = Buffer.alloc(1024, 7);
   const entry: Entry = { ...preserving, inlineBytes: inline.length, inline };
   const bytes = Buffer.concat([encodeEntryHead({ ...entry }, 6, true), inline]);
   assert.deepEqual(decodeEntry(bytes, 0), { entry, commitOp: 6, endBytes: bytes.length });
 });
 
-test("an entry's chunks include those of the records that it preserves", () => {
+test("an entry's chunk list includes chunks of the records it preserves for snapshots", () => {
   assert.deepEqual(
     chunksOf(preserving).map(({ holders }) => holders),
     [[1, 2], [3]],
   );
 });
 
-test("malformed tails are refused", () => {
+test("a log entry with a malformed tail is refused", () => {
   const wrong: [string, Entry, number, number][] = [
     ["a preserved record of another length", preserving, 152 + 7, 0x47],
     ["a preserved record that is none", preserving, 152 + 8, 9],

@@ -24,9 +24,9 @@ export interface Entry extends EntryTail {
   view: number;
   readonly branch: number;
   /**
-   * For a gateway's change, the generation that it belongs to. For a fence, the generation that
-   * begins, or 0 if none does. For upkeep changes, which keep the content, the generation in the
-   * key of the changed record (0 for a current record).
+   * A generation, the counter that each snapshot advances. A gateway's change has the current one.
+   * A fence has the one that it starts, or 0. An upkeep change (GC, rewrite) has the one in the key
+   * of the changed record, which is 0 for a live record.
    */
   readonly generation: number;
   /** The gateway's attachment epoch and request number. Both 0 if the shard made the entry. */
@@ -34,16 +34,16 @@ export interface Entry extends EntryTail {
   readonly sequence: number;
   /** The gateway has received the replies to all lower sequence numbers. */
   readonly lowWater: number;
-  /** For a group, the grain of its first part. */
+  /** For a change of several grains (a group), this is the first grain. */
   readonly grain: number;
   /** How many whole grains an unmap covers; 0 if the entry covers sectors of one grain. */
   readonly grainCount: number;
   readonly firstSector: number;
   readonly sectorCount: number;
-  /** The sectors' offset in the chunk, and the chunk's length. For a write: 0 and `sectorCount`. */
+  /** Where the data starts in its chunk, and the chunk's size. A write has 0 and `sectorCount`. */
   readonly chunkSector: number;
   readonly chunkSectors: number;
-  /** 32 bytes; null unless write, reference or rehint. */
+  /** The chunk's 32-byte key. Null unless `kind` is write, reference or rehint. */
   readonly key: Buffer | null;
   holders: readonly BrickNumber[];
   /** For a write or a reference, the chunk's encryption key domain (see `Extent`). */
@@ -84,7 +84,7 @@ interface NamedChunk {
   readonly holders: readonly BrickNumber[];
 }
 
-/** Every chunk that the entry references, with its holders, including in preserved records. */
+/** Every chunk that the entry references, also through records preserved for snapshots. */
 export function chunksOf(entry: Entry): readonly NamedChunk[] {
   const chunks = newChunksOf(entry);
   return entry.preserved.length === 0 ? chunks : [...chunks, ...chunksIn(entry.preserved)];
@@ -105,13 +105,13 @@ export function newChunksOf(entry: Entry): readonly NamedChunk[] {
   return chunks;
 }
 
-/** The volume position that the chunk store records as the origin of the entry's chunk. */
+/** Where in the volume the entry's chunk was written. The chunk store records this with it. */
 export function originOf({ branch, grain, firstSector, sequence }: Entry) {
   return { branch, grain, firstSector, sequence };
 }
 
 export const entryHeadBytes = 152;
-/** The longest entry without its inline chunk. */
+/** The maximum size of an encoded entry, not counting its inline chunk. */
 export const entryBytesMax = entryHeadBytes + tailBytesMax;
 const entryVersion = 1;
 const flagInlineFollows = 1;
@@ -187,7 +187,7 @@ function writeEntryHead(entry: Entry, commitOp: number, withInline: boolean): Bu
 export interface DecodedEntry {
   entry: Entry;
   commitOp: number;
-  /** Where the next entry may begin. */
+  /** The offset of the first byte after this entry. */
   endBytes: number;
 }
 
@@ -235,7 +235,7 @@ export function decodeEntry(bytes: Buffer, at: number): DecodedEntry | null {
   if (kind === "unmap" && (sectorCount === 0) === (grainCount === 0)) return null;
   if (grainCount > grainsPerUnmapMax) return null;
   if (tail.hidden !== null && partCount !== Math.ceil(Math.max(1, grainCount) / 8)) return null;
-  // A group describes its grains and chunks only in its parts, never in the head.
+  // In a multi-grain entry (a group) these head fields must be 0: each part has its own.
   const isBare = holderCount + sectorCount + firstSector + grainCount + inlineBytes === 0;
   if (isOfParts && (!isBare || head.readUIntBE(66, 6) !== tail.parts[0]!.grain)) return null;
   const entry: Entry = {

@@ -17,16 +17,16 @@ export interface MapGroupRequest {
   epoch: number;
   sequence: number;
   lowWater: number;
-  /** The garbage-collection epoch before the first chunk of the parts was stored or protected. */
+  /** The GC epoch just before the gateway stored, or protected from GC, the first chunk. */
   gcEpoch: number;
   parts: readonly GroupPart[];
 }
 
 /**
- * Group, big-endian, 48 bytes and the parts:
+ * The encoding of a `MapGroupRequest`: a 48-byte header, then the parts. Big-endian, in bytes:
  *
- *     version[1] = 1, partCount[1] (1..17), shard[2], view[8], branch[6], zero[2], epoch[8],
- *     sequence[8], lowWater[8], gcEpoch[4], parts[partCount x 64] as in an entry
+ *      version[1] = 1, partCount[1] (1..17), shard[2], view[8], branch[6], zero[2], epoch[8],
+ *      sequence[8], lowWater[8], gcEpoch[4], parts[partCount x 64] as in an entry
  */
 const headBytes = 48;
 const version = 1;

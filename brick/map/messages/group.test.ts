@@ -79,7 +79,7 @@ const partsHex = hex(`
   000000000609 00 00 00 80 00 80 00 01 0000 ${noHolders} ${"00".repeat(32)}
   00000000060a 01 00 00 08 00 10 00 00 0000 0001 0002 0000 0000 0000 0000 0000 0000 ${"cd".repeat(32)}`);
 
-test("golden bytes of a group, in the log and in messages", () => {
+test("a multi-grain write (group) encodes to its golden bytes, in the log and on the wire", () => {
   const head = hex(`01 07 00 00 0102 00 00 0000000a 00000005 0000000000000007 0000000000000006
     0000000000000304 000000000000000b 000000000000000c 000000000000000d 0000000000000607
     00000000 00 00 00 00 000000000000000e 0000000f 00000000 ${noHolders} ${"00".repeat(32)}
@@ -96,7 +96,7 @@ test("golden bytes of a group, in the log and in messages", () => {
   assert.deepEqual(decodeMapGroup(message), request);
 });
 
-/** Both encodings of the parts, with these bytes written over the part at `index`. */
+/** Overwrites bytes of part `index` in both the log entry and the request, and decodes each. */
 function bothWith(index: number, at: number, bytes: Buffer): (unknown | null)[] {
   const group = Buffer.concat(encodeMapGroup(request));
   bytes.copy(group, group.length - (parts.length - index) * groupPartBytes + at);
@@ -105,7 +105,7 @@ function bothWith(index: number, at: number, bytes: Buffer): (unknown | null)[] 
   return [decodeMapGroup(group), decodeEntry(logged, 0)];
 }
 
-test("malformed groups are refused, in the log and in requests", () => {
+test("a malformed multi-grain write is refused, as a log entry and as a request", () => {
   const grain = (number: number) => {
     const bytes = Buffer.alloc(6);
     bytes.writeUIntBE(number, 0, 6);
@@ -126,13 +126,13 @@ test("malformed groups are refused, in the log and in requests", () => {
   for (const [what, index, at, bytes] of wrong) {
     assert.deepEqual(bothWith(index, at, bytes), [null, null], what);
   }
-  // Allowed bytes in the same place.
+  // As a control, a valid value at the same offset still decodes.
   for (const decoded of bothWith(2, 0, grain(0x0607 + groupPartsMax - 1))) {
     assert.notEqual(decoded, null);
   }
 });
 
-test("too many, too few and missing parts are refused", () => {
+test("a multi-grain write with too many, too few or missing parts is refused", () => {
   const many = Array.from({ length: groupPartsMax }, (_, at) => ({ ...written, grain: at }));
   const most = { ...request, parts: many };
   assert.deepEqual(decodeMapGroup(Buffer.concat(encodeMapGroup(most))), most);
@@ -173,7 +173,7 @@ test("too many, too few and missing parts are refused", () => {
   assert.equal(decodeEntry(Buffer.concat([asGroup, part]), 0), null, "a write with parts");
 });
 
-test("a corrupted group is refused, or decodes to one that encodes to the same bytes", () => {
+test("a corrupted multi-grain write is refused, or re-encodes to the same bytes", () => {
   const flips = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
   fc.assert(
     fc.property(flips, fc.nat(), (flips, cut) => {
@@ -187,7 +187,7 @@ test("a corrupted group is refused, or decodes to one that encodes to the same b
   );
 });
 
-test("a group entry lists every part as a change, and the chunk of every written part", () => {
+test("a multi-grain entry lists one change per part and one chunk per written part", () => {
   assert.deepEqual(changesOf(entry), parts);
   const write = { ...entry, ...written, kind: "write" as const, parts: [] };
   assert.deepEqual(changesOf(write), [write]);

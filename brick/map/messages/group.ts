@@ -29,11 +29,11 @@ export interface MapChange {
   readonly holders: readonly BrickNumber[];
   /** The chunk's encryption key domain (see `Extent`). */
   readonly keyDomain?: number | undefined;
-  /** The grain belongs to another shard, and is to be handed off to it (branch-numbers.ts). */
+  /** True if this shard only holds the change until it is forwarded to the grain's own shard. */
   readonly isHandoff?: boolean;
 }
 
-/** A group's change to one grain. All parts of a group commit atomically, in one entry. */
+/** One grain's part of a multi-grain change (a group). All parts commit in one log entry. */
 export interface GroupPart extends MapChange {
   readonly grainCount: 0;
   readonly isHandoff: boolean;
@@ -43,10 +43,10 @@ export interface GroupPart extends MapChange {
 export const groupBytesMax = 1 * MiB;
 /** The longest write touches one extra grain if it is not aligned to grains. */
 export const groupPartsMax = groupBytesMax / grainBytes + 1;
-/** A part in the log and in messages: grain[6], handoff[1], zero[1], an extent (grain.ts). */
+/** The encoded size of a `GroupPart`: grain[6], handoff[1], zero[1], an extent (grain.ts). */
 export const groupPartBytes = 8 + extentBytes;
 
-/** Whether the parts form a valid group: ascending, one per grain, within `groupPartsMax`. */
+/** Whether the parts are in grain order, one per grain, and span at most `groupPartsMax` grains. */
 function isGroup(parts: readonly GroupPart[]): boolean {
   const [first] = parts;
   if (first === undefined) return false;

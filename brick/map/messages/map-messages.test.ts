@@ -160,7 +160,7 @@ const goldenWrite: messages.MapWriteRequest = {
   gcEpoch: 0x0e,
 };
 
-test("golden bytes of all messages", () => {
+test("every address map message encodes to its golden bytes", () => {
   const hex = (body: Buffer[]) => Buffer.concat(body).toString("hex");
   const bytes = (...parts: string[]) => parts.join("").replaceAll(" ", "");
   const head = "0102 000000000000000a 000000000304";
@@ -237,7 +237,7 @@ test("golden bytes of all messages", () => {
   );
 });
 
-test("a write has the key domain of its chunk; an unmap has none", () => {
+test("a write request carries its chunk's encryption key domain; an unmap carries none", () => {
   const body = Buffer.concat(encodeMapWrite({ ...goldenWrite, keyDomain: 0x1234 }));
   assert.equal(body.toString("hex", 54, 56), "1234");
   assert.equal(decodeMapWrite(body)!.keyDomain, 0x1234);
@@ -284,7 +284,7 @@ test("a malformed write is refused", () => {
   assert.equal(decodeMapWrite(unmap), null, "grains of two shard runs");
 });
 
-test("a write that references a malformed part of a chunk is refused", () => {
+test("a write that references an invalid sector range of a chunk is refused", () => {
   const part = { chunkSector: 3, chunkSectors: 4 };
   const body = Buffer.concat(encodeMapWrite({ ...goldenWrite, inline: null, part }));
   assert.deepEqual(decodeMapWrite(body)?.part, part);

@@ -20,7 +20,7 @@ import {
   zeroKey,
 } from "../table/grain.ts";
 
-/** Requests of gateways to a shard's primary, and its replies. */
+/** The requests that gateways send to a map shard's primary, and the primary's replies. */
 
 /** Maps sectors to a chunk, or unmaps them. */
 export interface MapWriteRequest {
@@ -56,8 +56,8 @@ export interface MapLookupRequest {
   firstGrain: number;
   grainCount: number;
   /**
-   * Requests the next grains, from `firstGrain` on, that this shard must hand off to another shard.
-   * At most one group's grains are returned, and `grainCount` is `groupPartsMax`.
+   * If true, the look-up returns the next grains from `firstGrain` on that this shard has yet to
+   * forward to another shard. `grainCount`, the most returned, must then be `groupPartsMax`.
    */
   isHandoff: boolean;
 }
@@ -71,7 +71,7 @@ interface FromAttachment {
 }
 
 export interface MapFenceRequest extends FromAttachment {
-  /** The new generation that the branch starts in this shard, or 0 to keep the current one. */
+  /** The snapshot generation that this fence starts, or 0 to keep the current one. */
   generation: number;
 }
 
@@ -80,17 +80,17 @@ export interface MapCancelRequest extends FromAttachment {
   lowWater: number;
 }
 
-/** Replaces the holder list in every extent of the grain's record that references the chunk. */
+/** Updates the list of bricks that hold a chunk, wherever one grain's record references it. */
 export interface MapRehintRequest {
   shard: number;
   view: number;
-  /** The key of the record in the shard's table. */
+  /** `branch`, `generation` and `grain` together identify the map record to update. */
   branch: number;
   generation: number;
   grain: number;
   key: Buffer;
   holders: readonly BrickNumber[];
-  /** The garbage-collection epoch before the holders were asked whether they have the chunk. */
+  /** The GC epoch just before the listed bricks were asked whether they have the chunk. */
   gcEpoch: number;
 }
 
@@ -103,7 +103,7 @@ export type MapStatus =
   | "no_space"
   /** Garbage collection may have deleted the chunk since it was stored. Store it again. */
   | "stale"
-  /** The request is malformed, or its sequence is out of range. */
+  /** The request is malformed, or its sequence number is out of range. */
   | "refused";
 
 export interface MapReply {
@@ -116,11 +116,11 @@ export interface MapReply {
 export interface MapLookupReply {
   status: MapStatus;
   view: number;
-  /** The reply covers this many grains, from the first one on. */
+  /** How many grains, counted from the first requested one, this reply describes. */
   coveredCount: number;
-  /** The generation of the branch in this shard. */
+  /** The volume's current generation (the counter that snapshots advance) in this shard. */
   generation: number;
-  /** Extents by grain, both sorted. A covered grain without an entry reads as zeros. */
+  /** The sorted extents of each grain, in grain order. A grain left out reads as zeros. */
   grains: ReadonlyMap<number, readonly Extent[]>;
   /**
    * Only while the volume is being restored from a backup: the sectors unmapped since the restore
@@ -146,22 +146,23 @@ const statuses: readonly MapStatus[] = [
   "stale",
 ];
 
-/** A look-up may ask for this many grains: one run of a shard. */
+/** The most grains in one look-up: the length of a contiguous range that one shard owns. */
 const lookupGrainsMax = grainsPerShardRun;
 
 const version = 1;
 const grainEnd = 2 ** 48;
 
 /**
- * Write or unmap, 108 bytes and what the flags say; all messages are big-endian:
+ * The encoding of a write or unmap request: 108 bytes, then optional data according to the flags.
+ * Field sizes are in bytes, and all messages are big-endian:
  *
- *     version[1] = 1, flags[1], shard[2], view[8], branch[6], grain[6], grainCount[2],
- *     firstSector[1], sectorCount[1], epoch[8], sequence[8], lowWater[8],
- *     codec[1] = 0, form[1] = 0, key domain[2] (0 without a key), gcEpoch[4],
- *     holders[8 x 2] (0 after the last), key[32] (zeros when there is none)
+ *      version[1] = 1, flags[1], shard[2], view[8], branch[6], grain[6], grainCount[2],
+ *      firstSector[1], sectorCount[1], epoch[8], sequence[8], lowWater[8],
+ *      codec[1] = 0, form[1] = 0, key domain[2] (0 without a key), gcEpoch[4],
+ *      holders[8 x 2] (0 after the last), key[32] (zeros when there is none)
  *
- * Flags: 1 it has a key; 2 the chunk's bytes follow; 4 the map already references the chunk
- * elsewhere, and chunkSector[1], chunkSectors[1], zero[6] follow.
+ * Flags: 1 = the request has a chunk key; 2 = the chunk's bytes follow; 4 = the map already
+ * references the chunk elsewhere, and chunkSector[1], chunkSectors[1], zero[6] follow.
  */
 const writeBytes = 108;
 const flagKey = 1;
@@ -199,7 +200,7 @@ export function encodeMapWrite(request: MapWriteRequest): Buffer[] {
   return [out, tail];
 }
 
-/** `key` and `inline` are slices of the message. */
+/** The result's `key` and `inline` share memory with `body`; they are not copied. */
 export function decodeMapWrite(body: Buffer): MapWriteRequest | null {
   const flags = body[1];
   if (body.length < writeBytes || body[0] !== version || !writeFlags.includes(flags!)) return null;
@@ -248,7 +249,7 @@ function readPart(body: Buffer): ChunkPart | null {
   return { chunkSector: body[writeBytes]!, chunkSectors: body[writeBytes + 1]! };
 }
 
-/** Whether the range is a part of one grain or, for an unmap, whole grains of one shard run. */
+/** Whether the range lies in one grain or, for an unmap, is whole grains within one shard. */
 function isWriteRange(request: {
   grain: number;
   grainCount: number;
@@ -263,7 +264,7 @@ function isWriteRange(request: {
 }
 
 /**
- * Look-up, 40 bytes:
+ * The 40-byte encoding of a look-up request. Field sizes in bytes:
  *
  *     version[1] = 1, handoff[1], shard[2], view[8], branch[6], firstGrain[6], epoch[8],
  *     grainCount[4] (1..1024), zero[4]
@@ -302,11 +303,11 @@ export function decodeMapLookup(body: Buffer): MapLookupRequest | null {
 }
 
 /**
- * Fence, 32 bytes, and cancel, 48 bytes:
+ * The encoding of a fence request (32 bytes) and a cancel request (48). Field sizes in bytes:
  *
  *     version[1] = 1, zero[1], shard[2], view[8], branch[6], zero[2], generation[4] (0 in a
  *     cancel), epoch[8]
- *     and of a cancel: sequence[8], lowWater[8]
+ *     a cancel then adds: sequence[8], lowWater[8]
  */
 const fenceBytes = 32;
 const cancelBytes = 48;
@@ -355,7 +356,7 @@ function readAttachment(body: Buffer): FromAttachment | null {
 }
 
 /**
- * New holder hints, 80 bytes:
+ * The 80-byte encoding of a request to update a chunk's locations. Field sizes in bytes:
  *
  *     version[1] = 1, zero[1], shard[2], view[8], branch[6], grain[6], generation[4], gcEpoch[4],
  *     holders[8 x 2] (0 after the last), key[32]
@@ -394,7 +395,7 @@ export function decodeMapRehint(body: Buffer): MapRehintRequest | null {
 }
 
 /**
- * Reply, 28 bytes:
+ * The 28-byte encoding of the primary's reply to a change request. Field sizes in bytes:
  *
  *     version[1] = 1, status[1] (0 ok, 1 not now, 2 fenced, 3 cancelled, 4 no space, 5 refused,
  *     6 stale),
@@ -417,7 +418,7 @@ export function decodeMapReply(body: Buffer): MapReply | null {
 export const mapReplyWire: Codec<MapReply> = { encode: encodeMapReply, decode: decodeMapReply };
 
 /**
- * Look-up reply, 28 bytes and the grains in order:
+ * The encoding of a look-up reply: a 28-byte header, then the grains in order. Sizes in bytes:
  *
  *     version[1] = 1, status[1], zero[2], view[8], generation[4], coveredCount[4],
  *     grains that follow[4], unmapped parts that follow[4]
@@ -428,7 +429,7 @@ const lookupReplyBytes = 28;
 const lookupGrainHeaderBytes = 8;
 const unmappedBytes = 8;
 
-/** The bytes of a grain with this many extents in a look-up reply. */
+/** The encoded size, in a look-up reply, of a grain with this many extents. */
 export function lookupGrainBytes(extentCount: number): number {
   return lookupGrainHeaderBytes + extentCount * extentBytes;
 }
@@ -514,7 +515,7 @@ function readUnmapped(bytes: Buffer, coveredCount: number): UnmappedSectors[] | 
   return unmapped;
 }
 
-/** Leaves the byte after the version to the caller. */
+/** Writes the header that all requests share. The caller fills in byte 1, which varies. */
 function writeStart(out: Buffer, shard: number, view: number): number {
   out[0] = version;
   return writeUint64(out, view, out.writeUInt16BE(shard, 2));

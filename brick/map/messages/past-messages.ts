@@ -9,9 +9,9 @@ import { type MapStatus, readReplyStart, writeReplyStart } from "./map-messages.
  */
 export interface MapPastRequest {
   readonly shard: number;
-  /** The snapshot's own branch first, then its origins. */
+  /** The branch and generation of the snapshot, followed by those of its clone ancestors. */
   readonly points: readonly Point[];
-  /** The grains must lie within one run (`grainsPerShardRun`). */
+  /** The requested grains must all lie within one aligned range of `grainsPerShardRun` grains. */
   readonly firstGrain: number;
   readonly grainCount: number;
   /** The generation of an older snapshot of the same branch to compare with, or 0 for none. */
@@ -26,7 +26,7 @@ export interface MapChangesReply {
 }
 
 /**
- * Request, 16 bytes and the points, big-endian:
+ * The encoding of a `MapPastRequest`: a 16-byte header, then its `points`. Big-endian, in bytes:
  *
  *     version[1] = 1, point count[1], shard[2], firstGrain[6], grainCount[2] (1..1024), since[4]
  *     each point: branch[6] generation[4]
@@ -74,7 +74,7 @@ function isInOneRun(firstGrain: number, grainCount: number): boolean {
 }
 
 /**
- * Reply to `mapChanges`, 12 bytes and a state[1] for each grain:
+ * The encoding of a reply to `mapChanges`: this 12-byte header, then one state byte per grain:
  *
  *     version[1] = 1, status[1], zero[2], view[8]
  */

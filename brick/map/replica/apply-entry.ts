@@ -33,11 +33,11 @@ import type { GrainKey, TableKind } from "../table/map-table-keys.ts";
 import type { Replica } from "./replica-state.ts";
 
 /**
- * Applies log entries to a replica's tables and dedup windows. The effect depends only on the
- * entry, so a replica that is still catching up on older records can apply it too.
+ * Applies log entries to a replica's map tables and request dedup windows. The effect depends only
+ * on the entry, so a replica that is still catching up on older records can apply it too.
  */
 
-/** The branch and generation of the records that an entry changes, and the stamp they get. */
+/** The key fields of the map records that an entry changes, and their new `lastChange`. */
 interface RecordTarget {
   readonly branch: number;
   readonly generation: number;
@@ -50,11 +50,11 @@ function targetOf({ branch, generation, op }: Entry): RecordTarget {
     : { branch, generation: 0, lastChange: { op, generation } };
 }
 
-/** Applies an entry to a table and to the windows. */
+/** Applies a log entry to the base or overlay table, and to the request dedup windows. */
 export function applyEntry(replica: Replica, entry: Entry, kind: TableKind): void {
   const { windows } = replica.facts;
   for (const { grain, record } of entry.preserved) {
-    // The old record is kept as a past record, keyed by the generation that overwrites it.
+    // Save the old record for snapshots, keyed by the generation that overwrites it.
     const key = { branch: pastBranch(entry.branch), grain, generation: entry.generation };
     putWhole(replica, entry, kind, key, record);
   }
@@ -225,12 +225,12 @@ function updateGrain(
   const hiddenBefore = hidden();
   const replaced = -putBase(replica, key, made, old);
   const isKept = old !== undefined && isPreserved(replica, key, old, lastChange.generation);
-  // A snapshot keeps these sectors, but may be gone. Count one sector, to trigger a GC epoch.
+  // Only a snapshot keeps the old data, and it may be deleted. Count one sector so that GC runs.
   if (isKept) noteGarbage(replica, branch, Math.min(1, replaced), 0);
   else noteGarbage(replica, branch, replaced, hidden() - hiddenBefore);
 }
 
-/** Whether the record that a change in this generation replaces was kept as a past record. */
+/** Whether `old`, which this generation overwrites, has been saved for a snapshot. */
 function isPreserved(replica: Replica, key: GrainKey, old: Grain, generation: number): boolean {
   if (old.generation >= generation || ownBranch(key.branch) !== key.branch) return false;
   const { table, shard, facts, mapped } = replica;
@@ -240,14 +240,14 @@ function isPreserved(replica: Replica, key: GrainKey, old: Grain, generation: nu
 }
 
 /**
- * Counts sectors that may have become garbage. They count as hidden while other sectors of their
- * chunk are still referenced, and as released after that. The next walk or sweep corrects the count
- * if a snapshot keeps them. Removing a past record is not counted, because newer records usually
+ * Counts overwritten sectors as possible garbage: in `hiddenBytes` while other sectors of their
+ * chunk are still referenced, then in `releasedBytes`. The next GC pass corrects the count if a
+ * snapshot keeps them. Removing a snapshot's record is not counted, because newer records usually
  * reference the same chunks.
  */
 function noteGarbage(replica: Replica, branch: number, replaced: number, moreHidden: number): void {
   if (isPastBranch(branch)) return;
-  // A copy may reference only part of a chunk without hiding the rest.
+  // A copied extent may use only part of a chunk. Count only sectors that were overwritten.
   const hidden = Math.min(replaced, moreHidden);
   replica.hiddenBytes += hidden * sectorBytes;
   replica.effects.counters.releasedBytes += (replaced - hidden) * sectorBytes;
@@ -284,7 +284,7 @@ function noteMapped({ mapped }: Replica, branch: number, moreSectors: number): v
   else mapped.set(branch, sectors);
 }
 
-/** Records of an overlay that are merged at a time. */
+/** How many overlay records are merged into the base table in one step. */
 const mergeStepGrains = 512;
 
 /** Merges the next batch of overlay records into the base table. True when none are left. */

@@ -95,7 +95,7 @@ export function onStart(
   if (role.startDurable) acknowledge(replica, role);
 }
 
-/** The primary has committed entries that we lack: new entries go into an overlay from here on. */
+/** Starts catching up on missed commits. Meanwhile new entries go into an overlay table. */
 export function onOverlay(replica: Replica, role: Backup, commitOp: number, body: Buffer): void {
   const payload = decodeOverlay(body);
   if (payload === null || !role.greeted || role.accepting || role.validatedOp >= commitOp) return;
@@ -114,14 +114,14 @@ export function onOverlay(replica: Replica, role: Backup, commitOp: number, body
   facts.windows = payload.windows;
   replica.newWindows = payload.windows;
   facts.starts = payload.starts;
-  // The control plane assumes that a member is complete, so report that this one is not.
+  // The control plane assumes that members hold the whole shard. Report that this one does not.
   if (replica.view!.members.includes(replica.self)) facts.damaged = true;
   role.validatedOp = commitOp;
   journalMetadata(replica, 0, () => {});
   acceptWhenReady(replica, role);
 }
 
-/** Starts a new overlay but keeps the current one, which a recovery may need. */
+/** Starts a new overlay table. The current one is kept, because a shard recovery may need it. */
 function setOverlayAside(replica: Replica): void {
   const { facts } = replica;
   const overlays = overlaysOf(facts);
@@ -146,7 +146,7 @@ export function startAfresh(replica: Replica): void {
   replica.mapped.clear();
 }
 
-/** Accepts the view once all entries that it began with are here. Acks follow when durable. */
+/** Accepts the view once this log has all entries that the primary had when the view began. */
 function acceptWhenReady(replica: Replica, role: Backup): void {
   const { facts } = replica;
   const lacking = role.validatedOp < role.startLastOp || role.validatedOp < facts.commitOp;
@@ -155,7 +155,7 @@ function acceptWhenReady(replica: Replica, role: Backup): void {
   const { view } = replica.view!;
   facts.accepted = view;
   facts.promised = view;
-  // Members are assumed complete, so one stays damaged until it is demoted to a candidate.
+  // Members must hold the whole shard, so `damaged` is cleared only when rejoining as a candidate.
   if (replica.view!.candidates.includes(replica.self)) {
     facts.damaged = false;
     delete facts.lostToOp;
@@ -225,7 +225,7 @@ export function learnCommit(replica: Replica, role: Backup, commitOp: number): v
     return;
   }
   if (commitOp > role.validatedOp) requestResend(replica, role, role.validatedOp + 1);
-  // Before the view is accepted, an `overlay` message may still replace what is here.
+  // Apply nothing before the view is accepted: an `overlay` message may still reset this log.
   if (role.accepting) commitTo(replica, Math.min(commitOp, role.validatedOp));
 }
 
@@ -253,13 +253,13 @@ function acknowledge(replica: Replica, role: Backup): void {
 }
 
 export function onRecords(replica: Replica, role: Backup, part: number, body: Buffer): void {
-  // An `overlay` message may still replace the base, so ignore the records. They are resent.
+  // Until the view is accepted the base table may be reset, so ignore records. They are resent.
   if (!role.accepting) return;
   receiveRecords(replica, role.incoming, part, body);
   wakeBackup(replica, role);
 }
 
-/** Requests the view's `start` again, or merges the overlay once the base has been transferred. */
+/** On a timer: requests `start` again, or merges the overlay once the base table is received. */
 export function wakeBackup(replica: Replica, role: Backup): void {
   const { facts, effects, shard } = replica;
   if (!role.greeted) {

@@ -2,15 +2,15 @@ import { runOf } from "../../cluster/cluster-state.ts";
 import { NumberMap } from "../../memory/number-map.ts";
 
 /**
- * Tracks the newest generation in which a branch, and each run of its grains (`grainsPerShardRun`),
- * was changed. A snapshot comparison uses it to skip unchanged runs.
+ * Lets a snapshot comparison skip unchanged parts of a volume. For each run (an aligned range of
+ * `grainsPerShardRun` grains), it tracks the newest snapshot generation that changed the run.
  *
  * It is not persisted: after a restart, every run counts as changed in the branch's current
  * generation.
  */
 export class ChangedRuns {
   #newest: number;
-  /** Runs that are not listed may have changed up to this generation. */
+  /** The newest generation in which a grain range missing from `#byRun` may have changed. */
   #unlisted: number;
   #byRun: NumberMap<number> | null = null;
 
@@ -23,7 +23,7 @@ export class ChangedRuns {
     return this.#newest;
   }
 
-  /** The number of runs that are listed. */
+  /** How many ranges of grains are tracked individually. */
   get size(): number {
     return this.#byRun?.size ?? 0;
   }
@@ -38,12 +38,12 @@ export class ChangedRuns {
     }
   }
 
-  /** The newest generation in which the run of this grain may have changed. */
+  /** The newest generation in which the range of grains around `grain` may have changed. */
   changedIn(grain: number): number {
     return Math.max(this.#unlisted, this.#byRun?.get(runOf(grain)) ?? 0);
   }
 
-  /** Frees the per-run list. Every run then counts as changed in the newest generation. */
+  /** Frees the per-range list. Every range then counts as changed in the newest generation. */
   unlist(): void {
     this.#unlisted = this.#newest;
     this.#byRun = null;

@@ -6,7 +6,7 @@ import type { Replica } from "./replica-state.ts";
 
 const pageRecords = 64;
 
-/** All records of a grain: the current record, if any, then the past records, oldest first. */
+/** A grain's live map record, if any, then the records kept for snapshots, oldest first. */
 export function recordsOfGrain(replica: Replica, branch: number, grain: number): TableEntry[] {
   const { table, shard, facts } = replica;
   const present = table.lookup(shard, facts.incarnation, branch, grain, 1);

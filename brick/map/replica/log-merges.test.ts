@@ -46,7 +46,7 @@ test("a merge that failed is tried again", async () => {
   assert.equal(await again, true);
 });
 
-test("a merge is forgotten once its view has begun", async () => {
+test("the result of a log merge is forgotten once the view that it prepared has begun", async () => {
   const { logMerges, ends, ask } = begin();
   const first = ask(3, "plan");
   ends[0]!(true);

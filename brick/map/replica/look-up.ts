@@ -38,14 +38,14 @@ export function lookUp(replica: Replica, request: MapLookupRequest): MapLookupRe
   const found = { status: "ok", view, generation } as const;
   if (request.isHandoff) return { ...found, ...findHandoffs(replica, request) };
   const origins = replica.effects.originsOf(request.branch);
-  // Without the origins of a clone, its data would read as zeros.
+  // A clone's origins are not known yet. Answering now would show inherited data as zeros.
   if (origins === null) return refuse("not_now");
   const page = firstPage(readPresent(replica, request, origins), request);
   const unmapped = unmappedIn(replica, { ...request, grainCount: page.coveredCount }, origins);
   return { ...found, ...page, ...(unmapped.length > 0 && { unmapped }) };
 }
 
-/** Whether this replica leads, and its table has everything that was ever acknowledged. */
+/** Whether this replica is the primary and its table has every acknowledged change. */
 export function isUpToDate(replica: Replica): boolean {
   const role = leadingRole(replica);
   if (role === null || !role.startDurable) return false;
@@ -85,7 +85,7 @@ function readPresent(
   return new Map(found.map(({ grain, value }) => [grain, value.extents]));
 }
 
-/** Sectors unmapped in the range not restored yet. They must not be read from the backup. */
+/** The unmapped sectors that a running restore has not reached. They must read as zeros. */
 function unmappedIn(
   replica: Replica,
   { branch, firstGrain, grainCount }: MapLookupRequest,
@@ -98,7 +98,7 @@ function unmappedIn(
   return unmappedAt(replica, [{ branch, generation: liveGeneration }, ...origins], first, count);
 }
 
-/** The first grains from `firstGrain` on that await handoff to another shard: at most one group. */
+/** The first grains from `firstGrain` on that must still be forwarded to another shard. */
 function findHandoffs(
   { table, shard, facts }: Replica,
   request: MapLookupRequest,
@@ -106,7 +106,7 @@ function findHandoffs(
   const branch = handoffBranch(request.branch);
   const grains = new Map<number, readonly Extent[]>();
   const found = { coveredCount: groupPartsMax, grains };
-  // `after` is exclusive, so start one grain earlier. Grain 0 is never handed off.
+  // `after` is exclusive, so start one grain earlier. Grain 0 is never forwarded.
   let after: GrainKey | null = {
     branch,
     grain: Math.max(0, request.firstGrain - 1),

@@ -7,7 +7,7 @@ function view(number: number, members: number[], candidates: number[] = []): Sha
   return { view: number, primary: members[0]!, primaryBoot: 1, members, candidates };
 }
 
-/** A complete replica that has committed up to 5 in view 1, unless said otherwise. */
+/** A replica's recovery report. By default it is complete and has committed op 5 in view 1. */
 function report(brick: number, of: Partial<ReplicaReport> = {}): ReplicaReport {
   const commitOp = of.commitOp ?? 5;
   return {
@@ -77,7 +77,7 @@ test("an uncommitted entry of an old view never fills a gap in a newer view's lo
   assert.deepEqual(decision, { ok: false, reason: "no brick that answers holds op 6 (of 8)" });
 });
 
-test("an overlay kept from an earlier catch-up fills a gap in a newer view's log", () => {
+test("a catch-up table (overlay) from an earlier view fills a gap in a newer view's log", () => {
   const old = report(1);
   const overlays = [
     { incarnation: 2, fromOp: 6, toOp: 7 },
@@ -100,7 +100,7 @@ test("an overlay kept from an earlier catch-up fills a gap in a newer view's log
   ]);
 });
 
-test("a view with no undamaged report blocks recovery until all bricks have reported", () => {
+test("if a view has only damaged replicas, recovery waits until all bricks have reported", () => {
   const views = [whole, view(2, [2], [3])];
   const reports = [report(1), report(3, { ...inView2, damaged: true })];
   const decision = planMerge(views, reports, false);
@@ -109,7 +109,7 @@ test("a view with no undamaged report blocks recovery until all bricks have repo
   assert.ok(planMerge(views, reports, true).ok);
 });
 
-test("when ops are lost, the replica that lacks the fewest leads the salvage", () => {
+test("when log entries are lost, the replica that lacks the fewest leads the salvage", () => {
   const standIn = report(3, {
     ...inView2,
     baseOp: 0,
@@ -131,7 +131,7 @@ test("when ops are lost, the replica that lacks the fewest leads the salvage", (
   assert.equal(planWithGaps([]), null);
 });
 
-test("the report of a brick that was given up is dropped if its history diverged", () => {
+test("recovery ignores a brick that was declared lost if its log has diverged", () => {
   const givenUp = report(1, { accepted: 11, commitOp: 1000, starts: [{ view: 11, lastOp: 500 }] });
   const starts = [view1Start(), { view: 30, lastOp: 500 }];
   const present = report(2, { accepted: 30, commitOp: 700, starts });

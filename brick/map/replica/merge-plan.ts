@@ -3,7 +3,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import { type OverlayInterval, sharedTo, type ViewStart } from "./replica-metadata.ts";
 import type { WindowsImage } from "./windows.ts";
 
-/** What a brick holds of a shard. The brick has promised to ignore views below `promised`. */
+/** A brick's report of its replica for a recovery. It now ignores views below `promised`. */
 export interface ReplicaReport {
   readonly brick: BrickNumber;
   readonly promised: number;
@@ -23,12 +23,12 @@ export interface ReplicaReport {
   readonly noSpace?: boolean;
 }
 
-/** The steps by which the brick `leader` extends its base table to the end of the log. */
+/** A recovery plan: the steps that bring the table of brick `leader` to the end of the log. */
 export interface MergePlan {
   readonly leader: BrickNumber;
   readonly endOp: number;
   readonly steps: readonly MergeStep[];
-  /** The windows as they were after `windowsOp`. */
+  /** The request dedup windows as they were after log entry `windowsOp`. */
   readonly windows: WindowsImage;
   readonly windowsOp: number;
   /** The newest view that the merged log has accepted. */
@@ -46,9 +46,9 @@ export interface MergeStep {
 export type MergeDecision = { ok: true; plan: MergePlan } | { ok: false; reason: string };
 
 /**
- * Whether the reports suffice to lead a shard again, and how to merge what the bricks hold
- * (docs/internals/replication.md, "Recovery"). `views` are the chain and the current view, oldest
- * first. `allReported` means that every brick of these views has reported, except failed ones.
+ * Decides whether the bricks' reports suffice to recover a shard, and plans the merge of their logs
+ * (docs/internals/replication.md, "Recovery"). `views` are the shard's recent views, oldest first.
+ * `allReported` means that every brick of these views has reported, except failed ones.
  */
 export function planMerge(
   views: readonly ShardView[],
@@ -85,11 +85,11 @@ export function planMerge(
     if (base.noSpace !== true || isOwn) return { ok: true, plan };
     withoutSpace ??= plan;
   }
-  // The control plane repeats the request until that brick has space.
+  // A plan whose leader is out of space is the last resort: it is retried until there is space.
   return withoutSpace === null ? { ok: false, reason } : { ok: true, plan: withoutSpace };
 }
 
-/** An inclusive range of a shard's ops. */
+/** An inclusive range of op numbers (positions in a shard's log). */
 export interface OpRange {
   readonly firstOp: number;
   readonly lastOp: number;
@@ -119,7 +119,7 @@ interface History {
   readonly newest: ReplicaReport;
   readonly endOp: number;
   readonly logs: readonly SoundReport[];
-  /** The most complete base first: it needs the least from other bricks. */
+  /** The reports, most complete base table first: it needs the least from other bricks. */
   readonly bases: readonly ReplicaReport[];
 }
 
@@ -156,7 +156,7 @@ function planFrom(
 }
 
 /**
- * Drops reports that diverge from the newest history. A brick that was given up as lost may hold
+ * Drops reports that diverge from the newest history. A brick that was declared lost may hold
  * committed ops that the shard later continued without.
  */
 export function inOneHistory(reports: readonly ReplicaReport[]): readonly ReplicaReport[] {
@@ -213,7 +213,7 @@ function nextHeld(op: number, logs: readonly SoundReport[]): number {
   return Math.min(...held.filter((firstOp) => firstOp > op), Number.POSITIVE_INFINITY);
 }
 
-/** The overlay that contains the op and reaches furthest. */
+/** Among the reported overlay tables that contain `op`, finds the one that ends latest. */
 function overlayAt(op: number, reports: readonly SoundReport[]): MergeStep | null {
   let best: MergeStep | null = null;
   for (const { brick: from, overlays } of reports) {
@@ -225,7 +225,7 @@ function overlayAt(op: number, reports: readonly SoundReport[]): MergeStep | nul
   return best;
 }
 
-/** The longest run of entries that begins with the op. */
+/** Finds the brick that holds the most consecutive log entries from `op` on. */
 function entriesAt(op: number, reports: readonly SoundReport[]): MergeStep | null {
   let best: MergeStep | null = null;
   for (const { brick: from, pendingFrom, lastOp: heldTo, soundTo } of reports) {

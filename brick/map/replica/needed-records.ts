@@ -12,9 +12,9 @@ import { readPoint } from "./read-points.ts";
 import type { Replica } from "./replica-state.ts";
 
 /**
- * Decides whether a record is still needed. A record last changed in generation g is read by the
- * snapshots after g: all of them and the live volume if it is a current record, or those up to its
- * key's generation if it is a past record. Deleted snapshots never return, so a record without
+ * Decides whether a map record is still needed. A record last changed in generation g is read by
+ * the snapshots taken after g: a live record by all of them and by the volume, a past record only
+ * by those up to the generation in its key. Deleted snapshots never return, so a record without
  * readers is garbage.
  *
  * Returns a boolean or, if only clones may read the record, those clones. The record is then needed
@@ -27,16 +27,16 @@ export function readersOfRecord(
 ): boolean | readonly Reader[] {
   const branch = ownBranch(mapBranch);
   const isPast = isPastBranch(mapBranch);
-  // A current record of a writable branch is always needed: it may be about to change.
+  // A live record of a writable volume is always needed: it may be about to change.
   if (!isPast && branches.isWritten(state, branch)) return true;
-  // Handoff records, which were meant for another shard, belong to no snapshot.
+  // Records that were waiting to be forwarded to another shard belong to no snapshot.
   if (!isPast && mapBranch !== branch) return false;
   const upTo = isPast ? generation : liveGeneration;
   if (branches.isReadDirectlyBetween(state, branch, value.generation, upTo)) return true;
   return branches.clonesBetween(state, branch, value.generation, upTo);
 }
 
-/** The pinned copies to which the record belongs. */
+/** The pinned copies (full copies of a volume on one brick) that must hold this record's data. */
 export function pinsOfRecord(
   branches: Branches,
   state: ClusterState,
@@ -81,7 +81,7 @@ export function readPartOf(
   return extents.length === 0 ? null : { ...value, extents };
 }
 
-/** The extents that shadow the record for this reader: those of branches that it checks first. */
+/** The extents that hide this origin record from a clone: its own and those of nearer origins. */
 function coverOf(
   replica: Replica,
   branches: Branches,

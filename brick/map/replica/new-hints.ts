@@ -5,15 +5,16 @@ import type { EntryDraft } from "./entry-draft.ts";
 import { inlineHolders } from "./replica.ts";
 import type { Replica } from "./replica-state.ts";
 
-/** The chunks of one record whose holder lists are stale, by chunk key. */
+/** The chunks of one map record whose lists of holding bricks are out of date. */
 interface StaleRecord {
   readonly record: GrainKey;
   readonly chunks: Map<string, Buffer>;
 }
 
 /**
- * Drafts rehints for the inline chunks of pending entries inherited from an older view. Such an
- * entry lists the old view's bricks as holders, but its chunk commits on the current view's bricks.
+ * Drafts `rehint` entries, which update the list of bricks that hold a chunk. They are needed for
+ * uncommitted entries inherited from an older view: such an entry lists the old view's bricks, but
+ * its inline chunk commits on the current view's bricks.
  *
  * The entry itself must not change: it may already have committed on an unreachable replica, and an
  * op must be identical on all replicas.
@@ -28,7 +29,7 @@ export function newHints(replica: Replica): EntryDraft[] {
   for (let op = facts.commitOp + 1; op <= facts.lastOp; op += 1) {
     const entry = pending.get(op)!;
     const { kind, branch, generation, key, inlineBytes } = entry;
-    // A record preserved for a snapshot inherits the stale holder lists.
+    // A copy of the record saved for a snapshot has the same outdated chunk locations.
     for (const { grain } of entry.preserved) {
       const present = stale.get(nameOf({ branch, grain, generation: 0 }));
       if (present === undefined) continue;

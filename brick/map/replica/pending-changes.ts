@@ -24,7 +24,7 @@ export function findPendingChange(
   return undefined;
 }
 
-/** Whether an entry in flight will change any record of the grain, present or past. */
+/** Whether an in-flight entry will change the grain's live record or one kept for snapshots. */
 export function isGrainChanging(replica: Replica, branch: number, grain: number): boolean {
   const isPreserving = (entry: Entry) =>
     entry.branch === branch && entry.preserved.some((record) => record.grain === grain);
@@ -53,7 +53,7 @@ function changesRecord(entry: Entry, { branch, grain, generation }: GrainKey): b
   });
 }
 
-/** Whether the entry is an upkeep change, which keeps the content of its grain. */
+/** Whether the entry only changes how a grain's data is stored, and not the data itself. */
 export function isOwnChange({ kind }: Entry): boolean {
   return kind === "rehint" || kind === "rewrite";
 }

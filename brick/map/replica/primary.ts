@@ -37,18 +37,18 @@ import { entriesLateMax, imageOf } from "./windows.ts";
  * for both. A new view removes a brick that stops responding.
  */
 
-/** Entries and bytes that a shard may have in flight; further requests are answered `not_now`. */
+/** The limits on a shard's in-flight entries. Beyond them, requests are answered `not_now`. */
 export const pipelineOpsMax = 1024;
 const pipelineBytesMax = 16 * 1024 * 1024;
 assert(pipelineOpsMax <= entriesLateMax);
 /**
- * A view that inherits more pending entries than this adds no rehints, which would pile up across
- * views that commit nothing. Garbage collection corrects the stale holder lists later.
+ * A view that inherits more uncommitted entries than this does not correct their chunk locations,
+ * or corrections would pile up across views that commit nothing. GC corrects them later.
  */
 const pendingHintedMax = 4 * pipelineOpsMax;
 /** Unanswered messages are resent after this time. */
 const resendAfterMs = 100;
-/** If no entry carries the commit point for this long, a `commit` message is sent. */
+/** Commits are normally announced with the next entry. After this long, they are sent alone. */
 const commitNewsAfterMs = 20;
 
 /**
@@ -153,7 +153,7 @@ function untrackEntry(role: Primary, entry: Entry): void {
   const { branch, op, preserved } = entry;
   role.pendingBytes -= bytesOf(entry);
   if (isOwnChange(entry)) role.ownChanges -= 1;
-  // The committed fence is now in the dedup window, and preserved records are in the table.
+  // Once committed, a fence is found in the dedup window and a saved record in the table.
   if (role.fencing.get(branch)?.last === entry) role.fencing.delete(branch);
   if (preserved.length > 0) {
     const grains = role.preserving.get(branch)!;
@@ -178,7 +178,7 @@ export function findInFlight(
   return entry?.epoch === epoch ? entry : undefined;
 }
 
-/** Whether the pipeline takes another entry. */
+/** Whether the limits on in-flight entries and bytes allow one more entry. */
 export function hasPipelineSlot(replica: Replica, role: Primary): boolean {
   const { facts } = replica;
   return facts.lastOp - facts.commitOp < pipelineOpsMax && role.pendingBytes < pipelineBytesMax;
@@ -296,7 +296,7 @@ export function onHello(
     if (hello.baseOp < hello.commitOp) peer.transfer = beginTransfer(role, hello.baseOp);
   } else {
     // A replica that was down for longer than tombstones were kept would miss unmaps, so it
-    // rebuilds from an empty table. No view in the chain needs its old content.
+    // rebuilds from an empty table. No recovery needs its old content.
     const fresh = hello.accepted < tombstonesSince(replica.view!, from);
     const overlaid = hello.baseOp < hello.commitOp;
     peer.nextOp = facts.commitOp + 1;
@@ -351,7 +351,7 @@ export function wakePrimary(replica: Replica, role: Primary): void {
     }
     const behind = !peer.acked || peer.ackedOp < facts.lastOp;
     if (behind && late) {
-      // An `overlay` message may have been lost. Without it the candidate never acknowledges.
+      // Repeat the handshake: a peer that missed the `overlay` message never acknowledges.
       if (!peer.acked) greetAgain(replica, peer);
       else {
         peer.nextOp = Math.max(peer.ackedOp, facts.commitOp) + 1;

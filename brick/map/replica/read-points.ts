@@ -7,14 +7,14 @@ import { type Extent, hasChunk, layOver } from "../table/grain.ts";
 import type { FoundRecord } from "../table/map-table.ts";
 import type { Replica } from "./replica-state.ts";
 
-/** Reads grains at a point of a branch's history: a snapshot, or the live volume. */
+/** Reads the address map at a "point" of a volume's history: a snapshot, or the live volume. */
 
 /** Extents by grain, in grain order, read from a complete replica's base table. */
 export type GrainExtents = Map<number, readonly Extent[]>;
 
 /**
- * Reads grains through a stack of points, topmost first. A clone reads its own data and, where it
- * was never written, the data of its origins.
+ * Reads grains through layers (`points`), topmost first. A clone reads its own data and, where it
+ * was never written, the data of the snapshots that it was cloned from.
  */
 export function readThrough(
   replica: Replica,
@@ -24,11 +24,11 @@ export function readThrough(
 ): GrainExtents {
   const found = layersOf(replica, points, firstGrain, count);
   const ordered = [...found].sort(([a], [b]) => a - b);
-  // Drop the `nothingKey` extents of unmaps in a clone: they have already hidden the origin.
+  // Extents without a chunk only served to hide a clone's origin data, so drop them now.
   return new Map(ordered.map(([grain, extents]) => [grain, extents.filter(hasChunk)]));
 }
 
-/** The sectors that an unmap in a clone hides at these points (`nothingKey`), in order. */
+/** The sectors, in order, that were explicitly unmapped (`nothingKey`) in these layers. */
 export function unmappedAt(
   replica: Replica,
   points: readonly Point[],
@@ -66,10 +66,10 @@ function isWhole(extents: readonly Extent[]): boolean {
 }
 
 /**
- * The branch's own records as of a point, unordered. The current record applies if its content is
- * older than the point. Otherwise the first past record preserved at or after the point applies, if
- * its content is older. If neither does, the grain was unmapped. Records without extents are
- * ignored.
+ * Reads one layer's records (without clone origins) as of a snapshot generation, unordered. The
+ * live record applies if its content is older than that generation. Otherwise the first record
+ * preserved in or after that generation applies, if its content is older. If neither does, the
+ * grain was unmapped. Records without extents are ignored.
  */
 export function readPoint(
   { table, shard, facts }: Replica,

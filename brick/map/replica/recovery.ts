@@ -26,7 +26,7 @@ import { imageOf, windowsFrom } from "./windows.ts";
  * (`mergeLogs`, planned by merge-plan.ts), and leads the next view.
  */
 
-/** What the replica holds. Call this only when its promise is durable. */
+/** Describes the replica for a recovery. Its promise to ignore older views must be durable. */
 export function reportOf(replica: Replica): ReplicaReport {
   const { facts, pending, self } = replica;
   let pendingFrom = facts.lastOp + 1;
@@ -50,16 +50,16 @@ export function reportOf(replica: Replica): ReplicaReport {
 }
 
 /**
- * Asks for a page of an overlay or of entries, 36 bytes:
+ * A recovery's request for one page of a brick's overlay table or log entries. Its 36 bytes are:
  *
  *     shard[2] kind[1] (1 overlay, 2 entries) zero[1] view[4] firstOp[6] lastOp[6]
- *     of an overlay: the key after which to go on, branch[6] grain[6] generation[4]; all ones: from
- *     the start. Of entries: zero[16]
+ *     overlay: the key to resume after, branch[6] grain[6] generation[4] (all ones at the start)
+ *     entries: zero[16]
  */
 export interface FetchRequest {
   shard: number;
   view: number;
-  /** For an overlay, the whole interval that was reported. */
+  /** When fetching an overlay table, these ops must span its whole reported range. */
   firstOp: number;
   lastOp: number;
   what: { kind: "overlay"; after: GrainKey | null } | { kind: "entries" };
@@ -158,7 +158,7 @@ export async function mergeLogs(
 ): Promise<boolean> {
   const { facts } = replica;
   if (facts.promised !== view || replica.view !== null) return false;
-  // The report covered only durable state, so no checkpoint is needed in this case.
+  // Nothing to fetch, and what this replica reported is already durable: skip the checkpoint.
   if (isHeldAlready(replica, plan)) return true;
   if (!replica.effects.mayCheckpoint()) return false;
   const windows = windowsFrom(plan.windows);
@@ -177,13 +177,13 @@ export async function mergeLogs(
       gathered.push({ entries });
     }
   }
-  // 2. Store the chunks inside the entries.
+  // 2. Store the entries' inline chunks in the chunk store.
   for (const got of gathered) {
     if (!("entries" in got)) continue;
     if (!(await Promise.all(got.entries.map(store))).every(Boolean)) return false;
   }
   if (replica.facts !== facts || facts.promised !== view || replica.view !== null) return false;
-  // 3. Apply the parts in order. Entries after the last overlay stay pending.
+  // 3. Apply what was fetched, in order. Entries after the last overlay table stay uncommitted.
   const lastOverlay = plan.steps.findLastIndex((step) => step.kind === "overlay");
   const rest: Entry[] = [];
   let baseOp = facts.baseOp;
@@ -221,7 +221,7 @@ export async function mergeLogs(
   return replica.facts === facts && facts.promised === view;
 }
 
-/** Whether the replica's own log and tables are the merged log already, to the last entry. */
+/** Whether this replica already holds everything in the plan, so that the merge is a no-op. */
 function isHeldAlready({ facts, self }: Replica, plan: MergePlan): boolean {
   const isOwn = plan.steps.every(({ kind, from }) => kind === "entries" && from === self);
   const isWhole = facts.overlayFrom === 0 && !facts.damaged;

@@ -16,7 +16,7 @@ export function checkpointImage(replica: Replica): Buffer {
   const { facts, pending, undurable, shard, mapped, cuts } = replica;
   let { lastOp } = facts;
   for (const { op } of undurable) lastOp = Math.min(lastOp, op - 1);
-  // Committed entries are in the tables of this checkpoint, flushed or not.
+  // Committed entries are always included, even if unflushed: the tables already reflect them.
   lastOp = Math.max(lastOp, facts.commitOp);
   const kept: Entry[] = [];
   for (let op = facts.commitOp + 1; op <= lastOp; op += 1) kept.push(pending.get(op)!);
@@ -105,13 +105,13 @@ function replayMetadata(replica: Replica, image: MetadataImage): void {
     pending.clear();
     replica.mapped.clear();
   } else if (next.overlayFrom > 0 && next.overlayFrom !== facts.overlayFrom) {
-    // The replica fell behind: its entries end here, and an overlay begins further on.
+    // The replica fell behind here: it skipped some entries and began an overlay table after them.
     const closed = next.overlays.at(-1)?.toOp ?? 0;
     commitAvailable(replica, Math.max(next.baseOp, closed));
     if (replica.broken) return;
     pending.clear();
   } else {
-    // Only a checkpoint makes a replica complete, so a log record that does implies a hole.
+    // Catch-up ends only in a checkpoint. If a log record shows it ended, the log has a hole.
     if (next.overlayFrom !== facts.overlayFrom) replica.broken = true;
     else commitAvailable(replica, next.commitOp);
     if (replica.broken) return;

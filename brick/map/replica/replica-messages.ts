@@ -60,7 +60,7 @@ export interface HelloPayload {
 }
 
 export interface OverlayPayload {
-  /** The candidate must begin with an empty base. */
+  /** True if the receiving replica must discard its tables and rebuild from empty. */
   fresh: boolean;
   windows: WindowsImage;
   starts: readonly ViewStart[];
@@ -140,7 +140,7 @@ export function decodePrepare(body: Buffer): DecodedEntry | null {
   return decoded !== null && decoded.endBytes === body.length ? decoded : null;
 }
 
-/** A map record in a message: branch[6] grain[6] generation[4] length[4] record. */
+/** A map record as sent between replicas: branch[6] grain[6] generation[4] length[4] record. */
 export interface RecordPart {
   branch: number;
   grain: number;

@@ -2,16 +2,16 @@ import { z } from "zod";
 import { decodeEntry, type Entry, encodeEntryHead } from "../messages/entry.ts";
 import { DedupWindows, imageOf, windowsFrom } from "./windows.ts";
 
-/** A view began with its primary's log ending at `lastOp`. No later op had committed. */
+/** Where the primary's log ended (`lastOp`) when a view began. No later op had committed. */
 export interface ViewStart {
   readonly view: number;
   readonly lastOp: number;
 }
 
-/** View starts that a replica keeps. Logs with no common start share only committed entries. */
+/** The most `ViewStart`s kept. Two logs with none in common match only in committed entries. */
 export const viewStartsMax = 256;
 
-/** An overlay table: the effect of the entries from `fromOp` to `toOp`, both included. */
+/** An overlay (catch-up) table, which reflects the log entries `fromOp` to `toOp` inclusive. */
 export interface OverlayInterval {
   readonly incarnation: number;
   readonly fromOp: number;
@@ -32,16 +32,16 @@ export interface ReplicaMetadata {
   promised: number;
   accepted: number;
   baseOp: number;
-  /** 0 when there is no overlay. */
+  /** The first op in the overlay (catch-up) table, or 0 if the replica has no overlay. */
   overlayFrom: number;
-  /** Overlays that ended when the replica fell behind again. A recovery may need them. */
+  /** Overlay tables of earlier, interrupted attempts to catch up. A recovery may need them. */
   overlays: readonly OverlayInterval[];
   /**
    * Acknowledged entries may be missing. Until the replica rejoins a view as a candidate, it does
    * not lead and its recovery reports are not trusted.
    */
   damaged: boolean;
-  /** While `damaged`: entries after a hole in the log show that ops up to this one committed. */
+  /** Set while `damaged`: the highest op known to have committed, but lost in a hole in the log. */
   lostToOp?: number;
   commitOp: number;
   /** The end of the log. Entries with higher ops are ignored. */
@@ -110,7 +110,7 @@ const imageSchema = z.object({
   starts: z.array(z.tuple([count, count])).max(viewStartsMax),
   /** Absent if the windows can be derived from earlier records and the entries since. */
   windows: z.base64().optional(),
-  /** Only in checkpoints: mapped sectors by branch, as the table has them, and Replica.cuts. */
+  /** Only in checkpoints: the mapped sector count of each branch, and unflushed log truncations. */
   mapped: z.array(z.tuple([count, z.int()])).optional(),
   cuts: z.array(z.tuple([count, count])).optional(),
 });

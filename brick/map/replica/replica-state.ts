@@ -13,7 +13,7 @@ import type { DedupWindows } from "./windows.ts";
 
 export interface MapCounters {
   commits: number;
-  /** Map records sent to candidates. */
+  /** Bytes of map records sent to replicas that are catching up. */
   transferBytes: number;
   /** Bytes of inline chunks that a new view inherited or a recovery merged. */
   settleBytes: number;
@@ -32,23 +32,23 @@ export interface ReplicaEffects {
   boot(): number;
   clusterTimeMs(): number;
   gcEpoch(): number;
-  /** Whether no volume writes the branch any more. Its number is never used again. */
+  /** Whether no volume writes to this branch (line of history) any more. This is permanent. */
   isDead(branch: number): boolean;
-  /** The next three are `Branches` methods, applied to this brick's newest cluster state. */
+  /** The next three apply the `Branches` methods of the same name to the newest cluster state. */
   isReadBetween(branch: number, after: number, upTo: number): boolean;
   originsOf(branch: number): readonly Point[] | null;
   unrestoredIn(branch: number): GrainRange;
-  /** Whether these bricks of the view can log another chunk. */
+  /** Whether these bricks have log space for another chunk. */
   spaceIn(bricks: readonly BrickNumber[]): SpaceInView;
   /** Whether the chunk is durable here. */
   hasChunk(key: Buffer): boolean;
   /** Like `hasChunk`, but also protects the chunk from GC as if it were stored in `gcEpoch`. */
   protectChunk(key: Buffer, gcEpoch: number): boolean;
   /**
-   * Appends a record to the log, in order within the shard. `inline` is the entry whose chunk is
-   * the last part. `control` marks the small records needed for failover, which get space while
-   * others wait. `isBackground` means that no host is waiting. `done` gets false if the record was
-   * abandoned.
+   * Appends a record to the brick's log, in order within the shard. If `inline` is set, the last
+   * buffer is that entry's chunk. `control` marks the small records needed for failover, which get
+   * log space first. `isBackground` means that no host is waiting. `done` gets false if the record
+   * was abandoned.
    */
   journal(
     shard: number,
@@ -60,7 +60,7 @@ export interface ReplicaEffects {
     },
     done: (isDurable: boolean) => void,
   ): void;
-  /** Whether records wait for space in the log. */
+  /** Whether the log is so full that records are queued for space. */
   isLogShort(): boolean;
   /** Abandons the shard's records that are queued for log space. False if there are none. */
   abandonQueued(shard: number): boolean;
@@ -69,7 +69,7 @@ export interface ReplicaEffects {
   checkpoint(durable: () => void): void;
   /** False while a checkpoint would have to wait for space. */
   mayCheckpoint(): boolean;
-  /** Runs the action once this tick's work is done. */
+  /** Runs the action at the end of the current event loop tick. */
   soon(action: () => void): void;
   /** Schedules one wake-up of the replica, no later than `delayMs` from now. */
   wakeAfter(shard: number, delayMs: number): void;
@@ -80,14 +80,14 @@ export interface ReplicaEffects {
 }
 
 /**
- * The primary's side of bringing a candidate's base up to date. It sends the records of its own
- * table whose op is above `sinceOp`, in key order, one message at a time. A record holds the effect
- * of all entries up to its op, so it does not matter when it is read.
+ * The primary's state while it catches up another replica's base table. It sends the records of its
+ * own table whose op is above `sinceOp`, in key order, one message at a time. A record holds the
+ * effect of all entries up to its op, so it does not matter when it is read.
  */
 export interface Transfer {
   readonly id: number;
   readonly sinceOp: number;
-  /** The candidate has the records up to this key. */
+  /** The key of the last map record that the receiver has acknowledged. */
   after: GrainKey | null;
   /** The number of the current message, from 1. */
   part: number;
@@ -96,7 +96,7 @@ export interface Transfer {
   done: boolean;
 }
 
-/** The candidate's side of a transfer. It applies each message once, in order. */
+/** The receiver's state in a catch-up transfer. It applies each message once, in order. */
 export interface IncomingTransfer {
   transfer: number;
   partNext: number;
@@ -125,9 +125,9 @@ export interface PeerReplica {
   transfer: Transfer | null;
 }
 
-/** The fences of one branch that are in flight. */
+/** Summarizes the uncommitted fence entries of one volume's branch. */
 export interface Fencing {
-  /** The highest epoch and the highest generation among them. */
+  /** The highest attachment epoch and snapshot generation among these fences. */
   readonly epoch: number;
   readonly generation: number;
   /** The newest of these fences. When it commits, all of them have committed. */
@@ -141,12 +141,12 @@ export interface Primary {
   readonly startOp: number;
   /**
    * Commits are held back until this op is durable, so that entries inherited from an older view
-   * commit together with the rehints that correct their holder lists.
+   * commit together with the entries that correct their chunk locations.
    */
   hintedOp: number;
   /** Entries up to this op are durable on the primary itself. */
   durableOp: number;
-  /** The log record which says that this brick leads the view is durable. */
+  /** True once the log record that makes this brick the view's primary is durable. */
   startDurable: boolean;
   /** The bytes of entries in flight, and of requests that wait for one of them. */
   pendingBytes: number;
@@ -154,17 +154,17 @@ export interface Primary {
   waitingCount: number;
   /** The fences in flight, by branch. */
   readonly fencing: Map<number, Fencing>;
-  /** By branch and grain: the op of the in-flight entry that preserves the grain's record. */
+  /** The op of each in-flight entry that saves a record for snapshots, by branch and grain. */
   readonly preserving: Map<number, NumberMap<number>>;
-  /** The number of rehints and rewrites in flight. */
+  /** The number of `rehint` and `rewrite` entries in flight. */
   ownChanges: number;
-  /** Once there are this many dedup windows, the next fence retires those of deleted volumes. */
+  /** At this many dedup windows, the next fence request removes those of deleted volumes. */
   retireFromCount: number;
   /** The number of dedup windows whose removal is in flight. */
   retiringCount: number;
   /** Entries in flight by branch and sequence number, to recognise retried requests. */
   readonly bySequence: Map<number, NumberMap<Entry>>;
-  /** Callbacks for the commit of an op. */
+  /** The callbacks to run when an entry commits, keyed by the entry's op. */
   readonly waiting: NumberMap<((entry: Entry) => void)[]>;
   /** The id of the next transfer in this view, counted from 1. */
   transferNext: number;
@@ -181,28 +181,25 @@ export interface Primary {
 export interface Backup {
   readonly is: "backup";
   greeted: boolean;
-  /** The view accepted before this one, for the `hello`. */
+  /** The view that this replica accepted before the current one. It is reported in `hello`. */
   acceptedBefore: number;
-  /** The log is the same as the primary's up to here. */
+  /** The last op up to which this log is known to match the primary's. */
   validatedOp: number;
   durableOp: number;
-  /** The primary's last op when the view began, or its commit point when it greeted us again. */
+  /** The op to reach before accepting the view: the primary's last op or, on a retry, commit op. */
   startLastOp: number;
   accepting: boolean;
   startDurable: boolean;
-  /** The replica is complete, and a power cut cannot change that. */
+  /** True once the replica holds the whole shard durably, so that a power cut cannot undo it. */
   completeDurable: boolean;
   ackDue: boolean;
-  /** The op up to which a deferred commit is scheduled, or null if none is. */
+  /** The op up to which entries are about to be applied, or null if that is not scheduled. */
   commitOpDue: number | null;
   lastNeedMs: number;
   readonly incoming: IncomingTransfer;
 }
 
-/**
- * One brick's replica of one shard of the address map. docs/internals/replication.md explains its
- * base, its overlay and its pending entries.
- */
+/** One brick's replica of one shard of the address map (docs/internals/replication.md). */
 export interface Replica {
   readonly shard: number;
   readonly self: BrickNumber;
@@ -217,7 +214,7 @@ export interface Replica {
   acceptedDurable: number;
   /** The values of `facts.accepted` in metadata records that are not durable yet. */
   readonly acceptedInFlight: LinkedSet<number>;
-  /** The last value of `facts.promised` made durable since this boot. */
+  /** The last value of `facts.promised` that was made durable since the brick started. */
   promisedDurable: number;
   /** True until a recovery's merged log is durable. Meanwhile the replica joins no view. */
   isMergingLogs: boolean;
@@ -236,8 +233,8 @@ export interface Replica {
   role: { is: "idle" } | Primary | Backup;
   /** Replay found a hole in the log, and ignores the records after it. */
   broken: boolean;
-  /** The base table's mapped sectors, by branch. */
+  /** The number of mapped sectors in the base table, for each branch (one volume's history). */
   readonly mapped: Map<number, number>;
-  /** Net change, since boot, in the overwritten bytes of chunks that are still partly in use. */
+  /** Dead (overwritten) bytes in chunks that are still partly in use: net change since boot. */
   hiddenBytes: number;
 }

@@ -67,8 +67,8 @@ export function otherReplicas(replica: Replica): BrickNumber[] {
 }
 
 /**
- * The holders to record for an inline chunk. Every replica has the chunk, but a shard with many
- * pinned copies may have more replicas than a record can list.
+ * The bricks to record as holding an inline chunk. Every replica has the chunk, but a shard with
+ * many pinned copies may have more replicas than a record can list.
  */
 export function inlineHolders(view: ShardView): BrickNumber[] {
   return replicasOf(view).slice(0, holdersMax);
@@ -127,7 +127,7 @@ export function journalEntry(
   effects.journal(replica.shard, { parts, inline, control, isBackground }, done);
 }
 
-/** Logs the metadata. Pending entries up to `acceptedTo` count as accepted in its view. */
+/** Logs the replica's metadata. Entries up to `acceptedTo` count as accepted in its view. */
 export function journalMetadata(replica: Replica, acceptedTo: number, durable: () => void): void {
   replica.facts.number += 1;
   const { accepted, promised, number } = replica.facts;
@@ -159,7 +159,7 @@ export function abandonQueuedRecords(replica: Replica): void {
   const left = new Set(undurable);
   const given = before.filter((entry) => !left.has(entry)).map(({ op }) => op);
   if (given.length > 0) truncate(replica, Math.max(facts.commitOp, Math.min(...given) - 1));
-  // If a dropped record accepted a view, roll that acceptance back.
+  // A dropped log record may have accepted a view. That acceptance must be rolled back.
   facts.accepted = Math.max(replica.acceptedDurable, ...acceptedInFlight);
 }
 
@@ -216,7 +216,7 @@ export function isLiveIncarnation(facts: ReplicaMetadata, incarnation: number): 
   );
 }
 
-/** All overlays, the current one last. */
+/** The op ranges of all the replica's overlay (catch-up) tables, the current one last. */
 export function overlaysOf(facts: ReplicaMetadata): OverlayInterval[] {
   const { overlays, overlayFrom: fromOp, commitOp: toOp, overlayIncarnation: incarnation } = facts;
   return fromOp > 0 && toOp >= fromOp

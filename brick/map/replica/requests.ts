@@ -19,8 +19,8 @@ import { type ChangedGrains, type ChangeTerms, hiddenGrains, termsOf } from "./s
 import { windowSpanMax, windowsMax } from "./windows.ts";
 
 /**
- * Handles requests that change a shard. A gateway numbers its requests, and the branch's dedup
- * window (windows.ts) records which numbers have committed. A retried request therefore gets the
+ * Handles requests that change a shard. A gateway numbers its requests, and a dedup window for each
+ * volume (windows.ts) records which numbers have committed. A retried request therefore gets the
  * same reply and is not executed twice.
  */
 
@@ -42,7 +42,7 @@ function answerStatus(
   answer({ status, view: replica.view?.view ?? 0, holders });
 }
 
-/** A callback for the entry's commit. It checks the lease once more, right before it answers. */
+/** Makes the callback that replies on commit. It rechecks the primary's lease before replying. */
 function answerWhenCommitted(
   replica: Replica,
   role: Primary,
@@ -51,7 +51,7 @@ function answerWhenCommitted(
   return (entry) => {
     if (replica.role !== role || leadingRole(replica) === null) return;
     const cancelled = entry.kind === "cancel";
-    // The chunk inside an entry is on the bricks of this view, even if an older one began it.
+    // An inline chunk is stored on this view's bricks, even if an older view proposed the entry.
     const holders = entry.inlineBytes > 0 ? inlineHolders(replica.view!) : entry.holders;
     answerStatus(replica, answer, cancelled ? "cancelled" : "ok", holders);
   };
@@ -68,8 +68,8 @@ interface SequencedRequest {
 }
 
 /**
- * The holders that the record lists for the chunk of an already committed write. Other bricks of
- * the current view received the record, but not the chunk.
+ * The bricks that hold the chunk of an already committed write, according to the map record. Other
+ * bricks of the current view received the record, but not the chunk.
  */
 function holdersInForce(
   replica: Replica,
@@ -114,7 +114,7 @@ function answerKnown(
   return true;
 }
 
-/** Returns the primary's state if the request may be proposed. Otherwise answers it: null. */
+/** Returns the primary's state if the request may be proposed. Else replies and returns null. */
 function leadingForNew(
   replica: Replica,
   request: SequencedRequest,
@@ -172,8 +172,8 @@ function repeatAfter(
 }
 
 /**
- * Returns the change's generation, the records that it must preserve, and the volume's origins.
- * Returns null if the request has been answered or will be retried later.
+ * Returns what a change needs for copy-on-write: its snapshot generation, the old records to save,
+ * and the clone's origins. Returns null if the request was answered or will be retried later.
  */
 function takeTerms(
   replica: Replica,
@@ -248,7 +248,7 @@ export function onGroup(replica: Replica, request: MapGroupRequest, answer: Answ
   propose(replica, role, draft, answerWhenCommitted(replica, role, answer));
 }
 
-/** Fences off gateways whose attachment epoch for the branch is older than the request's. */
+/** Fences off the volume's gateways whose attachment epoch is older than the request's. */
 export function onFence(replica: Replica, request: MapFenceRequest, answer: Answer): void {
   const role = leadingRole(replica);
   if (role === null || !hasPipelineSlot(replica, role)) {
@@ -263,7 +263,7 @@ export function onFence(replica: Replica, request: MapFenceRequest, answer: Answ
     fence?.epoch === epoch && generation <= Math.max(fence.generation, present.generation);
   const answerFenced = answerWhenCommitted(replica, role, answer);
   const newest = Math.max(inFlight?.epoch ?? 0, present.epoch);
-  // A late fence must not bring back the window of a destroyed volume.
+  // A late fence must not recreate the dedup window of a deleted volume.
   if (epoch < newest || replica.effects.isDead(branch)) answerStatus(replica, answer, "fenced");
   else if (covers(present)) answerStatus(replica, answer, "ok");
   else if (covers(inFlight)) awaitCommit(role, inFlight!.last, answerFenced);
@@ -273,14 +273,14 @@ export function onFence(replica: Replica, request: MapFenceRequest, answer: Answ
   retireDead(replica, role);
 }
 
-/** How many dedup windows a shard may gain between scans for those of deleted volumes. */
+/** A shard looks for deleted volumes' dedup windows each time it has gained this many windows. */
 const retireStep = 256;
-/** The most windows removed in one batch: as many as fences can add while the batch commits. */
+/** The most dedup windows removed in one batch: as many as fences can add meanwhile. */
 const retiredAtOnceMax = pipelineOpsMax;
 
 /**
- * Removes the windows of destroyed volumes. Only fences add windows, so it is enough to do this
- * when a fence comes. A late write then finds no window and changes nothing.
+ * Removes the dedup windows of deleted volumes. Only fences add windows, so it is enough to do this
+ * on each fence. A late write then finds no window and changes nothing.
  */
 function retireDead(replica: Replica, role: Primary): void {
   const { windows } = replica.facts;
@@ -305,7 +305,7 @@ export function onCancel(replica: Replica, request: MapCancelRequest, answer: An
   propose(replica, role, { ...request, kind: "cancel" }, answerCancelled);
 }
 
-/** Updates a chunk's holder list. This is idempotent, so it needs no sequence number. */
+/** Updates the list of bricks that hold a chunk. It is idempotent, so has no sequence number. */
 export function onRehint(replica: Replica, request: MapRehintRequest, answer: Answer): void {
   const role = leadingRole(replica);
   if (role === null || !hasPipelineSlot(replica, role)) {

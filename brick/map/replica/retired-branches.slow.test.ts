@@ -9,7 +9,7 @@ import { windowsMax } from "./windows.ts";
 
 const epoch = 9;
 
-/** Fences these branches, all at once; returns the status for each. */
+/** Sends a fence request for each of these volume branches at once, and returns the statuses. */
 async function fenceAll(cluster: MapCluster, branches: readonly number[]): Promise<MapStatus[]> {
   const { view, primary } = cluster.shard;
   const asked = branches.map(
@@ -24,7 +24,7 @@ async function fenceAll(cluster: MapCluster, branches: readonly number[]): Promi
   return cluster.world.complete(Promise.all(asked));
 }
 
-/** Creates, serves and destroys volumes, `batch` at a time. The first volume stays. */
+/** Creates, attaches and deletes `count` volumes in batches. The original test volume is kept. */
 async function turnOver(cluster: MapCluster, count: number, batch = 500): Promise<void> {
   for (let made = 0; made < count; made += batch) {
     const branches = Array.from({ length: batch }, (_, at) => cluster.branchNext + at);
@@ -38,13 +38,13 @@ async function turnOver(cluster: MapCluster, count: number, batch = 500): Promis
   cluster.tell();
 }
 
-test("a shard retires the dedup windows of destroyed volumes, however many there are", async () => {
+test("a shard frees the request dedup state of any number of deleted volumes", async () => {
   const { cluster, expected } = await begin(1, 4);
   await turnOver(cluster, windowsMax + 2000);
   for (const brick of [1, 2]) {
     assert.ok(replicaOf(cluster, brick).facts.windows.size < 2000, `brick ${brick}`);
   }
-  // State records stay small, and the remaining volume is still served.
+  // After a view change, the remaining volume is still served.
   cluster.view({ primary: 2, members: [1, 2] });
   await verify(cluster, expected);
   await writeAll(cluster, expected, 10, 12, 3000);
@@ -68,7 +68,7 @@ test("the log record that begins a view does not grow with the number of volumes
   assert.ok(written() - before < 64 * KiB, `${written() - before} bytes`);
 });
 
-test("a replica that was down drops the dedup windows of volumes destroyed meanwhile", async () => {
+test("a replica that was down frees the request dedup state of volumes deleted meanwhile", async () => {
   const { cluster, expected } = await begin(2, 4);
   await turnOver(cluster, 300, 100);
   cluster.crash(2);
@@ -88,10 +88,10 @@ test("a replica that was down drops the dedup windows of volumes destroyed meanw
   assert.ok(first!.length < 1000);
 });
 
-test("a late fence for a destroyed volume does not recreate its dedup window", async () => {
+test("a late fence for a deleted volume does not recreate its request dedup state", async () => {
   const { cluster } = await begin(3, 1);
   await turnOver(cluster, 1000);
-  // The next fence removes the windows of destroyed volumes, branch 2 among them.
+  // The next fence removes the dedup windows of deleted volumes, including branch 2.
   await fenceAll(cluster, [branch]);
   const { windows } = replicaOf(cluster, 1).facts;
   assert.equal(windows.get(2), undefined);
@@ -99,7 +99,7 @@ test("a late fence for a destroyed volume does not recreate its dedup window", a
   assert.equal(windows.get(2), undefined);
 });
 
-test("dedup windows are not retired while the log is full, so fences are not blocked", async () => {
+test("freeing request dedup state waits while the log is full, so fences are not blocked", async () => {
   const { cluster } = await begin(5, 1);
   await turnOver(cluster, 1000);
   const { store } = cluster.nodes.get(1)!;

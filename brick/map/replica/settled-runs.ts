@@ -1,9 +1,9 @@
 /**
- * The outcomes of finished requests by sequence number: true if committed, false if cancelled.
- * Sequence numbers are dense and entries commit in order, so a few runs hold them all.
+ * The outcomes of finished requests by sequence number: true if committed, false if cancelled. They
+ * are run-length encoded: numbers are dense and commit in order, so a few runs suffice.
  */
 export class SettledRuns {
-  /** Three numbers per run, ascending: first sequence, end, and 1 (committed) or 0 (cancelled). */
+  /** Sorted ranges of sequence numbers, as triples: first, end, 1 (committed) or 0 (cancelled). */
   readonly #runs: number[] = [];
 
   get count(): number {
@@ -33,7 +33,7 @@ export class SettledRuns {
     else runs.splice(after, 0, sequence, sequence + 1, end);
   }
 
-  /** Appends a run after all existing runs. */
+  /** Appends a range of sequence numbers with one outcome. It must follow all existing ranges. */
   append(first: number, count: number, landed: boolean): void {
     this.#runs.push(first, first + count, landed ? 1 : 0);
   }
@@ -55,7 +55,7 @@ export class SettledRuns {
     }
   }
 
-  /** The index of the last run that starts at or before `sequence`, or -3 if there is none. */
+  /** The index of the last triple whose range starts at or before `sequence`, or -3 if none. */
   #runAt(sequence: number): number {
     let at = this.#runs.length - 3;
     while (at >= 0 && this.#runs[at]! > sequence) at -= 3;

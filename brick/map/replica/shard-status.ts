@@ -13,8 +13,8 @@ export interface ShardStatus {
 }
 
 /**
- * Returns null if there is nothing to report. `present` is the shard in this brick's cluster state.
- * `markedIn` gives the GC epoch in which the shard was marked.
+ * Builds the replica's status report, or null if there is nothing to report. `present` is the
+ * shard's record in the cluster state. `markedIn` gives the epoch of the shard's last GC mark.
  */
 export function statusOf(
   replica: Replica,
@@ -35,7 +35,7 @@ export function statusOf(
   return Object.keys(status).length > 2 ? status : null;
 }
 
-/** A primary that has promised a newer view has stepped down, so report it as released. */
+/** A primary that has promised to ignore views as old as its own is reported as stepped down. */
 function releasedByPromise(
   { shard, facts, self }: Replica,
   present: ShardRecord | undefined,

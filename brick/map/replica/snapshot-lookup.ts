@@ -12,10 +12,10 @@ import type { Replica } from "./replica-state.ts";
  * primary of any view gives the same answer.
  */
 
-/** A primary reads this many records for one reply. That takes it about half a millisecond. */
+/** The most map records compared for one reply. That takes about half a millisecond. */
 const comparedMax = 128;
 
-/** The extents that grains had at these points. */
+/** Returns the extents that the requested grains have in a snapshot. */
 export function lookUpSnapshot(replica: Replica, request: MapPastRequest): MapLookupReply {
   const { points, firstGrain, grainCount } = request;
   const about = { view: replica.view?.view ?? 0, generation: 0 };
@@ -42,8 +42,8 @@ export function findChanges(replica: Replica, request: MapPastRequest): MapChang
 }
 
 /**
- * Whether the table's content at these points is final: the shard has started their generations, or
- * their branches are no longer written (and may have no dedup window any more).
+ * Whether these snapshots can no longer change in this shard. Each one's generation must have
+ * started here, or its volume must be no longer written (and may have lost its dedup window).
  */
 function isFinalAt(replica: Replica, points: readonly Point[]): boolean {
   const { facts, effects } = replica;
@@ -62,7 +62,7 @@ function compare(
 ): Uint8Array {
   const states = new Uint8Array(grainCount).fill(grainState.empty);
   const own = readPoint(replica, points[0]!, firstGrain, grainCount);
-  // Origins never change, so only the clone's own records matter. Unmaps leave records too.
+  // A clone's origins never change, so only its own records matter. Unmaps leave records too.
   const changedIn = new Map(own.map(({ grain, value }) => [grain, value.generation]));
   const held =
     points.length === 1

@@ -19,7 +19,7 @@ import { firstGeneration } from "./windows.ts";
  * into the entry, which every replica then applies.
  */
 
-/** The generation in which a change commits, and the records that it must first preserve. */
+/** A change's snapshot generation, and the old records that it must first save for snapshots. */
 export interface ChangeTerms {
   readonly generation: number;
   readonly preserved: readonly PreservedRecord[];
@@ -51,12 +51,12 @@ export function termsOf(
   const fencing = role.fencing.get(branch);
   if (fencing !== undefined && fencing.generation > generation) return { entry: fencing.last };
   const preserved: PreservedRecord[] = [];
-  // Nothing is older than the first generation.
+  // The volume has had no snapshot yet, so there is nothing to preserve.
   if (generation === firstGeneration) return { generation, preserved, isPartial: false };
   let bytes = 0;
   for (const found of recordsIn(replica, branch, changes)) {
     if (!isToPreserve(replica, role, branch, generation, found)) continue;
-    // A rehint or a rewrite of the record is under way: its old chunks may be swept soon.
+    // Wait if GC or a rewrite is changing the record: its old chunks may be deleted soon.
     const key = { branch, grain: found.grain, generation: 0 };
     const entry = role.ownChanges > 0 && findPendingChange(replica, key, isOwnChange);
     if (entry) return { entry };
@@ -67,7 +67,7 @@ export function termsOf(
   return { generation, preserved, isPartial: false };
 }
 
-/** The current records that the changes touch. Handoffs are skipped: no snapshot has them. */
+/** The live records that the changes touch, except those forwarded to another shard. */
 function* recordsIn(
   { table, shard, facts }: Replica,
   branch: number,
@@ -104,17 +104,16 @@ function isToPreserve(
   return past === undefined || isEmpty(past);
 }
 
-/** Whether the record has no extents. */
 function isEmpty(record: Buffer): boolean {
   return record.length === recordHeaderBytes;
 }
 
 /**
- * The bitmap (`MapChange.hidden`) of the unmapped grains in which a clone's origin has a record, or
- * null if there are none. Unless these are hidden, the origin's data would show through the unmap.
- * The same applies to grains that are still to be restored from a backup.
+ * Returns a bitmap (`MapChange.hidden`) of the unmapped grains in which a clone's origin has a
+ * record, or null if there are none. These must be masked, or the origin's data would show through
+ * the unmap. The same applies to grains that are still to be restored from a backup.
  *
- * An origin's `nothingKey` record counts too. Garbage collection may be dropping it right now
+ * An origin's own mask (`nothingKey`) counts too. Garbage collection may be dropping it right now
  * because the clone's own data shadows it, and a more distant origin would then show through.
  */
 export function hiddenGrains(

@@ -13,7 +13,7 @@ import type { IncomingTransfer, PeerReplica, Primary, Replica, Transfer } from "
 /** A message holds at most this many map records, and about this many bytes. */
 const partRecordsMax = 512;
 const partBytesMax = 256 * 1024;
-/** The most records scanned for one message. The candidate may already have most of them. */
+/** The most records scanned for one message. Those that the receiver has are skipped, not sent. */
 const partScanMax = 4096;
 const resendAfterMs = 200;
 
@@ -23,13 +23,13 @@ export function beginTransfer(role: Primary, sinceOp: number): Transfer {
   return { id, sinceOp, after: null, part: 1, inFlight: null, done: false };
 }
 
-/** Sends the next part, or resends the part in flight if its acknowledgement is overdue. */
+/** Sends the next batch of map records, or resends the last if its acknowledgement is overdue. */
 export function sendNextPart(replica: Replica, peer: PeerReplica): void {
   const { transfer } = peer;
   const { role, facts } = replica;
   if (transfer === null || transfer.done || replica.view?.transfer !== true) return;
-  // Entries inherited from an older view may precede the candidate's overlay. Wait until they have
-  // committed here, or the scan would miss them.
+  // The receiver may lack entries that this primary inherited from an older view. Wait until they
+  // have committed here, or the table scan would miss them.
   if (role.is !== "primary" || facts.commitOp < role.startOp) return;
   if (isStandInOnly(replica, role, peer)) return;
   const nowMs = replica.effects.nowMs();
@@ -43,8 +43,8 @@ export function sendNextPart(replica: Replica, peer: PeerReplica): void {
 }
 
 /**
- * Whether this candidate needs a full copy while another candidate only needs to catch up. Once the
- * other is complete, the next view may not need this one, so its transfer waits.
+ * Whether this peer needs a full copy of the shard while another only needs to catch up. Once the
+ * other has caught up, the next view may not need this peer, so its transfer waits.
  */
 function isStandInOnly(replica: Replica, role: Primary, peer: PeerReplica): boolean {
   const lacksAll = (candidate?: PeerReplica) => candidate?.transfer?.sinceOp === 0;
@@ -102,7 +102,7 @@ export function onRecordsTaken(
   sendNextPart(replica, peer);
 }
 
-/** The candidate's side: stores the records that are newer than its own, and acknowledges. */
+/** Receives a catch-up batch: stores the records that are newer than ours, and acknowledges. */
 export function receiveRecords(
   replica: Replica,
   incoming: IncomingTransfer,

@@ -28,7 +28,7 @@ export function isLeadConfirmed(replica: Replica): boolean {
   return [...role.peers.values()].every((peer) => peer.acked);
 }
 
-/** Unmaps whole grains of a branch that has no readers. False if the caller must retry later. */
+/** Unmaps whole grains that no volume or snapshot reads. False if the caller must retry later. */
 export function proposeUnmap(
   replica: Replica,
   run: { branch: number; grain: number; grainCount: number },
@@ -39,7 +39,7 @@ export function proposeUnmap(
   return true;
 }
 
-/** Removes up to `droppedKeysMax` unread records of one branch. False means retry later. */
+/** Removes up to `droppedKeysMax` map records that nothing reads. False means retry later. */
 export function proposeDrop(
   replica: Replica,
   branch: number,

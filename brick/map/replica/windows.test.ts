@@ -59,7 +59,7 @@ test("the maximum number of dedup windows fits into one log record", () => {
   assert.ok(bytes > settledRunsMax * 4 && bytes <= recordBodyBytesMax, `${bytes} bytes`);
 });
 
-test("a retired dedup window no longer counts towards the limit on runs", () => {
+test("a removed dedup window no longer counts towards the limit on stored request outcomes", () => {
   const windows = new DedupWindows();
   for (let branch = 1; !windows.isRagged; branch += 1) {
     windows.fence(branch, 1, 0);
@@ -72,7 +72,7 @@ test("a retired dedup window no longer counts towards the limit on runs", () => 
   assert.equal(windows.get(1), undefined);
 });
 
-test("a shard that tracks too many changed runs falls back to treating all as changed", () => {
+test("a shard that tracks too many changed grain ranges treats all ranges as changed", () => {
   const windows = new DedupWindows();
   let sequence = 0;
   const change = (branch: number, run: number) => {

@@ -6,13 +6,13 @@ import { ChangedRuns } from "./changed-runs.ts";
 import { SettledRuns } from "./settled-runs.ts";
 
 /**
- * A shard's record of the recent requests for one branch. It lets any later primary recognise a
+ * A shard's record of the recent requests for one volume. It lets any later primary recognise a
  * retried request, and reject a gateway whose attachment has been superseded.
  */
 export interface DedupWindow {
   /** Only the gateway of this attachment epoch may write. */
   epoch: number;
-  /** The branch's generation in this shard, from 1. Each snapshot of the branch begins one. */
+  /** The volume's generation in this shard. It starts at 1, and snapshots advance it. */
   generation: number;
   /** The gateway has the replies to all lower sequence numbers, and will not resend them. */
   lowWater: number;
@@ -20,10 +20,10 @@ export interface DedupWindow {
   readonly settled: SettledRuns;
 }
 
-/** The generation of a branch until its first snapshot. */
+/** The generation number that a volume has until its first snapshot. */
 export const firstGeneration = 1;
 
-/** A request that is this far ahead of the low-water mark is refused. */
+/** A request whose sequence number is this far ahead of `lowWater` is refused. */
 export const windowSpanMax = 4096;
 
 /**
@@ -32,17 +32,17 @@ export const windowSpanMax = 4096;
  */
 export const windowsMax = 20_000;
 /**
- * The most runs of finished requests in all windows of a shard; a window usually has one. Above
- * this limit the shard accepts only the oldest request of each gateway.
+ * The most ranges of finished sequence numbers in all dedup windows of a shard; a window usually
+ * has one. Above this limit the shard accepts only the oldest request of each gateway.
  */
 export const settledRunsMax = 32_768;
 /**
- * The most changed runs of grains (1 TiB) that a shard tracks. Beyond that it forgets them all, and
- * comparisons with existing snapshots take longer because they read every record.
+ * The most changed ranges of grains (1 TiB in all) that a shard tracks. Beyond that it forgets them
+ * all, and comparisons with existing snapshots take longer because they read every record.
  */
 export const changedRunsMax = 16_384;
 
-/** The dedup windows of one shard, by branch. */
+/** One shard's records of recent requests, one `DedupWindow` per branch (volume history). */
 export class DedupWindows {
   readonly #byBranch = new Map<number, DedupWindow>();
   readonly #changes = new Map<number, ChangedRuns>();
@@ -53,7 +53,7 @@ export class DedupWindows {
     return this.#byBranch.size;
   }
 
-  /** Whether requests finish so far out of order that the windows could outgrow a log record. */
+  /** Whether so many requests finished out of order that this state could outgrow a log record. */
   get isRagged(): boolean {
     return this.#runCount >= settledRunsMax;
   }
@@ -71,8 +71,8 @@ export class DedupWindows {
   }
 
   /**
-   * Whether the run of grains (`grainsPerShardRun`) that contains `grain` may have changed in
-   * `generation` or later.
+   * Whether the aligned range of `grainsPerShardRun` grains that contains `grain` may have changed
+   * in snapshot generation `generation` or later.
    */
   mayHaveChangedSince(branch: number, generation: number, grain: number): boolean {
     const changes = this.#changes.get(branch);
@@ -116,7 +116,7 @@ export class DedupWindows {
     this.#changedRunCount = 0;
   }
 
-  /** Advances the branch's attachment epoch and generation. Neither ever decreases. */
+  /** Advances a volume's attachment epoch and snapshot generation. Neither ever decreases. */
   fence(branch: number, epoch: number, generation: number): void {
     const window = this.#byBranch.get(branch);
     const newest = Math.max(window?.generation ?? firstGeneration, generation);
@@ -127,7 +127,7 @@ export class DedupWindows {
     }
   }
 
-  /** Forgets a branch whose volume was destroyed. */
+  /** Removes the dedup window of a deleted volume. */
   retire(branch: number): void {
     this.#runCount -= this.#byBranch.get(branch)?.settled.count ?? 0;
     this.#changedRunCount -= this.#changes.get(branch)?.size ?? 0;
@@ -145,7 +145,7 @@ export class DedupWindows {
 }
 
 /**
- * Windows in records and messages: base64 of, for each branch, big-endian:
+ * The dedup windows, encoded in base64. Each has these big-endian fields (sizes in bytes):
  *
  *     branch[6] epoch[6] low-water mark[6] generation[4] run count[2], then the runs, ascending:
  *     first sequence above the low-water mark[2] count of sequences[2], 2^15 added if cancelled
@@ -157,12 +157,12 @@ const runBytes = 4;
 const cancelledBit = 2 ** 15;
 assert(windowSpanMax < cancelledBit);
 
-/** Space for the rest of a record or message with windows: metadata, view starts, merge steps. */
+/** Bytes reserved for everything else in a log record or message that carries dedup windows. */
 const besideWindowsBytesMax = 64 * KiB;
-/** Entries in flight when a limit is reached. Each may still add a window or a run. */
+/** The most entries in flight when a limit is reached. Each may overshoot the limit by one. */
 export const entriesLateMax = 1024;
 const imageWindowsMax = windowsMax + entriesLateMax;
-/** The oldest request of each gateway may always begin a run. */
+/** Each gateway's oldest request is always accepted, so each dedup window may add one range. */
 const imageRunsMax = settledRunsMax + imageWindowsMax + entriesLateMax;
 const imageBytesMax = (4 / 3) * (imageWindowsMax * windowBytes + imageRunsMax * runBytes);
 assert(imageBytesMax + besideWindowsBytesMax <= recordBodyBytesMax);
@@ -188,7 +188,7 @@ export function imageOf(windows: DedupWindows): WindowsImage {
   return Buffer.concat(parts).toString("base64");
 }
 
-/** Returns null if the image is malformed. */
+/** Decodes the dedup windows, or returns null if the encoding is malformed. */
 export function windowsFrom(image: WindowsImage): DedupWindows | null {
   const bytes = Buffer.from(image, "base64");
   const windows = new DedupWindows();

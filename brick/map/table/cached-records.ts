@@ -28,8 +28,8 @@ export interface Table extends TableName {
 }
 
 /**
- * The cached records of one branch. Past records of one grain are linked by `next`, in order of
- * their generations; `entries` has the first of them.
+ * The cached map records of one branch (one volume's history). `entries` has the first record of
+ * each grain; further records kept for snapshots are linked by `next`, in generation order.
  */
 export interface Bucket {
   readonly table: Table;
@@ -46,7 +46,7 @@ export interface CachedRecord {
   bytes: Buffer | null;
   /** The clock algorithm's reference bit: set on use, cleared by the eviction scan. */
   used: boolean;
-  /** Changed since a checkpoint last collected it. */
+  /** True if the record has changed since a checkpoint last picked it up. */
   dirty: boolean;
   /** A checkpoint is writing it to the key-value store. */
   collecting: boolean;
@@ -147,7 +147,7 @@ export function firstCached(
     const from = branch === after?.branch ? after.grain : 0;
     const to = branch === until?.branch ? until.grain : Infinity;
     const { entries } = bucket;
-    // A page of a long table covers few grains: look these up instead of visiting every entry.
+    // If the grain range is smaller than the cache, look up each grain instead of scanning all.
     if (to - from < entries.size) {
       for (let grain = from; grain <= to; grain += 1) {
         for (let entry = entries.get(grain); entry; entry = entry.next) see(entry);

@@ -62,7 +62,7 @@ test("writing into an encoded record gives the same result as into a decoded gra
   );
 });
 
-test("an entry older than the record is refused", () => {
+test("applying a log entry that is older than the map record is refused", () => {
   const extent = {
     firstSector: 0,
     sectorCount: 8,

@@ -26,7 +26,7 @@ export function mappedInRecord(record: Buffer | undefined): number {
   return sectors;
 }
 
-/** Counts the sectors of the record's chunks that it no longer references, each chunk once. */
+/** Counts the dead sectors in the record's chunks: those that the record no longer maps. */
 export function hiddenInRecord(record: Buffer | undefined): number {
   let sectors = 0;
   if (record === undefined) return sectors;
@@ -68,7 +68,7 @@ export function overwriteRecord(
   while (from < record.length && endAt(record, from) <= first) from += extentBytes;
   let to = from;
   while (to < record.length && record[to]! < end) to += extentBytes;
-  // Extents overlapped at either end are kept in part. Both remnants may be of one extent.
+  // The write may overlap an extent at each end, or split one in two. Keep the remainders.
   const before = to > from && record[from]! < first;
   const after = to > from && endAt(record, to - extentBytes) > end;
   const kept = (from - recordHeaderBytes + record.length - to) / extentBytes;
@@ -88,7 +88,7 @@ export function overwriteRecord(
   return made;
 }
 
-/** Returns a copy of the record with a newer op. */
+/** Returns a copy of the record with its op (log position of the last change) set to `op`. */
 export function withOp(record: Buffer, op: number): Buffer {
   const partCount = (record.length - recordHeaderBytes) / extentBytes;
   const made = beginRecord(partCount, { op, generation: recordGeneration(record) });

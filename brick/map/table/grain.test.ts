@@ -125,7 +125,7 @@ for (const overlay of [false, true]) {
           if (next === undefined) continue;
           grain = next;
           applyToModel(cells, change, overlay ? "zeros" : undefined);
-          // New hints leave the content alone.
+          // A rehint changes only where a chunk is stored, so it does not advance the generation.
           if (change.type !== "rehint") generation = generationAt(index + 1);
           assert.deepEqual([grain.op, grain.generation], [index + 1, generation]);
           assert.deepEqual(cellsOf(grain), cells);
@@ -138,7 +138,7 @@ for (const overlay of [false, true]) {
   });
 }
 
-test("an overlay merged into its base equals all changes applied to the base", () => {
+test("merging a catch-up (overlay) record into its base equals applying all changes in order", () => {
   fc.assert(
     fc.property(changes, changes, (before, after) => {
       let base: Grain | undefined;
@@ -159,7 +159,7 @@ test("an overlay merged into its base equals all changes applied to the base", (
   );
 });
 
-test("a whole record in an overlay replaces the entire base record", () => {
+test("an overlay record that covers every sector replaces the entire base record", () => {
   fc.assert(
     fc.property(changes, changes, (before, after) => {
       const make = (changes: readonly Change[], op: number) => {
@@ -193,7 +193,7 @@ test("extents laid over others replace them only where they overlap", () => {
   );
 });
 
-test("an overlay record keeps only the newest moved chunks, up to its limit", () => {
+test("an overlay record remembers only the newest chunk relocations, up to its limit", () => {
   let overlay: Grain | undefined;
   const holders = [7];
   for (let at = 1; at <= movedMax + 2; at += 1) {
@@ -206,7 +206,7 @@ test("an overlay record keeps only the newest moved chunks, up to its limit", ()
   assert.deepEqual(decodeGrain(encodeGrain(overlay)), overlay);
 });
 
-test("an overlay does not cover a base record that is newer than it", () => {
+test("an overlay record does not overwrite a newer base record", () => {
   const older = extent({ key: keyOf(1) });
   const newer = extent({ key: keyOf(2) });
   const at = (op: number) => ({ op, generation: 1 });
@@ -229,7 +229,7 @@ test("adjacent unmaps of the same kind are coalesced into one extent", () => {
   assert.equal(grain!.extents[1]!.key, nothingKey);
 });
 
-test("an entry older than the record is refused", () => {
+test("applying a log entry that is older than the map record is refused", () => {
   const grain = overwriteSectors(undefined, { op: 5, generation: 1 }, extent({}));
   assert.throws(() => overwriteSectors(grain, { op: 4, generation: 1 }, extent({})), /older/);
 });
@@ -259,7 +259,7 @@ const golden = Buffer.from(
   "hex",
 );
 
-test("golden bytes of a grain record", () => {
+test("a grain record encodes to its golden bytes", () => {
   const zeros = { chunkSector: 0, chunkSectors: 123, key: zeroKey, holders: [] };
   const extents = [extent({}), { firstSector: 5, sectorCount: 123, ...zeros }];
   const grain = { op: 0x0102030405, generation: 6, extents };
@@ -273,7 +273,7 @@ const goldenMoved = Buffer.concat([
   golden.subarray(16),
 ]);
 
-test("a moved chunk is encoded before the extents and covers no sectors", () => {
+test("a chunk relocation is encoded before the record's extents and covers no sectors", () => {
   const moved = [{ key: Buffer.alloc(32, 0xcd), holders: [1, 0x203] }];
   const grain = { ...decodeGrain(golden)!, moved };
   assert.deepEqual(encodeGrain(grain), goldenMoved);
@@ -295,7 +295,7 @@ test("a moved chunk is encoded before the extents and covers no sectors", () => 
   assert.equal(decodeGrain(unnamed), null, "without a key");
 });
 
-test("an extent has a key domain only when it is encrypted", () => {
+test("an extent has an encryption key domain only if its chunk is encrypted", () => {
   const sealed = Buffer.from(golden);
   sealed.writeUInt16BE(0xfedc, 22);
   const grain = decodeGrain(sealed)!;
@@ -303,7 +303,7 @@ test("an extent has a key domain only when it is encrypted", () => {
   assert.deepEqual(encodeGrain(grain), sealed);
   const plain = decodeGrain(golden)!;
   assert.equal("keyDomain" in plain.extents[0]!, false);
-  // The rest of a cut extent keeps its key domain.
+  // What remains of a partly unmapped extent keeps its encryption key domain.
   const cut = unmapSectors(grain, grain, grain.extents[0]!.firstSector, 1, "gap");
   assert.equal(cut.extents[0]!.keyDomain, 0xfedc);
 });

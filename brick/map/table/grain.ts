@@ -3,10 +3,10 @@ import { SmallBufferPool } from "../../memory/small-buffers.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import { type BrickNumber, KiB, sectorsPerGrain } from "../../sizes.ts";
 
-/** The most holders that an extent lists. That is enough to find a chunk. */
+/** The most bricks that an extent lists as holding its chunk. That is enough to find a copy. */
 export const holdersMax = 8;
 export const keyBytes = 32;
-/** The key of explicit zeros, to which no chunk hashes. Do not write into it. */
+/** The chunk key that stands for explicit zeros. No chunk hashes to it. Do not modify it. */
 export const zeroKey = Buffer.alloc(keyBytes);
 /**
  * The key of a "nothing" extent: sectors unmapped in a clone, which hide the origin's data. It has
@@ -34,34 +34,33 @@ export interface Extent {
 export interface LastChange {
   /** The op of the log entry that made the change. */
   readonly op: number;
-  /**
-   * The branch's generation when the content last changed; 0 in a change that keeps the content.
-   */
+  /** The snapshot generation in which the data last changed; 0 if this change keeps the data. */
   readonly generation: number;
 }
 
 /**
- * The map record of one grain, reflecting every entry up to `op`. Extents are sorted and do not
- * overlap. Gaps read as the origin's data, or as zeros; in an overlay, the base record fills them.
+ * The map record of one grain, reflecting every log entry up to `op`. Extents are sorted and do not
+ * overlap. A gap reads as a clone's origin data, or else as zeros. In an overlay (catch-up) table,
+ * a gap is filled from the base table's record.
  */
 export interface Grain extends LastChange {
   readonly extents: readonly Extent[];
-  /** Only in an overlay: new holders for chunks that the base record may reference. */
+  /** Only in an overlay (catch-up) table: new locations of chunks in the base table's record. */
   readonly moved?: readonly MovedChunk[];
 }
 
-/** A chunk whose holders differ from those listed in older extents. */
+/** A chunk that is now on other bricks than those listed in older extents. */
 export interface MovedChunk {
   readonly key: Buffer;
   readonly holders: readonly BrickNumber[];
 }
 
-/** A record keeps this many of the newest moved chunks. GC finds the others' holders again. */
+/** The most chunk relocations that a record remembers. GC finds the older ones again. */
 export const movedMax = sectorsPerGrain;
 
 /**
- * What unmapped sectors become: a gap; explicit zeros, by which an overlay remembers the gap; or
- * "nothing", where the origin of a clone has data.
+ * How unmapped sectors are recorded. "gap": no extent. "zeros": an explicit extent, so that an
+ * overlay table hides the base table's data. "nothing": an extent that hides a clone's origin.
  */
 export type Unmapped = "gap" | "zeros" | "nothing";
 
@@ -78,7 +77,7 @@ export function unmapSectors(
   return replaceSectors(grain, lastChange, firstSector, sectorCount, put);
 }
 
-/** Replaces the holder list in every extent of the chunk. The content stays the same. */
+/** Replaces the list of bricks that hold the chunk, in every extent that references it. */
 export function rehint(grain: Grain, op: number, { key, holders }: MovedChunk): Grain {
   assert(op >= grain.op && holders.length <= holdersMax && !key.equals(zeroKey));
   const extents = grain.extents.map((extent) =>
@@ -87,7 +86,7 @@ export function rehint(grain: Grain, op: number, { key, holders }: MovedChunk): 
   return { ...grain, op, extents };
 }
 
-/** Like `rehint`, but for an overlay, which also remembers the move for the base record. */
+/** Like `rehint`, but also remembers the new location, to apply it to the base table later. */
 export function rehintOverlay(grain: Grain | undefined, op: number, chunk: MovedChunk): Grain {
   const rehinted = rehint(grain ?? { op, generation: 0, extents: [] }, op, chunk);
   const others = (rehinted.moved ?? []).filter(({ key }) => !key.equals(chunk.key));
@@ -119,7 +118,7 @@ export function withoutSectorsOf(
 export function overlayOver(base: Grain | undefined, overlay: Grain): Grain {
   if (base !== undefined && base.op >= overlay.op) return base;
   let below = base ?? { op: 0, generation: 0, extents: [] };
-  // Extents of the overlay itself are newer than `moved`, and keep their holders.
+  // Relocations apply only to the base record: the overlay's own extents are newer than they are.
   for (const chunk of overlay.moved ?? []) below = rehint(below, overlay.op, chunk);
   let { extents } = below;
   for (const extent of overlay.extents) {
@@ -130,7 +129,7 @@ export function overlayOver(base: Grain | undefined, overlay: Grain): Grain {
   return { op: overlay.op, generation, extents };
 }
 
-/** Fills the gaps with explicit zeros, so that as an overlay it replaces the whole base record. */
+/** Fills a record's gaps with explicit zeros, so that no older data shows through in a merge. */
 export function asWhole(grain: Grain): Grain {
   const { op, generation } = grain;
   const extents = layOver([emptyExtent(zeroKey, 0, sectorsPerGrain)], grain.extents);
@@ -152,7 +151,7 @@ export function hasChunk({ key }: Pick<Extent, "key">): boolean {
   return key !== zeroKey && key !== nothingKey;
 }
 
-/** Whether the extent is explicit zeros of an overlay. */
+/** Whether the extent marks unmapped sectors in an overlay (catch-up) table. */
 export function isZeros({ key }: Pick<Extent, "key">): boolean {
   return key === zeroKey;
 }
@@ -170,7 +169,7 @@ export function isChunkExtent(extent: Extent): boolean {
 /** The position of a range of sectors within a chunk. */
 export interface ChunkPart {
   readonly chunkSector: number;
-  /** Sectors of the whole chunk. */
+  /** The length of the whole chunk, in sectors. */
   readonly chunkSectors: number;
 }
 
@@ -182,7 +181,7 @@ function isRange(firstSector: number, sectorCount: number): boolean {
   return firstSector >= 0 && sectorCount >= 1 && firstSector + sectorCount <= sectorsPerGrain;
 }
 
-/** Sectors without a chunk: `key` is `zeroKey` or `nothingKey`. */
+/** Makes an extent that has no chunk. `key` is `zeroKey` or `nothingKey`. */
 function emptyExtent(key: Buffer, firstSector: number, sectorCount: number): Extent {
   const chunk = { chunkSector: 0, chunkSectors: sectorCount, key, holders: [] };
   return { firstSector, sectorCount, ...chunk };
@@ -280,7 +279,7 @@ const formNothing = 3;
 export const extentBytes = 56;
 const partCountMax = sectorsPerGrain + movedMax;
 export const grainRecordBytesMax = recordHeaderBytes + partCountMax * extentBytes;
-/** Records stay in memory until the grain changes again. About ten of them share a buffer. */
+/** Records are long-lived, so the pool's buffers are small: about ten records share one. */
 const recordMemory = new SmallBufferPool(8 * KiB);
 
 /** Allocates a record for `partCount` extents and moved chunks, and writes its header. */
@@ -340,7 +339,7 @@ function writeMoved(out: Buffer, { key, holders }: MovedChunk, at: number): numb
   return at + extentBytes;
 }
 
-/** Decodes the moved chunks, the first `count` parts of a record. Null if they are malformed. */
+/** Decodes the `count` chunk relocations at the start of a record. Null if they are malformed. */
 function readMoved(bytes: Buffer, count: number): MovedChunk[] | null {
   const moved: MovedChunk[] = [];
   for (let at = recordHeaderBytes; moved.length < count; at += extentBytes) {
@@ -425,7 +424,7 @@ function isZeroKey(key: Buffer): boolean {
   return key === zeroKey || key.equals(zeroKey);
 }
 
-/** holders[8 x 2]: 0 after the last. */
+/** Encodes the bricks that hold a chunk as 8 slots of 2 bytes. Unused slots are 0. */
 export function writeHolders(out: Buffer, holders: readonly BrickNumber[], at: number): number {
   assert(holders.length <= holdersMax);
   for (let index = 0; index < holdersMax; index += 1) {
@@ -436,7 +435,7 @@ export function writeHolders(out: Buffer, holders: readonly BrickNumber[], at: n
   return at + holdersMax * 2;
 }
 
-/** Returns null if the list is malformed: a holder follows an empty slot. */
+/** Decodes the bricks that hold a chunk. Null if a brick number follows an empty slot. */
 export function readHolders(bytes: Buffer, at: number): BrickNumber[] | null {
   const holders: BrickNumber[] = [];
   for (let index = 0; index < holdersMax; index += 1) {

@@ -1,9 +1,9 @@
 import { assert } from "../../assert.ts";
 
 /**
- * The key of a map record. A grain's current record is stored under its branch, with generation 0.
- * A past record holds the grain as it was before some generation first changed it, and is stored
- * under `pastBranch(branch)` with that generation.
+ * The key of a map record. `branch` is one line of a volume's history; `generation` is the counter
+ * that snapshots advance. A grain's live record has generation 0. An old version kept for snapshots
+ * (a past record) is stored under `pastBranch(branch)` and the generation that overwrote it.
  */
 export interface GrainKey {
   branch: number;
@@ -11,10 +11,10 @@ export interface GrainKey {
   generation: number;
 }
 
-/** Every replica has a base table; a candidate has an overlay as well. */
+/** Every replica has a base table. While it catches up, new entries go to an overlay table. */
 export type TableKind = "base" | "overlay";
 
-/** One table of a brick. */
+/** Identifies one of a brick's map tables. */
 export interface TableName {
   readonly kind: TableKind;
   readonly shard: number;

@@ -69,7 +69,7 @@ const keyUnder = (generation: fc.Arbitrary<number>) =>
       grain: fc.oneof({ weight: 6, arbitrary: fc.nat(5) }, fc.constantFrom(big, big + 1)),
       generation,
     })
-    // Branch 1 has only current records.
+    // Branch 1 has no snapshot records, so its generation is always 0.
     .map((key) => (key.branch === 1 ? { ...key, generation: 0 } : key));
 
 const stepUnder = (generation: fc.Arbitrary<number>) => {
@@ -85,7 +85,7 @@ const stepUnder = (generation: fc.Arbitrary<number>) => {
         type: fc.constant("scan" as const),
         ...{ kind, shard, incarnation },
         limit: fc.constantFrom(1, 2, 3, 7, 50),
-        /** A change in the middle of the scan. */
+        /** An optional change to make between two pages of the scan. */
         between: fc.option(place),
       }),
     },
@@ -119,7 +119,7 @@ class Trial {
   readonly model = new Model();
   table = this.open();
   handedOut: ReturnType<MapTable["collect"]> | null = null;
-  /** Tables that a sweep has ended. They are not used again. */
+  /** Tables that `sweep` has discarded. The test does not use them again. */
   readonly ended = new Set<string>();
   op = 0;
 
@@ -129,7 +129,7 @@ class Trial {
     return table;
   }
 
-  /** Reads the collected changes late, like a checkpoint, while other changes are made. */
+  /** Writes the collected batch some steps later, as a checkpoint does while changes continue. */
   write(): void {
     if (this.handedOut === null) return;
     const changes = [...this.handedOut];
@@ -334,9 +334,9 @@ test("the table behaves like a plain map, whenever checkpoints happen", () => {
   checkAgainstMap([0, 1, 1, 1, 2, 2, 2 ** 32 - 1]);
 });
 
-test("the table behaves like a plain map without past records", () => checkAgainstMap([0]));
+test("without snapshot records, the table acts as a plain map", () => checkAgainstMap([0]));
 
-test("past records of one grain do not hide those of the next", () => {
+test("one grain's snapshot records do not hide those of the next grain", () => {
   const table = new MapTable();
   table.attach(kvOf(new SimKvStore()));
   const grains = [0, 1, 2];
@@ -375,7 +375,7 @@ test("a change made during a checkpoint is written by the next checkpoint", () =
   assert.deepEqual([...table.collect()], []);
 });
 
-test("golden keys, which sort by branch, grain and generation", () => {
+test("map record keys match their golden bytes and sort by branch, grain and generation", () => {
   const table = new MapTable();
   table.attach(kvOf(new SimKvStore()));
   const key = { branch: 0x010203040506, grain: 0x0708090a0b0c, generation: 1 };
@@ -429,7 +429,7 @@ test("a paged scan of unpersisted changes returns each record once, in order", (
   );
 });
 
-test("the first past record of a generation or later is found among thousands", () => {
+test("a snapshot's record is found among thousands of versions of the same grain", () => {
   const store = new SimKvStore();
   const before = new MapTable();
   before.attach(kvOf(store));
@@ -442,7 +442,7 @@ test("the first past record of a generation or later is found among thousands", 
   keep(before, store);
   const table = new MapTable();
   table.attach(kvOf(store));
-  // Memory has a newer record of grain 4, and the removal of one of grain 5.
+  // Leave two changes unpersisted: a newer record for grain 4, and a removal for grain 5.
   table.put("base", 1, 1, { branch: 1, grain: 4, generation: 2501 }, record(5001));
   table.put("base", 1, 1, { branch: 1, grain: 5, generation: 2501 }, null);
   const found = (generation: number) =>

@@ -41,7 +41,6 @@ import {
 } from "./map-table-keys.ts";
 
 export interface MapTableOptions {
-  /** The limits of the record cache. */
   readonly cacheEntriesMax: number;
   readonly cacheBytesMax: number;
 }
@@ -55,13 +54,13 @@ const optionsDefault: MapTableOptions = {
 const sweepTablesMax = 16;
 /** Up to this many grains are read key by key: opening an iterator costs as much as eight reads. */
 const singlesMax = 8;
-/** Past records read at a time. */
+/** How many of the records kept for snapshots are read from the store in one page. */
 const pastPageMax = 64;
 
 /** The record of a grain, decoded and as it is stored. */
 export type FoundRecord = Pick<TableEntry, "grain" | "value" | "bytes">;
 
-/** A change of a key that is not in the record cache: a state, a note, or a swept record. */
+/** A pending write that bypasses the record cache, such as a shard's state or a deletion. */
 interface UncachedChange {
   readonly key: Buffer;
   readonly bytes: Buffer | null;
@@ -78,7 +77,7 @@ export class MapTable {
   #kv: Kv | null = null;
   readonly #tables = new Map<number, Table>();
   #bucketLast: Bucket | null = null;
-  /** May include entries of dropped tables, which are no longer marked dirty. */
+  /** The changed cache entries. It may still list entries of dropped tables, which are skipped. */
   #dirty: CachedRecord[] = [];
   #dirtyBytes = 0;
   #collecting: CachedRecord[] = [];
@@ -104,7 +103,7 @@ export class MapTable {
     return record === undefined ? undefined : decode(record);
   }
 
-  /** The stored record, well formed. The caller must not write into it. */
+  /** Returns the encoded record, already validated. The caller must not modify it. */
   getRecord(
     kind: TableKind,
     shard: number,
@@ -181,7 +180,7 @@ export class MapTable {
       const want = limit - entries.length;
       const start = position === null ? prefix : keyAfter(keyIn(prefix, position));
       const stored = this.#store().range(start, end, want);
-      // The stored and the cached page are each complete only up to some key (null: to the end).
+      // Each page, stored and cached, is complete only up to its last key (null: to the end).
       const storedTo = stored.length < want ? last : parseKey(stored.at(-1)![0]);
       const changed = table === undefined ? [] : firstCached(table, position, storedTo, want);
       const changedTo = changed.length < want ? last : keyOf(changed.at(-1)!);
@@ -195,7 +194,7 @@ export class MapTable {
     return { entries, next: { branch, grain, generation } };
   }
 
-  /** The current records that exist for `count` grains of a branch, in order. */
+  /** The live (not snapshot) records of `count` consecutive grains, in order. */
   lookup(
     shard: number,
     incarnation: number,
@@ -223,8 +222,8 @@ export class MapTable {
   }
 
   /**
-   * For each of `count` grains, the first past record of this generation or a later one, if there
-   * is any. Records without extents do not count. `branch` is a past branch.
+   * Finds a snapshot's records: for each of `count` grains, the first one saved in this generation
+   * or later, if any. Records without extents are skipped. `branch` comes from `pastBranch`.
    */
   lookupPast(
     shard: number,
@@ -248,7 +247,7 @@ export class MapTable {
       }
       if (page.next === null) break;
       after = page.next;
-      // Skip ahead: a grain may have thousands of other past records.
+      // Seek instead of scanning on: a grain may have thousands of other snapshot records.
       if (after.grain === found.at(-1)?.grain) after = before(after.grain + 1);
       else if (after.generation < generation) after = before(after.grain);
     }
@@ -263,7 +262,7 @@ export class MapTable {
     this.#putUncached(stateKey(shard), state);
   }
 
-  /** The states of all shards, in order. */
+  /** The checkpointed replica state of every shard, in shard order. */
   states(): { shard: number; state: Buffer }[] {
     const byShard = new Map<number, Buffer | null>();
     const end = Buffer.from([keyPrefix, noteByte]);
@@ -360,7 +359,7 @@ export class MapTable {
     return this.#kv;
   }
 
-  /** False when the removal is already waiting for a checkpoint. */
+  /** Queues the removal of a stored key for the next checkpoint. False if it is already queued. */
   #removeStored(key: Buffer): boolean {
     const name = key.toString("latin1");
     if (this.#uncachedDirty.has(name) || this.#uncachedCollecting.has(name)) return false;
@@ -368,7 +367,7 @@ export class MapTable {
     return true;
   }
 
-  /** Drops a table from memory. Changes that are being collected may still reach the store. */
+  /** Drops a table from memory. A running checkpoint may still write its changes to the store. */
   #drop(table: Table): void {
     table.dropped = true;
     this.#tables.delete(tableId(table.kind, table.shard, table.incarnation));
@@ -432,7 +431,7 @@ export class MapTable {
     }
   }
 
-  /** Call this before the entry's bytes change. */
+  /** Takes a clean entry off the eviction list. Call this before its bytes change. */
   #uncache(entry: CachedRecord): void {
     if (entry.listNode === null) return;
     this.#clean.leave(entry.listNode);

@@ -8,7 +8,7 @@ import { isLeadConfirmed } from "../replica/upkeep-changes.ts";
 import { type Extent, hasChunk } from "../table/grain.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
 
-/** Map records that the walk scans between pauses. */
+/** How many map records the GC mark scan reads between pauses. */
 const pageRecords = 8;
 
 /**
@@ -17,7 +17,7 @@ const pageRecords = 8;
  * mark and that no gateway has protected since the walk began.
  */
 export class ChunkFates {
-  /** By chunk, the newest committed entry for which it was stored or protected. */
+  /** For each chunk, the newest committed op that stored it or protected it from GC. */
   readonly #namedBy = new Map<string, number>();
   readonly #swept = new Set<string>();
   readonly #stored = new Set<string>();
@@ -29,7 +29,7 @@ export class ChunkFates {
   }
 
   noteNamed(entry: Entry): void {
-    // Preserved records do not renew a chunk's protection, nor do extents that a rewrite keeps.
+    // Only newly stored chunks gain GC protection, not those that a record merely carries over.
     const rewritten = newChunksOf(entry).filter(({ key }) => this.#stored.has(key.toString("hex")));
     for (const { key } of rewritten) this.#stored.delete(key.toString("hex"));
     for (const { key } of [...changesOf(entry), ...rewritten]) {
@@ -46,8 +46,8 @@ export class ChunkFates {
   }
 
   /**
-   * Marks, drops unread records, and sweeps. Stops early if the replica loses the lead. `proposed`
-   * is called with the grain of each record being dropped.
+   * Runs one GC cycle: marks, drops unread records, and sweeps. Stops early if the replica is no
+   * longer the primary. `proposed` is called with the grain of each record being dropped.
    */
   async walk(
     replica: Replica,

@@ -7,7 +7,7 @@ import {
   replaceSectors,
 } from "../table/grain.ts";
 
-/** A write applied to a decoded grain. Tests compare `overwriteRecord` with it. */
+/** Applies a write to a decoded grain. It is the reference that tests `overwriteRecord`. */
 export function overwriteSectors(
   grain: Grain | undefined,
   lastChange: LastChange,

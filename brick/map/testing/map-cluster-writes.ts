@@ -46,7 +46,7 @@ export async function verify(cluster: MapCluster, expected: Map<number, string>)
   }
 }
 
-/** Brick 2 crashes, and brick 3 becomes a candidate in its place. */
+/** Crashes brick 2 and adds brick 3 as its replacement, which must still catch up. */
 export function replaceSecond(cluster: MapCluster): void {
   cluster.crash(2);
   cluster.view({

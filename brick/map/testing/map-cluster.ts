@@ -52,7 +52,7 @@ export class MapCluster {
   snapshots: ClusterState["snapshots"] = [];
   journals: ClusterState["journals"] = {};
   branchNext = 2;
-  /** The branch of the gateway's requests. */
+  /** The branch (one line of a volume's history) to which the test's requests are addressed. */
   branch = branch;
   epoch = 0;
   sequence = 0;
@@ -152,7 +152,7 @@ export class MapCluster {
     throw new Error("no answer that counts");
   }
 
-  /** Starts a new attachment epoch, or a new generation within the current one. */
+  /** Sends a fence, which starts a new attachment epoch or a new snapshot generation. */
   async fence(epoch: number, generation = 0): Promise<MapReply> {
     if (epoch !== this.epoch) this.sequence = 0;
     this.epoch = epoch;
@@ -220,8 +220,8 @@ export class MapCluster {
   }
 
   /**
-   * Sends the rehint up to `limit` times, until it is accepted. `generation` is that of the
-   * record's key in the table.
+   * Updates a chunk's location in the map, trying up to `limit` times until it is accepted.
+   * `generation` is that of the record's key in the table.
    */
   rehint(
     grain: number,
@@ -264,7 +264,7 @@ export class MapCluster {
     throw new Error("no look-up succeeded");
   }
 
-  /** The keys of a grain's sectors, as the primary maps them now. */
+  /** The chunk key that the primary now maps to each sector of the grain. */
   async sectors(grain: number): Promise<(string | null)[]> {
     const { grains } = await this.lookup(grain, 1);
     const keys = new Array<string | null>(128).fill(null);

@@ -51,7 +51,7 @@ export async function openBrick(
     host,
     store,
     map,
-    // A batch torn by a power cut looks like one that was damaged later.
+    // A write torn by a power cut is indistinguishable from later damage, so report it at random.
     cut: store.tornTail && prng.chance(0.5),
     state: emptyClusterState,
     upkeep: new FuzzUpkeep(() => opened.state, host, prng.fork()),

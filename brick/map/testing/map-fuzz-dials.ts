@@ -24,11 +24,11 @@ export interface Dials {
   walkEveryMs: number;
   /** The interval between grain rewrites. */
   rewriteEveryMs: number;
-  /** The chance that a change covers a whole grain, shadowing all of the origins' data there. */
+  /** The chance that a write covers a whole grain, hiding all that a clone inherits there. */
   wholeGrainChance: number;
-  /** The chance that a volume operation lengthens a chain of origins. */
+  /** The chance that a volume operation extends a chain of clones of clones. */
   chainChance: number;
-  /** The chance that gateways change a grain just as upkeep proposes an entry for it. */
+  /** The chance that a gateway writes to a grain just as GC or a rewrite is changing its record. */
   raceChance: number;
   stateDelayMsMax: number;
   transferAfterMs: number;

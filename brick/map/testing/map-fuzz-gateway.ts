@@ -30,10 +30,10 @@ export interface FuzzWorld {
   /** The primary as a gateway knows it, which may be out of date. */
   primaryOf(shard: number): { brick: BrickNumber; view: number };
   readonly tag: { next: number };
-  /** The generation of the branch's pending snapshot, or 0 if none is pending. */
+  /** The generation that the volume's pending snapshot starts, or 0 if none is pending. */
   cutting(branch: number): number;
   readonly volumes: {
-    /** The points of each snapshot that exists. */
+    /** For each existing snapshot, the layers (branch and generation) that a read goes through. */
     snapshotReaders(): readonly (readonly Point[])[];
   };
 }
@@ -51,7 +51,7 @@ interface Operation {
 export class FuzzGateway {
   readonly epoch: number;
   readonly branch: number;
-  /** The volume's look-up order: its own branch, then its origins. */
+  /** The layers that a read goes through: the volume's own data, then its clone origins. */
   readonly #points: readonly Point[];
   readonly counts = { landed: 0, cancelled: 0, lookups: 0 };
   issuing = true;
@@ -125,7 +125,7 @@ export class FuzzGateway {
     });
   }
 
-  /** Begins a generation of the branch. If this fails, the next tick tries again. */
+  /** Takes a snapshot in this shard by starting a generation. The next tick retries a failure. */
   #cut(shard: number, generation: number): void {
     const { branch, epoch } = this;
     const body = (view: number) => encodeMapFence({ shard, view, branch, epoch, generation });
@@ -143,7 +143,7 @@ export class FuzzGateway {
     this.#stopped = true;
   }
 
-  /** The last chunk written, which later references point to. */
+  /** The last chunk written. Later requests may reference it instead of sending new data. */
   #chunk: { key: Buffer; sectors: number } | null = null;
 
   #tick(): void {
@@ -162,7 +162,7 @@ export class FuzzGateway {
     }
   }
 
-  /** Changes this grain now, if the gateway may. */
+  /** Sends a random change to this grain now, unless the gateway is stopped or not yet attached. */
   change(shard: number, grain: number): void {
     if (!this.#stopped && this.issuing && this.#fenced.has(shard)) this.#issueAt(shard, grain);
   }
@@ -231,9 +231,7 @@ export class FuzzGateway {
     this.#send(operation);
   }
 
-  /**
-   * Writes and unmaps of several grains. Sometimes the last ones are handed off to another shard.
-   */
+  /** Sends an atomic change of several grains. Sometimes the last ones belong to another shard. */
   #issueGroup(shard: number): void {
     const prng = this.#prng;
     const grains: number[] = [];

@@ -34,11 +34,11 @@ export class FuzzGateways {
   }
 
   /**
-   * Races a change against the entry that upkeep has just proposed for this grain. That entry is in
-   * flight for about a millisecond, so random changes would hardly ever hit it.
+   * Races a write against the entry that GC or a rewrite has just proposed for this grain. That
+   * entry is in flight for about a millisecond, so random writes would hardly ever hit it.
    */
   race(shard: number, grain: number): void {
-    // An unmap of a whole run of grains leaves tombstones beyond those that are in use.
+    // Skip grains that the fuzzer never writes. Large unmaps leave tombstones there too.
     if (grain % grainsPerShardRun >= fuzzGrains) return;
     if (!this.#prng.chance(this.#fuzz.dials.raceChance)) return;
     for (const gateway of this.#gateways) gateway.change(shard, grain);
@@ -48,7 +48,7 @@ export class FuzzGateways {
     for (const gateway of this.#gateways) gateway.issuing = false;
   }
 
-  /** Gives every volume a gateway, and soon stops the gateways of branches no longer written. */
+  /** Starts a gateway for every volume, and soon stops those of deleted or rolled-back volumes. */
   serve(volumes: readonly VolumeRecord[]): void {
     for (const gateway of this.#gateways) {
       const isWritten = volumes.some(({ branch }) => branch === gateway.branch);

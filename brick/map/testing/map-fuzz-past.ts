@@ -8,7 +8,7 @@ import { decodeLookupReply } from "../messages/map-messages.ts";
 import { decodeChangesReply, encodeMapPast } from "../messages/past-messages.ts";
 import { type FuzzWorld, fuzzGrains } from "./map-fuzz-gateway.ts";
 
-/** Asks the shards about snapshots, and compares every answer with the history. */
+/** Reads snapshots from the shards, and checks every answer against the reference model. */
 export class FuzzPastReader {
   readonly #world: FuzzWorld;
   readonly #host: Host;
@@ -33,7 +33,7 @@ export class FuzzPastReader {
     else this.#askChanges(shard, points, this.#prng.pick([0, ...this.#olderThan(points)]));
   }
 
-  /** Generations of snapshots of the same branch, this one included. */
+  /** The generations of this snapshot and of the earlier snapshots in the same line of history. */
   #olderThan(points: readonly Point[]): number[] {
     const { branch, generation } = points[0]!;
     const firsts = this.#world.volumes.snapshotReaders().map(([first]) => first!);

@@ -19,7 +19,7 @@ export interface RecoveryDeps {
   decide(command: Command): boolean;
 }
 
-/** Has one of the bricks merge their logs and lead the next view, as the Raft leader would. */
+/** Tries to recover a shard as the Raft leader would: one brick merges all logs and leads. */
 export async function tryRecovery(
   deps: RecoveryDeps,
   shard: number,

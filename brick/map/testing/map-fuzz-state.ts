@@ -5,7 +5,7 @@ import { facts, uuid } from "../../../control/state/testing/test-cluster.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import type { Dials } from "./map-fuzz-dials.ts";
 
-/** A cluster of these bricks and shards with one volume. */
+/** The initial cluster state: one volume, and as many bricks and shards as `dials` specifies. */
 export function firstState(dials: Dials): ClusterState {
   let { state } = apply(emptyClusterState, {
     type: "initCluster",

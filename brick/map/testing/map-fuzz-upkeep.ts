@@ -16,7 +16,7 @@ import type { TableEntry } from "../table/cached-records.ts";
 import { encodeGrain, hasChunk, keyBytes } from "../table/grain.ts";
 import type { ShardHistory } from "./map-history.ts";
 
-/** More records than a shard ever has here. */
+/** A scan limit above any shard's record count in the fuzzer, so that one scan returns all. */
 const allRecords = 100_000;
 
 function recordsOf({ table, shard, facts }: Replica): TableEntry[] {
@@ -51,8 +51,9 @@ export class FuzzUpkeep {
   }
 
   /**
-   * Packs a grain, or splits its chunks. Storing the new chunks takes a while, in which anything
-   * may happen to the grain. `proposed` is called when its records are being replaced.
+   * Merges a grain's chunks into one, or splits them. Storing the new chunks takes a while, in
+   * which anything may happen to the grain. `proposed` is called when its records are being
+   * replaced.
    */
   async rewrite(
     replica: Replica,
@@ -80,7 +81,7 @@ export class FuzzUpkeep {
   }
 }
 
-/** Checks that every record affects what some reader sees, even if only by hiding an origin. */
+/** Checks that GC left no unneeded record: altering any must change what some reader sees. */
 export function checkNoneUnread(
   replica: Replica,
   readers: readonly (readonly Point[])[],
@@ -95,7 +96,7 @@ export function checkNoneUnread(
     const before = seen();
     const key = { branch, grain, generation };
     const mark = Buffer.alloc(keyBytes, 1);
-    // Change the key instead of removing the record: a farther origin may have the same chunk.
+    // Alter the chunk key. Removing the record could go unnoticed if an origin has the same chunk.
     const extents = value.extents.map((extent) => ({ ...extent, key: mark }));
     table.putRecord("base", shard, facts.incarnation, key, encodeGrain({ ...value, extents }));
     const isRead = seen() !== before;

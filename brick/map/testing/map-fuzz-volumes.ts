@@ -13,19 +13,19 @@ import type { ShardHistory } from "./map-history.ts";
 const volumesMax = 3;
 const snapshotsMax = 5;
 
-/** The volume's look-up order: its own branch, then its origins. */
+/** The layers that a read goes through: the volume's own data, then its clone origins. */
 export function pointsOf({ branch, origins }: VolumeRecord): readonly Point[] {
   return [{ branch, generation: liveGeneration }, ...origins];
 }
 
-/** What a snapshot keeps of its only volume. */
+/** The snapshot's entry for its volume. Snapshots in the fuzzer cover exactly one volume. */
 function pointOf({ volumes }: Pick<SnapshotRecord, "volumes">): SnapshotVolume {
   return Object.values(volumes)[0]!;
 }
 
 /**
  * Randomly creates and deletes snapshots, clones and volumes, and rolls volumes back. A snapshot is
- * ready when every shard has started its generation.
+ * ready once every shard has advanced the volume's generation counter for it.
  */
 export class FuzzVolumes {
   readonly counts = { snapshots: 0, clones: 0, rollbacks: 0, deleted: 0 };
@@ -51,13 +51,13 @@ export class FuzzVolumes {
     return Object.values(this.#state().volumes);
   }
 
-  /** The generation of the branch's pending snapshot, or 0 if none is pending. */
+  /** The generation that the volume's pending snapshot starts, or 0 if none is pending. */
   cutting(branch: number): number {
     const points = Object.values(this.#state().cuts).map(pointOf);
     return points.find((point) => point.branch === branch)?.generation ?? 0;
   }
 
-  /** The look-up points of every volume and every ready snapshot. */
+  /** For every volume and ready snapshot, the layers (branch and generation) that it reads. */
   readers(): (readonly Point[])[] {
     return [...this.snapshotReaders(), ...this.volumes.map(pointsOf)];
   }
@@ -90,9 +90,10 @@ export class FuzzVolumes {
   }
 
   /**
-   * Takes a snapshot of the last volume, or rolls the volume back to it. Most of these snapshots
-   * are then deleted, so that only a clone reads the old branch. The others keep the data of
-   * farther origins alive, which would show through if an unmap failed to hide it.
+   * Lengthens a chain of clone origins: snapshots the last volume, or rolls it back to that
+   * snapshot. Most of these snapshots are then deleted, so that only a clone reads their data. The
+   * others keep the data of distant origins alive, which would show through if an unmap failed to
+   * hide it.
    */
   #extendChain(): void {
     const volume = this.volumes.at(-1)!;
@@ -136,7 +137,7 @@ export class FuzzVolumes {
     this.counts.deleted += 1;
   }
 
-  /** Moves the volume to a new branch whose origin is the snapshot. */
+  /** Starts a new line of history for the volume from the snapshot, as a clone or rollback does. */
   #begin(volume: VolumeRecord, snapshot: SnapshotRecord): void {
     const from = pointOf(snapshot);
     const { branchNext: branch, volumes } = this.#state();

@@ -33,7 +33,7 @@ import { ShardHistory } from "./map-history.ts";
 const leaseMs = 150;
 const downAfterMs = 100;
 const examineEveryMs = 40;
-/** A brick that restarts may first learn a state that is this many versions old. */
+/** A restarted brick may first receive a cluster state that is up to this many versions old. */
 const statesBehindMax = 6;
 
 interface BrickSlot {
@@ -119,7 +119,7 @@ export class MapFuzz implements FuzzWorld {
     });
   }
 
-  // Bricks.
+  // Starting and running the simulated bricks.
 
   #start(brick: BrickNumber): void {
     const slot = this.#slots.get(brick)!;
@@ -344,8 +344,8 @@ export class MapFuzz implements FuzzWorld {
   }
 
   /**
-   * Checks what all readers see in the grains that the entry changed. Otherwise the next write
-   * would usually cover a wrong result before a look-up noticed it.
+   * After each commit, checks the changed grains in all volumes and snapshots. Otherwise the next
+   * write would usually overwrite a wrong result before a look-up noticed it.
    */
   #examineChange(replica: Replica, entry: Entry): void {
     const history = this.histories[replica.shard]!;
@@ -394,7 +394,7 @@ export class MapFuzz implements FuzzWorld {
     });
   }
 
-  // Faults.
+  // Fault injection.
 
   #beginFaults(): void {
     const { dials } = this;
@@ -517,7 +517,7 @@ export class MapFuzz implements FuzzWorld {
     for (const leader of leaders) checkEmpty(leader);
   }
 
-  /** Walks repeatedly, because dropping some records can leave others without a reader. */
+  /** Runs GC repeatedly, because dropping some records can leave others without a reader. */
   async #collectGarbage(): Promise<void> {
     await this.world.runFor(500);
     for (let walk = 0; walk < 3; walk += 1) {
@@ -569,7 +569,7 @@ export class MapFuzz implements FuzzWorld {
     }
   }
 
-  /** Checks that every brick of the view has the chunk at the first commit. */
+  /** When an entry first commits, checks that every brick of the view has its chunk. */
   #committed(replica: Replica, entry: Entry): void {
     const first = this.histories[replica.shard]!.commit(replica, entry);
     if (first) this.#examineChange(replica, entry);

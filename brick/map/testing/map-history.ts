@@ -27,11 +27,11 @@ interface Version {
   readonly sectors: Sectors;
 }
 
-/** What the shard committed for one branch. */
+/** What the shard committed for one branch (one line of a volume's history). */
 interface BranchHistory {
   epoch: number;
   generation: number;
-  /** The entries that began its generations, in order. */
+  /** For each snapshot, in order: the generation that it started, and the log entry's op. */
   readonly cuts: { readonly generation: number; readonly op: number }[];
   readonly grains: Map<number, Version[]>;
 }
@@ -64,7 +64,7 @@ export class ShardHistory {
   readonly #branches = new Map<number, BranchHistory>();
   readonly #settled = new Map<string, Settled>();
   readonly #leaders = new Map<number, BrickNumber>();
-  /** By branch and grain, the newest op that a reply has exposed or acknowledged. */
+  /** The newest op that a gateway has seen in any reply, keyed by branch and grain. */
   readonly #shown = new Map<string, number>();
   /** Maps each sector of a rewritten chunk to the original sector with the same content. */
   readonly #sameAs = new Map<string, string>();
@@ -120,7 +120,7 @@ export class ShardHistory {
       this.#settled.set(name, { end: kind === "cancel" ? "cancelled" : "landed", op, grains });
     }
     this.fates.noteNamed(entry);
-    // Upkeep entries do not change the content.
+    // Entries from GC and rewrites have epoch 0, and do not change what readers see.
     if (epoch === 0) return;
     for (const change of changesOf(entry)) {
       const { grain, grainCount, firstSector, sectorCount, isHandoff } = change;
@@ -180,13 +180,13 @@ export class ShardHistory {
     return this.#branches.get(branch)?.generation ?? 1;
   }
 
-  /** The op that began this generation or a later one, or undefined if none has yet. */
+  /** The op at which this snapshot (or a later one) was taken, or undefined if not yet. */
   cutOf({ branch, generation }: Point): number | undefined {
     if (generation === liveGeneration) return Number.POSITIVE_INFINITY;
     return this.#branches.get(branch)?.cuts.find((cut) => cut.generation >= generation)?.op;
   }
 
-  /** A grain's expected content through these points. The first point is read as of op `asOf`. */
+  /** A grain's expected content through these layers. The top layer is read as of op `asOf`. */
   at(points: readonly Point[], grain: number, asOf = Number.POSITIVE_INFINITY): Sectors {
     let found = unwritten;
     for (const point of points) {
@@ -219,8 +219,8 @@ export class ShardHistory {
   }
 
   /**
-   * Checks a look-up that began after op `since` was exposed. Its grains must all match the state
-   * after a single op, no older than that, so that no entry is seen in part.
+   * Checks that a look-up is fresh and atomic: all its grains must match the state after one single
+   * op. That op must be no older than `since`, which gateways had seen before the look-up began.
    */
   seen(
     points: readonly Point[],
@@ -247,7 +247,7 @@ export class ShardHistory {
     }
   }
 
-  /** Checks a primary's reply about the grains' content at these points. */
+  /** Checks a primary's reply to a snapshot read against the model. */
   checkPast(
     points: readonly Point[],
     grains: readonly number[],
@@ -262,7 +262,7 @@ export class ShardHistory {
     }
   }
 
-  /** Checks a primary's reply about the changes between generation `since` and these points. */
+  /** Checks a primary's list of grains that changed between generation `since` and a snapshot. */
   checkChanges(
     points: readonly Point[],
     since: number,
@@ -292,7 +292,7 @@ export class ShardHistory {
     }
   }
 
-  /** The readers whose snapshots the replica has committed; none unless it is complete. */
+  /** The volumes and snapshots that this replica can serve. None while it is catching up. */
   readersKnownTo(replica: Replica, readers: readonly (readonly Point[])[]): (readonly Point[])[] {
     if (!isComplete(replica) || replica.isMergingLogs) return [];
     const isKnown = (point: Point) =>
@@ -300,7 +300,7 @@ export class ShardHistory {
     return readers.filter((points) => points.every(isKnown));
   }
 
-  /** Checks what readers find in a complete replica that has committed their snapshots. */
+  /** Checks what these volumes and snapshots read from a replica that has caught up. */
   examineReaders(
     replica: Replica,
     readers: readonly (readonly Point[])[],
@@ -323,7 +323,7 @@ export class ShardHistory {
     }
   }
 
-  /** Checks that a complete replica holds exactly what the history says of written branches. */
+  /** Checks that a caught-up replica's records of writable volumes match the model exactly. */
   examine(replica: Replica, written: readonly number[]): void {
     const { facts, self, mapped, table } = replica;
     check.equal(facts.commitOp, this.lastOp, `brick ${self} lacks what was committed`);

@@ -3,7 +3,7 @@ import type { Point, SnapshotRecord, VolumeRecord } from "../../cluster/cluster-
 import { readThrough } from "../replica/read-points.ts";
 import { branch, type MapCluster, replicaOf, volumesOf } from "./map-cluster.ts";
 
-/** Tells the bricks that the first volume has a snapshot, and with it a new generation. */
+/** Adds a snapshot of the test volume to the bricks' cluster state, without fencing the shard. */
 export function announce(cluster: MapCluster, generation: number): void {
   const [[name, volume]] = Object.entries(cluster.volumes) as [[string, VolumeRecord]];
   cluster.volumes = { ...cluster.volumes, [name]: { ...volume, generation } };
@@ -13,13 +13,13 @@ export function announce(cluster: MapCluster, generation: number): void {
   cluster.tell();
 }
 
-/** Takes a snapshot of the first volume in the only shard. */
+/** Takes a snapshot of the test volume. */
 export async function cut(cluster: MapCluster, generation: number): Promise<void> {
   announce(cluster, generation);
   assert.equal((await cluster.fence(cluster.epoch, generation)).status, "ok");
 }
 
-/** Makes a volume that begins as a snapshot of the first one, with this branch. */
+/** Creates a clone, with branch number `clonedBranch`, from a snapshot of the test volume. */
 export function clone(cluster: MapCluster, clonedBranch: number, generation: number): void {
   const [volume] = Object.values(volumesOf([clonedBranch]));
   const origins = [{ branch, generation }];
@@ -28,7 +28,7 @@ export function clone(cluster: MapCluster, clonedBranch: number, generation: num
   cluster.tell();
 }
 
-/** The chunk keys of the first 40 grains, read through these points. */
+/** The chunk keys of the first 40 grains of the volume or snapshot that `points` identifies. */
 export function keysAt(
   cluster: MapCluster,
   brick: number,
@@ -42,7 +42,7 @@ export function keysAt(
   );
 }
 
-/** The first volume at its snapshot of this generation. */
+/** Identifies the test volume's snapshot with this generation number, for a read. */
 export function pointsAt(generation: number): readonly Point[] {
   return [{ branch, generation }];
 }

@@ -21,7 +21,7 @@ function anyEntry(): ChunkEntry | null {
   return { damaged: prng.chance(0.3), ...location };
 }
 
-test("finds the last change of each key, and iterates in the order of first changes", () => {
+test("the table returns each key's latest change, and iterates in order of first change", () => {
   const locations = new ChangedLocations();
   for (let round = 0; round < 3; round += 1) {
     const model = new Map<string, ChunkEntry | null>();

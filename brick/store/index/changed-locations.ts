@@ -4,9 +4,9 @@ import type { ChunkEntry } from "./store-keys.ts";
 
 /** Initial size; a power of two. */
 const slotsMin = 1024;
-/** Enough for a normal checkpoint. A larger table is freed when it is cleared. */
+/** `clear` keeps a table of up to this many slots, enough for a normal checkpoint, for reuse. */
 const slotsKept = 32_768;
-/** Segment, epoch, offset, length, and one of the states below. */
+/** Each slot has five words: segment, epoch, offset, length, and one of the states below. */
 const wordsPerSlot = 5;
 const whole = 0;
 const damaged = 1;

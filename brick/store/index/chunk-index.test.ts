@@ -23,7 +23,7 @@ const waysToLearn = {
 };
 
 for (const [how, learn] of Object.entries(waysToLearn)) {
-  test(`with the filter filled ${how}, absent keys need no disk look-up`, () => learnKeys(learn));
+  test(`a Bloom filter filled ${how} avoids reads for absent keys`, () => learnKeys(learn));
 }
 
 async function learnKeys(
@@ -80,7 +80,7 @@ async function learnKeys(
   assert.ok(gets() - learnt < 100 + steps + 50, `${gets() - learnt} look-ups`);
 }
 
-test("a checkpoint writes the locations as of its start, despite later changes", async () => {
+test("a checkpoint writes the chunk locations as of its start, despite later changes", async () => {
   const { kv } = await countedKv();
   const index = new ChunkIndex(kv, segments, { count: 0, bytes: 0 });
   const [moved, gone] = [keyOf(1), keyOf(2)];
@@ -96,7 +96,7 @@ test("a checkpoint writes the locations as of its start, despite later changes",
   assert.deepEqual([index.find(moved), index.find(gone)], [entryOf(2), null]);
 });
 
-test("a stale cached location is not returned after a checkpoint", async () => {
+test("a stale cached chunk location is not returned after a checkpoint", async () => {
   const { kv } = await countedKv();
   const first = new ChunkIndex(kv, segments, { count: 0, bytes: 0 });
   first.set(keyName(keyOf(1)), entryOf(1), null);
@@ -108,7 +108,7 @@ test("a stale cached location is not returned after a checkpoint", async () => {
   assert.deepEqual(index.find(keyOf(1)), entryOf(2));
 });
 
-test("locations written by a checkpoint are cached and need no disk look-up", async () => {
+test("chunk locations written by a checkpoint are cached and need no disk look-up", async () => {
   const { kv, gets } = await countedKv();
   const index = new ChunkIndex(kv, segments, { count: 0, bytes: 0 });
   const names = [1, 2, 3, 4].map((number) => keyName(keyOf(number)));

@@ -24,7 +24,7 @@ export function keyName(key: Buffer): string {
   return key.toString("latin1", 0, 32);
 }
 
-/** A filter that is being filled, and the next key to read. */
+/** The state of the scan that fills a Bloom filter: the filter, and the next key to read. */
 interface Learning {
   readonly filter: GrowingKeyFilter;
   from: Buffer;
@@ -45,7 +45,7 @@ export class ChunkIndex {
   readonly #segments: SegmentTable;
   /** Changes since the last `collect`. Checkpoints keep their number bounded. */
   #changed = new ChangedLocations();
-  /** Changes handed out by `collect` and not yet known to be durable. */
+  /** The changes that a running checkpoint has taken with `collect`, until they are durable. */
   #collecting = new ChangedLocations();
   /** Caches recently written or read entries of the key-value store. */
   readonly #cache: LocationCache;
@@ -230,7 +230,7 @@ export class ChunkIndex {
     if (this.#learning !== null || this.#filter?.needsRebuild(this.count) !== true)
       return this.#learning;
     this.#learning = { filter: this.#newFilter(this.count), from: indexStart };
-    // Changes since the checkpoint are not in the key-value store yet.
+    // The scan reads only the key-value store, so add the keys changed since the last checkpoint.
     for (const changes of [this.#collecting, this.#changed]) {
       for (const [key] of changes) this.#learning.filter.add(keyName(key));
     }
@@ -262,8 +262,8 @@ export class ChunkIndex {
   }
 
   /**
-   * Also caches the entries, since a writer often reads its data soon. Until all are yielded,
-   * `#collecting` hides the cache's stale entries.
+   * Yields the changes for a checkpoint, and caches them, since a writer often reads its data soon.
+   * Until all are yielded, look-ups find them in `#collecting`, not in the stale cache.
    */
   *#yieldChanges(): IterableIterator<KvChange> {
     for (const [key, entry] of this.#collecting) {

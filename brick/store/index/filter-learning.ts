@@ -1,12 +1,12 @@
 import type { Clock } from "../../host/host.ts";
 import type { ChunkIndex } from "./chunk-index.ts";
 
-/** Keys added to the index's filter during the start, and in each step afterwards. */
+/** How many keys are loaded into the Bloom filter at startup, and in each later step. */
 const atOpenKeys = 32_768;
 const stepKeys = 1000;
 const everyMs = 10;
 
-/** Fills the index's filter in the background, for stores with many chunks. */
+/** Fills the chunk index's Bloom filter in the background, for stores with many chunks. */
 export class FilterLearning {
   readonly #clock: Clock;
   readonly #index: ChunkIndex;

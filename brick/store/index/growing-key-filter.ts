@@ -6,8 +6,8 @@ const staleFactor = 3;
 const staleKeysMin = 32_768;
 
 /**
- * A KeyFilter that grows. When a layer is full, further keys go to a new one of twice its size.
- * Rebuilding the filter for that would cost as much as all of the chunks' writes.
+ * A Bloom filter that grows. When a layer is full, further keys go to a new layer of twice its
+ * size. Rebuilding the filter instead would cost as much as writing all the chunks did.
  */
 export class GrowingKeyFilter {
   readonly #bytesMax: number;

@@ -1,8 +1,8 @@
 import { assert } from "../../assert.ts";
 
 /**
- * With 16 bits a key and 4 probes, about two in a thousand answers are false positives. Each costs
- * a look-up in the key-value store, as much as everything else done for a record.
+ * With 16 bits a key and 4 probes, about two in a thousand answers are false positives. Each causes
+ * a look-up in the key-value store, which doubles the cost of handling that record.
  */
 const bitsPerKey = 16;
 const probes = 4;

@@ -12,7 +12,7 @@ const nameOf = (number: number) =>
     .fill(number, 4)
     .toString("latin1");
 
-test("the cache returns a key's latest location, and nothing after a drop", () => {
+test("the cache returns a chunk's latest location, and nothing once the chunk is removed", () => {
   const step = fc.record({
     act: fc.constantFrom("put", "drop", "get"),
     number: fc.nat(20),
@@ -44,7 +44,7 @@ test("the cache returns a key's latest location, and nothing after a drop", () =
   );
 });
 
-test("each set of the cache keeps its two newest entries", () => {
+test("each set of the two-way associative cache keeps its two newest entries", () => {
   const cache = new LocationCache(4);
   const [first, second, third] = [1, 6, 11].map(nameOf);
   const location = { damaged: false, segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };

@@ -5,12 +5,12 @@ import type { ChunkEntry } from "./store-keys.ts";
 
 /** Initial size. The cache doubles when a quarter is in use. */
 const slotsMin = 4096;
-/** A slot: tag[20], segment and length[4], epoch[4], offset[4]. Two fill a CPU cache line. */
+/** A slot's layout in bytes: tag[20], segment and length[4], epoch[4], offset[4]. */
 const wordsPerSlot = locationSlotBytes / 4;
 const tagWords = 5;
-/** The tag begins at this byte of the key. */
+/** The offset in a chunk key of the 20 bytes that the cache stores as its tag. */
 const bytesBeforeTag = 2;
-/** A set has two slots. */
+/** The cache is two-way associative: a set has two slots, which fill one CPU cache line. */
 const wordsPerSet = 2 * wordsPerSlot;
 const segmentBits = 24;
 
@@ -99,7 +99,7 @@ export class LocationCache {
     this.#words = new Uint32Array(2 * before.length);
     this.#usedCount = 0;
     for (let set = 0; set < before.length; set += wordsPerSet) {
-      // The older entry first, to keep their order.
+      // Reinsert the older entry first, so that the eviction order is kept.
       for (const at of [set + wordsPerSlot, set]) {
         if (isEmpty(before, at)) continue;
         const first = this.#setOf(before[at]!);

@@ -98,7 +98,7 @@ export interface Checkpoint {
   chunkBytes: number;
 }
 
-/** The state before the first batch. */
+/** The checkpoint of an empty store, before anything has been written to the log. */
 export const checkpointNone: Checkpoint = {
   position: 1,
   segment: 0,
@@ -139,10 +139,13 @@ const numberKvPrefix = 3;
 const numberKvKeyBytes = 10;
 export const checkpointNumbersStart = Buffer.from([kvPrefix.store, numberKvPrefix]);
 export const checkpointNumbersEnd = Buffer.from([kvPrefix.store, numberKvPrefix + 1]);
-/** Far more checkpoints than the key-value store buffers in memory before it flushes a table. */
+/**
+ * How many recent checkpoint numbers the index keeps, to detect lost checkpoints. It is far more
+ * than the key-value store buffers in memory before it flushes a table.
+ */
 export const checkpointNumbersKept = 1024;
 
-/** Adds a checkpoint's number, and removes the oldest one. */
+/** The index changes that record a new checkpoint's number and remove the oldest one. */
 export function checkpointNumberChanges(number: number): KvChange[] {
   const added = { key: checkpointNumberKey(number), value: Buffer.alloc(0) };
   if (number <= checkpointNumbersKept) return [added];
@@ -226,7 +229,7 @@ export function encodeScrubPosition({ segment, epoch, offsetBytes }: ScrubPositi
   return out;
 }
 
-/** Without a value that can be read, the scrub starts at the beginning of the log. */
+/** If the stored position is missing or malformed, the scrub starts at the start of the log. */
 export function decodeScrubPosition(value: Buffer | undefined): ScrubPosition {
   if (value?.length !== scrubPositionBytes || value[0] !== 1) {
     return { segment: 0, epoch: 0, offsetBytes: 0 };

@@ -8,11 +8,11 @@ import type { ChunkEntry } from "../index/store-keys.ts";
 import { type ChunkRun, runsOf } from "./chunk-runs.ts";
 
 export type ChunkReadFault =
-  /** Not stored here: try another holder. */
+  /** The chunk is not stored here: try another brick. */
   | { code: "absent" }
-  /** The copy is damaged: try another holder. This brick repairs its copy from one. */
+  /** This copy is damaged: try another brick. The copy will be repaired from a good one. */
   | { code: "corrupt" }
-  /** The disk failed, or too many reads are waiting: try another holder. */
+  /** The disk failed, or too many reads are waiting: try another brick. */
   | { code: "io" };
 export type ChunkRead = { ok: true; bytes: Buffer } | { ok: false; fault: ChunkReadFault };
 
@@ -50,7 +50,7 @@ export class ChunkReads {
 
   /**
    * Reads several chunks with few disk reads. The caller verifies each, and retries a bad one
-   * singly. `alone` is the fallback for chunks without an entry and for failed disk reads.
+   * singly. `alone` reads one chunk; it is used if the index has no entry or a disk read fails.
    */
   async readTogether(
     entries: readonly (ChunkEntry | null)[],

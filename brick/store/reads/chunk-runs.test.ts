@@ -9,7 +9,7 @@ function entryAt(segment: number, offsetBytes: number, lengthBytes: number): Chu
   return { segment, epoch: 1, offsetBytes, lengthBytes, damaged: false };
 }
 
-test("chunks written together form one run", () => {
+test("chunks that were written together are merged into one disk read", () => {
   const entries = [0, 1, 2].map((at) => entryAt(3, 200 + at * (64 * KiB + 112), 64 * KiB));
   const [first, second, third] = entries;
   assert.deepEqual(runsOf([third!, first!, null, second!]), [
@@ -17,7 +17,7 @@ test("chunks written together form one run", () => {
   ]);
 });
 
-test("each chunk lies in exactly one run of limited length", () => {
+test("each chunk is covered by exactly one merged disk read of limited length", () => {
   const prng = new Prng(8);
   for (let round = 0; round < 300; round += 1) {
     const entries = Array.from({ length: prng.between(0, 16) }, () => {

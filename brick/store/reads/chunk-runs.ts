@@ -2,9 +2,9 @@ import { assert } from "../../assert.ts";
 import { KiB } from "../../sizes.ts";
 import type { ChunkEntry } from "../index/store-keys.ts";
 
-/** Gaps up to this size are read too. They usually hold record headers and small batches. */
+/** Reads are merged across gaps up to this size, which usually hold headers and small batches. */
 const gapBytesMax = 32 * KiB;
-/** A longer run would take one thread and much memory for a single read. */
+/** The longest merged read. A longer one would tie up a thread and much memory. */
 export const runBytesMax = 320 * KiB;
 
 /** Chunks that lie close together in a segment and are read at once. */
@@ -12,7 +12,7 @@ export interface ChunkRun {
   readonly segment: number;
   readonly offsetBytes: number;
   lengthBytes: number;
-  /** Indexes of the entries, in the order of their offsets. */
+  /** The chunks in this read, as indexes into the caller's entries, in order of disk offset. */
   readonly members: number[];
 }
 

@@ -9,7 +9,7 @@ import { EarlyOutboards } from "./early-outboards.ts";
 
 const location = { segment: 1, epoch: 1, offsetBytes: 4096, lengthBytes: 64 * KiB };
 
-/** Chunks that are being written, with a clock whose turns are run one by one. */
+/** Begins writing `chunkCount` chunks. The test runs the event loop one turn at a time. */
 function begun(chunkCount: number) {
   let nowMs = 0;
   let soon: (() => void)[] = [];
@@ -37,7 +37,7 @@ function begun(chunkCount: number) {
   return { chunks, kept, turn };
 }
 
-test("one outboard is computed per event-loop turn, and stored once its chunk is durable", () => {
+test("slice hashes are computed for one chunk per turn, and stored once it is durable", () => {
   const { chunks, kept, turn } = begun(6);
   for (let turns = 0; turns < 4; turns += 1) turn();
   chunks[0]!.ended(null);
@@ -52,7 +52,7 @@ test("one outboard is computed per event-loop turn, and stored once its chunk is
   assert.equal(turn(), 0);
 });
 
-test("no outboards are computed while the event loop is busy", () => {
+test("no slice hashes are computed while the event loop is busy", () => {
   const { chunks, kept, turn } = begun(2);
   for (let turns = 0; turns < 5; turns += 1) assert.equal(turn(0.5), 1);
   chunks[0]!.ended(location);
@@ -62,7 +62,7 @@ test("no outboards are computed while the event loop is busy", () => {
   assert.equal(kept.length, 1);
 });
 
-test("short chunks have no outboard", () => {
+test("no slice hashes are computed for short chunks", () => {
   const outboards = new EarlyOutboards({} as Clock, { write: () => assert.fail() });
   assert.equal(outboards.begin([Buffer.alloc(8 * KiB)], 8 * KiB), null);
 });

@@ -4,7 +4,7 @@ import type { Clock } from "../../host/host.ts";
 import type { RecordLocation } from "../../log/log.ts";
 import type { OutboardFile } from "./outboard-file.ts";
 
-/** An event-loop turn longer than this means that the thread is too busy to compute outboards. */
+/** An event-loop turn longer than this means that the thread is too busy for optional hashing. */
 const quietTurnMs = 0.1;
 
 /** A chunk on its way into the log. Its bytes are available until `hasEnded`. */
@@ -32,7 +32,7 @@ export class EarlyOutboards {
     this.#file = file;
   }
 
-  /** Queues the chunk. Returns null if chunks of this length have no outboard. */
+  /** Queues the chunk for hashing. Returns null if chunks of this length are not read in slices. */
   begin(parts: readonly Buffer[], lengthBytes: number): ChunkWritten | null {
     if (!isSliced(lengthBytes)) return null;
     const writing: Writing = { parts, outboard: null, hasEnded: false };
@@ -47,7 +47,7 @@ export class EarlyOutboards {
     };
   }
 
-  /** Makes one outboard, in about 0.05 ms, in each turn of the event loop. */
+  /** Computes the slice hashes of one chunk, in about 0.05 ms, in each turn of the event loop. */
   #nextTurn(): void {
     const beganMs = this.#clock.nowMs();
     this.#clock.soon(() => {

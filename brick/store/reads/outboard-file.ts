@@ -10,9 +10,9 @@ import type { ChunkEntry } from "../index/store-keys.ts";
 
 export const outboardsPath = "outboards";
 
-/** Outboards are dropped while this many writes are in flight; a later read recomputes them. */
+/** With this many writes in flight, further slice hashes are dropped; a read recomputes them. */
 const inFlightMax = 64;
-/** A gap up to this length cannot hold an outboard, so a merged write may fill it with zeros. */
+/** Zeros for the gaps in a merged write. A gap this short cannot hold another chunk's hashes. */
 const gap = Buffer.alloc(outboardBytes(slicedBytesMin) - 1);
 
 type ChunkLocation = Pick<ChunkEntry, "segment" | "offsetBytes">;
@@ -23,7 +23,7 @@ interface QueuedOutboard {
   readonly outboard: Buffer;
 }
 
-/** Adjacent outboards in the file, with zeros in the gaps. */
+/** One merged write: the slice hashes of neighbouring chunks, with zeros in the gaps. */
 interface Run {
   readonly atBytes: number;
   endBytes: number;
@@ -47,7 +47,7 @@ export class OutboardFile {
   #file: DiskFile | null = null;
   #sizeBytes = 0;
   readonly #inFlight = new Set<Promise<unknown>>();
-  /** Written after the current callback, because a commit brings many adjacent outboards. */
+  /** Hashes to write after the current callback, so that those of one commit can be merged. */
   #queued: QueuedOutboard[] = [];
 
   constructor(disk: Disk, segmentBytes: number, hasSpace: () => boolean) {
@@ -56,7 +56,7 @@ export class OutboardFile {
     this.#hasSpace = hasSpace;
   }
 
-  /** The chunk's verified outboard, null if it has none, or "later" if `read` is needed. */
+  /** The chunk's verified slice hashes, null if none are stored, or "later" if `read` is needed. */
   readNow(key: Buffer, entry: ChunkEntry): Buffer | null | "later" {
     if (this.#opening === null) return "later";
     const lengthBytes = outboardBytes(entry.lengthBytes);
@@ -84,13 +84,13 @@ export class OutboardFile {
     }
   }
 
-  /** Stores the outboard on a best-effort basis. */
+  /** Stores a chunk's slice hashes (its outboard) on a best-effort basis. */
   write(location: ChunkLocation, outboard: Buffer): void {
     if (this.#queued.length === 0) queueMicrotask(() => this.#writeQueued());
     this.#queued.push({ atBytes: this.#offsetOf(location), outboard });
   }
 
-  /** Moves the outboard, if there is one, after its chunk was copied. */
+  /** Moves a chunk's stored slice hashes, if any, after the chunk was copied to a new location. */
   move(key: Buffer, from: ChunkEntry, to: ChunkEntry): void {
     if (!isSliced(from.lengthBytes) || this.#inFlight.size >= inFlightMax) return;
     const moved = this.read(key, from).then((outboard) => outboard && this.write(to, outboard));
@@ -156,7 +156,7 @@ function proven(outboard: Buffer, key: Buffer): Buffer | null {
   return isOutboardOf(outboard, key) ? outboard : null;
 }
 
-/** Groups the outboards into as few writes as possible. */
+/** Groups the queued slice hashes into as few writes as possible. */
 function runsOf(outboards: readonly QueuedOutboard[]): Run[] {
   const runs: Run[] = [];
   for (const { atBytes, outboard } of outboards.toSorted((a, b) => a.atBytes - b.atBytes)) {

@@ -16,7 +16,7 @@ const origin = { branch: 3, grain: 11, firstSector: 0, sequence: 5 };
 const chunkBytes = 64 * KiB;
 const partBytes = outboardBytes(chunkBytes) + hashSliceBytes;
 
-/** Opens a store whose memory is too small for outboards. */
+/** Opens a store with too little memory to cache slice hashes, so that they are read from disk. */
 function openStore(host: Host): Promise<Store> {
   const sizes = { capacityBytes: 16 * MiB, segmentBytes: 1 * MiB, diskFloorBytes: 0 };
   const memory = { ...memoryPartsDefault, outboardCacheBytes: 0 };
@@ -96,7 +96,7 @@ test("after a chunk was read whole once, only the requested slices are read", as
   assert.equal(await readSlice(host, reopened, second!, 2), partBytes);
 });
 
-test("a chunk that will be read here gets its outboard while it is written", async () => {
+test("a chunk that will be read locally gets its slice hashes while it is written", async () => {
   const host = new TraceHost();
   const store = await openStore(withSlow(host, logFolder, 20));
   const chunks = await fill(store, 12, { isRead: true });
@@ -113,7 +113,7 @@ test("a chunk that will be read here gets its outboard while it is written", asy
   assert.equal(await readSlice(quick, opened, chunk!, 0), chunkBytes);
 });
 
-test("a chunk moved by the segment cleaner keeps its outboard", async () => {
+test("a chunk moved by the segment cleaner keeps its slice hashes", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   const chunks = await fill(store, 40);
@@ -126,7 +126,7 @@ test("a chunk moved by the segment cleaner keeps its outboard", async () => {
   assert.equal(await readSlice(host, store, kept, 1), partBytes);
 });
 
-test("closing the store waits for outboards that are being moved", async () => {
+test("closing the store waits for slice hashes that are being moved", async () => {
   const host = new TraceHost();
   const turns = 200;
   const store = await openStore(withSlow(host, outboardsPath, turns));
@@ -141,7 +141,7 @@ test("closing the store waits for outboards that are being moved", async () => {
   assert.equal(await readSlice(host, reopened, kept, 1), partBytes);
 });
 
-test("a damaged, wrong or unreadable outboard is computed again", async () => {
+test("damaged, wrong or unreadable slice hashes are computed again", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   const [chunk] = await fill(store, 1);
@@ -168,7 +168,7 @@ test("a damaged, wrong or unreadable outboard is computed again", async () => {
   await reopened.close();
 });
 
-test("outboards are not stored on a full file system", async () => {
+test("slice hashes are not stored on a full file system", async () => {
   const host = new TraceHost();
   const store = await openStore(host);
   const [chunk] = await fill(store, 1);

@@ -28,9 +28,9 @@ interface Wanted {
 }
 
 /**
- * Reads parts of chunks. The first read of a chunk reads and checks all of it, and keeps its
- * outboard. Later reads take only the requested slices from the disk; the caller checks them by the
- * outboard.
+ * Reads 4 KiB slices of chunks. The first read of a chunk reads and verifies all of it, and keeps
+ * its outboard (a hash for each slice). Later reads take only the requested slices from the disk;
+ * the caller verifies them against those hashes.
  */
 export class SliceReads {
   readonly #index: ChunkIndex;
@@ -51,7 +51,7 @@ export class SliceReads {
     return this.#outboardFile.close();
   }
 
-  /** Reads `count` slices and the outboard that verifies them; synchronous if they are cached. */
+  /** Reads `count` slices and the hashes that verify them. It is synchronous if they are cached. */
   read(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead> {
     const entry = this.#index.find(key);
     if (entry === null || !isWithin(entry, first, count)) return absent;
@@ -84,7 +84,7 @@ export class SliceReads {
     }
   }
 
-  /** The outboard; null if it has to be computed from the whole chunk; "later" if on disk. */
+  /** The chunk's slice hashes; null if they must be computed; "later" if they need a disk read. */
   #findOutboard({ key, entry }: Wanted): Buffer | null | "later" {
     if (entry.damaged) return null;
     const known = this.#outboards.get(key);
@@ -130,7 +130,7 @@ export class SliceReads {
     return read.ok ? unread : read;
   }
 
-  /** Computes and stores the outboard, and frees `whole`. Returns null if verification fails. */
+  /** Verifies a whole chunk, stores its slice hashes and frees `whole`. Null if it is corrupt. */
   #takeFromWhole({ key, entry, first, count }: Wanted, whole: Buffer): SliceRead | null {
     const outboard = outboardOf(whole);
     const fromBytes = first * hashSliceBytes;
@@ -156,7 +156,7 @@ export class SliceReads {
     return this.#files.bypassesCache(segment, lengthBytes);
   }
 
-  /** Unchecked bytes; null if they cannot be read now. */
+  /** Reads part of a chunk without verifying it. Null if it cannot be read now. */
   async #readPart(
     entry: ChunkEntry,
     fromBytes: number,

@@ -12,7 +12,7 @@ const retryMs = 1000;
 /** A temporary file that tests whether the file system accepts writes. */
 const probePath = "index.probe";
 
-/** Free space that the file system must have. */
+/** How much free file system space the index needs for each kind of operation. */
 export interface IndexFloors {
   /** Needed to write a batch. */
   readonly batchBytes: number;
@@ -103,7 +103,7 @@ export class IndexSpace {
     });
   }
 
-  /** Tests whether a file of the size kept for a batch can be written. */
+  /** Tests whether a file as large as the space kept for one index batch can be written. */
   async #canWriteProbe(): Promise<boolean> {
     const { disk } = this.#host;
     try {

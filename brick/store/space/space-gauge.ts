@@ -28,15 +28,15 @@ export interface GarbageEstimate {
   readonly roundMs: number;
 }
 
-/** The remaining space must last this many rounds, about as long as garbage takes to be swept. */
+/** Writes are throttled so that free space lasts this many GC rounds, the time to sweep garbage. */
 const roundsToLast = 2;
-/** The unwritten space has to last this long, in which the cleaner frees several segments. */
+/** Writes are throttled so that free log space lasts this long, while segments are cleaned. */
 const cleaningMs = 1000;
-/** With less headroom than this many segments, a brick could fill before the others learn of it. */
+/** Space is low below this many free segments: the brick could fill before others learn of it. */
 const shortSegments = 8;
-/** A brick counts as short of space for this long after it last was. */
+/** A brick still reports low space for this long after it has recovered. */
 const shortForMs = 10_000;
-/** A full brick takes new data again with this much free, so that its state does not flap. */
+/** To avoid flapping, a full brick stays full until this share of a reserve step is free. */
 const spaceAgainSteps = 1 / 4;
 const spaceAgainBytesMax = 1 * GiB;
 
@@ -51,7 +51,7 @@ interface GaugeDeps {
 }
 
 export class SpaceGauge {
-  /** Garbage collection sets this once it runs. */
+  /** Estimates this brick's garbage. Garbage collection replaces this default when it starts. */
   garbage: () => GarbageEstimate = () => ({ releasedBytes: 0, hiddenBytes: 0, roundMs: 0 });
   /** False until the segment cleaner runs, and while it finds no segment to free. */
   mayClean = false;
@@ -108,7 +108,7 @@ export class SpaceGauge {
     return this.#deps.segments.claimableBytes("ordinary");
   }
 
-  /** With less unwritten space than this, writers wait for the cleaner. */
+  /** Writes are throttled to the segment cleaner's pace when the log has less space than this. */
   cleaningBandBytes(): number {
     return Math.max(this.limits().stepBytes, 2 * this.#deps.segments.table.segmentBytes);
   }
@@ -128,13 +128,14 @@ export class SpaceGauge {
     return this.#deps.segments.isDiskFull || this.#deps.indexSpace.isOutOfSpace;
   }
 
-  /** Whether the file system is full too, so that even map entries will soon not fit. */
+  /** Whether both the brick and its file system are full, so that even map entries soon fail. */
   isOutOfSpace(): boolean {
     return this.isFileSystemFull() && this.isFull();
   }
 
   /**
-   * Whether space is low. Chunks must then not arrive in map entries, which bypass the throttle.
+   * Whether space is low. Chunks must then not be inlined in map entries, which bypass the write
+   * throttle.
    */
   isShort(): boolean {
     const shortBytes = shortSegments * this.#deps.segments.table.segmentBytes;
@@ -154,21 +155,21 @@ export class SpaceGauge {
     // is too rough to detect that until almost no garbage is left.
     const usedBytes = this.#usedBytes();
     const isSettled = this.storedBytes() - usedBytes < stepBytes / 8;
-    // Upkeep is refused too: waiting in vain, it would keep leaving garbage copies on other bricks.
+    // Refuse background writes too: retrying in vain would leave garbage copies on other bricks.
     const endBytes = purpose === "overwrite" ? newBytes + (3 / 4) * stepBytes : upkeepBytes;
     return isSettled && usedBytes >= endBytes;
   }
 
-  /** The permitted write rate for upkeep or for hosts; infinite while there is ample space. */
+  /** The permitted write rate for background work or for hosts; infinite while space is ample. */
   bytesPerSecond(isUpkeep: boolean): number {
     const { releasedBytes, hiddenBytes, roundMs } = this.garbage();
     const { hostBytes, upkeepBytes, stepBytes } = this.limits();
     const queuedBytes = this.#deps.queuedBytes();
     const takenBytes = this.storedBytes() + queuedBytes;
-    // Garbage that upkeep has created within its own part of the reserve must not stop hosts.
+    // Garbage from background work may exceed the hosts' limit, but must not stop their writes.
     const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(releasedBytes, stepBytes / 2);
     const leftBytes = endBytes - takenBytes;
-    // Hidden bytes are reclaimed only by splitting chunks, which needs free space.
+    // Dead parts of live chunks (`hiddenBytes`) count too: splitting them needs free space first.
     const bySweeps = rateToLast(leftBytes, releasedBytes + hiddenBytes, roundsToLast * roundMs);
     if (!this.mayClean) return bySweeps;
     const unwrittenBytes = this.unwrittenBytes() - queuedBytes;
@@ -187,7 +188,7 @@ export class SpaceGauge {
     const unwrittenBytes = this.unwrittenBytes();
     if (unwrittenBytes >= 2 * chunkBytesMax) return false;
     if (segments.isWaitingForSpace) return true;
-    // The cleaner borrows up to a segment. On a full disk it cannot go on with less than that left.
+    // The cleaner may overdraw the log's space by one segment. Beyond that, a full disk stops it.
     const borrowedBytes = this.#isFull ? 0 : segments.table.segmentBytes;
     if (segments.isDiskFull && unwrittenBytes < -borrowedBytes) return true;
     return !this.mayClean && this.garbage().releasedBytes < stepBytes / 2;

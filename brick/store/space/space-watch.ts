@@ -6,9 +6,9 @@ import type { StartupReserve } from "./startup-reserve.ts";
 
 /** How often the free space is checked. */
 const checkEveryMs = 500;
-/** Gateways learn at once when a brick has grown by this share, or they would overfill it. */
+/** Growth by this share of the capacity is reported at once, so gateways do not overfill it. */
 const grownShare = 1 / 64;
-/** Pause between steps of refilling the startup reserve. */
+/** The pause between steps of refilling the file that reserves space for the next startup. */
 const pieceRestMs = 20;
 
 interface WatchDeps {

@@ -10,7 +10,7 @@ import { MiB } from "../../sizes.ts";
  *     0                          newBytes    hostBytes   upkeepBytes               capacity
  *     ├── data that can be read ────┼───────────┼───────────┼───────────┴───────────┤
  *                                    overwrites  splitting   the segment cleaner and
- *                                                and healing the address map
+ *                                                and repair  the address map
  */
 
 /** The space of one brick as operators see it: capacity = used + free + reserve. */
@@ -36,17 +36,17 @@ export interface StoreSpace {
 
 /** How many bytes of chunks, with their headers, a log may hold. */
 export interface SpaceLimits {
-  /** One of the four steps of the reserve. */
+  /** The size of one step. The brick's space reserve consists of four equal steps. */
   readonly stepBytes: number;
   /** With this much live data, the brick is full. */
   readonly newBytes: number;
-  /** With this much stored, garbage included, hosts wait. */
+  /** Host writes wait once this much is stored, garbage included. */
   readonly hostBytes: number;
-  /** With this much stored, upkeep waits too. */
+  /** Background writes, such as repair, wait once this much is stored. */
   readonly upkeepBytes: number;
 }
 
-/** A step is a hundredth of the log. Two steps must hold the two segments that stay free. */
+/** A quarter of the reserve (a step) is 1 % of the log. Two steps must hold two free segments. */
 const stepShare = 1 / 100;
 const stepSegmentsMin = 1.5;
 /** Bounds the reserve of a log with very few segments. */

@@ -4,7 +4,7 @@ import { MiB } from "../../sizes.ts";
 import { TraceHost } from "../testing/trace-disk.ts";
 import { StartupReserve } from "./startup-reserve.ts";
 
-test("the startup reserve is refilled in steps", async () => {
+test("the disk space reserved for the next startup is refilled in steps", async () => {
   const host = new TraceHost();
   const reserve = await StartupReserve.open(host);
   const unflushedBytes = 40 * MiB;

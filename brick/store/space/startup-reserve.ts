@@ -4,20 +4,20 @@ import { zeroBlockBytes, zeros } from "../../memory/zero-block.ts";
 import { sizeText } from "../../metrics/size-text.ts";
 import { MiB } from "../../sizes.ts";
 
-/** A file of zeros, never read. */
+/** A file of zeros that holds disk space for the next startup. It is never read. */
 export const startupReservePath = "startup-reserve";
 const indexFolder = "index";
-/** RocksDB's own log, which a start rewrites as a table. */
+/** Matches RocksDB's write-ahead log files, which it rewrites as a table at startup. */
 const indexLogPattern = /\.log$/;
 /** Opening the index also writes new manifests and options; 2 MiB were measured. */
 const indexStartBytes = 3 * MiB;
 /** Other files that a start creates: Raft's log, and the first zeros of the brick's log. */
 const otherStartBytes = 5 * MiB;
-/** More than an index holds in memory. */
+/** The largest size of the reserve file. It exceeds what an index may have to flush at startup. */
 const startupReserveBytesMax = 128 * MiB;
-/** Left free while the reserve is refilled soon after a start, when other files still grow. */
+/** Space left free when refilling the reserve soon after startup, while other files still grow. */
 const leftBytes = 2 * MiB;
-/** After this many checks the start is over, and other files have grown. */
+/** After this many free-space checks, startup is considered over and other files stop growing. */
 const settledChecks = 5;
 /** The blocks of zeros written per step. The pause between steps lets the brick do other work. */
 const pieceSlicesMax = 8;
@@ -32,7 +32,7 @@ export const startRetryMs = 2000;
 export class StartupReserve {
   readonly #host: Host;
   #sizeBytes = 0;
-  /** Bytes that starts have taken from the reserve and that are not refilled yet. */
+  /** Bytes that startups have taken from the reserve file and that are not refilled yet. */
   #releasedBytes = 0;
   #checkCount = 0;
   /** True if the last refill stopped early and should continue soon. */
@@ -46,7 +46,7 @@ export class StartupReserve {
     const reserve = new StartupReserve(host);
     await reserve.#withFile(false, async (file) => {
       reserve.#sizeBytes = await file.sizeBytes();
-      // An earlier start may have used it and ended before refilling it.
+      // An earlier startup may have used the reserve, and the process ended before refilling it.
       reserve.#releasedBytes = Math.max(0, indexStartBytes + otherStartBytes - reserve.#sizeBytes);
     });
     return reserve;
@@ -56,7 +56,7 @@ export class StartupReserve {
     return this.#sizeBytes;
   }
 
-  /** Resolves when a start has enough space, which may need the reserve. */
+  /** Resolves when there is enough disk space to start, shrinking the reserve file if necessary. */
   async waitForSpace(): Promise<void> {
     const { disk } = this.#host;
     for (let isFirst = true; ; isFirst = false) {
@@ -82,7 +82,7 @@ export class StartupReserve {
       const freeBytes = await this.#host.disk.freeBytes();
       const neededBytes = indexStartBytes + (await this.#indexLogBytes());
       await this.#release(this.#sizeBytes);
-      // Free space does not reflect a quota, so the message reports more as needed than is free.
+      // A quota can refuse writes despite free space, so always log a need above what is free.
       await this.#logAndWait(isFirst, freeBytes, Math.max(neededBytes, freeBytes + 1));
     }
   }

@@ -45,7 +45,7 @@ test("chunks are admitted at the set rate, and none overtakes the queue", async 
   assert.ok(throttle.isThrottling);
 });
 
-test("while upkeep is writing, hosts get a sixteenth of its rate", async () => {
+test("while background work is writing, hosts get a sixteenth of its rate", async () => {
   const { world, press } = bench({ hosts: MiB, upkeep: 2 * MiB });
   const [hosts, upkeep] = [press(false), press(true)];
   await world.runFor(10_000);

@@ -6,7 +6,7 @@ import type { Clock } from "../../host/host.ts";
  * each have a queue with a token bucket, so that all chunks wait about equally long.
  */
 
-/** Chunks that are let through together share a flush of the log, and its padding. */
+/** Chunks are admitted in batches at this interval, so that they share one log flush. */
 const tickMs = 10;
 /** Unused tokens are kept for this long. */
 const burstMs = 100;
@@ -15,11 +15,11 @@ export const waitMsMax = 2000;
 /** After a chunk had to wait, its queue counts as throttled for this long. */
 const throttledForMs = 3000;
 /**
- * The share of upkeep's rate that hosts get while upkeep is at work. To free one hidden block of a
- * chunk, upkeep may have to rewrite fifteen others.
+ * The share of the background write rate that hosts get while background work is active. To free
+ * one dead block of a chunk, that work may have to rewrite fifteen live ones.
  */
 const hostShareBesideUpkeep = 1 / 16;
-/** Upkeep counts as active for this long after its last chunk. */
+/** Background work counts as active for this long after its last chunk. */
 const upkeepLastsMs = 300;
 
 interface Waiting {

@@ -9,9 +9,9 @@ import { type DiskImage, type TraceEvent, TraceHost } from "./trace-disk.ts";
  * recovery.
  */
 
-/** The requests to the code under test and its answers, up to some point of the trace. */
+/** A model of what the code under test was asked and has acknowledged, up to a point in a trace. */
 export interface Story {
-  /** Takes the next event of the trace, including marks. */
+  /** Updates the model with the next trace event: a disk operation or a marker set by the test. */
   note(event: TraceEvent): void;
   /**
    * Opens the crashed disk; throws if that fails or data is lost or invented. `isWhole` means that
@@ -21,7 +21,7 @@ export interface Story {
 }
 
 export interface Recovered {
-  /** The story from the recovery on. */
+  /** The model of expected contents, continuing from this recovery. */
   readonly story: Story;
   /** Does some work on the recovered store. */
   work(prng: Prng): Promise<void>;
@@ -41,11 +41,11 @@ export interface CrashOptions {
   readonly statesPerCut: number;
   /** The share of possible power cuts that are simulated. */
   readonly cutShare: number;
-  /** Share of the recovered states in which more work is done. */
+  /** The share of recovered stores that get more writes and then a second power cut. */
   readonly workShare: number;
 }
 
-/** Number of states for each kind of operation that the power was cut after. */
+/** How many disk states were tested, by the kind of operation that preceded the power cut. */
 export type StateCounts = Map<string, number>;
 
 export async function exploreCrashes(
@@ -118,8 +118,9 @@ async function cutAgain(
 }
 
 /**
- * Chooses which unflushed units reach the medium. With few units, tries all combinations; otherwise
- * none, all, prefixes, suffixes, whole operations and random sectors. No choice is repeated.
+ * Chooses which unflushed units (sectors, name changes, index batches) survive a power cut. With
+ * few units, tries all combinations; otherwise none, all, prefixes, suffixes, whole operations and
+ * random sectors. No choice is repeated.
  */
 function* arrivals(prng: Prng, image: DiskImage, countMax: number): Iterable<Uint8Array> {
   const units = image.unitCount;

@@ -27,7 +27,7 @@ export function killChunk(seed: number): Buffer {
   return prng.fill(Buffer.alloc(512 * prng.between(1, 16)));
 }
 
-/** Puts, records, checkpoints, drops and recycling, without end. */
+/** Stores chunks and map records, checkpoints, drops chunks and recycles segments, until killed. */
 async function workForEver(dataFolder: string, seed: number): Promise<never> {
   const prng = new Prng(seed);
   const { store, counting } = await openRealStore(dataFolder);

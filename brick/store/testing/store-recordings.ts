@@ -3,7 +3,7 @@ import { type Recording, settle, writesOf } from "./crash-states.ts";
 import { type KnownChunk, openStore, StoreStory, StoreWork } from "./store-story.ts";
 import { DiskImage, TraceHost } from "./trace-disk.ts";
 
-/** Recorded runs of a store for power cuts: a long random one, and all short sequences. */
+/** Records store workloads for power-cut tests: one long random run, and all short sequences. */
 
 export interface StoreRecording extends Recording {
   readonly story: StoreStory;

@@ -41,11 +41,11 @@ interface ChunkFate {
   /** Unanswered writes of this chunk. */
   submitted: number;
   acked: boolean;
-  /** Dropped: it may exist until a checkpoint, and never afterwards. */
+  /** The chunk was dropped. It may survive a crash until the next checkpoint, but never after. */
   dropped: boolean;
 }
 
-/** A participant with numbered records. Its state is the last number, so it notices every gap. */
+/** A stand-in for the address map that logs numbered records, so that it notices any lost one. */
 export class Counting implements StoreParticipant {
   applied = 0;
   gap = false;
@@ -71,7 +71,7 @@ export class Counting implements StoreParticipant {
   readonly dirtyBytes = 0;
 }
 
-/** A host that also records the story's marks, in order with the disk operations. */
+/** A host that also records the test's markers in its trace, in order with the disk operations. */
 export interface StoryHost extends Host {
   mark(mark: unknown): void;
 }
@@ -117,7 +117,7 @@ export class StoreStory implements Story {
     if (event.type === "mark") this.apply(event.mark as Mark);
     else if (event.type === "kv" && event.sync) {
       if (!event.batch.some(({ key }) => key.equals(checkpointKvKey))) return;
-      // Chunks dropped during the write belong to the next batch.
+      // Chunks dropped while this index batch is written are removed only by the next batch.
       const removed = new Set<string>();
       for (const { key, value } of event.batch)
         if (value === null) removed.add(key.toString("latin1"));
@@ -209,10 +209,10 @@ export class StoreStory implements Story {
   }
 }
 
-/** More than a burst writes, plus a sequence of operations after it. */
+/** Log space kept free: enough for one burst of writes and a sequence of operations after it. */
 const spareBytes = 64 * KiB;
 
-/** Works on a store, and marks each action in its trace. */
+/** Runs a workload on a store, and records each action in the disk trace. */
 export class StoreWork {
   readonly #opened: OpenStore;
   readonly #prng: Prng;
@@ -309,7 +309,7 @@ export class StoreWork {
     this.#opened.store.chunks.drop(chunk.key);
   }
 
-  /** Sweeps like the garbage collector, from the last checkpoint on. */
+  /** Makes a checkpoint, then runs a GC sweep that drops the given chunks. */
   async sweep(given: readonly KnownChunk[]): Promise<void> {
     const { store } = this.#opened;
     store.checkpoint();
@@ -324,14 +324,14 @@ export class StoreWork {
     assert.equal(step!.droppedChunks, unwanted.length, "a sweep finds every chunk");
   }
 
-  /** Whether the chunk is being written, which would stamp it again. */
+  /** Whether a write of the chunk is in flight, which would protect it from GC again. */
   #isWritten({ seed }: KnownChunk): boolean {
     return this.#story.chunks.get(seed)!.submitted > 0;
   }
 
   async cleanSegments(): Promise<void> {
     const { store } = this.#opened;
-    // Without stamps, or with stamps that make everything look dead, the cleaner asks the index.
+    // Test both cases in which the cleaner must consult the index: no GC marks, or all expired.
     const sweptBefore = this.#prng.chance(0.5) ? null : store.stamps.newestEpoch + 1;
     const next = (budgetBytes: number) => store.upkeep.cleanStep(budgetBytes, 0.9, sweptBefore);
     let step = await next(this.#prng.between(4, 64) * KiB);

@@ -25,7 +25,7 @@ export type TraceEvent =
   | { type: "sync"; path: string; file: number }
   | { type: "syncFolder"; folder: string }
   | { type: "kv"; batch: readonly KvChange[]; sync: boolean }
-  /** Not a disk operation: a mark set by the test. */
+  /** Not a disk operation: a marker that the test inserts into the trace. */
   | { type: "mark"; mark: unknown };
 
 const sectorBytes = 512;
@@ -70,7 +70,7 @@ export class DiskImage {
     return this.#pending.reduce((sum, event) => sum + unitsOf(event), 0);
   }
 
-  /** Units of each unflushed event, in order. */
+  /** For each unflushed event, in order, how many parts of it a power cut can lose separately. */
   get unitsByEvent(): number[] {
     return this.#pending.map(unitsOf);
   }
@@ -190,7 +190,7 @@ function filesOf(names: Map<string, number>, contents: Map<number, Buffer>): Map
   return new Map(found as [string, Buffer][]);
 }
 
-/** Changes `before`, or a longer copy of it. */
+/** Writes `bytes` into the file content `before`, or into a longer copy if they do not fit. */
 function written(before: Buffer, offsetBytes: number, bytes: Buffer): Buffer {
   const end = offsetBytes + bytes.length;
   const after = end > before.length ? resized(before, end) : before;
@@ -233,7 +233,7 @@ export class TraceHost implements Host {
   /** Files whose contents are not shared with an image, so that they can be changed in place. */
   readonly #own = new Set<number>();
   #fileNext: number;
-  /** Counts processes. Operations of earlier ones have no effect. */
+  /** The current process's number. Operations of earlier, killed processes have no effect. */
   #process = 0;
   #operationsLeft = Number.POSITIVE_INFINITY;
   #killBefore: "write" | "sync" = "write";
@@ -281,9 +281,7 @@ export class TraceHost implements Host {
     this.#timers.length = 0;
   }
 
-  /**
-   * After `operations` more, kills the process just before its next write or sync, and resolves.
-   */
+  /** Lets `operations` more run, then kills the process before a write or sync, and resolves. */
   killAfter(operations: number, before: "write" | "sync"): Promise<void> {
     this.#operationsLeft = operations;
     this.#killBefore = before;

@@ -2,16 +2,16 @@ import { KiB, sectorBytes } from "../../sizes.ts";
 import { type StampLocation, Stamps } from "./stamps.ts";
 
 /**
- * Splitting a chunk frees nothing, and even costs space, while another grain references it, as
- * after a copy between volumes or a write of equal data. No map record shows such sharing, but the
- * chunk's holder sees a second grain mark the chunk in the same epoch. So the holder also records
- * when each chunk was last found shared. This is only a hint.
+ * Detects chunks that several grains reference, as after a copy between volumes or a write of equal
+ * data. Splitting such a chunk frees nothing, and even costs space. No map record shows the
+ * sharing, but a brick that stores the chunk gets two GC marks for it in one GC epoch. So the brick
+ * also records when each chunk was last found shared. This is only a heuristic.
  *
- * A chunk is also stamped twice in the epoch in which it is written, or in which its shard changes
- * primary. So it counts as shared only after two stamps in each of two consecutive epochs.
+ * A chunk is also marked twice in the epoch in which it is written, or in which its shard changes
+ * primary. So it counts as shared only after two marks in each of two consecutive epochs.
  */
 
-/** Coarse, so that this takes 32 MiB for each TiB. Neighbours in a slot count as shared too. */
+/** Sharing is tracked per 16 KiB of log (32 MiB per TiB), so neighbours may look shared too. */
 const sharedSlotBytes = 16 * KiB;
 /** Sharing is not tracked for chunks up to this length, which are hardly ever split. */
 const untrackedBytesMax = 4 * KiB;
@@ -23,7 +23,7 @@ export function mayBeShared(chunkSectors: number): boolean {
 type StampedChunk = StampLocation & { readonly lengthBytes: number };
 
 export class ChunkStamps extends Stamps {
-  /** When each chunk was last stamped twice in one epoch. */
+  /** The last GC epoch in which each chunk was marked twice. */
   readonly #twice: Stamps;
   readonly #shared: Stamps;
 

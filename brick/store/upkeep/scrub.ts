@@ -88,7 +88,7 @@ export class Scrub {
         step.finished = true;
         break;
       }
-      // Excludes the commit in progress.
+      // Scrub only what is flushed, not a commit that is still being written.
       const endBytes = segment.flushedBytes;
       try {
         const walk = async (file: DiskFile) => {

@@ -118,7 +118,7 @@ export class SegmentCleaner {
       const reader = new SegmentReader(file, segment.flushedBytes, { reuses: true });
       const chunks = await this.#readChunks(segment, reader, budgetBytes, deadBefore);
       const live = await this.#verified(segment, await this.#findLive(segment, chunks));
-      // Appended in one turn, the copies share a batch, and so its flush and its padding.
+      // Append all copies in one turn, so that they share one batch and one flush.
       const copied = await Promise.all(live.map((found) => this.#copy(segment, found)));
       for (const { chunk } of live) step.copiedBytes += chunk.lengthBytes;
       reader.end();
@@ -132,7 +132,7 @@ export class SegmentCleaner {
       return step;
     }
     step.readBytes = this.#atBytes - fromBytes;
-    // After a copy found no space, a later step starts the segment again.
+    // If a copy ran out of space, give up the segment. A later step starts it again.
     if (step.isIdle) this.#segment = null;
     else if (this.#atBytes >= segment.flushedBytes) {
       this.#atBytes = 0;
@@ -191,7 +191,7 @@ export class SegmentCleaner {
         if (chunk === null) continue;
         const chunkAt = bodyAt + chunk.offsetBytes;
         const offsetBytes = batchAt + chunkAt;
-        // A look-up would be the most expensive part of handling a dead chunk.
+        // Skip chunks without a recent GC mark: an index look-up is the main cost of a dead chunk.
         if (!this.#mayLive(segment, offsetBytes, null, deadBefore)) continue;
         const body = bytes.subarray(chunkAt, chunkAt + chunk.lengthBytes);
         chunks.push({ chunk, offsetBytes, body });
@@ -209,8 +209,8 @@ export class SegmentCleaner {
   }
 
   /**
-   * Whether a live chunk may begin within `batchBytes` of the offset, or exactly at the offset if
-   * that is null. Most batches of an old segment are entirely dead.
+   * Whether GC marks show that a live chunk may begin within `batchBytes` of the offset (exactly at
+   * the offset if `batchBytes` is null). Most batches of an old segment are entirely dead.
    */
   #mayLive(
     { number, epoch }: Segment,

@@ -6,7 +6,7 @@ import { epochsKept, Stamps, slotBytes } from "./stamps.ts";
 
 const segmentBytes = 64 * KiB;
 
-test("stamps match a simple model as epochs advance and segments are recycled", () => {
+test("GC marks match a simple model as GC epochs advance and segments are recycled", () => {
   const prng = new Prng(4);
   const stamps = new Stamps(segmentBytes);
   const model = new Map<string, number>();
@@ -47,7 +47,7 @@ test("stamps match a simple model as epochs advance and segments are recycled", 
   assert.ok(found > 5000, `only ${found} stamps were found again`);
 });
 
-test("a range query finds whether any chunk in it was protected since a given epoch", () => {
+test("a query finds whether any chunk in a log range has a GC mark since a given epoch", () => {
   const stamps = new Stamps(64 * 1024 * KiB);
   const at = (offsetBytes: number) => ({ segment: 1, epoch: 1, offsetBytes });
   stamps.advanceTo(7);
@@ -72,13 +72,13 @@ test("a range query finds whether any chunk in it was protected since a given ep
   assert.equal(has(0, 0, 1024 * KiB), false);
 });
 
-test("the stamps of a segment take 1/2048 of its size", () => {
+test("the GC marks of a segment take 1/2048 of its size in memory", () => {
   const stamps = new Stamps(64 * 1024 * KiB);
   stamps.stamp({ segment: 1, epoch: 1, offsetBytes: 0 });
   assert.equal(stamps.memoryBytes, (64 * 1024 * KiB) / 2048);
 });
 
-test("small chunks that share a slot all get the newest stamp among them", () => {
+test("small chunks that share one GC mark slot all get the newest mark among them", () => {
   const stamps = new Stamps(64 * 1024 * KiB, 4 * KiB);
   const at = (offsetBytes: number) => ({ segment: 1, epoch: 1, offsetBytes });
   stamps.advanceTo(5);
@@ -92,7 +92,7 @@ test("small chunks that share a slot all get the newest stamp among them", () =>
   assert.equal(stamps.memoryBytes, 4096);
 });
 
-test("copying an old chunk next to a new one in the same slot keeps the newer stamp", () => {
+test("copying an old chunk into a new chunk's GC mark slot keeps the newer mark", () => {
   const stamps = new Stamps(64 * 1024 * KiB, 4 * KiB);
   const at = (segment: number, offsetBytes: number) => ({ segment, epoch: 1, offsetBytes });
   stamps.advanceTo(5);

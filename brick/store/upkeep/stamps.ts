@@ -1,18 +1,18 @@
 import { assert } from "../../assert.ts";
 
 /**
- * Two chunks never begin in the same slot of this length, since a record is a header and at least a
- * sector. With little memory slots are longer: small chunks then share one, and stay protected as
- * long as the most recently protected of them.
+ * The log bytes covered by one stamp (GC mark). Two chunks never begin in the same slot, since a
+ * record is a header and at least a sector. With little memory, slots are longer: small chunks then
+ * share one, and stay protected as long as the most recently protected of them.
  */
 export const slotBytes = 512;
-/** Longer slots would keep too much garbage next to live chunks. */
+/** The most log bytes that share one GC mark. More would keep too much garbage alive. */
 export const slotBytesMax = 4096;
-/** A stamp distinguishes the current epoch and the two before it. */
+/** A stamp (a two-bit GC mark) distinguishes the current GC epoch and the two before it. */
 export const epochsKept = 3;
 const slotsPerByte = 4;
 
-/** The shortest slots with which stamps for the whole capacity fit into `memoryBytesMax`. */
+/** The fewest log bytes per GC mark with which all the brick's marks fit `memoryBytesMax`. */
 export function slotBytesFor(capacityBytes: number, memoryBytesMax: number): number {
   let bytes = slotBytes;
   while (bytes < slotBytesMax && capacityBytes / bytes / slotsPerByte > memoryBytesMax) bytes *= 2;
@@ -26,7 +26,7 @@ export interface StampLocation {
   readonly offsetBytes: number;
 }
 
-/** The stamps of one segment, two bits a slot: 0 for none, else 1 + (epoch modulo 3). */
+/** The GC marks of one segment, two bits each: 0 for none, else 1 + (GC epoch modulo 3). */
 interface Page {
   readonly segmentEpoch: number;
   /** The garbage-collection epoch that the bits refer to. */
@@ -49,7 +49,7 @@ export class Stamps {
   readonly #pages = new Map<number, Page>();
   #clock = 0;
 
-  /** `ofSlotBytes`: see `slotBytesFor`. */
+  /** `ofSlotBytes` is how many log bytes share one GC mark; see `slotBytesFor`. */
   constructor(segmentBytes: number, ofSlotBytes = slotBytes) {
     this.#segmentBytes = segmentBytes;
     this.#slotBytes = ofSlotBytes;
@@ -59,12 +59,11 @@ export class Stamps {
     return this.#clock;
   }
 
-  /** Memory used by the stamps. */
   get memoryBytes(): number {
     return this.#pages.size * this.#pageBytes;
   }
 
-  /** Adopts a newer epoch, learned from a peer or the cluster state, for all new stamps. */
+  /** Adopts a newer GC epoch, learned from a peer or the cluster state, for all new marks. */
   advanceTo(epoch: number): void {
     this.#clock = Math.max(this.#clock, epoch);
   }
@@ -73,14 +72,14 @@ export class Stamps {
     this.#setStamp(location, this.#clock);
   }
 
-  /** Carries a chunk's stamp over to the location of its copy. */
+  /** Carries a chunk's GC mark over to the location of its copy. */
   copy(from: StampLocation, to: StampLocation): void {
     const epoch = this.epochOf(from);
-    // The slot may also hold a small chunk that was just written, whose stamp must not get older.
+    // The target may share its GC mark with a newly written chunk, so never make the mark older.
     if (epoch !== null && !this.isProtectedSince(epoch, to)) this.#setStamp(to, epoch);
   }
 
-  /** The epoch of the last stamp, or null if it is older than `epochsKept`. */
+  /** The GC epoch in which the chunk was last marked, or null if not in the last `epochsKept`. */
   epochOf({ segment, epoch, offsetBytes }: StampLocation): number | null {
     const page = this.#pages.get(segment);
     if (page === undefined || page.segmentEpoch !== epoch) return null;
@@ -113,14 +112,14 @@ export class Stamps {
     return false;
   }
 
-  /** The newest epoch among four slots, of which at least one has a stamp. */
+  /** The newest GC epoch among the four marks in this byte. At least one must be set. */
   #newestOf(byte: number): number {
     let back = 0;
     while (keepTables[stampOf(this.#clock - back)]![byte] === byte) back += 1;
     return this.#clock - back;
   }
 
-  /** Drops the stamps of a recycled segment. */
+  /** Drops the GC marks of a recycled segment. */
   forget(segment: number): void {
     this.#pages.delete(segment);
   }
@@ -145,7 +144,7 @@ export class Stamps {
     page.bits[slot >> 2] = (page.bits[slot >> 2]! & ~(3 << shift)) | (stampOf(gcEpoch) << shift);
   }
 
-  /** Clears stamps that have expired since the page was last used; their bits are used again. */
+  /** Clears a segment's GC marks that have expired, because new epochs reuse their bit values. */
   #expireOld(page: Page): void {
     const passed = this.#clock - page.atEpoch;
     if (passed === 0) return;
@@ -163,12 +162,12 @@ function stampOf(epoch: number): number {
   return 1 + (((epoch % epochsKept) + epochsKept) % epochsKept);
 }
 
-/** After two epochs only stamps from two epochs before the current one remain. */
+/** The only mark value still valid in a segment whose marks were last updated two epochs ago. */
 function onlyKept(clock: number): number {
   return stampOf(clock - 2);
 }
 
-/** Tables 1 to 3 clear slots with that value; 4 to 6 clear all others. */
+/** Byte tables that expire four marks at once: 1-3 clear that value, 4-6 keep only value 1-3. */
 const keepTables: readonly (Uint8Array | null)[] = [
   null,
   ...[1, 2, 3].map((value) => tableKeeping((stamp) => stamp !== value)),

@@ -27,7 +27,7 @@ const left = (index: ChunkIndex) =>
     (number) => index.find(keyOf(number)) !== null,
   );
 
-test("a sweep drops chunks that are neither protected nor pinned, in steps", async () => {
+test("a GC sweep drops, step by step, the chunks that are neither marked nor pinned", async () => {
   const { index, kv } = await written();
   let from: Buffer | null = null;
   let [steps, dropped] = [0, 0];
@@ -62,7 +62,7 @@ test("a chunk that moved since the last checkpoint is judged by its new location
   assert.deepEqual(index.find(keyOf(5)), entryOf(100));
 });
 
-test("a sweep drops nothing if its rules are withdrawn during the scan", async () => {
+test("a GC sweep drops nothing if it is cancelled during its index scan", async () => {
   const { index, kv } = await written();
   assert.equal(await sweepStep({ index, kv }, null, 100, () => null), null);
   assert.equal(left(index).length, 20);

@@ -14,7 +14,7 @@ const rested: GarbageView = {
   isShort: false,
 };
 
-/** The demand of a brick that has been up for a while and has swept once. */
+/** The GC scheduling state of a brick that has been up for a while and has swept once. */
 function settled(): EpochDemand {
   const demand = new EpochDemand(gcOptionsDefault);
   assert.deepEqual(demand.update(rested), { wantedEpoch: 9, urgent: false });
@@ -25,12 +25,12 @@ function settled(): EpochDemand {
 
 const later = { ...rested, gcEpoch: 9, marked: 9 };
 
-test("a brick requests GC epochs once after it starts, and not again while idle", () => {
+test("a brick requests GC once after it starts, and not again while idle", () => {
   const demand = settled();
   assert.equal(demand.update({ ...later, nowMs: 10 * gcOptionsDefault.idleMs }), undefined);
 });
 
-test("a brick requests GC epochs for much garbage, or for any after a long time", () => {
+test("a brick requests GC when it has much garbage, or has had any for a long time", () => {
   const demand = settled();
   assert.equal(demand.update({ ...later, releasedBytes: 999 }), undefined);
   assert.deepEqual(demand.update({ ...later, releasedBytes: 1000 }), {
@@ -43,14 +43,14 @@ test("a brick requests GC epochs for much garbage, or for any after a long time"
   assert.equal(secondDemand.update({ ...later, releasedBytes: 1, nowMs })?.wantedEpoch, 11);
 });
 
-test("any garbage is urgent while hosts wait for it", () => {
+test("any amount of garbage makes GC urgent while hosts wait for space", () => {
   const demand = settled();
   assert.equal(demand.update({ ...later, isShort: true }), undefined);
   const short = { ...later, releasedBytes: 1, isShort: true };
   assert.deepEqual(demand.update(short), { wantedEpoch: 11, urgent: true });
 });
 
-test("a nearly full brick requests GC epochs for less garbage, but not for every write", () => {
+test("a nearly full brick requests GC for less garbage, but not for every write", () => {
   const demand = settled();
   const tight = { ...later, headroomBytes: 800 };
   assert.equal(demand.update({ ...tight, releasedBytes: 99 }), undefined);
@@ -70,7 +70,7 @@ test("expired snapshots are collected at once if space is tight, else within an 
   assert.equal(secondDemand.update({ ...later, nowMs: gcOptionsDefault.idleMs })?.wantedEpoch, 11);
 });
 
-test("a brick requests no more GC epochs before its sweep, unless hosts are waiting", () => {
+test("a brick requests no more GC marking until it has swept, unless hosts are waiting", () => {
   const demand = settled();
   assert.equal(demand.update({ ...later, releasedBytes: 1000 })?.wantedEpoch, 11);
   const next = { ...later, gcEpoch: 11, marked: 11, releasedBytes: 9000 };
@@ -78,7 +78,7 @@ test("a brick requests no more GC epochs before its sweep, unless hosts are wait
   assert.equal(demand.update({ ...next, isShort: true })?.wantedEpoch, 13);
 });
 
-test("a brick joins another brick's GC epochs if it has enough garbage", () => {
+test("a brick with enough garbage joins a GC cycle that another brick requested", () => {
   const begun = { ...later, gcEpoch: 10, marked: 9 };
   assert.equal(settled().update({ ...begun, releasedBytes: 499 }), undefined);
   const demand = settled();
@@ -87,7 +87,7 @@ test("a brick joins another brick's GC epochs if it has enough garbage", () => {
   assert.equal(demand.update({ ...next, releasedBytes: 1500 }), undefined);
 });
 
-test("a brick joins further GC epochs while it sweeps", () => {
+test("a brick joins a new GC cycle even while it is still sweeping for the last one", () => {
   const demand = settled();
   demand.update({ ...later, releasedBytes: 1000 });
   const begun = { ...later, gcEpoch: 12, marked: 11 };
@@ -95,13 +95,13 @@ test("a brick joins further GC epochs while it sweeps", () => {
   const secondDemand = settled();
   secondDemand.update({ ...later, releasedBytes: 1000 });
   assert.equal(secondDemand.update({ ...begun, releasedBytes: 1500 })?.wantedEpoch, 13);
-  // The epochs that it joined need another sweep after this one.
+  // The GC cycle that the brick joined needs another sweep after the current one.
   secondDemand.noteSwept(11);
   const next = { ...begun, gcEpoch: 13, marked: 12, releasedBytes: 2500 };
   assert.equal(secondDemand.update(next), undefined);
 });
 
-test("one sweep serves all requested epochs, unless space is short", () => {
+test("a brick sweeps once for all the GC epochs it requested, unless space is short", () => {
   const demand = settled();
   demand.update({ ...later, releasedBytes: 1000 });
   assert.equal(demand.isSweepDue(10, false), false);
@@ -117,27 +117,27 @@ test("one sweep serves all requested epochs, unless space is short", () => {
   assert.equal(demand.isSweepDue(15, false), true, "whatever is asked for, a sweep comes");
 });
 
-test("a brick that was down for part of a GC epoch requests two more", () => {
+test("a brick that was down for part of a GC epoch requests two more before it sweeps", () => {
   const demand = new EpochDemand(gcOptionsDefault);
   demand.update(rested);
   const missed = { ...rested, gcEpoch: 9, marked: 9, maySweep: false };
   assert.equal(demand.update(missed)?.wantedEpoch, 11);
 });
 
-test("destroying a volume triggers urgent GC epochs at once", () => {
+test("deleting a volume triggers an urgent GC at once", () => {
   const demand = settled();
   demand.noteRelease(9);
   assert.deepEqual(demand.update(later), { wantedEpoch: 11, urgent: true });
 });
 
-test("the sweep for a destroyed volume does not wait for epochs requested later", () => {
+test("the GC sweep for a deleted volume does not wait for GC epochs requested later", () => {
   const demand = settled();
   const begun = { ...later, gcEpoch: 10, marked: 9 };
   demand.update(begun);
   demand.noteRelease(10);
   assert.deepEqual(demand.update(begun), { wantedEpoch: 12, urgent: true });
   assert.equal(demand.isSweepDue(11, false), false);
-  // The marking walk removes the volume from the map, and so releases its data.
+  // The GC mark phase removes the deleted volume from the map, which makes its data garbage.
   const next = { ...begun, gcEpoch: 11, marked: 11, releasedBytes: 16_000 };
   assert.equal(demand.update(next)?.wantedEpoch, 12);
   const waited = { ...next, nowMs: gcOptionsDefault.idleMs, releasedBytes: 16_001 };

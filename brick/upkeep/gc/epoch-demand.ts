@@ -1,16 +1,16 @@
 import type { GcOptions } from "./gc-options.ts";
 
 /**
- * Data released in one GC epoch can be swept once the second epoch after it has been marked. By
- * then it has gone unmarked for two full epochs.
+ * Data that becomes garbage in one GC epoch (mark pass) can be swept after two more epochs. By then
+ * it has gone unmarked for two full epochs.
  */
 export const epochsToWait = 2;
 
-/** A brick requests GC epochs when the released bytes reach this fraction of its headroom. */
+/** A brick requests GC when its garbage reaches this fraction of its remaining space. */
 const headroomShare = 1 / 8;
 /** Below this ratio of headroom to capacity, expired snapshots trigger a collection at once. */
 const tightShare = 1 / 4;
-/** This fraction of the usual garbage threshold is enough to join another brick's epochs. */
+/** This fraction of the usual garbage threshold is enough to join a GC that another brick began. */
 const joiningShare = 1 / 2;
 
 export interface GarbageView {
@@ -36,18 +36,18 @@ export class EpochDemand {
   readonly #options: GcOptions;
   /** The newest epoch that this brick needs. Null before the first update. */
   #wantedEpoch: number | null = null;
-  /** The value of `GarbageView.releasedBytes` at the last request for epochs. */
+  /** The value of `GarbageView.releasedBytes` when this brick last requested GC. */
   #releasedBytes = 0;
   /** The GC epoch at the last update. */
   #seenEpoch = 0;
-  /** Released bytes for which epochs were requested, and which no sweep has freed yet. */
+  /** Bytes of garbage for which GC was requested, and which no sweep has freed yet. */
   #waitingBytes = 0;
-  /** The part of `#waitingBytes` that was released too late for the next sweep. */
+  /** The part of `#waitingBytes` that became garbage too late for the next sweep. */
   #afterSweepBytes = 0;
   #askedMs = 0;
   /** Snapshots or recovery points have expired since the last request for epochs. */
   #hasExpired = false;
-  /** Epochs up to this one are urgent, however much space is free. */
+  /** GC epochs up to this one run at top priority, however much space is free. */
   #hurriedTo = 0;
   /** The epoch whose marks this brick's last sweep used. */
   #sweptEpoch = 0;
@@ -57,8 +57,8 @@ export class EpochDemand {
   }
 
   /**
-   * Requests urgent epochs: an operator has deleted data and may be waiting for the space.
-   * `gcEpoch` is the last epoch that marks that data.
+   * Requests an urgent GC: an operator has deleted data and may be waiting for the space. `gcEpoch`
+   * is the last GC epoch that still marks that data as live.
    */
   noteRelease(gcEpoch: number): void {
     if (this.#wantedEpoch === null) return;
@@ -72,10 +72,10 @@ export class EpochDemand {
   }
 
   /**
-   * Whether to sweep using the marks of epoch `marked`. One sweep serves all requested epochs, so
-   * it normally waits for the newest. A deleted volume does not wait, because that epoch may be
-   * minutes away. A brick with no request of its own sweeps every two epochs, and any brick every
-   * four.
+   * Whether to sweep now, using the marks of GC epoch `marked`. A brick normally waits for the
+   * newest epoch that it requested, so that one sweep serves them all. After a volume deletion it
+   * does not wait, because that epoch may be minutes away. A brick with no request of its own
+   * sweeps every two epochs, and every brick at least every four.
    */
   isSweepDue(marked: number, isShort: boolean): boolean {
     const isReached = (epoch: number) => epoch > this.#sweptEpoch && marked >= epoch;
@@ -104,14 +104,14 @@ export class EpochDemand {
     );
     const isWorthIt = (share: number) => released >= share * worthBytes;
     const isTight = headroomBytes < tightShare * capacityBytes;
-    // After a restart, the amount released earlier is unknown, so collect once.
+    // After a restart, the amount of older garbage is unknown, so collect once.
     const isFirst = this.#wantedEpoch === null;
-    // Garbage released before an epoch began is found after that epoch and the next. So joining
-    // costs only one more epoch, which the other bricks need anyway.
+    // Join a GC epoch that has just begun: garbage from before it is found after that epoch and the
+    // next. So joining costs only one more epoch, which the other bricks need anyway.
     const hasBegun = gcEpoch > this.#seenEpoch;
     this.#seenEpoch = gcEpoch;
-    // Joining an epoch that this brick requested itself would only delay its own sweep, unless no
-    // garbage is waiting for that sweep.
+    // If this brick requested the epoch itself, extending the GC would only delay its own sweep.
+    // That is harmless only if no garbage is waiting for that sweep.
     const isOthers = gcEpoch > (this.#wantedEpoch ?? 0);
     const joins = hasBegun && isWorthIt(joiningShare) && (isOthers || this.#waitingBytes === 0);
     // Continuous marking would starve the sweeps, so allow it only while hosts are waiting.
@@ -127,7 +127,7 @@ export class EpochDemand {
       this.#askedMs = nowMs;
       this.#hasExpired = false;
     }
-    // The other bricks may sweep now, but this one was down during an epoch and needs two more.
+    // This brick was down during a GC epoch and missed marks. It needs two more to sweep.
     const missed = marked >= this.#wantedEpoch! && this.#isSweepPending();
     if (missed && !view.maySweep) this.#want(gcEpoch);
     if (this.#wantedEpoch! <= gcEpoch) return undefined;

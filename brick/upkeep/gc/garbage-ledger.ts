@@ -12,17 +12,17 @@ export interface GarbageTotals {
 }
 
 /**
- * Estimates how much garbage awaits a brick's sweep, and how long a GC round takes. Released bytes
- * may still be used by a snapshot or another volume, so each sweep also writes off the bytes that
- * were old enough to be swept but were not.
+ * Estimates how much garbage awaits a brick's sweep, and how long a GC round takes. Overwritten
+ * data may still be used by a snapshot or another volume. So after each sweep, bytes that were old
+ * enough to be swept but survived stop counting as garbage.
  */
 export class GarbageLedger {
   /** What the last sweep has freed. */
   lastSweptBytes = 0;
-  /** Released bytes that were swept or written off up to the last sweep. */
+  /** Overwritten bytes that, as of the last sweep, were freed or found to be still in use. */
   #settledBytes = 0;
   #sweptBytes = 0;
-  /** By recent epoch: the total of released bytes when that epoch began. */
+  /** For each recent GC epoch, the total of overwritten and unmapped bytes when it began. */
   readonly #releasedBefore = new Map<number, number>();
   #epoch = 0;
   /** When the current epoch began, or null once its marking has finished. */
@@ -58,9 +58,7 @@ export class GarbageLedger {
     return Math.max(0, releasedBytes - this.#settledBytes - (sweptBytes - this.#sweptBytes));
   }
 
-  /**
-   * Marking and sweeping overlap, so a round takes the longer of the two. Grows if marking stalls.
-   */
+  /** The duration of a GC round: the longer of marking and sweeping, which overlap. */
   roundMs(nowMs: number): number {
     const markingMs = nowMs - (this.#markingSinceMs ?? nowMs);
     return Math.max(roundMsMin, markingMs, this.#markMs, this.#sweepMs);

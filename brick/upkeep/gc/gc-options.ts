@@ -3,7 +3,7 @@ import { MiB } from "../../sizes.ts";
 export interface GcOptions {
   /** A brick requests GC epochs once this fraction of its capacity is overwritten or unmapped. */
   readonly releasedShare: number;
-  /** It also requests them for any amount of garbage, this long after its last request. */
+  /** A brick requests GC for any amount of garbage this long after its last request. */
   readonly idleMs: number;
   /** The segment cleaner's read rate limit while most of the space is free. */
   readonly cleaningBytesPerSecond: number;

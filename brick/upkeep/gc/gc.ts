@@ -26,7 +26,7 @@ import { VisibleSpace } from "./visible-space.ts";
  */
 const urgentIdleMs = 100;
 const idleMs = 1000;
-/** At this urgency or above, epochs run back to back. */
+/** At this urgency (0 to 1) or above, GC epochs run back to back. */
 const shortUrgency = 1 / 2;
 /**
  * The longest that writes wait for a full brick to collect garbage. Initiators time a command out
@@ -41,13 +41,13 @@ interface GcDeps {
   readonly map: MapService;
   readonly store: Store;
   state(): ClusterState;
-  /** Sends a keepalive at once, because it carries news that the leader is waiting for. */
+  /** Sends the next keepalive at once, because the leader is waiting for the GC status in it. */
   nudge(): void;
   /** Reports a chunk that the map references but no brick has. */
   suspect(key: Buffer): void;
-  /** Overwritten bytes of chunks still partly in use, over all copies, in the shards led here. */
+  /** Dead bytes inside partly live chunks, over all copies, in the shards that this brick leads. */
   hiddenBytes(): number;
-  /** Whether `hiddenBytes` already covers all shards led here. */
+  /** Whether `hiddenBytes` already covers all shards that this brick leads. */
   isHiddenCounted(): boolean;
   readonly options?: Partial<GcOptions>;
 }
@@ -70,10 +70,10 @@ export class Gc {
   readonly #stall = new StallWatch();
   #seen: ClusterState | null = null;
   #wasFull = false;
-  /** There may be uncounted garbage until this epoch is swept or this deadline passes. */
+  /** A full brick delays refusing writes until this GC epoch is swept or this deadline passes. */
   #reclaiming = { epoch: 0, untilMs: 0 };
   #closed = false;
-  /** Steps that may still use the store. */
+  /** The background steps in progress. The store must stay open until they finish. */
   readonly #running = new Set<Promise<unknown>>();
   /** The timer for the next step of each background loop. */
   readonly #timers = new Map<() => Promise<number>, TimerHandle>();
@@ -108,17 +108,17 @@ export class Gc {
     return this.#marks.counters;
   }
 
-  /** Bytes with data by branch, in the shards led here. */
+  /** The bytes that hold data, by branch (volume history), in the shards that this brick leads. */
   dataBytes(): Map<number, number> {
     return this.#visibleSpace.addTo(this.#deps.map.mappedBytes());
   }
 
-  /** Branches whose `dataBytes` is still an estimate. */
+  /** The branches (volume histories) for which `dataBytes` is still an estimate. */
   guessedBranches(): number[] {
     return this.#visibleSpace.guessed();
   }
 
-  /** The space used by snapshots and recovery points in the shards led here. */
+  /** The space used by snapshots and recovery points in the shards that this brick leads. */
   pastSpace(): PastCount {
     return this.#pastSpace.counted();
   }
@@ -135,17 +135,17 @@ export class Gc {
     this.#seen = state;
     if (release === "deleted") this.#pastSpace.noteChange();
     if (release === "expired") this.#noteExpiry(state.gcEpoch);
-    // Surplus copies are marked one last time, by the walk that removes them from the map.
+    // Surplus copies take one more epoch: the pass that unlists them from the map still marks them.
     else if (release !== null) this.#reclaim(state.gcEpoch + (release === "surplus" ? 1 : 0));
   }
 
-  /** The epoch to request from the leader, if any. */
+  /** The GC epoch that this brick asks the cluster leader to run, if any. */
   garbage(): { wantedEpoch: number; urgent: boolean } | undefined {
     const { map, store } = this.#deps;
     const state = this.#deps.state();
     if (state.version === 0) return undefined;
     const maySweep = this.#sweeper.dropBefore() !== null;
-    // A chunk can be split only once marks have shown its holders that it is not shared.
+    // Splitting a partly dead chunk needs GC marks too: they show whether the chunk is shared.
     const isAnyHidden = this.#stall.isStalled || this.#estimate().hiddenBytes > 0;
     const areSplitsDue = isAnyHidden && slackOf(state) < splitSlackMax;
     return this.#demand.update({
@@ -211,14 +211,14 @@ export class Gc {
     };
   }
 
-  /** Urgently collects the data that `epoch` is the last to mark. */
+  /** Requests an urgent GC of data that is marked live for the last time in `epoch`. */
   #reclaim(epoch: number): void {
     this.#demand.noteRelease(epoch);
     this.#reclaiming = { epoch: epoch + epochsToWait, untilMs: this.#nowMs() + reclaimingMsMax };
     if (this.#wasFull) this.#deps.nudge();
   }
 
-  /** Recovery points may expire every second, so an expiry never extends the wait of hosts. */
+  /** Notes expired snapshots. That may happen every second, so it never extends a host's wait. */
   #noteExpiry(epoch: number): void {
     this.#demand.noteExpiry();
     if (this.#nowMs() >= this.#reclaiming.untilMs || !this.#wasFull) return;

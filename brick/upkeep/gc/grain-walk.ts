@@ -12,7 +12,7 @@ const pageRecords = 256;
 const pauseMs = 2;
 /** The largest fraction of a brick's time that space accounting may use. */
 const timeShare = 0.02;
-/** The last key of a branch. */
+/** The highest possible map key of a branch (one line of a volume's history). */
 const lastOf = (branch: number) => ({ branch, grain: 2 ** 48 - 1, generation: liveGeneration });
 
 /** What the space-accounting walks need from the brick. */
@@ -27,7 +27,7 @@ export function isLed(deps: Pick<CountDeps, "isClosed">, replica: Replica): bool
   return leads(replica) && !deps.isClosed();
 }
 
-/** Calls `take` with each grain's records in a branch. Stops if the shard is no longer led here. */
+/** Calls `take` with each grain's records in a branch. Stops if this brick ceases to lead. */
 export async function eachGrain(
   deps: Pick<CountDeps, "host" | "isClosed">,
   replica: Replica,

@@ -6,7 +6,7 @@ import { decodeChunkMark, encodeChunkMark } from "../../chunk/mark-messages.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { type Correction, MarkPage } from "./mark-page.ts";
 
-/** Bricks 1 to `count`. Those in `away` are not steady. */
+/** A cluster of bricks 1 to `count`. Those in `away` have been down during this GC epoch. */
 function stateOf(count: number, away: readonly number[] = []): ClusterState {
   const numbers = Array.from({ length: count }, (_, at) => at + 1);
   const usual = {
@@ -43,7 +43,7 @@ function shown(questions: Map<number, Buffer[]>): string[] {
   );
 }
 
-test("each holder is asked once for each chunk, and no other brick if all have it", () => {
+test("GC asks each listed brick once per chunk, and no others if all have their copy", () => {
   const page = new MarkPage();
   page.add(key(7), [1, 2], 2);
   page.add(key(7), [1, 3], 3);
@@ -62,7 +62,7 @@ test("each holder is asked once for each chunk, and no other brick if all have i
   assert.deepEqual(page.corrections(state), []);
 });
 
-test("with too few copies found, every other brick is asked and the map corrected", () => {
+test("if GC finds too few copies, it asks all other bricks and corrects the map", () => {
   const page = new MarkPage();
   page.add(key(7), [1, 2], 2);
   const state = stateOf(4);
@@ -75,7 +75,7 @@ test("with too few copies found, every other brick is asked and the map correcte
   assert.deepEqual(page.corrections(state), [{ key: key(7), holders: [1, 4], surplus: 0 }]);
 });
 
-test("a holder that is down is not asked, and stays listed in the map", () => {
+test("GC does not ask a brick that is down, and the map still lists its copy", () => {
   const page = new MarkPage();
   page.add(key(7), [1, 2], 2);
   const state = stateOf(3, [2]);
@@ -86,7 +86,7 @@ test("a holder that is down is not asked, and stays listed in the map", () => {
   assert.deepEqual(page.corrections(state), [{ key: key(7), holders: [1, 3, 2], surplus: 0 }]);
 });
 
-test("the map's holder list is left alone while too few copies have been found", () => {
+test("GC leaves a chunk's locations in the map alone while it has found too few copies", () => {
   const page = new MarkPage();
   page.add(key(7), [1, 2], 2);
   // Brick 3 has just returned, and may have the chunk.
@@ -135,7 +135,7 @@ function allHave(page: MarkPage, state: ClusterState): void {
   }
 }
 
-test("an over-replicated chunk keeps only the wanted number of holders in the map", () => {
+test("the map keeps only the wanted number of locations for an over-replicated chunk", () => {
   const page = new MarkPage();
   page.add(key(7), [1, 2, 3, 4], 2);
   page.add(key(8), [1, 2], 2);
@@ -148,7 +148,7 @@ test("an over-replicated chunk keeps only the wanted number of holders in the ma
   assert.equal(correction!.surplus, 2);
 });
 
-test("surplus copies are counted by the bricks that have them, not by the map", () => {
+test("only copies that bricks confirm, not those the map lists, can make a surplus", () => {
   const named = [1, 2, 3];
   const lacking = new MarkPage();
   lacking.add(key(7), named, 2);
@@ -181,7 +181,7 @@ test("the copies kept after dropping surplus ones are spread over failure domain
   }
 });
 
-test("a chunk that no brick has keeps its holders in the map", () => {
+test("the map keeps a chunk's recorded locations even if no brick has the chunk", () => {
   const page = new MarkPage();
   page.add(key(7), [1], 1);
   const state = stateOf(2);
@@ -192,7 +192,7 @@ test("a chunk that no brick has keeps its holders in the map", () => {
   assert.deepEqual(page.corrections(state), []);
 });
 
-test("marks decode to what was encoded, and random bytes do not crash the decoder", () => {
+test("GC mark messages round-trip, and random bytes do not crash the decoder", () => {
   const keys = [key(1), key(2), key(3)];
   const marks = { gcEpoch: 2 ** 32 - 1, source: "present", keys } as const;
   const body = Buffer.concat(encodeChunkMark(marks));
@@ -206,7 +206,7 @@ test("marks decode to what was encoded, and random bytes do not crash the decode
   );
 });
 
-/** The corrected holder list, if every holder that is up has the chunk. */
+/** The chunk's corrected list of bricks, if every listed brick that is up has its copy. */
 function namedAfter(state: ClusterState, holders: number[], pins: number[] = []) {
   const page = new MarkPage();
   page.add(key(7), holders, 2, pins);
@@ -214,12 +214,12 @@ function namedAfter(state: ClusterState, holders: number[], pins: number[] = [])
   return page.corrections(state)[0]?.holders ?? holders;
 }
 
-test("the only copy on another machine is never surplus", () => {
+test("a chunk's only copy on a second machine is never dropped as surplus", () => {
   assert.ok(namedAfter(withLayout(stateOf(4, [4]), "aaab"), [1, 2, 3, 4]).includes(4));
   assert.deepEqual(namedAfter(withLayout(stateOf(3), "aab"), [1, 2, 3], [1, 2]), [1, 2, 3]);
 });
 
-test("a full brick that lacks a chunk is unlisted, so that repair copies it elsewhere", () => {
+test("a full brick that lacks a chunk is dropped from its locations, so that repair runs", () => {
   const page = new MarkPage();
   page.add(key(7), [1, 2], 2);
   const spacious = stateOf(3);

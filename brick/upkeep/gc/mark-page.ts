@@ -22,7 +22,7 @@ interface Marked {
   readonly having: BrickNumber[];
   /** Bricks that the map lists as holders, but that lack the chunk. */
   readonly lacking: BrickNumber[];
-  /** The first record to reference the chunk. `isShared`: another record of the page does too. */
+  /** The first map record that references the chunk. `isShared` is set if another one does too. */
   readonly namedBy: object | null;
   isShared: boolean;
 }
@@ -31,7 +31,7 @@ interface Marked {
 export interface Correction {
   readonly key: Buffer;
   readonly holders: readonly BrickNumber[];
-  /** The number of surplus copies dropped from the holder list, for a later sweep to remove. */
+  /** How many surplus copies are dropped from the map's list, for a later sweep to remove. */
   readonly surplus: number;
 }
 
@@ -81,7 +81,7 @@ export class MarkPage {
     for (const brick of pins) marked.pins.add(brick);
   }
 
-  /** The keys that each holder must keep. Bricks that will not sweep are left out. */
+  /** The chunk keys to mark on each brick that the map lists. Skips bricks that will not sweep. */
   byHolder(state: ClusterState, matches = (_: Marked) => true): Map<BrickNumber, Buffer[]> {
     const keysByBrick = new Map<BrickNumber, Buffer[]>();
     for (const marked of this.#marked.values()) {
@@ -92,7 +92,7 @@ export class MarkPage {
     return keysByBrick;
   }
 
-  /** The keys with too few confirmed copies, for each sweeping brick that was not asked yet. */
+  /** For chunks with too few confirmed copies: the keys to send to each brick not yet asked. */
   byOtherBrick(state: ClusterState): Map<BrickNumber, Buffer[]> {
     const keysByBrick = new Map<BrickNumber, Buffer[]>();
     const bricks = Object.values(state.bricks).map(({ number }) => number);
@@ -104,7 +104,7 @@ export class MarkPage {
     return keysByBrick;
   }
 
-  /** The keys that several records of the page reference, by holder. */
+  /** The keys of chunks that several records in this batch reference, by the brick holding them. */
   sharedByHolder(state: ClusterState): Map<BrickNumber, Buffer[]> {
     return this.byHolder(state, ({ isShared }) => isShared);
   }
@@ -119,9 +119,9 @@ export class MarkPage {
   }
 
   /**
-   * Corrected holder lists for the map. Call once all bricks have answered. Under-replicated chunks
-   * are normally skipped, because bricks that were not asked may have copies. An over-replicated
-   * chunk keeps only its pinned and best-placed copies.
+   * The chunks whose list of bricks in the map must be corrected. Call once all bricks have
+   * answered. Under-replicated chunks are normally skipped, because bricks that were not asked may
+   * have copies. An over-replicated chunk keeps only its pinned and best-placed copies.
    */
   corrections(state: ClusterState): Correction[] {
     const found: Correction[] = [];
@@ -161,8 +161,8 @@ export class MarkPage {
   }
 
   /**
-   * Under-replicated chunks, by the listed holders that lack them. Call once all bricks have
-   * answered. Empty if any brick could not be asked, because a reboot must not trigger copying.
+   * For each brick, the under-replicated chunks that it should hold but lacks. Call once all bricks
+   * have answered. Empty if any could not be asked, because a reboot must not trigger copying.
    */
   shortfalls(state: ClusterState): Map<BrickNumber, Buffer[]> {
     const short = new Map<BrickNumber, Buffer[]>();

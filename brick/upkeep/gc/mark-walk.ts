@@ -27,19 +27,19 @@ const markTimeoutMs = 2000;
 const retryMs = 100;
 
 export interface MarkCounters {
-  /** Keys sent to the holders listed in the map. */
+  /** Chunk keys sent as GC marks to the bricks that the map lists for them. */
   marks: number;
-  /** Keys sent to all other bricks, because too few holders had them. */
+  /** Chunk keys sent to all other bricks, because too few of the listed bricks had them. */
   broadcasts: number;
-  /** Runs of grains removed from the map because their branch has no readers. */
+  /** Ranges of grains removed from the map because no volume or snapshot reads them. */
   droppedRuns: number;
-  /** Other unread map records, removed individually. */
+  /** Map records that nothing reads any more and that were removed one by one. */
   droppedRecords: number;
-  /** Map records whose holders were corrected. */
+  /** Map records in which the list of bricks holding a chunk was corrected. */
   corrections: number;
-  /** The corrections that left out surplus copies. */
+  /** The map corrections that dropped surplus copies of a chunk. */
   trims: number;
-  /** Under-replicated keys reported to the holders that lack them. */
+  /** Under-replicated chunks reported to the bricks that should hold them but do not. */
   shortfalls: number;
   walks: number;
 }
@@ -59,9 +59,9 @@ interface MarkDeps {
 }
 
 /**
- * The mark phase: marks every chunk that the shards led here reference, first in pending entries
- * and then in map records. Entries proposed after the walk began need no mark in this epoch
- * (docs/internals/garbage.md). After a view change, the new primary walks the shard again.
+ * The GC mark phase: marks every chunk referenced by the shards that this brick leads, first in
+ * uncommitted entries and then in map records. Entries proposed after the walk began need no mark
+ * in this epoch (docs/internals/garbage.md). After a view change, the new primary walks it again.
  */
 export class MarkWalk {
   readonly counters: MarkCounters = {
@@ -76,7 +76,7 @@ export class MarkWalk {
   };
   readonly #deps: MarkDeps;
   readonly #unread: UnreadRecords;
-  /** By shard: the view and the epoch in which it was marked. */
+  /** The view and the GC epoch of each shard's last completed mark pass. */
   readonly #done = new Map<number, { view: number; epoch: number }>();
 
   constructor(deps: MarkDeps) {
@@ -84,7 +84,7 @@ export class MarkWalk {
     this.#unread = new UnreadRecords(deps.host.clock, deps.state);
   }
 
-  /** The current epoch, if the shard was marked in it in this view and the epoch is still open. */
+  /** The current GC epoch, if this view has marked the shard but the cluster is still marking. */
   markedIn(shard: number, view: number): number | undefined {
     const done = this.#done.get(shard);
     const state = this.#deps.state();
@@ -137,7 +137,7 @@ export class MarkWalk {
         const following = entries[at + 1];
         if (following === undefined) break;
         if (page.size < markKeysMax && isPresentRecord(following) === isPresent) continue;
-        // End the page here: it has reached its key limit, or the past records begin.
+        // End the batch: it is at its key limit, or the records kept for snapshots begin here.
         after = entry;
         break;
       }
@@ -169,7 +169,7 @@ export class MarkWalk {
     }
   }
 
-  /** Corrects the map's holder lists to the bricks that were found to have the chunks. */
+  /** Updates the map to list the bricks that were actually found to have each chunk. */
   #correct(
     replica: Replica,
     { epoch }: { epoch: number },
@@ -230,7 +230,7 @@ export class MarkWalk {
     }
   }
 
-  /** Reports shared chunks to their holders, which cannot tell: a page marks each chunk once. */
+  /** Tells bricks which chunks are shared. They cannot tell, as a batch marks each only once. */
   #tellShared(page: MarkPage, gcEpoch: number): void {
     for (const [brick, all] of page.sharedByHolder(this.#deps.state())) {
       for (let from = 0; from < all.length; from += markKeysMax) {
@@ -274,7 +274,7 @@ export class MarkWalk {
     });
   }
 
-  /** Whether the shard is still led here in that view, and the epoch is still to be marked. */
+  /** Whether this brick still leads the shard in that view, and that GC epoch is still marking. */
   #isCurrent(replica: Replica, { view, epoch }: { view: number; epoch: number }): boolean {
     const state = this.#deps.state();
     if (this.#deps.isClosed() || state.gcEpoch !== epoch || state.gc.marked >= epoch) {
