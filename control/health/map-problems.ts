@@ -50,7 +50,9 @@ function unavailable(facts: HealthInput): Finding[] {
   const needed = awayOf(state, shards.flatMap(chainBricks)).filter(
     (brick) => !isGone(state, brick),
   );
-  const hopeless = [...state.shards.keys()].filter((at) => isShardStranded(state, state.shards[at]!));
+  const hopeless = [...state.shards.keys()].filter((at) =>
+    isShardStranded(state, state.shards[at]!),
+  );
   const doomed = volumesIn(state, hopeless);
   const names = doomed.map(({ name }) => name);
   let advice = "wait briefly; if it persists, read the logs of the bricks";

@@ -118,7 +118,8 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
 function soundFamily(state: ClusterState): number | null {
   const { shards, branchNext } = state;
   for (let family = branchNext; family < branchNext + shards.length; family += 1) {
-    if (!shardsOfFamily(state, family).some((at) => isShardStranded(state, shards[at]!))) return family;
+    if (!shardsOfFamily(state, family).some((at) => isShardStranded(state, shards[at]!)))
+      return family;
   }
   return null;
 }

@@ -34,19 +34,27 @@ test("no two volumes have the same WWN, whatever uuids the caller chooses", asyn
   const made = [await create("a", 1), await create("b", 2)];
   await done(api("POST /v1/snapshots", { id: id(3), name: "now", volumes: ["a"] }));
   made.push(
-    (await done(api("POST /v1/volumes/{name}/clone", { name: "a", as: "c", snapshot: "now" }))).volume,
+    (await done(api("POST /v1/volumes/{name}/clone", { name: "a", as: "c", snapshot: "now" })))
+      .volume,
   );
   await scene.cluster.submit({ type: "deleteVolume", uuid: id(2), keepMs: 0, sessions: [] });
   made.push(await create("b", 2));
   assert.equal(new Set(made.map(({ wwn }) => wwn)).size, 4);
-  const back = await done(api("POST /v1/volumes/{name}/rollback", { name: "a", snapshot: "now", force: true }));
+  const back = await done(
+    api("POST /v1/volumes/{name}/rollback", { name: "a", snapshot: "now", force: true }),
+  );
   assert.equal(back.volume.wwn, made[0]!.wwn);
 });
 
 test("a repeated create succeeds only if it asks for the same volume", async () => {
   const { api, done, refusal } = await begin();
-  const first = await done(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) }));
-  assert.equal((await done(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) }))).wwn, first.wwn);
+  const first = await done(
+    api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) }),
+  );
+  assert.equal(
+    (await done(api("POST /v1/volumes", { name: "a", sizeBytes, copies: 2, uuid: id(1) }))).wwn,
+    first.wwn,
+  );
   const other = (name: string, sizeBytes: number, copies: number, encrypt: boolean, uuid: string) =>
     refusal(api("POST /v1/volumes", { name, sizeBytes, copies, encrypt, uuid }));
   assert.match(
@@ -79,5 +87,8 @@ test("a repeated snapshot succeeds only if it names the same volumes", async () 
   ]) {
     await done(api("POST /v1/snapshots", { id: id(1), name: "both", volumes }));
   }
-  assert.match(await refusal(api("POST /v1/snapshots", { id: id(1), name: "both", volumes: ["a"] })), /is another snapshot/);
+  assert.match(
+    await refusal(api("POST /v1/snapshots", { id: id(1), name: "both", volumes: ["a"] })),
+    /is another snapshot/,
+  );
 });

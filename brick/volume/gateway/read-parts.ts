@@ -1,5 +1,5 @@
 import { keyEquals } from "../../chunk/key.ts";
-import { type VolumeCipher, rangeToDecrypt } from "../../crypt/volume-cipher.ts";
+import { rangeToDecrypt, type VolumeCipher } from "../../crypt/volume-cipher.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
