@@ -65,6 +65,8 @@ type Chunks = Parameters<NonNullable<net.Socket["_writev"]>>[0];
  * It receives into our own memory: the buffers that Node would allocate cost a busy brick 70 MiB
  * and a quarter more CPU. Node allows that only for a TLS socket that creates its own handle, so
  * `_wrapHandle` substitutes the existing one.
+ *
+ * @public It is loaded on first use, by its path.
  */
 export class SharedKeySocket extends tls.TLSSocket {
   constructor(connected: net.Socket, { key, isServer, onread, proven }: TlsStart) {

@@ -14,7 +14,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/store/upkeep/stamps.ts",
       text: " && !this.isProtectedSince(epoch, to)",
       instead: "",
-      scenario: "copying an old chunk next to a new one in the same slot keeps the newer stamp",
+      scenario: "copying an old chunk into a new chunk's GC mark slot keeps the newer mark",
     },
   ]),
   ...inFile("test/sim/overwrite.test.ts", [
