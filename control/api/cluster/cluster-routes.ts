@@ -53,6 +53,13 @@ export const clusterRoutes = {
     commands: ["events"],
     input: z.object({
       ...pageInput,
+      after: about(
+        z
+          .string()
+          .regex(/^\d{1,15}$/, "must be an event's sequence number")
+          .optional(),
+        "`next` of the page before, or the sequence number of the last event seen",
+      ),
       internal: about(z.boolean().default(false), "show internal events, too"),
     }),
     reply: listOf(event),

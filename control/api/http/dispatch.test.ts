@@ -48,6 +48,10 @@ test("fields come from the path, the query of a GET and the body of a POST", asy
   assert.match(await fault("GET", "/v1/things?limit=7x"), /^400 invalid: limit is "7x"/);
   const painted = await ask("POST", "/v1/things/a%2Fb/paint", '{"colour": "red"}');
   assert.deepEqual(painted.body, { got: { name: "a/b", colour: "red" } });
+  assert.equal(
+    await fault("POST", "/v1/things/a/paint?secret=1", '{"colour": "red"}'),
+    "400 invalid: a POST takes no query: send its fields as a JSON body",
+  );
 });
 
 test("an unknown path or method gets an error that names the alternatives", async () => {

@@ -129,6 +129,9 @@ function hasLease({ node }: Admin): boolean {
 
 function checkedInput({ route, inPath }: Found, { method, query, body }: HttpRequest) {
   const { shape } = route.input;
+  if (method !== "GET" && query.size > 0) {
+    throw new Refusal("invalid", `a ${method} takes no query: send its fields as a JSON body`);
+  }
   const given = method === "GET" ? parsedTexts(shape, Object.fromEntries(query)) : jsonIn(body);
   const fields = Object.keys(shape).filter((field) => !(field in inPath));
   const unknown = Object.keys(given).find((field) => !fields.includes(field));

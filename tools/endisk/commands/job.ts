@@ -75,6 +75,9 @@ function resultText(result: NonNullable<Job["result"]>): string {
     const later = laterBytes ? `; ${sizeText(laterBytes)} can be freed in a day` : "";
     return `${sizeText(freedBytes)} freed${later}`;
   }
+  if (damagedCount === 0 && readBytes === 0) {
+    return "nothing is missing, but no data were read: for that, give a larger share with --read";
+  }
   const read = `${sizeText(readBytes)} read`;
   if (damagedCount === 0) return `${read}, and nothing is damaged`;
   const more = damagedCount > damaged.length ? `\nand ${damagedCount - damaged.length} more` : "";
