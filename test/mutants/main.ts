@@ -59,8 +59,8 @@ function runChosen(chosen: readonly Mutant[], record: string | undefined): boole
 }
 
 /**
- * Whether they could be tested. The unchanged version runs first: a test that fails with it proves
- * nothing.
+ * Runs the tests against each mutant. Returns false if they fail on the unchanged code, which runs
+ * first, because such a test proves nothing.
  */
 function runAll(chosen: readonly Mutant[], findings: Findings): boolean {
   const folder = mkdtempSync(join(tmpdir(), "endisk-mutants-"));

@@ -30,7 +30,7 @@ export class CounterHistory {
   readonly #forks: string[] = [];
   #now = 0;
 
-  /** Records a read's result. The last read must come after all attempts have completed. */
+  /** Records a read's result. Read once more after all writes to the counter have completed. */
   read(content: CounterContent): void {
     const maker = this.#makers[content.value];
     if (maker === undefined) this.#makers[content.value] = content.mark;
