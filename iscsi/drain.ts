@@ -4,8 +4,8 @@ import type { PortalGroup, Session } from "./session/session-state.ts";
 import { drainLogoutSeconds } from "./wire/limits.ts";
 
 /**
- * Draining a portal (RFC 7143 §11.9.1): initiators are asked to log out, and remaining sessions are
- * ended after a timeout. The login policy redirects or refuses new logins.
+ * A portal that drains asks its initiators to log out (RFC 7143 §11.9.1), and ends the remaining
+ * sessions after a timeout. The login policy redirects or refuses new logins.
  */
 
 function normalSessions(portalGroup: PortalGroup): Session[] {

@@ -144,8 +144,8 @@ function reset(record: UnitRecord, nexus: NexusId): UnitRecord {
 }
 
 /**
- * SAM-5 §7.5. The requesting nexus's own commands are aborted silently. Other initiators get a unit
- * attention only with TAS 0; with TAS 1, each aborted command is answered.
+ * The requester's own commands are aborted silently (SAM-5 §7.5). Other initiators get a unit
+ * attention if the TAS (task aborted status) bit is 0, and a reply to each command if it is 1.
  */
 function clearTaskSet(record: UnitRecord, nexus: NexusId): UnitRecord {
   const condition = record.mode.taskAborted ? "tasksEnded" : "commandsCleared";

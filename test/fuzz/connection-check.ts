@@ -183,7 +183,7 @@ export class ConnectionCheck {
     this.#statSn = serialAdd(statSn, 1);
   }
 
-  /** §11.8.1, §11.19.2: an R2T or a target's ping carries the next StatSN without advancing it. */
+  /** An R2T or a target's ping carries the next StatSN without advancing it (§11.8.1, §11.19.2). */
   peekStatSn(bhs: Buffer): void {
     demand(bhs.readUInt32BE(24) === this.#statSn, "StatSN is not the next one");
   }
