@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Command } from "commander";
+import { compileCache } from "../tiers/jobs.ts";
 import { Findings } from "./findings.ts";
 import type { Mutant } from "./mutant.ts";
 import { mutants } from "./mutants.ts";
@@ -127,7 +128,7 @@ function runTests(
   const tests = caughtBy.every((program) => program.endsWith(".test.ts"));
   const which = scenarios.map((name) => `--test-name-pattern=^${literally(name)}$`);
   const args = tests ? ["--test", "--test-concurrency=1", ...which, ...caughtBy] : [...caughtBy];
-  const run = spawnSync(process.execPath, args, {
+  const run = spawnSync(process.execPath, [compileCache, ...args], {
     cwd: folder,
     timeout: limitMs,
     killSignal: "SIGKILL",

@@ -17,7 +17,7 @@ export interface Job {
 
 const node = process.execPath;
 const reporter = "--test-reporter=spec";
-const compileCache = "--import=./test/tiers/compile-cache.js";
+export const compileCache = "--import=./test/tiers/compile-cache.js";
 /** A larger V8 young generation: the simulator allocates many short-lived objects. */
 const largeNursery = "--max-semi-space-size=64";
 
