@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import ts from "typescript";
+import { parseSync, Visitor } from "oxc-parser";
 import { openApi } from "../control/api/http/openapi.ts";
 import { routes } from "../control/api/http/routes.ts";
 import { endiskCommands } from "../tools/endisk/command-tree.ts";
@@ -59,12 +59,11 @@ function replacedIn(sources: readonly SourceFile[]): string[] {
 /** Extracts the strings of a dashboard module, without its imports, CSS classes and ids. */
 function textsOf({ path, text }: SourceFile): SourceFile {
   const texts: string[] = [];
-  const visit = (node: ts.Node): void => {
-    if (ts.isImportDeclaration(node)) return;
-    if (ts.isStringLiteral(node) || ts.isTemplateLiteralToken(node)) texts.push(node.text);
-    ts.forEachChild(node, visit);
-  };
-  visit(ts.createSourceFile(path, text, ts.ScriptTarget.Latest));
+  const { body, ...program } = parseSync(path, text).program;
+  new Visitor({
+    Literal: ({ value }) => void (typeof value === "string" && texts.push(value)),
+    TemplateElement: ({ value }) => void texts.push(value.raw),
+  }).visit({ ...program, body: body.filter(({ type }) => type !== "ImportDeclaration") });
   return { path, text: texts.join(" ").replaceAll(/\bclass="[^"]*"|\b(?:id|for)= +-\w+/g, "") };
 }
 

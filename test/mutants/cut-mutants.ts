@@ -10,7 +10,7 @@ const goneBack = "a rollback is visible at every portal, and can be undone";
  * Bugs by which a snapshot would be no recovery point: it has a write, and lacks what led to it.
  */
 export const cutMutants: readonly Mutant[] = [
-  ...inFile("brick/volume/attach/snapshot-taker.test.ts", [
+  ...inFile("brick/volume/attach/snapshot-taker.slow.test.ts", [
     {
       name: "shards are cut before all gateways hold their answers",
       file: "brick/volume/attach/cut-messages.ts",

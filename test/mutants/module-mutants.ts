@@ -472,7 +472,7 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "an idle shard resends an entry whose messages were lost",
     },
   ]),
-  ...inFile("brick/log/zero-fill.test.ts", [
+  ...inFile("brick/log/zero-fill.slow.test.ts", [
     {
       name: "the log writes where zeros are being written",
       file: "brick/log/zero-fill.ts",

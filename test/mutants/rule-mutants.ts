@@ -395,7 +395,7 @@ const defragmenting = inFile("test/sim/defrag.test.ts", [
   },
 ]);
 
-const ciphertext = inFile("brick/upkeep/rewrite/rewrite-plan.test.ts", [
+const ciphertext = inFile("brick/upkeep/rewrite/rewrite-plan.slow.test.ts", [
   {
     name: "sectors that were encrypted alone become part of a unit",
     file: "brick/upkeep/rewrite/rewrite-plan.ts",

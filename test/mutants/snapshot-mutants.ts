@@ -2,7 +2,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant loses something of a volume's past, or keeps what was to be gone. */
 export const snapshotMutants: readonly Mutant[] = [
-  ...inFile("control/state/snapshot-histories.test.ts", [
+  ...inFile("control/state/snapshot-histories.slow.test.ts", [
     {
       name: "only the oldest recovery point of a journal keeps its data",
       file: "brick/cluster/branches.ts",

@@ -1,6 +1,6 @@
 import { availableParallelism } from "node:os";
 import { type SimRun, simOptions } from "./seeds.ts";
-import { checkFiles, filesOf, missingPackages, type Tier } from "./tiers.ts";
+import { filesOf, missingPackages, type Tier, tiers } from "./tiers.ts";
 
 /** One process of a test run. */
 export interface Job {
@@ -21,10 +21,9 @@ export const compileCache = "--import=./test/tiers/compile-cache.js";
 /** A larger V8 young generation: the simulator allocates many short-lived objects. */
 const largeNursery = "--max-semi-space-size=64";
 
-const tsc = [node, "node_modules/typescript/bin/tsc", "--noEmit", "--incremental"];
 const typesAndLint = [
-  { name: "types", command: [...tsc, "--tsBuildInfoFile", ".cache/check.tsbuildinfo"] },
-  { name: "types of the dashboard's page", command: ["npm", "run", "--silent", "check:page"] },
+  typesJob("types", ".", "server"),
+  typesJob("types of the dashboard's page", "control/dashboard/page", "page"),
   { name: "lint and format", command: ["node_modules/.bin/biome", "check", "."] },
 ];
 const unusedCode = { name: "unused code", command: ["npm", "run", "--silent", "lint:unused"] };
@@ -33,32 +32,42 @@ const unusedCode = { name: "unused code", command: ["npm", "run", "--silent", "l
 export function tierJobs(tier: Tier, paths: readonly string[]): Job[] {
   const isChosen = (file: string) =>
     paths.length === 0 || paths.some((path) => file === path || file.startsWith(`${path}/`));
+  const shared = sharedJobs(filesOf(tier.shared).filter(isChosen));
   const parallel = filesOf(tier.parallel, tier.except).filter(isChosen).map(parallelJob);
   const serial = filesOf(tier.serial, tier.except).filter(isChosen).map(serialJob);
   const checks = tier.name === "quick" && paths.length === 0 ? [...typesAndLint, unusedCode] : [];
   const seeds = isChosen("test/sim/main.ts") ? (tier.seeds ?? []).map(seedJob) : [];
   const missing = missingPackages(tier).join(" ");
   const obstacle = `missing Debian packages: ${missing}; run \`npm run test:install\``;
-  return [...checks, ...parallel, ...seeds, ...serial].map((job) => ({
+  return [...seeds, ...shared, ...checks, ...parallel, ...serial].map((job) => ({
     ...job,
     tier: tier.name,
     ...(missing !== "" && { obstacle }),
   }));
 }
 
-/** The jobs of `npm run check`. Its test files share processes, which load each module once. */
+/** The jobs of `npm run check`: types, lint, and the unit tests that share processes. */
 export function checkJobs(): Job[] {
-  const files = filesOf(checkFiles);
-  const count = 2 * Math.min(availableParallelism(), 4);
-  const shards = Array.from({ length: count }, (_, index) => ({
+  const files = tiers.flatMap(({ shared }) => filesOf(shared));
+  return [...sharedJobs(files), ...typesAndLint].map((job) => ({ ...job, tier: "check" }));
+}
+
+function typesJob(name: string, project: string, cacheName: string) {
+  const cache = ["--incremental", "--tsBuildInfoFile", `.cache/${cacheName}.tsbuildinfo`];
+  return { name, command: [node, "node_modules/typescript/bin/tsc", "-p", project, ...cache] };
+}
+
+/** Deals the files out to one process for each core. */
+function sharedJobs(files: readonly string[]) {
+  const count = Math.min(availableParallelism(), 8, files.length);
+  return Array.from({ length: count }, (_, index) => ({
     name: `unit tests, part ${index + 1} of ${count}`,
     command: [
       ...[node, compileCache, reporter, "--test", "--test-isolation=none"],
-      ...[`--test-shard=${index + 1}/${count}`, ...files],
+      ...files.filter((_file, at) => at % count === index),
     ],
     hasTests: true,
   }));
-  return [...typesAndLint, ...shards].map((job) => ({ ...job, tier: "check" }));
 }
 
 function parallelJob(file: string) {

@@ -3,29 +3,31 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { codeFiles } from "../testing/source-files.ts";
-import { tierJobs } from "./jobs.ts";
+import { type Job, tierJobs } from "./jobs.ts";
 import { filesOf, root, tiers } from "./tiers.ts";
 
 const read = (path: string) => readFileSync(join(root, path), "utf8");
-const jobs = tiers.flatMap((tier) => tierJobs(tier, []));
+const filesRunBy = (jobs: readonly Job[]) =>
+  jobs.flatMap(({ command }) => command.filter((word) => /\.test\.[jt]s$/.test(word)));
 
-test("every test file belongs to exactly one tier", () => {
-  const tiersByFile = Map.groupBy(jobs, ({ name }) => name);
-  const wrong = codeFiles
-    .filter(({ path }) => /\.test\.[jt]s$/.test(path) && tiersByFile.get(path)?.length !== 1)
-    .map(({ path }) => `${path} is in [${tiersByFile.get(path)?.map(({ tier }) => tier) ?? ""}]`);
-  assert.deepEqual(wrong, []);
+test("every test file is run exactly once by test:all", () => {
+  const run = filesRunBy(tiers.flatMap((tier) => tierJobs(tier, [])));
+  const all = codeFiles.map(({ path }) => path).filter((path) => /\.test\.[jt]s$/.test(path));
+  assert.deepEqual(run.sort(), all.sort());
 });
 
 test("every pattern of a tier matches a file", () => {
-  const patterns = tiers.flatMap(({ parallel = [], serial = [] }) => [...parallel, ...serial]);
+  const patterns = tiers.flatMap(({ shared, parallel, serial }) =>
+    [shared, parallel, serial].flatMap((list) => list ?? []),
+  );
   const unused = patterns.filter((pattern) => filesOf([pattern]).length === 0);
   assert.deepEqual(unused, []);
 });
 
 test("a folder selects its own test files and no other job", () => {
-  const names = tierJobs(tiers[0]!, ["test/tiers", "brick/cod"]).map(({ name }) => name);
-  assert.deepEqual(names, filesOf(["test/tiers/!(*.slow).test.ts"]));
+  const jobs = tierJobs(tiers[0]!, ["brick/log", "brick/cod"]);
+  assert.deepEqual(filesRunBy(jobs).sort(), filesOf(["brick/log/**/!(*.slow|*.real).test.ts"]));
+  assert.ok(jobs.every(({ hasTests }) => hasTests));
 });
 
 test(".ci/run has the commands that the README gives for all tests", () => {

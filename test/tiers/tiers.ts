@@ -12,7 +12,12 @@ import { furtherSeeds, quickSeeds, type SimRun } from "./seeds.ts";
 
 export interface Tier {
   readonly name: string;
-  /** Glob patterns of the test files that run in parallel, one on each core. */
+  /**
+   * Glob patterns of the test files that share processes, so that each module is loaded once. They
+   * must not change global state.
+   */
+  readonly shared?: readonly string[];
+  /** Patterns of the files that run in parallel, each in a process of its own. */
   readonly parallel?: readonly string[];
   /** Patterns of the files that run alone, because they start processes that have timeouts. */
   readonly serial?: readonly string[];
@@ -28,20 +33,14 @@ const product = "{brick,control,iscsi,tools}/**";
 const testTools = "test/{crash-states,failures,formats,fuzz,host,mutants,tiers}/**";
 const quickName = "!(*.slow|*.real).test.ts";
 
-/** `npm run check` runs these in shared processes, so they must not change global state. */
-export const checkFiles = [
-  `${product}/${quickName}`,
-  `test/${quickName}`,
-  `test/{mutants,tiers}/${quickName}`,
-];
-
 /** Scenarios of the simulator that take only seconds. */
 const quickScenarios = ["test/sim/rules/{acknowledge,attachment,lease,log,recovery}.test.ts"];
 
 export const tiers: readonly Tier[] = [
   {
     name: "quick",
-    parallel: [...quickScenarios, ...checkFiles, `${testTools}/${quickName}`],
+    shared: [`${product}/${quickName}`, `test/${quickName}`],
+    parallel: [...quickScenarios, `${testTools}/${quickName}`],
     serial: ["test/smoke/*.test.ts"],
     seeds: quickSeeds,
   },
