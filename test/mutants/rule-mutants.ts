@@ -501,7 +501,7 @@ const filling = inFile("test/sim/rules/space.test.ts", [
     file: "brick/volume/gateway/shard-link.ts",
     text: "if (takesSpace(operation) && this.#isFull()) {",
     instead: "if (takesSpace(operation) && this.#ended) {",
-    scenario: "when all file systems are full, writes are refused and reads continue",
+    scenario: "a gateway sends no write to a shard whose replicas are out of space",
   },
   {
     name: "a start does not use the startup reserve",

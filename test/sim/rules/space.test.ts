@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isOutOfSpace } from "../../../brick/cluster/full-bricks.ts";
+import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { shortOfCopies } from "../copies.ts";
 import { volumeName } from "../sim-cluster.ts";
@@ -148,6 +150,27 @@ test("when all file systems are full, writes are refused and reads continue", as
   assert.deepEqual(await writeFor(scene, portal, 2_000, texts), []);
   assert.deepEqual(boots(), before);
   await checkAll(scene, portal, texts);
+});
+
+test("a gateway sends no write to a shard whose replicas are out of space", async () => {
+  const scene = await ClusterScene.begin({ shardCount: 4, copies: 1 });
+  const texts = Array.from({ length: 8 }, () => "");
+  const [portal, ...others] = scene.cluster.bricks;
+  assert.deepEqual(await writeFor(scene, portal!, 2_000, texts), []);
+  // The gateway's brick can still store the chunks, so only the map lacks space.
+  const makeSpace = others.map((brick) => fill(scene, brick));
+  await scene.until(() => others.every((brick) => isOutOfSpace(scene.state.bricks[brick])));
+  await scene.run(1_000);
+  let sent = 0;
+  scene.cluster.world.network.filter = (_from, _to, { type }) => {
+    if (type === messageType.mapWrite) sent += 1;
+    return true;
+  };
+  const waiting = scene.ask(portal!, 0, "waits for space");
+  assert.equal(await scene.answerTo(waiting, 10_000), null);
+  assert.equal(sent, 0, "the shard would use up its reserve by logging each refusal");
+  for (const make of makeSpace) make();
+  assert.equal(await scene.answerTo(waiting, longMs), "good");
 });
 
 test("when all file systems are full, a volume with a snapshot can still be trimmed", async () => {
