@@ -95,9 +95,12 @@ test("a backup holds the volume's data as of the time its request was acknowledg
   assert.match(recoveryFile, new RegExp(memoryIdentity));
   assert.deepEqual([repository.encrypted, repository.confirmed], [true, false]);
   await cluster.write(7);
+  // Slow disks make the snapshot take longer than the rest of the request.
+  for (const brick of cluster.bricks) cluster.world.machine(brick).disk.dials.slowness = 20;
   const { items: statuses } = await cluster.ask((api) =>
     api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
   );
+  assert.equal(cluster.state.snapshots.length, 1, "the snapshot precedes the acknowledgement");
   assert.equal(statuses.length, 1);
   assert.ok(statuses[0]!.run !== undefined || statuses[0]!.lastGoodAt !== undefined);
   await cluster.write(8);
