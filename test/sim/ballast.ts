@@ -110,6 +110,7 @@ export class Ballast {
 
   /** Reads this whole volume or a clone. Describes the first wrong block, or returns null. */
   async check(name = this.name, content = this.#versions): Promise<string | null> {
+    const expected = Buffer.alloc(blockBytes);
     for (let first = 0; first < content.length; first += longCount) {
       const run = { first, count: Math.min(longCount, content.length - first) };
       let bytes = Buffer.alloc(0);
@@ -126,7 +127,7 @@ export class Ballast {
           (block - first + 1) * blockBytes,
         );
         const allowed = [content[block]!, ...(this.#unsure.get(block) ?? [])];
-        if (allowed.some((version) => found.equals(bytesOf(block, version)))) continue;
+        if (allowed.some((version) => found.equals(bytesOf(block, version, expected)))) continue;
         return `${name}: block ${block} holds ${found.toString("hex", 0, 8)}, not write ${allowed}`;
       }
     }
@@ -165,9 +166,9 @@ function blocksOf({ first, count }: BlockRun): number[] {
   return Array.from({ length: count }, (_, at) => first + at);
 }
 
-function bytesOf(block: number, version: number): Buffer {
-  if (version === 0) return Buffer.alloc(blockBytes);
+function bytesOf(block: number, version: number, into = Buffer.allocUnsafe(blockBytes)): Buffer {
+  if (version === 0) return into.fill(0);
   const stamp = Buffer.alloc(8);
   stamp.writeUInt32BE(version, stamp.writeUInt32BE(block));
-  return Buffer.alloc(blockBytes, stamp);
+  return into.fill(stamp);
 }
