@@ -64,6 +64,7 @@ class Joins {
     this.#inFlight += 1;
     this.#join(request)
       .catch((error: unknown): AdminReply<never> => {
+        if (error === request.errored) return refused;
         const why = error instanceof Error ? error.stack : String(error);
         this.#options.log(`api: ${request.url} failed: ${why}`);
         const message = "this is a fault in END; the log of the brick says more";

@@ -26,13 +26,6 @@ export const cutMutants: readonly Mutant[] = [
       scenario: taker,
     },
     {
-      name: "a gateway whose lease is over vouches for a snapshot",
-      file: "brick/volume/gateway/volume-cut.ts",
-      text: " && isLeased;",
-      instead: " && (isLeased || true);",
-      scenario: taker,
-    },
-    {
       name: "answers go out while shards are cut",
       file: "brick/volume/gateway/answer-hold.ts",
       text: "if (this.isHolding) this.#answers.push(give);",
@@ -87,6 +80,13 @@ export const cutMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("brick/volume/gateway/volume-cut.test.ts", [
+    {
+      name: "a gateway whose lease is over vouches for a snapshot",
+      file: "brick/volume/gateway/volume-cut.ts",
+      text: " && isLeased;",
+      instead: " && (isLeased || true);",
+      scenario: "a gateway whose lease has expired does not confirm a snapshot",
+    },
     {
       name: "a read tells of a write whose answer is held",
       file: "brick/volume/gateway/gateway-reads.ts",

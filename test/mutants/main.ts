@@ -14,7 +14,7 @@ import { sourcesHash } from "./sources-hash.ts";
 /** `npm run mutants`: builds each mutant and reports whether the tests catch it. */
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
-const folders = ["brick", "control", "iscsi", "test", "tools"];
+const folders = ["brick", "control", "docs", "iscsi", "test", "tools"];
 const files = ["package.json", "tsconfig.json"];
 /** Mutants may make a test hang, which counts as caught. */
 const limitMs = 300_000;

@@ -181,7 +181,7 @@ test("a damaged log is a warning until garbage collection has checked the brick'
 });
 
 test("the brick with the only good copy is removed only with --accept-loss", async () => {
-  const scene = await ClusterScene.begin({ bricks: 4, healOptions });
+  const scene = await ClusterScene.begin({ bricks: 4, healOptions, gcEveryMs: 3_600_000 });
   const [kept, lost] = await writeGrain(scene, 1, "precious");
   await lose(scene, lost!);
   await scene.run(3000);

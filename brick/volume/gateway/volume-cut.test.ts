@@ -59,6 +59,13 @@ test("while a snapshot delays acknowledgements, no read reveals a new write", as
   await until(bench, Promise.all([write, allocation, elsewhere]));
 });
 
+test("a gateway whose lease has expired does not confirm a snapshot", async () => {
+  const bench = makeBench(makeCluster(1), noCache);
+  assert.equal(await until(bench, bench.gateway.cut.hold({ generation: 2, holdMs })), true);
+  bench.lease.valid = false;
+  assert.equal(bench.gateway.cut.confirm(2), false);
+});
+
 test("a snapshot starts only once no cross-shard write is unfinished", async () => {
   const cluster = makeCluster(2);
   const bench = makeBench(cluster, noCache);

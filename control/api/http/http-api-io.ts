@@ -52,6 +52,8 @@ export function httpApi(options: HttpApiOptions): HttpHandler {
   const server = new HttpApi(options);
   return (request, reply) => {
     server.serve(request, reply).catch((error: unknown) => {
+      // A caller that hangs up in the middle of its request is not a fault in END.
+      if (error === request.errored) return;
       const why = error instanceof Error ? error.stack : String(error);
       options.node.host.log(`api: ${request.method} ${pathOf(request)} failed: ${why}`);
       if (reply.headersSent) reply.destroy();

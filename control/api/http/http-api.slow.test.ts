@@ -99,6 +99,17 @@ test("an oversized request body is refused, and the client receives the error", 
   });
 });
 
+test("a caller that hangs up in the middle of a request leaves nothing in the log", async (t) => {
+  await withApi({ ...noAccounts, users }, async ({ ask, stub }) => {
+    const log = t.mock.method(stub.node.host, "log");
+    const body = new ReadableStream({ start: (stream) => stream.enqueue(Buffer.from("{")) });
+    const cut = { ...post({}), body, duplex: "half", signal: AbortSignal.timeout(500) } as const;
+    await assert.rejects(ask("/v1/session", cut));
+    assert.equal((await ask("/v1/session")).status, 401);
+    assert.equal(log.mock.callCount(), 0);
+  });
+});
+
 test("an admin gets a snapshot's data as raw bytes, and a viewer is refused", async () => {
   const data = Buffer.from([...new Array(3000).keys()]);
   const reader = { sizeBytes: 2 ** 20, read: async () => [data], confirm: async () => true };
