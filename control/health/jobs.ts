@@ -5,6 +5,7 @@ import {
   type VolumeRecord,
   widenedVolumes,
 } from "../../brick/cluster/cluster-state.ts";
+import { isLasting } from "../../brick/cluster/placement.ts";
 import { sanitizeWhole } from "../../brick/logical-unit/sanitize.ts";
 import { type Progress, progressOf } from "../../brick/metrics/progress.ts";
 import { type Job, job as jobSchema } from "../api/resources/cluster-resources.ts";
@@ -76,7 +77,10 @@ function protectJob(
     others.length === 0
       ? `making ${copies} copies of volume ${name}, which had ${copiesMade}`
       : `making more copies of ${others.length + 1} volumes`;
-  return running({ kind: "replicate", what }, progress, copiesWaitFor(facts));
+  const bricks = Object.values(facts.state.bricks).filter(isLasting);
+  const isShort = bricks.filter(isReachable).length < copies;
+  const forBricks = isShort ? `fewer than ${copies} bricks are up: start those that are down` : "";
+  return running({ kind: "replicate", what }, progress, copiesWaitFor(facts) || forBricks);
 }
 
 /** One job for each volume that a host is erasing with SANITIZE. */

@@ -23,14 +23,25 @@ export function spaceHolders(
   facts: HealthInput,
   mapped: ReadonlyMap<number, number>,
 ): SpaceHolders {
-  const parts = [heldByDeleted(facts, mapped), heldBySnapshots(facts)].flatMap(
-    (part) => part ?? [],
-  );
+  const parts = [
+    ...drains(facts),
+    heldByDeleted(facts, mapped),
+    heldBySnapshots(facts, mapped),
+  ].flatMap((part) => part ?? []);
   const usual = "add a brick, or delete or trim data that you do not need";
   return {
     what: parts.map(({ what }) => `; ${what}`).join(""),
     advice: [usual, ...parts.map(({ advice }) => advice)].join("; "),
   };
+}
+
+function drains({ state }: HealthInput): SpaceHolders[] {
+  return Object.values(state.bricks)
+    .filter(({ status, spare }) => status === "draining" && !spare)
+    .map(({ number }) => ({
+      what: `brick ${number} is being drained, so its space is not used`,
+      advice: `\`endisk brick drain ${number} --cancel\` puts brick ${number} back into use`,
+    }));
 }
 
 function heldByDeleted(
@@ -48,7 +59,10 @@ function heldByDeleted(
 }
 
 /** Lists the volumes whose snapshots hold the most space, and the oldest snapshots of each. */
-function heldBySnapshots({ state, stats }: HealthInput): SpaceHolders | null {
+function heldBySnapshots(
+  { state, stats }: HealthInput,
+  mapped: ReadonlyMap<number, number>,
+): SpaceHolders | null {
   const pastBytes = new Map<number, number>();
   for (const { branch, bytes } of [...stats.values()].flatMap(({ past }) => past.branches)) {
     pastBytes.set(branch, (pastBytes.get(branch) ?? 0) + bytes);
@@ -64,7 +78,8 @@ function heldBySnapshots({ state, stats }: HealthInput): SpaceHolders | null {
     // After a rollback the volume shares data with its snapshots, so `bytes` is an overestimate.
     const isExact = !origins.some(({ branch }) => branches.includes(branch));
     const snapshots = own.map((point) => point.name);
-    return own.length === 0 ? [] : [{ name, snapshots, bytes, isExact }];
+    const isEmpty = bytes === 0 && origins.length === 0 && !branches.some((at) => mapped.get(at));
+    return own.length === 0 || isEmpty ? [] : [{ name, snapshots, bytes, isExact }];
   });
   if (held.length === 0) return null;
   const most = held.sort((a, b) => b.bytes - a.bytes).slice(0, namedMax);

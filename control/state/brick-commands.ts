@@ -453,7 +453,8 @@ function neededBy(
   // `force` risks data, never consistency: a brick that may still act under a lease is not removed.
   // A lost brick's vote is removed by a Raft membership change, which is always safe.
   if (brick.voter && (isReachable(brick) || !force)) {
-    return "it votes in the control plane until it is drained; drain it, or wait";
+    const otherwise = isReachable(brick) ? "wait" : "remove it with --lost if it cannot come back";
+    return `it votes in the control plane until it is drained; drain it, or ${otherwise}`;
   }
   if (isReachable(brick)) {
     const led = state.shards.filter((shard) => shard.primary === number).length;

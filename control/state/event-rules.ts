@@ -168,7 +168,7 @@ function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
     const text =
       volume.pin === undefined
         ? `volume ${name} no longer has a pinned copy on brick ${old.pin}`
-        : `volume ${name} now has a pinned copy on brick ${volume.pin}`;
+        : `volume ${name} is now pinned to brick ${volume.pin}`;
     events.push(onVolume(volume, "pin_changed", text));
   }
   if (old.restore !== undefined && volume.restore === undefined) {

@@ -16,6 +16,13 @@ type CommandOf<Type> = CommandIn<typeof growthCommands, Type>;
 function useSpare(state: ClusterState, { number }: CommandOf<"useSpare">): Applied {
   const brick = brickOf(state, number);
   if (brick === undefined) return refuse(state, "unknown", `there is no brick ${number} to use`);
+  if (brick.status === "draining") {
+    const message = `brick ${number} is being drained; \`endisk brick drain ${number} --cancel\` stops that`;
+    return refuse(state, "not_now", message);
+  }
+  if (brick.status === "failed" || brick.status === "removed") {
+    return refuse(state, "not_now", `cannot use brick ${number}: it is ${brick.status}`);
+  }
   if (!brick.spare) {
     return refuse(state, "no_change", `brick ${number} is not a spare: it stores data`);
   }

@@ -7,6 +7,7 @@ import { isGarbageUncounted } from "../../control/state/free-space.ts";
 import { Ballast, blockBytes } from "./ballast.ts";
 import { volumeName } from "./sim-cluster.ts";
 import { SpaceScene } from "./testing/space-scene.ts";
+import { call } from "./testing/status-scene.ts";
 
 /** A cluster that is full of live data, and the ways to free space in it. */
 
@@ -57,6 +58,33 @@ test("a trim under a snapshot frees no space, and status names the snapshot", as
   await space.ask((api) => api("POST /v1/snapshots/{name}/delete", { name: "nightly" }));
   await space.fill(trimmedCount / 2);
   await space.check();
+});
+
+test("a drain is refused if the brick's data does not fit on the other running bricks", async () => {
+  const space = await SpaceScene.begin();
+  const { scene } = space;
+  await space.fill(space.blocksFor(0.45));
+  const drain = () => call(scene, 1, (api) => api("POST /v1/bricks/{number}/drain", { number: 2 }));
+  scene.kill(3);
+  await scene.until(() => scene.isDown(3));
+  await scene.run(5000);
+  assert.match(JSON.stringify(await drain()), /cannot drain brick 2: it holds .*start the bricks/);
+  await scene.start(3);
+  await scene.back(3);
+  assert.ok((await drain()).ok);
+  const use = await call(scene, 1, (api) => api("POST /v1/bricks/{number}/use", { number: 2 }));
+  assert.match(JSON.stringify(use), /brick 2 is being drained/);
+});
+
+test("on a full cluster, status names a drain, and no snapshot of an empty volume", async () => {
+  const space = await fullCluster();
+  const { cluster } = space.scene;
+  await cluster.addVolume("empty", "2".repeat(32));
+  await space.ask((api) => api("POST /v1/snapshots", { name: "idle", volumes: ["empty"] }));
+  await cluster.submit({ type: "drainBrick", number: 2, drain: true });
+  const problem = JSON.stringify(await problemOf(space, "space_exhausted"));
+  assert.match(problem, /brick drain 2 --cancel/);
+  assert.doesNotMatch(problem, /snapshots hold/);
 });
 
 test("a full cluster accepts overwrites and COMPARE AND WRITE", async () => {

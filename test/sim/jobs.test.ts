@@ -4,9 +4,11 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import type { AdminReply } from "../../control/api/api.ts";
 import type { Api } from "../../control/api/client/api-call.ts";
 import type { Status } from "../../control/api/resources/cluster-resources.ts";
+import { ClusterScene } from "./rules/testing/cluster-scene.ts";
 import { slowCopies, volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 import { apiAt } from "./testing/sim-api.ts";
+import { must, statusAt } from "./testing/status-scene.ts";
 
 /** How an operator monitors and controls long-running jobs. */
 
@@ -188,4 +190,13 @@ test("a repeated admin request succeeds and returns the current state", async ()
     (await twice((api) => api("POST /v1/bricks/{number}/drain", { number: leaving }))).status,
     "draining",
   );
+});
+
+test("a job that makes a third copy says that it waits for the brick that is down", async () => {
+  const scene = await ClusterScene.begin();
+  scene.kill(3);
+  await scene.until(() => scene.isDown(3));
+  await must(scene, 1, (api) => api("POST /v1/volumes/{name}/set", { name: "disk0", copies: 3 }));
+  const { jobs } = await statusAt(scene, 1);
+  assert.match(JSON.stringify(jobs), /fewer than 3 bricks are up/);
 });

@@ -13,7 +13,7 @@ import { brickView } from "../admin/views.ts";
 import { joinTokenText, tokenHash } from "../join-token.ts";
 import { type Brick, brick } from "../resources/cluster-resources.ts";
 import { about, listOf, brickNumber as number } from "../resources/fields.ts";
-import { removeBrick } from "./brick-removal.ts";
+import { drainBrick, removeBrick } from "./brick-removal.ts";
 
 const flag = (description: string) => about(z.boolean().default(false), description);
 
@@ -46,7 +46,8 @@ export const brickRoutes = {
     input: z.object({ number, cancel: flag("stop the drain: the brick takes data again") }),
     reply: brick,
     act: async (admin, { number, cancel }) => {
-      await admin.submit({ type: "drainBrick", number, drain: !cancel });
+      if (cancel) await admin.submit({ type: "drainBrick", number, drain: false });
+      else await drainBrick(admin, number);
       return showBrick(admin, number);
     },
   }),
