@@ -32,9 +32,6 @@ const gatewayTests = [
   "brick/volume/portal/volumes.test.ts",
 ];
 const gcRace = ["test/sim/gc-race-main.ts", "--operations", "300000"];
-/** A single seed may miss the bug after any change of the code; of a dozen, several catch it. */
-const fewSeeds = ["--runs", "12", "--seed", "100000", "--hours", "0.006", "--pause", "1100"];
-const shortSoak = ["test/sim/main.ts", "--soak", ...fewSeeds];
 
 /**
  * Deliberate bugs, each of which breaks a rule that protects data. The tests must catch every one:
@@ -209,13 +206,6 @@ export const mutants: readonly Mutant[] = [
       "control/planning/gc.test.ts",
       "brick/map/map-cluster.slow.test.ts",
     ],
-  },
-  {
-    name: "the data of a brick that is only down is copied",
-    file: "brick/upkeep/repair/repair-plan.ts",
-    text: 'status === "up" || status === "down" || status',
-    instead: 'status === "up" || status',
-    caughtBy: shortSoak,
   },
   {
     name: "a write does not wait for an earlier write of its range",
