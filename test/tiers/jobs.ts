@@ -32,7 +32,7 @@ const unusedCode = { name: "unused code", command: ["npm", "run", "--silent", "l
 export function tierJobs(tier: Tier, paths: readonly string[]): Job[] {
   const isChosen = (file: string) =>
     paths.length === 0 || paths.some((path) => file === path || file.startsWith(`${path}/`));
-  const shared = sharedJobs(filesOf(tier.shared).filter(isChosen));
+  const shared = sharedJobs(filesOf(tier.shared, tier.parallel).filter(isChosen));
   const parallel = filesOf(tier.parallel, tier.except).filter(isChosen).map(parallelJob);
   const serial = filesOf(tier.serial, tier.except).filter(isChosen).map(serialJob);
   const checks = tier.name === "quick" && paths.length === 0 ? [...typesAndLint, unusedCode] : [];
@@ -48,7 +48,7 @@ export function tierJobs(tier: Tier, paths: readonly string[]): Job[] {
 
 /** The jobs of `npm run check`: types, lint, and the unit tests that share processes. */
 export function checkJobs(): Job[] {
-  const files = tiers.flatMap(({ shared }) => filesOf(shared));
+  const files = tiers.flatMap(({ shared, parallel }) => filesOf(shared, parallel));
   return [...sharedJobs(files), ...typesAndLint].map((job) => ({ ...job, tier: "check" }));
 }
 

@@ -14,7 +14,7 @@ export interface Tier {
   readonly name: string;
   /**
    * Glob patterns of the test files that share processes, so that each module is loaded once. They
-   * must not change global state.
+   * must not change global state. A file that `parallel` matches as well gets its own process.
    */
   readonly shared?: readonly string[];
   /** Patterns of the files that run in parallel, each in a process of its own. */
@@ -33,6 +33,12 @@ const product = "{brick,control,iscsi,tools}/**";
 const testTools = "test/{crash-states,failures,formats,fuzz,host,mutants,tiers}/**";
 const quickName = "!(*.slow|*.real).test.ts";
 
+/** Unit tests that start threads or servers, measure memory, or change the environment. */
+const ownProcess = [
+  `brick/{backup/store,machine,memory}/${quickName}`,
+  `tools/endisk/{backup-server,client,data-folder}/${quickName}`,
+];
+
 /** Scenarios of the simulator that take only seconds. */
 const quickScenarios = ["test/sim/rules/{acknowledge,attachment,lease,log,recovery}.test.ts"];
 
@@ -40,7 +46,7 @@ export const tiers: readonly Tier[] = [
   {
     name: "quick",
     shared: [`${product}/${quickName}`, `test/${quickName}`],
-    parallel: [...quickScenarios, `${testTools}/${quickName}`],
+    parallel: [...quickScenarios, ...ownProcess, `${testTools}/${quickName}`],
     serial: ["test/smoke/*.test.ts"],
     seeds: quickSeeds,
   },
