@@ -60,7 +60,7 @@ export function openConnection(
   };
 }
 
-/** For tests: feeds bytes to the connection without a socket. */
+/** Handles bytes that were received into other memory. */
 export function receiveChunk(connection: Connection, chunk: Buffer): void {
   for (let at = 0; at < chunk.length && connection.closing === null; ) {
     const count = chunk.copy(connection.stream.receiveBuffer(), 0, at);

@@ -2,11 +2,20 @@ import { randomBytes } from "node:crypto";
 import net from "node:net";
 import { isSocketClosedByPeer } from "../brick/machine/c-library-io.ts";
 import { adoptSocket, descriptorOf, type OnRead } from "../brick/rpc/adopt-socket-io.ts";
-import { closeNow, connectionLost, openConnection, receiveBytes } from "./connection.ts";
-import { admitConnection } from "./session/admission.ts";
+import { plainAddress } from "../brick/rpc/ip-address.ts";
+import { Turns } from "../brick/rpc/turns-io.ts";
+import {
+  closeNow,
+  connectionLost,
+  openConnection,
+  receiveBytes,
+  receiveChunk,
+} from "./connection.ts";
+import { connectionToEvict, isStranger } from "./session/admission.ts";
 import { admitTasks } from "./session/scsi-task.ts";
 import type { Connection, PortalGroup } from "./session/session-state.ts";
-import { unsentBytesMax } from "./wire/limits.ts";
+import { strangerReadBytes, unsentBytesMax } from "./wire/limits.ts";
+import { bhsBytes } from "./wire/pdu.ts";
 
 /** The sockets of a portal. All PDUs queued for an initiator are sent in one gathered write. */
 
@@ -25,24 +34,18 @@ export function realSecretBytes(lengthBytes: number): Buffer {
 const singleResponseWakes = 2;
 /** How long a closing socket may take to send what is still queued. */
 const lingerMs = 2_000;
+/** All strangers read into this buffer. Their bytes are copied out of it at once. */
+const strangerBuffer = Buffer.alloc(strangerReadBytes);
 
 export function listenTarget(portalGroup: PortalGroup, listen: string): Promise<TargetListener> {
   const connections = new Set<Connection>();
   const sockets = new Set<net.Socket>();
+  const turns = new Turns();
   const server = net.createServer({ noDelay: true, pauseOnConnect: true }, (socket) => {
-    const address = socket.remoteAddress ?? "?";
-    const admission = admitConnection(connections, portalGroup.connectionLimits);
-    if (admission === "refused") {
-      const why = `${portalGroup.connectionLimits.transientMax} connections are being closed`;
-      portalGroup.audit.write(`iscsi: ${address} is refused: ${why}`, portalGroup.clock.nowMs());
-      socket.destroy();
-      return;
-    }
-    if (admission !== "admitted") {
-      const { transientMax } = portalGroup.connectionLimits;
-      closeNow(admission.evict, `more than ${transientMax} logins at once`);
-    }
-    const driven = driveSocket(portalGroup, socket, connections);
+    const limits = portalGroup.connectionLimits;
+    const evicted = connectionToEvict(connections, limits);
+    if (evicted !== undefined) closeNow(evicted, `more than ${limits.transientMax} logins at once`);
+    const driven = driveSocket(portalGroup, socket, connections, turns);
     sockets.add(driven);
     driven.once("close", () => sockets.delete(driven));
   });
@@ -74,6 +77,7 @@ function driveSocket(
   portalGroup: PortalGroup,
   accepted: net.Socket,
   connections: Set<Connection>,
+  turns: Turns,
 ): net.Socket {
   let wakes = 0;
   let wakesBefore = 0;
@@ -98,10 +102,19 @@ function driveSocket(
   };
   const connection = openConnection(portalGroup, { remote, localHost }, wake, isClosedByHost);
   connections.add(connection);
+  let isPaced = true;
   const onread: OnRead = {
-    buffer: () => connection.stream.receiveBuffer(),
+    buffer: () => (isPaced ? strangerBuffer : connection.stream.receiveBuffer()),
     callback: (count) => {
-      receiveBytes(connection, count);
+      if (isPaced) {
+        const bytes = Buffer.from(strangerBuffer.subarray(0, count));
+        isPaced = isStranger(connection);
+        if (isPaced) {
+          receiveInTurns(connection, socket, turns, bytes);
+          return false;
+        }
+        receiveChunk(connection, bytes);
+      } else receiveBytes(connection, count);
       if (connection.outbox.queuedBytes > 0 || connection.closing !== null) wake();
       return true;
     },
@@ -110,7 +123,7 @@ function driveSocket(
   socket.setNoDelay(true);
   socket.on("drain", () => {
     connection.unsentBytes = socket.writableLength;
-    socket.resume();
+    if (socket.isPaused()) socket.resume();
     if (connection.session === null || connection.session.ended) return;
     admitTasks(connection.session);
     wake();
@@ -127,17 +140,47 @@ function driveSocket(
 }
 
 /**
+ * Handles a stranger's bytes with one answer in each turn, and then reads on. The next request
+ * waits until the last answer has left, so an initiator that does not read fills no memory.
+ */
+function receiveInTurns(
+  connection: Connection,
+  socket: net.Socket,
+  turns: Turns,
+  bytes: Buffer,
+): void {
+  if (socket.destroyed) return;
+  const withdraw = turns.take(connection.address, () => {
+    socket.off("close", withdraw);
+    if (socket.writableLength > 0 && connection.closing === null) {
+      socket.write("", () => receiveInTurns(connection, socket, turns, bytes));
+      return;
+    }
+    let at = 0;
+    // No PDU is shorter than its header, so each step completes at most one.
+    do {
+      receiveChunk(connection, bytes.subarray(at, at + bhsBytes));
+      at += bhsBytes;
+    } while (at < bytes.length && connection.outbox.queuedBytes === 0);
+    if (connection.outbox.queuedBytes > 0 || connection.closing !== null) connection.wake();
+    if (at < bytes.length) receiveInTurns(connection, socket, turns, bytes.subarray(at));
+    else socket.resume();
+  });
+  socket.once("close", withdraw);
+}
+
+/**
  * An address as an initiator can use it: without the IPv6 prefix of an IPv4 address, and without
  * the zone of a link-local address, which has a meaning on this machine only.
  */
 function plainHost(host: string): string {
-  return host.replace(/^::ffff:(?=\d+\.)/i, "").replace(/%.*$/, "");
+  return plainAddress(host).replace(/%.*$/, "");
 }
 
 function flush(connection: Connection, socket: net.Socket): void {
   const { portalGroup } = connection;
-  if (socket.destroyed || socket.writableEnded) return;
   if (connection.closing === "now") return void socket.destroy();
+  if (socket.destroyed || socket.writableEnded) return;
   const buffers = connection.outbox.takeBuffers();
   const whenSent = connection.outbox.takeSentCallbacks();
   const last = buffers.pop();
@@ -156,7 +199,7 @@ function flush(connection: Connection, socket: net.Socket): void {
   if (connection.closing === "afterFlush") {
     socket.setTimeout(lingerMs, () => socket.destroy());
     socket.end();
-  } else if (connection.unsentBytes > unsentBytesMax) {
+  } else if (connection.unsentBytes > unsentBytesMax && !isStranger(connection)) {
     socket.pause();
   }
 }

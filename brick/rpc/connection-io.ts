@@ -63,6 +63,8 @@ export class Connection {
   lastSentMs = performance.now();
   /** Saved on connect, because a closed socket no longer reports its remote address. */
   readonly remoteAddress: string;
+  /** The same without the port. */
+  readonly address: string;
   readonly #identity: HandshakeIdentity;
   readonly #events: ConnectionEvents;
   readonly #reader = new FrameReader();
@@ -79,8 +81,9 @@ export class Connection {
   #closed = false;
   #ending = false;
   #why: CloseReason = { code: "closed", detail: "by the peer" };
-  #sendSlab = Buffer.allocUnsafeSlow(sendSlabBytes);
-  #sendAt = 0;
+  /** It begins as full, so that only a connection that sends a message gets one. */
+  #sendSlab = Buffer.alloc(0);
+  #sendAt = sendSlabBytes;
 
   /** Dials `peer` at the address, or adopts an accepted socket that has not been read yet. */
   constructor(
@@ -99,6 +102,7 @@ export class Connection {
     );
     const host = "peer" in end ? end.host : end.accepted.remoteAddress;
     const port = "peer" in end ? end.port : end.accepted.remotePort;
+    this.address = host ?? "";
     this.remoteAddress =
       host === undefined ? "a caller that has left" : addressText({ host, port: port! });
     const onread = this.#onread;

@@ -161,7 +161,8 @@ export interface Frame {
 export class FrameReader {
   /** Frame version, as agreed in the handshake. */
   version = 1;
-  #slab: Buffer = Buffer.allocUnsafeSlow(receiveSlabBytes);
+  /** The first slab is small, because anybody can open a connection. */
+  #slab: Buffer = Buffer.allocUnsafeSlow(2 * receiveBytesMin);
   #parsedAt = 0;
   #filledAt = 0;
   /** The header at #parsedAt, while its body is incomplete. */

@@ -5,6 +5,7 @@ import { sendQueueBytesMax } from "../memory/memory-budget.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { parseAddress } from "./address.ts";
 import { type CloseReason, Connection } from "./connection-io.ts";
+import { addressGroups, oldestOfBusiest } from "./eviction.ts";
 import { frameBodyBytesMax, frameHeaderBytes, messageBodyBytes, messageTypeMax } from "./frame.ts";
 import { type HandshakeIdentity, refusalTexts } from "./handshake.ts";
 import { inquire } from "./inquiry-io.ts";
@@ -21,7 +22,7 @@ import { inquiryMessage } from "./message-types.ts";
  * and secret. A brick that was down may not know the address of the current leader.
  */
 
-/** The most accepted connections still in their handshake. Further ones are closed at once. */
+/** The most accepted connections still in their handshake. A further one evicts one of them. */
 export const strangersMax = 64;
 /** The most connections per peer. There are several only until dead ones are detected. */
 const connectionsPerPeerMax = 4;
@@ -381,10 +382,14 @@ class TcpNetwork implements RealNetwork {
   }
 
   #accept(socket: net.Socket): void {
-    if (!this.#open || this.#strangers.size >= strangersMax) {
-      this.stats.refusedConnections += 1;
+    if (!this.#open) {
       socket.destroy();
       return;
+    }
+    if (this.#strangers.size >= strangersMax) {
+      this.stats.refusedConnections += 1;
+      const evicted = oldestOfBusiest(this.#strangers, addressGroups)!;
+      evicted.close({ code: "closed", detail: "too many handshakes at once" });
     }
     this.#strangers.add(new Connection(this.#options, this.#events, { accepted: socket }));
   }

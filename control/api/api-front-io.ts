@@ -1,5 +1,11 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type AddressInfo, createServer, type Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { oldestOfBusiest } from "../../brick/rpc/eviction.ts";
+import { Turns } from "../../brick/rpc/turns-io.ts";
+import { MiB } from "../../brick/sizes.ts";
+import { ApiConnection } from "./api-connection-io.ts";
+import { clientAddress } from "./reverse-proxy-io.ts";
 import { TlsFront, type TlsFrontOptions } from "./tls-front-io.ts";
 
 // An `import` would load all of node:http's exports, including an unused client that takes 6 MiB.
@@ -7,10 +13,16 @@ const { createServer: createHttpServer } = process.getBuiltinModule("node:http")
 
 /**
  * Serves HTTPS and plain HTTP on one port. A TLS connection begins with byte 22 (RFC 8446 §5.1).
+ *
+ * Anybody can reach this port, and its thread also serves the volumes. So all input waits for its
+ * turn, a connection carries one request at a time, and a limit that is reached evicts the caller
+ * that uses most of it.
  */
 
-/** The most concurrent connections. Further ones are closed at once. */
-const apiConnectionsMax = 512;
+/** The most concurrent connections. A further one evicts one of them. */
+export const apiConnectionsMax = 256;
+/** The memory for answers that their callers have not read. A single answer may be larger. */
+export const unsentBytesMax = 24 * MiB;
 /** The timeout for a connection's first byte, and for receiving a whole request. */
 const requestMsMaxDefault = 10_000;
 const tlsHandshake = 22;
@@ -18,15 +30,21 @@ const tlsHandshake = 22;
 export interface ApiFrontOptions {
   host: string;
   port: number;
+  /** The metrics that anybody may see. */
   metrics: () => Promise<string>;
   health: () => Health;
   /** The cluster secret for the command line, and the certificate for browsers. */
   tls: Pick<TlsFrontOptions, "clusterSecret" | "certificate">;
   /** Answers every other request: the HTTP API and the dashboard. */
-  http: (request: IncomingMessage, reply: ServerResponse) => void;
+  http: (request: IncomingMessage, reply: ServerResponse, client: Client) => void;
+  /** The addresses of reverse proxies whose X-Forwarded-For is believed. */
+  trustedProxies?: readonly string[];
   requestMsMax?: number;
   log: (line: string) => void;
 }
+
+/** The other end of a request. A handler sets `account` once the request has proven one. */
+export type Client = Pick<ApiConnection, "address" | "localAddress" | "account">;
 
 export interface ApiFront {
   readonly port: number;
@@ -34,33 +52,8 @@ export interface ApiFront {
 }
 
 export async function listenApiFront(options: ApiFrontOptions): Promise<ApiFront> {
-  const { log, requestMsMax = requestMsMaxDefault } = options;
-  const limits = {
-    maxHeaderSize: 8192,
-    requestTimeout: requestMsMax,
-    headersTimeout: requestMsMax,
-    connectionsCheckingInterval: requestMsMax,
-  };
-  const http = createHttpServer(limits, (request, reply) => serveHttp(options, request, reply));
-  // The HTTP server never listens itself, but enforces request timeouts only after this event.
-  http.emit("listening");
-  const tls = new TlsFront({
-    ...options.tls,
-    handshakeMsMax: requestMsMax,
-    serve: (socket) => http.emit("connection", socket),
-    log,
-  });
-  const sockets = new Set<Socket>();
-  const server = createServer({ noDelay: true }, (socket) => {
-    sockets.add(socket);
-    socket.on("close", () => sockets.delete(socket));
-    socket.on("error", () => socket.destroy());
-    detectProtocol(socket, requestMsMax, (isEncrypted) => {
-      if (isEncrypted) tls.accept(socket);
-      else http.emit("connection", socket);
-    });
-  });
-  server.maxConnections = apiConnectionsMax;
+  const front = new Front(options);
+  const server = createServer({ pauseOnConnect: true }, (socket) => front.accept(socket));
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);
     server.listen(options.port, options.host, () => {
@@ -73,40 +66,105 @@ export async function listenApiFront(options: ApiFrontOptions): Promise<ApiFront
     port: (server.address() as AddressInfo).port,
     close() {
       const closed = new Promise<void>((resolve) => server.close(() => resolve()));
-      http.close(() => {});
-      for (const socket of sockets) socket.destroy();
+      front.close();
       return closed;
     },
   };
 }
 
-/** Peeks at the first byte to tell TLS from plain HTTP. */
-function detectProtocol(
-  socket: Socket,
-  firstByteMs: number,
-  serve: (isEncrypted: boolean) => void,
-): void {
-  socket.setTimeout(firstByteMs, () => socket.destroy());
-  const onReadable = () => {
-    const bytes: Buffer | null = socket.read();
-    if (bytes === null) return;
-    socket.off("readable", onReadable);
-    socket.setTimeout(0);
-    socket.removeAllListeners("timeout");
-    socket.unshift(bytes);
-    serve(bytes[0] === tlsHandshake);
-  };
-  socket.on("readable", onReadable);
+class Front {
+  readonly #options: ApiFrontOptions;
+  readonly #requestMsMax: number;
+  readonly #turns = new Turns();
+  readonly #connections = new Set<ApiConnection>();
+  readonly #byStream = new WeakMap<Duplex, ApiConnection>();
+  readonly #http: ReturnType<typeof createHttpServer>;
+  readonly #tls: TlsFront;
+
+  constructor(options: ApiFrontOptions) {
+    const { log, requestMsMax = requestMsMaxDefault } = options;
+    this.#options = options;
+    this.#requestMsMax = requestMsMax;
+    const limits = {
+      maxHeaderSize: 8192,
+      requestTimeout: requestMsMax,
+      headersTimeout: requestMsMax,
+      connectionsCheckingInterval: requestMsMax,
+    };
+    this.#http = createHttpServer(limits, (request, reply) => this.#receive(request, reply));
+    // The HTTP server never listens itself, but enforces request timeouts only after this event.
+    this.#http.emit("listening");
+    this.#tls = new TlsFront({ ...options.tls, log });
+  }
+
+  accept(socket: Socket): void {
+    if (this.#connections.size >= apiConnectionsMax) {
+      oldestOfBusiest(this.#connections, ({ groups }) => groups)!.close();
+    }
+    const connection: ApiConnection = new ApiConnection(socket, {
+      turns: this.#turns,
+      silentMsMax: this.#requestMsMax,
+      begin: (received, firstByte) => {
+        const stream = firstByte === tlsHandshake ? this.#tls.accept(received) : received;
+        this.#byStream.set(stream, connection);
+        this.#http.emit("connection", stream);
+        return stream;
+      },
+      closed: () => this.#connections.delete(connection),
+    });
+    this.#connections.add(connection);
+  }
+
+  close(): void {
+    this.#http.close(() => {});
+    for (const connection of this.#connections) connection.close();
+  }
+
+  #receive(request: IncomingMessage, reply: ServerResponse): void {
+    const connection = this.#byStream.get(request.socket)!;
+    // Browsers and libraries do not pipeline requests; floods do.
+    if (connection.isServed) {
+      connection.close();
+      return;
+    }
+    const { remoteAddress } = connection;
+    const address = clientAddress(remoteAddress, request.headers, this.#options.trustedProxies);
+    Object.assign(connection, { reply, address, account: null });
+    const serve = () => {
+      this.#limitUnsent();
+      serveHttp(this.#options, request, reply, connection);
+    };
+    const awaitTurn = () => reply.on("close", this.#turns.take(address, serve));
+    // A reply gets the socket when the one before it has been sent.
+    if (reply.socket === null) reply.once("socket", awaitTurn);
+    else awaitTurn();
+  }
+
+  #limitUnsent(): void {
+    for (;;) {
+      const slow = [...this.#connections].filter(({ unsentBytes }) => unsentBytes > 0);
+      const bytes = slow.reduce((sum, { unsentBytes }) => sum + unsentBytes, 0);
+      if (bytes <= unsentBytesMax || slow.length === 1) return;
+      oldestOfBusiest(
+        slow,
+        ({ groups }) => groups,
+        ({ unsentBytes }) => unsentBytes,
+      )!.close();
+    }
+  }
 }
 
 function serveHttp(
   options: ApiFrontOptions,
   request: IncomingMessage,
   reply: ServerResponse,
+  client: Client,
 ): void {
   const path = (request.url ?? "").split("?")[0];
-  if (path !== "/health" && path !== "/metrics") {
-    options.http(request, reply);
+  const isOpen =
+    path === "/health" || (path === "/metrics" && request.headers.authorization === undefined);
+  if (!isOpen) {
+    options.http(request, reply, client);
   } else if (request.method !== "GET" && request.method !== "HEAD") {
     end(reply, 405, "only GET\n");
   } else if (path === "/health") {
@@ -115,13 +173,17 @@ function serveHttp(
     end(reply, health.ready ? 200 : 503, `${body}\n`, "application/json");
   } else {
     options.metrics().then(
-      (text) => end(reply, 200, text, "text/plain; version=0.0.4; charset=utf-8"),
+      (text) => endWithMetrics(reply, text),
       (error) => {
         options.log(`api: metrics failed: ${error?.stack ?? error}`);
         end(reply, 500, "failed\n");
       },
     );
   }
+}
+
+export function endWithMetrics(reply: ServerResponse, text: string): void {
+  end(reply, 200, text, "text/plain; version=0.0.4; charset=utf-8");
 }
 
 function end(reply: ServerResponse, code: number, body: string, type = "text/plain"): void {

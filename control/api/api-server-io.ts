@@ -1,18 +1,20 @@
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { z } from "zod";
+import { addressGroups, oldestOfBusiest } from "../../brick/rpc/eviction.ts";
 import { address, failureDomain, reachableAddress } from "../state/values.ts";
 import { wrongValuesText } from "../state/wrong-values.ts";
 import { type AdminReply, faultReply, type JoinDetails, type JoinGrant } from "./api.ts";
 import { type ApiFront, type ApiFrontOptions, listenApiFront } from "./api-front-io.ts";
-import { requestBytesMax } from "./call-limits.ts";
 import { joinProof, proofEquals, sealGrant } from "./join-token.ts";
 import { readBody } from "./read-body-io.ts";
 
 /** Opens the API port, and admits new bricks there. All other requests are passed on. */
 
-/** Most join requests in flight at once; more are refused. */
-const joinsMax = 64;
+/** The most join requests that wait for their token's hash. A further one evicts one of them. */
+export const joinsMax = 64;
+/** A request has a proof, three addresses and a few short fields. */
+const joinBytesMax = 4096;
 
 export interface Joining {
   /** Returns the hash of a join token, if the token is still valid. */
@@ -38,9 +40,10 @@ export function startApiServer(options: ApiServerOptions): Promise<ApiFront> {
   return listenApiFront({
     ...options,
     tls: { clusterSecret: secret, certificate },
-    http: (request, reply) => {
-      if (request.method === "POST" && request.url === "/join") joins.serve(request, reply);
-      else http(request, reply);
+    http: (request, reply, client) => {
+      const isJoin = request.method === "POST" && request.url === "/join";
+      if (isJoin) joins.serve(request, reply, client.address);
+      else http(request, reply, client);
     },
   });
 }
@@ -50,19 +53,14 @@ const refused = { ok: false, fault: { code: "refused", message: "" } } as const;
 
 class Joins {
   readonly #options: ApiServerOptions;
-  #inFlight = 0;
+  readonly #unproven = new Set<{ readonly address: string; evict(): void }>();
 
   constructor(options: ApiServerOptions) {
     this.#options = options;
   }
 
-  serve(request: IncomingMessage, reply: ServerResponse): void {
-    if (this.#inFlight >= joinsMax) {
-      reply.writeHead(503).end();
-      return;
-    }
-    this.#inFlight += 1;
-    this.#join(request)
+  serve(request: IncomingMessage, reply: ServerResponse, from: string): void {
+    void this.#join(request, from)
       .catch((error: unknown): AdminReply<never> => {
         if (error === request.errored) return refused;
         const why = error instanceof Error ? error.stack : String(error);
@@ -78,20 +76,35 @@ class Joins {
           "cache-control": "no-store",
         });
         reply.end(bytes);
-      })
-      .finally(() => {
-        this.#inFlight -= 1;
       });
   }
 
+  /** Looks a token up, which waits for the leader. The caller has proven nothing yet. */
+  async #tokenHash(tokenId: string, address: string): Promise<AdminReply<string>> {
+    if (this.#unproven.size >= joinsMax) oldestOfBusiest(this.#unproven, addressGroups)!.evict();
+    const evicted = Promise.withResolvers<AdminReply<string>>();
+    const evict = () => {
+      this.#unproven.delete(waiting);
+      const message = `more than ${joinsMax} bricks ask to join at once; try again`;
+      evicted.resolve(faultReply("unavailable", message));
+    };
+    const waiting = { address, evict };
+    this.#unproven.add(waiting);
+    try {
+      return await Promise.race([this.#options.joining.tokenHash(tokenId), evicted.promise]);
+    } finally {
+      this.#unproven.delete(waiting);
+    }
+  }
+
   /** Checks the token before the brick's details, so that an outsider gets no validation errors. */
-  async #join(request: IncomingMessage): Promise<AdminReply<string>> {
-    const asked = joinRequest.safeParse(jsonIn(await readBody(request, requestBytesMax)));
+  async #join(request: IncomingMessage, from: string): Promise<AdminReply<string>> {
+    const asked = joinRequest.safeParse(jsonIn(await readBody(request, joinBytesMax)));
     if (!asked.success) return refused;
     const { tokenId, details: text, proof } = asked.data;
     const nonce = Buffer.from(asked.data.nonce, "hex");
     const { joining } = this.#options;
-    const hash = await joining.tokenHash(tokenId);
+    const hash = await this.#tokenHash(tokenId, from);
     // Reveal no fault except a missing leader, which tells the caller to retry.
     if (!hash.ok) return hash.fault.code === "unavailable" ? hash : refused;
     const expected = joinProof(hash.value, tokenId, nonce, text);

@@ -43,7 +43,13 @@ function serverOptions({ node }: StubNode): Parameters<typeof startApiServer>[0]
     host: "127.0.0.1",
     port: 0,
     joining: joiningAt(node),
-    http: httpApi({ node, clusterSecret: secret, random: randomBytes, isOurName: () => false }),
+    http: httpApi({
+      node,
+      clusterSecret: secret,
+      random: randomBytes,
+      isOurName: () => false,
+      metrics: async () => "names",
+    }),
     secret,
     metrics: async () => "endisk_up 1\n",
     health: () => ({ ready: true, facts: { brick: 1 } }),
@@ -132,15 +138,34 @@ test("a caller with the wrong cluster secret is refused and changes nothing", as
 
 test("a request with a forged proof of the cluster secret is refused", async () => {
   await withServer(async (address, stub) => {
-    // The Via header marks the request as proxied, so it is not trusted as the local owner's.
     const headers = {
       "content-type": "application/json",
       "endisk-proof": "00".repeat(32),
-      via: "x",
     };
     const request = { method: "POST", headers, body: JSON.stringify(disk1) };
     assert.equal((await fetch(`http://${address}/v1/volumes`, request)).status, 401);
     assert.deepEqual(stub.submitted, []);
+  });
+});
+
+test("a caller on the brick's own machine needs a credential, even if there is no user", async () => {
+  await withServer(async (address, stub) => {
+    assert.deepEqual(stub.cluster.state.accounts.users, {});
+    const headers = { "content-type": "application/json" };
+    const request = { method: "POST", headers, body: JSON.stringify(disk1) };
+    assert.equal((await fetch(`http://${address}/v1/volumes`, request)).status, 401);
+    assert.deepEqual(stub.submitted, []);
+  });
+});
+
+test("only a caller with a token gets the metrics that name volumes", async () => {
+  await withServer(async (address) => {
+    const made = await clientOf(address)("POST /v1/api-tokens", { name: "prometheus" });
+    assert.ok(made.ok);
+    const scrape = (token: string) =>
+      fetch(`http://${address}/metrics`, { headers: { authorization: `Bearer ${token}` } });
+    assert.equal(await (await scrape(made.value.token)).text(), "names");
+    assert.equal((await scrape("guessed")).status, 401);
   });
 });
 

@@ -1,5 +1,5 @@
 import { createHash, type KeyObject, sign } from "node:crypto";
-import { ipv6Groups } from "./ipv6-groups.ts";
+import { ipv6Groups } from "../../brick/rpc/ip-address.ts";
 
 /**
  * Builds a self-signed X.509 certificate (RFC 5280), for browsers on other machines. It is pure:

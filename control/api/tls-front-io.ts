@@ -1,5 +1,6 @@
 import type { Socket } from "node:net";
-import type { SecureContextOptions, Server, TLSSocket } from "node:tls";
+import type { Duplex } from "node:stream";
+import type { SecureContext, SecureContextOptions, TLSSocket } from "node:tls";
 import {
   exporterBytes,
   exporterLabel,
@@ -24,59 +25,49 @@ export interface TlsFrontOptions {
   readonly clusterSecret: Buffer;
   /** The current certificate. If it is null, only clients with the cluster secret can connect. */
   certificate(): Certificate | null;
-  readonly handshakeMsMax: number;
-  /** Takes a connection once it is encrypted. */
-  serve(socket: TLSSocket): void;
   log(line: string): void;
 }
 
 export class TlsFront {
   readonly #options: TlsFrontOptions;
   /** Created on the first TLS connection, because most bricks never get one. */
-  #server: Server | null = null;
+  #context: SecureContext | null = null;
   #certificate: Certificate | null = null;
 
   constructor(options: TlsFrontOptions) {
     this.#options = options;
   }
 
-  accept(socket: Socket): void {
-    this.#server ??= this.#makeServer();
+  /** Returns the decrypted stream. It closes if the handshake fails, which is not worth logging. */
+  accept(encrypted: Duplex): TLSSocket {
+    const { TLSSocket } = process.getBuiltinModule("node:tls");
+    const { clusterSecret } = this.#options;
+    const pskCallback = (_socket: TLSSocket, identity: string) =>
+      identity === memberIdentity ? memberKey(clusterSecret) : null;
+    const options = { isServer: true, secureContext: this.#currentContext(), pskCallback };
+    const socket = new TLSSocket(encrypted, options);
+    socket.on("secure", () => socket._releaseControl());
+    return socket;
+  }
+
+  #currentContext(): SecureContext {
+    const { createSecureContext } = process.getBuiltinModule("node:tls");
+    this.#context ??= createSecureContext(contextOptions(null));
     const certificate = this.#options.certificate();
-    if (certificate !== this.#certificate) {
-      this.#certificate = certificate;
-      this.#useCertificate(this.#server, certificate);
-    }
-    this.#server.emit("connection", socket);
-  }
-
-  #makeServer(): Server {
-    const { clusterSecret, serve, handshakeMsMax } = this.#options;
-    const psk = memberKey(clusterSecret);
-    const { createServer } = process.getBuiltinModule("node:tls");
-    const server = createServer({
-      ...contextOptions(null),
-      handshakeTimeout: handshakeMsMax,
-      pskCallback: (_socket, identity) => (identity === memberIdentity ? psk : null),
-    });
-    server.on("secureConnection", serve);
-    // Failed handshakes are not worth logging.
-    server.on("tlsClientError", (_error, socket) => socket.destroy());
-    return server;
-  }
-
-  #useCertificate(server: Server, certificate: Certificate | null): void {
+    if (certificate === this.#certificate) return this.#context;
+    this.#certificate = certificate;
     try {
-      server.setSecureContext(contextOptions(certificate));
+      this.#context = createSecureContext(contextOptions(certificate));
     } catch (error) {
       this.#options.log(`api: the certificate for browsers cannot be used: ${String(error)}`);
     }
+    return this.#context;
   }
 }
 
 function contextOptions(certificate: Certificate | null): SecureContextOptions {
   // Clients send no certificates, so an empty `ca` saves loading the system's root certificates.
-  return { minVersion: "TLSv1.3", ciphers, ca: [], ...certificate };
+  return { minVersion: "TLSv1.3", ciphers, honorCipherOrder: true, ca: [], ...certificate };
 }
 
 /** Whether the other end knows the cluster's secret; `proof` is what it sent. */

@@ -1,6 +1,6 @@
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { gunzipSync } from "node:zlib";
+import { gunzipSync, gzipSync } from "node:zlib";
 import type { PackedFiles } from "./page-packer-io.ts";
 
 /**
@@ -19,7 +19,7 @@ export interface PageFile {
 const packer = fileURLToPath(new URL("page-packer-io.ts", import.meta.url));
 const packedBytesMax = 4 * 1024 * 1024;
 /** Matches the paths that the page routes in the browser, such as /volumes/disk0. */
-const placePattern = /^\/(?:[\w-][\w.%:-]*(?:\/[\w-][\w.%:-]*)*)?\/?$/;
+const placePattern = /^\/(?:[\w-][\w.%:-]*(?:\/[\w-][\w.%:-]*){0,7})?\/?$/;
 
 let packed: Promise<ReadonlyMap<string, PageFile>> | null = null;
 
@@ -38,10 +38,15 @@ export async function pageFile(path: string): Promise<PageFile | null> {
     packed = null;
     throw error;
   }
-  const file = files.get(path);
-  if (file !== undefined) return file;
-  const isPlace = placePattern.test(path) && !path.startsWith("/page/");
-  return isPlace ? files.get("/index.html")! : null;
+  if (path.startsWith("/page/")) return files.get(path) ?? null;
+  return placePattern.test(path) ? seenFrom(path, files.get("/index.html")!) : null;
+}
+
+/** Makes the links of index.html relative to `path`, since a proxy may serve it under any other. */
+function seenFrom(path: string, index: PageFile): PageFile {
+  const up = "../".repeat(path.split("/").length - 2);
+  const html = plainBytes(index).toString().replaceAll('"/page/', `"${up}page/`);
+  return { ...index, gzip: gzipSync(html) };
 }
 
 /** Decompresses a file for a client that does not accept gzip. */

@@ -9,7 +9,7 @@ const textOf = (file: PageFile | null) => plainBytes(file!).toString();
 /** Returns the URL paths of the local files that `text` imports or links to. */
 function addressesIn(text: string, from: string): string[] {
   const imports = [...text.matchAll(/\bfrom\s*"([./][^"\n]+)"/g)];
-  const links = [...text.matchAll(/(?:src|href)="(\/page\/[^"]+)"/g)];
+  const links = [...text.matchAll(/(?:src|href)="([./]*page\/[^"]+)"/g)];
   return [...imports, ...links].map(([, name]) => new URL(name!, `http://x${from}`).pathname);
 }
 
@@ -30,9 +30,11 @@ test("every file that the page refers to exists, and the first load is below 300
 });
 
 test("page routes get index.html; files that are missing or outside the folder get null", async () => {
-  const page = textOf(await pageFile("/"));
+  const assets = addressesIn(textOf(await pageFile("/")), "/end/");
+  assert.ok(assets.length > 0 && assets.every((path) => path.startsWith("/end/page/")));
+  // A reverse proxy serves the page under /end.
   for (const place of ["/volumes", "/volumes/disk0/attach", "/bricks/"]) {
-    assert.equal(textOf(await pageFile(place)), page);
+    assert.deepEqual(addressesIn(textOf(await pageFile(place)), `/end${place}`), assets);
   }
   for (const path of ["/page/none.ts", "/../package.json", "/page/../../x", "/.git/config"]) {
     assert.equal(await pageFile(path), null, path);

@@ -62,7 +62,7 @@ function pack(page: ReadonlyMap<string, string>, packed: ReadonlyMap<string, str
   for (const [path, text] of [...page, ...packed]) hash.update(`${path}\0${text}\0`);
   const folder = `/page/${hash.digest("hex").slice(0, 12)}`;
   const addresses = Object.fromEntries(
-    Object.entries(packages).map(([name, path]) => [name, `${folder}/${path}`]),
+    Object.entries(packages).map(([name, path]) => [name, `./${path}`]),
   );
   const files: Record<string, PackedFiles[string]> = {};
   const add = (address: string, text: string) => {
@@ -73,24 +73,26 @@ function pack(page: ReadonlyMap<string, string>, packed: ReadonlyMap<string, str
   for (const [path, text] of page) {
     if (path === firstScript) add(`${folder}/${path}`, stripTypeScriptTypes(text));
     else if (path.endsWith(".ts")) modules.set(path, stripTypeScriptTypes(text));
-    else if (path.endsWith(".html")) add(`/${path}`, withPreloads(text, folder, addresses));
+    else if (path.endsWith(".html")) add(`/${path}`, withPreloads(text, folder));
     else add(`${folder}/${path}`, text);
   }
   add(`${folder}/${firstModule}`, joinModules(modules, firstModule, addresses));
   return files;
 }
 
-/** Replaces package names in imports by URLs, because browsers cannot resolve the names. */
+/** Replaces the names in a package's imports by URLs, because browsers cannot resolve the names. */
 function withAddresses(code: string, addresses: Readonly<Record<string, string>>): string {
   return code.replace(/\bfrom\s*"([\w/]+)"/g, (whole, name: string) => {
     const address = addresses[name];
-    return address === undefined ? whole : `from "${address}"`;
+    return address === undefined ? whole : `from "../${address}"`;
   });
 }
 
 /** Adds preload links, so that the browser fetches the packages in parallel with main.ts. */
-function withPreloads(html: string, folder: string, addresses: Readonly<Record<string, string>>) {
-  const links = Object.values(addresses).map((path) => `<link rel="modulepreload" href="${path}">`);
+function withPreloads(html: string, folder: string) {
+  const links = Object.values(packages).map(
+    (path) => `<link rel="modulepreload" href="${folder}/${path}">`,
+  );
   return html
     .replaceAll('"/page/', `"${folder}/`)
     .replace("</head>", `${links.join("\n")}\n</head>`);

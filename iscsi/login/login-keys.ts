@@ -1,6 +1,7 @@
 import { assertNever } from "../../brick/assert.ts";
 import {
   firstBurstBytesMax,
+  loginDataBytesMax,
   maxBurstBytesOffered,
   outstandingR2tMax,
   receiveDataBytesMax,
@@ -264,8 +265,10 @@ export function negotiate(
     const answers = fresh.flatMap((offer) => answerOffer(negotiation, stage, offer));
     if (stage === operational && !negotiation.declared) {
       negotiation.declared = true;
-      negotiation.parameters.targetDataBytesMax = receiveDataBytesMax;
-      answers.push(["MaxRecvDataSegmentLength", String(receiveDataBytesMax)]);
+      // Anybody may open a discovery session, so it gets no large receive buffers.
+      const bytes = negotiation.discovery ? loginDataBytesMax : receiveDataBytesMax;
+      negotiation.parameters.targetDataBytesMax = bytes;
+      answers.push(["MaxRecvDataSegmentLength", String(bytes)]);
     }
     return answers;
   };

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MiB } from "../../brick/sizes.ts";
-import { admitConnection, sessionRefusal } from "./admission.ts";
+import { connectionToEvict, sessionRefusal } from "./admission.ts";
 import { type ConnectionLimits, connectionLimitsFor } from "./connection-limits.ts";
 import type { Connection, Session } from "./session-state.ts";
 
@@ -44,7 +44,7 @@ test("established sessions do not count against the limit on logins in progress"
   const open = many(1000, (at) => connection(`192.0.2.${at % 200}`, "session"));
   for (let at = 1; at < limits.transientMax; at += 1)
     open.add(connection("192.0.2.1", "discovery"));
-  assert.equal(admitConnection(open, limits), "admitted");
+  assert.equal(connectionToEvict(open, limits), undefined);
 });
 
 test("above the limit, the oldest login of the address with the most logins is evicted", () => {
@@ -52,18 +52,23 @@ test("above the limit, the oldest login of the address with the most logins is e
     return connection(at % 3 === 0 ? "192.0.2.1" : "192.0.2.2", at % 2 ? "login" : "discovery");
   });
   const first = [...open].find(({ address }) => address === "192.0.2.2")!;
-  assert.deepEqual(admitConnection(open, limits), { evict: first });
+  assert.equal(connectionToEvict(open, limits), first);
   first.closing = "now";
   const next = [...open].find(
     (candidate) => candidate.address === "192.0.2.2" && candidate !== first,
   );
-  assert.deepEqual(
-    admitConnection(open, limits),
-    { evict: next },
+  assert.equal(
+    connectionToEvict(open, limits),
+    next,
     "a connection that is closing cannot be evicted again",
   );
-  for (const admitted of open) admitted.closing = "afterFlush";
-  assert.equal(admitConnection(open, limits), "refused");
+});
+
+test("connections that linger after a refusal are evicted before another address's login", () => {
+  const open = many(limits.transientMax, (at) => connection(`192.0.2.${at && 2}`, "login"));
+  const [, ...lingering] = open;
+  for (const refused of lingering) refused.closing = "afterFlush";
+  assert.equal(connectionToEvict(open, limits), lingering[0]);
 });
 
 test("sessions per host are limited, both by IP address and by initiator name", () => {

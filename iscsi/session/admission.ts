@@ -1,33 +1,25 @@
+import { addressGroups, oldestOfBusiest } from "../../brick/rpc/eviction.ts";
 import type { ConnectionLimits } from "./connection-limits.ts";
 import type { Connection, Session } from "./session-state.ts";
 
-/** The verdict on a new connection. `evict` is a login or discovery session to close for it. */
-export type Admission = "admitted" | "refused" | { readonly evict: Connection };
-
-/** Whether a new connection is admitted, before it is known which initiator it belongs to. */
-export function admitConnection(
+/** The connection to close for a new one, or undefined if the portal has space for both. */
+export function connectionToEvict(
   connections: ReadonlySet<Connection>,
   limits: ConnectionLimits,
-): Admission {
-  let transientCount = 0;
-  const byAddress = new Map<string, Connection[]>();
-  for (const connection of connections) {
-    const { address, session, closing } = connection;
-    if (session !== null && !session.identity.discovery && closing === null) continue;
-    transientCount += 1;
-    if (closing !== null) continue;
-    const sameAddress = byAddress.get(address);
-    if (sameAddress === undefined) byAddress.set(address, [connection]);
-    else sameAddress.push(connection);
-  }
-  if (transientCount < limits.transientMax) return "admitted";
-  // Evict the oldest login or discovery connection of the address with the most, so that a flood
-  // from one address evicts only itself. A genuine login takes milliseconds and is rarely oldest.
-  let most: readonly Connection[] = [];
-  for (const sameAddress of byAddress.values()) {
-    if (sameAddress.length > most.length) most = sameAddress;
-  }
-  return most[0] === undefined ? "refused" : { evict: most[0] };
+): Connection | undefined {
+  const transient = [...connections].filter(
+    (connection) => isStranger(connection) || connection.closing !== null,
+  );
+  if (transient.length < limits.transientMax) return undefined;
+  // A genuine login takes milliseconds, so it is rarely the oldest of its address. A connection
+  // that lingers before it closes can be evicted, too: its initiator decides how long it lingers.
+  const open = transient.filter(({ closing }) => closing !== "now");
+  return oldestOfBusiest(open, addressGroups);
+}
+
+/** Whether the connection is logging in or discovering targets, which anybody may do. */
+export function isStranger({ session }: Connection): boolean {
+  return session === null || session.identity.discovery;
 }
 
 /** Why a further session of a host is refused, or null if it is admitted. */

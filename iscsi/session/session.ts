@@ -71,6 +71,11 @@ export function receivePdu(session: Session, pdu: Pdu): void {
     return;
   }
   if (session.held.has(cmdSn)) return;
+  // Anybody may open a discovery session, so it cannot store up requests to run them all at once.
+  if (session.identity.discovery) {
+    sendReject(session.connection, bhs, rejectReason.protocolError);
+    return;
+  }
   // Limit the data of out-of-order requests: they stay in memory if the gap is never filled.
   if (opcode !== scsiCommand.opcode && pdu.dataLength > heldDataBytesMax) {
     sendReject(session.connection, bhs, rejectReason.protocolError);

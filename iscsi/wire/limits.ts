@@ -22,6 +22,8 @@ export const connectionsMax = 0xffff;
 export const transientShare = 1 / 4;
 /** Share of the sessions that one address or initiator name may have. */
 export const hostShareMax = 3 / 4;
+/** How much is read at once from a connection that logs in or discovers targets. */
+export const strangerReadBytes = 4 * KiB;
 export const loginTimeoutMs = 15_000;
 export const loginRequestsMax = 64;
 /** Login text that we send in one PDU: the default limit of RFC 7143 §13.12. */

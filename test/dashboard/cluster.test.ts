@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdirSync, symlinkSync } from "node:fs";
-import { request } from "node:http";
+import { createServer, request } from "node:http";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import type { Browser, Locator, Page } from "playwright-core";
+import { freePort } from "../../tools/harness/free-port-io.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { desk, launchBrowser, movedParts, visit } from "./browser-io.ts";
 
@@ -58,6 +59,47 @@ function paste(commands: string): void {
   const options = { cwd: folder, env, detached: true, stdio: "ignore" } as const;
   started.push(spawn("sh", ["-c", commands], options));
 }
+
+test("the link that `endisk up` prints signs in without a question, once", async () => {
+  await page.goto(at(1));
+  await page.getByRole("heading", { name: "Sign in" }).waitFor();
+  for (const time of ["first", "again in the same browser"]) {
+    await page.goto(cluster.dashboardLink);
+    await page.getByText("owner", { exact: true }).waitFor();
+    assert.equal(page.url(), at(1), time);
+  }
+  const { page: other, context } = await visit(browser, desk);
+  await other.goto(cluster.dashboardLink);
+  await other.getByRole("heading", { name: "Sign in" }).waitFor();
+  await other.getByText("link was used already").waitFor();
+  await context.close();
+});
+
+test("under a proxy's path, the page loads, links, streams and calls the API there", async (t) => {
+  const proxy = createServer((asked, reply) => {
+    const { url = "", method, headers } = asked;
+    if (!url.startsWith("/end/")) return void reply.writeHead(404).end();
+    const passed = request(at(1, url.slice("/end".length)), { method, headers }, (answer) => {
+      answer.pipe(reply.writeHead(answer.statusCode!, answer.headers));
+    });
+    reply.on("close", () => passed.destroy());
+    asked.pipe(passed.on("error", () => reply.destroy()));
+  });
+  const port = await freePort();
+  const root = `http://127.0.0.1:${port}/end`;
+  const { page: own, context, faults } = await visit(browser, desk);
+  proxy.listen(port, "127.0.0.1");
+  t.after(() => context.close().then(() => proxy.close()));
+  const [link] = (await cluster.callApi("POST /v1/login-links")).links;
+  await own.goto(`${root}/login?as=proxied${new URL(link!).hash}`);
+  const volume = own.getByRole("link", { name: "disk0" });
+  assert.equal(await volume.getAttribute("href"), "/end/volumes/disk0");
+  await volume.click();
+  assert.equal(own.url(), `${root}/volumes/disk0`);
+  await own.reload();
+  await own.getByRole("heading", { name: "disk0" }).waitFor();
+  assert.deepEqual(faults.texts, []);
+});
 
 test("a volume is created, attached with the copied commands, and shown as connected", async () => {
   await page.goto(at(1, "/create-volume"));
@@ -193,13 +235,21 @@ test("a user signs in with a login link, and cross-site requests are refused", a
   await own.getByLabel("Password").fill("correct horse battery");
   await own.getByRole("button", { name: "Set password and sign in" }).click();
   await own.getByText("ada", { exact: true }).waitFor();
+  const key = await own.evaluate<string>('localStorage.getItem("endisk-session-key")');
+  // Another port gets the cookie, but not the key.
   await own.goto(at(3));
-  await own.getByText("ada", { exact: true }).waitFor();
+  await own.getByRole("heading", { name: "Sign in" }).waitFor();
 
   const cookie = (await context.cookies()).map(({ name, value }) => `${name}=${value}`).join("; ");
   const host = cluster.api(2);
   const json = "application/json";
-  const change = { cookie, host, origin: `http://${host}`, "content-type": json };
+  const change = {
+    cookie,
+    "endisk-session-key": key,
+    host,
+    origin: `http://${host}`,
+    "content-type": json,
+  };
   assert.equal(await postStatus(change), 200);
   // Cookies are shared between ports, so a request from another port's origin must be refused.
   assert.equal(await postStatus({ ...change, origin: "http://127.0.0.1:8099" }), 403);

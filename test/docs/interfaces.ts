@@ -41,7 +41,7 @@ export async function scrapedMetrics() {
     latencies: new Map([["read", new LatencyHistogram()]]),
     stages: new StageTimes({ nowMs: () => 0 }),
     backupStatuses: () => [{ volume: "disk0", repository: "usb", lastGoodMs: 1, sentBytes: 1 }],
-  })();
+  })({ withNames: true });
   return [...text.matchAll(/^# HELP (endisk_\w+) (.*)\n# TYPE \w+ (\w+)\n(.*)/gm)]
     .map(([, name, help, type, sample]) => {
       const labels = sample!.match(/\b(?!brick=|le=)\w+(?==")/g) ?? [];

@@ -131,6 +131,7 @@ async function metricsPage(): Promise<string> {
   return page(
     "Metrics",
     "Each brick serves these at `/metrics`, with the label `brick`, beside the metrics of Node.js.\n" +
+      "Those with the label `volume` need an API token.\n" +
       "The [guide](../guides/monitoring.md#metrics-and-alerts) says which to watch.",
     table(["metric", "type", "meaning"], rows),
   );

@@ -1,4 +1,5 @@
 import { diskScenarios } from "./disks.ts";
+import { floodScenarios } from "./floods.ts";
 import { lossScenarios } from "./losses.ts";
 import { networkScenarios } from "./networks.ts";
 import { processScenarios } from "./processes.ts";
@@ -9,4 +10,5 @@ export const scenarios: readonly Scenario[] = [
   ...diskScenarios,
   ...networkScenarios,
   ...lossScenarios,
+  ...floodScenarios,
 ];

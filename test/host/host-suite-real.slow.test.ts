@@ -16,6 +16,7 @@ import {
   memoryPartsDefault,
   memoryRuntime,
 } from "../../brick/memory/memory-budget.ts";
+import { parseAddress } from "../../brick/rpc/address.ts";
 import { encodeRefusal, handshakeRecordBytes } from "../../brick/rpc/handshake.ts";
 import { openNetwork, type RealNetwork, strangersMax } from "../../brick/rpc/network-io.ts";
 import { MiB } from "../../brick/sizes.ts";
@@ -215,6 +216,27 @@ describe("real: network with untrusted peers", () => {
     const answers = await Promise.all(silent);
     for (const answer of answers) assert.equal(answer.length, 0);
     assert.equal(a.stats.refusedConnections, strangersMax + 10);
+    await a.close();
+  });
+
+  test("silent connections over the limit evict their own, and no other address's", async () => {
+    const a = await openBrick(1);
+    const dial = async (localAddress: string) => {
+      const socket = net.connect({ ...parseAddress(a.address), localAddress });
+      await once(
+        socket.on("error", () => {}),
+        "connect",
+      );
+      return socket.resume();
+    };
+    const sockets = [await dial("127.0.0.1")];
+    for (let at = 0; at < strangersMax; at += 1) sockets.push(await dial("127.0.0.2"));
+    await until(() => sockets.some(({ destroyed }) => destroyed));
+    assert.equal(
+      sockets.findIndex(({ destroyed }) => destroyed),
+      1,
+    );
+    for (const socket of sockets) socket.destroy();
     await a.close();
   });
 

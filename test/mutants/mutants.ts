@@ -10,6 +10,7 @@ import { oldDataMutants } from "./old-data-mutants.ts";
 import { operatorMutants } from "./operator-mutants.ts";
 import { pastRecordMutants } from "./past-record-mutants.ts";
 import { pinMutants } from "./pin-mutants.ts";
+import { portMutants } from "./port-mutants.ts";
 import { protectionMutants } from "./protection-mutants.ts";
 import { raftMutants } from "./raft-mutants.ts";
 import { restoreMutants } from "./restore-mutants.ts";
@@ -46,6 +47,7 @@ export const mutants: readonly Mutant[] = [
   ...commandMutants,
   ...shardPlaceMutants,
   ...pinMutants,
+  ...portMutants,
   ...moduleMutants,
   ...raftMutants,
   ...verbMutants,

@@ -4,6 +4,7 @@ import { type IncomingMessage, request } from "node:http";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import type { RouteName } from "../../control/api/client/api-call.ts";
+import { sessionKeyHeader } from "../../control/api/http/caller.ts";
 import { routes } from "../../control/api/http/routes.ts";
 import { fault } from "../../control/api/resources/cluster-resources.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
@@ -21,8 +22,8 @@ interface Answer {
   readonly status: number;
   // biome-ignore lint/suspicious/noExplicitAny: the schemas of the routes say what it is.
   readonly body: any;
-  /** The cookie that the reply sets, as "NAME=VALUE". */
-  readonly cookie: string;
+  /** The headers of the session that the reply begins, if any. */
+  readonly session: Headers;
 }
 
 type Headers = Readonly<Record<string, string>>;
@@ -43,7 +44,9 @@ async function ask(
   let text = "";
   for await (const part of reply) text += part;
   const cookie = reply.headers["set-cookie"]?.[0]?.split(";")[0] ?? "";
-  return { status: reply.statusCode!, body: JSON.parse(text), cookie };
+  const key = reply.headers[sessionKeyHeader];
+  const session = key === undefined ? {} : { cookie, [sessionKeyHeader]: String(key) };
+  return { status: reply.statusCode!, body: JSON.parse(text), session };
 }
 
 /** Calls a route at brick 1, with the fields in its path, query or body. */
@@ -182,16 +185,17 @@ test("every route's reply or refusal matches its schema", async () => {
   const jsonRoutes = Object.entries(routes).filter(([, row]) => !row.isStream && !row.isBytes);
   const left = new Set(jsonRoutes.map(([name]) => name));
   const made = new Map<string, Answer>();
-  let cookie = "";
+  const link = { name: "owner", password, code: cluster.dashboardLink.split("#")[1] };
+  let { session } = await call("POST /v1/session/first", link, {});
   for (const [name, fields, status = 200] of calls) {
     left.delete(name);
     const given = typeof fields === "function" ? fields(made) : fields;
-    const answer = await call(name, given, { cookie });
+    const answer = await call(name, given, session);
     assert.equal(answer.status, status, `${name}: ${JSON.stringify(answer.body)}`);
     const schema = status === 200 ? routes[name].reply : fault;
     assert.deepEqual(schema.parse(answer.body), answer.body, name);
     made.set(name, answer);
-    if (answer.cookie !== "") cookie = answer.cookie;
+    if ("cookie" in answer.session) session = answer.session;
   }
   assert.deepEqual([...left], []);
 });
@@ -210,7 +214,7 @@ test("a sign-in session survives its brick's death; unauthorized requests are re
   const links = JSON.parse(await cluster.endisk("login", "--json")).links as string[];
   const [, code] = links[0]!.split("#");
   const input = { code, name: "ada", password };
-  const { cookie } = await ask(3, "POST", "/v1/session/first", { input });
+  const { session } = await ask(3, "POST", "/v1/session/first", { input });
   const token = (await cluster.endisk("api-token", "add", "nightly")).trim();
   const bearer = { authorization: `Bearer ${token}` };
   cluster.kill(3);
@@ -219,19 +223,21 @@ test("a sign-in session survives its brick's death; unauthorized requests are re
     (await ask(2, method, path, { headers, ...(body !== undefined && { input: body }) })).status;
   const off = { mode: "off" };
   const own = `http://${cluster.api(2)}`;
-  assert.equal(await statusOf("POST", "/v1/rebalance", { cookie, origin: own }, off), 200);
+  assert.equal(await statusOf("POST", "/v1/rebalance", { ...session, origin: own }, off), 200);
   assert.equal(await statusOf("GET", "/v1/overview", bearer), 200);
-  // Once a user account exists, even local requests must authenticate.
   assert.equal(await statusOf("GET", "/v1/overview", {}), 401);
   assert.equal(await statusOf("POST", "/v1/rebalance", bearer, off), 403);
-  assert.equal(await statusOf("POST", "/v1/rebalance", { cookie, origin: "http://x.y" }, off), 403);
-  assert.equal(await statusOf("GET", "/v1/overview", { cookie, host: "evil.example" }), 403);
+  assert.equal(
+    await statusOf("POST", "/v1/rebalance", { ...session, origin: "http://x.y" }, off),
+    403,
+  );
+  assert.equal(await statusOf("GET", "/v1/overview", { ...session, host: "evil.example" }), 403);
   assert.equal(await statusOf("GET", "/", { host: "evil.example" }), 403);
 
-  const { body } = await ask(1, "GET", "/v1/events?limit=1000", { headers: { cookie } });
+  const { body } = await ask(1, "GET", "/v1/events?limit=1000", { headers: session });
   const byAda = body.items.filter(({ by }: { by?: string }) => by === "ada from 127.0.0.1");
   assert.ok(byAda.length > 0);
 
-  assert.equal(await statusOf("POST", "/v1/session/end", { cookie }, {}), 200);
-  assert.equal((await ask(1, "GET", "/v1/session", { headers: { cookie } })).status, 401);
+  assert.equal(await statusOf("POST", "/v1/session/end", session, {}), 200);
+  assert.equal((await ask(1, "GET", "/v1/session", { headers: session })).status, 401);
 });

@@ -14,6 +14,7 @@ const rounds: Readonly<Record<string, number>> = {
   "two-of-five-gateway": 1,
   reboots: 3,
   replace: 1,
+  flood: 1,
 };
 
 for (const [name, count] of Object.entries(rounds)) {

@@ -66,6 +66,7 @@ export const tiers: readonly Tier[] = [
       python3: "/usr/bin/python3",
       age: "/usr/bin/age",
       zstd: "/usr/bin/zstd",
+      "nginx-light": "/usr/sbin/nginx",
     },
   },
   {

@@ -49,6 +49,8 @@ export interface RealClusterOptions {
   /** Whether to encrypt traffic between bricks. By default it is not encrypted on loopback. */
   peerEncryption?: "on" | "off";
   volumes?: readonly string[];
+  /** Further arguments of `endisk up`. */
+  upArgs?: readonly string[];
   /** Additional environment variables. */
   environment?: Readonly<Record<string, string>>;
   /** The host address that portals listen on. Outside loopback, access is denied by default. */
@@ -98,6 +100,11 @@ export class RealCluster {
     return this.#options.machines ?? thisMachine;
   }
 
+  /** What the last start of `endisk up` has printed as the way to the dashboard. */
+  get dashboardLink(): string {
+    return this.lines.findLast((line) => line.startsWith("Dashboard: "))!.slice(11);
+  }
+
   brickFolder(number: number): string {
     return join(this.data, `brick-${number}`);
   }
@@ -123,6 +130,7 @@ export class RealCluster {
     if (peerEncryption !== undefined) args.push("--peer-encryption", peerEncryption);
     for (const volume of volumes ?? ["disk0:1TiB"]) args.push("--volume", volume);
     if (restart === false) args.push("--no-restart");
+    args.push(...(options.upArgs ?? []));
     const up = spawn(this.#program, args, { stdio: ["ignore", "pipe", "pipe"], env: this.#env() });
     this.#up = up;
     await new Promise<void>((resolve, reject) => {

@@ -22,7 +22,8 @@ import {
   secretHash,
 } from "./secrets.ts";
 
-const linkMinutes = 10;
+const linkMinutesDefault = 10;
+const linkMinutesMax = 24 * 60;
 const dayMs = 24 * 3_600_000;
 const apiTokenDaysMax = 3650;
 
@@ -73,7 +74,7 @@ const sessionRoutes = {
           "this link was used already, or has expired; `endisk login` prints a new one";
         throw new Refusal("forbidden", message);
       }
-      const user = { user: name, password: await hashPassword(password, admin.deps.random) };
+      const user = { user: name, password: await hashInTurn(admin, password) };
       return beginSession(admin, name, (session, nowMs) => ({
         type: "useLoginLink",
         hash,
@@ -91,7 +92,7 @@ const sessionRoutes = {
     act: async (admin, input) => {
       const { user, hash } = sessionOf(admin, "only a user who has signed in has a password");
       await checkPassword(admin, user, input.password);
-      const password = await hashPassword(input.newPassword, admin.deps.random);
+      const password = await hashInTurn(admin, input.newPassword);
       return admin.change({ type: "setPassword", user, password, session: hash });
     },
   }),
@@ -134,20 +135,23 @@ const userRoutes = {
     summary: "Make a link with which one person can choose a name and a password",
     role: "admin",
     commands: ["login"],
-    input: z.object({ role: role.default("admin") }),
+    input: z.object({
+      role: role.default("admin"),
+      minutes: z.int().min(1).max(linkMinutesMax).default(linkMinutesDefault),
+    }),
     reply: z.object({
       links: z
         .array(z.string())
-        .meta({ description: "one for each brick that runs; the code is shown only here" }),
+        .meta({ description: "one for each brick, or for --public-url; shown only here" }),
       minutes: z.int().meta({ description: "until they expire" }),
       fingerprint: z.string().optional().meta({
         description: "the fingerprint of a self-signed certificate, to compare with the browser's",
       }),
     }),
-    act: async (admin, { role }) => {
+    act: async (admin, { role, minutes }) => {
       const code = makeSecretText(admin.deps.random);
       const nowMs = admin.wallMs();
-      const endsMs = nowMs + linkMinutes * 60_000;
+      const endsMs = nowMs + minutes * 60_000;
       await admin.change({ type: "addLoginLink", hash: secretHash(code), role, endsMs, nowMs });
       const links = Object.values(admin.state.bricks)
         .filter(isReachable)
@@ -155,10 +159,12 @@ const userRoutes = {
           const scheme = isLoopback(parseAddress(apiAddress).host) ? "http" : "https";
           return `${scheme}://${apiAddress}/login#${code}`;
         });
-      if (brickHosts(admin).length === 0) return { links, minutes: linkMinutes };
+      const { publicUrl } = admin.deps;
+      if (publicUrl !== undefined) return { links: [`${publicUrl}login#${code}`], minutes };
+      if (brickHosts(admin).length === 0) return { links, minutes };
       const { selfSigned, fingerprint } =
         currentCertificate(admin) ?? (await makeCertificate(admin, []));
-      return { links, minutes: linkMinutes, fingerprint: selfSigned ? fingerprint : undefined };
+      return { links, minutes, fingerprint: selfSigned ? fingerprint : undefined };
     },
   }),
 };
@@ -240,6 +246,13 @@ async function beginSession(
   return { user, role: own(admin.accounts.users, user)?.role ?? "viewer" };
 }
 
+function hashInTurn(admin: Admin, password: string) {
+  const { attempts, random } = admin.deps;
+  return attempts.inTurn(admin.requester.from, admin.wallMs(), () =>
+    hashPassword(password, random),
+  );
+}
+
 /** Refuses a wrong password, and any attempt made during the backoff after failed ones. */
 async function checkPassword(admin: Admin, name: string, given: string): Promise<void> {
   const { attempts } = admin.deps;
@@ -251,7 +264,9 @@ async function checkPassword(admin: Admin, name: string, given: string): Promise
   }
   attempts.begin(name, from, admin.wallMs());
   const record = own(admin.accounts.users, name);
-  if (await (record ? isPassword(given, record.password) : isNobodysPassword(given))) {
+  const check = async () =>
+    record ? isPassword(given, record.password) : isNobodysPassword(given);
+  if (await attempts.inTurn(from, admin.wallMs(), check)) {
     return attempts.succeeded(name, from);
   }
   if (attempts.waitMs(name, from, admin.wallMs()) > 0) {

@@ -13,6 +13,7 @@ import { selfSignedCertificate } from "../self-signed.ts";
 const dayMs = 24 * 3_600_000;
 /** Safari rejects certificates that are valid for more than 825 days. */
 const validDays = 820;
+const pemCertificate = /-----BEGIN CERTIFICATE-----[\w+/=\s]+-----END CERTIFICATE-----/g;
 
 export function currentCertificate({ node }: Admin): Certificate | null {
   return certificateView(node.control.loggedState().certificate?.chain ?? null);
@@ -60,9 +61,12 @@ export function makeCertificate(admin: Admin, more: readonly string[]): Promise<
 /** Installs a certificate for all bricks. */
 export async function useCertificate(
   admin: Admin,
-  { chain, key }: { chain: string; key: string },
+  given: { chain: string; key: string },
 ): Promise<Certificate> {
   const { clusterSecret, random } = admin.deps;
+  // The chain is stored unsealed, and many PEM files also hold the private key.
+  const chain = `${(given.chain.match(pemCertificate) ?? []).join("\n")}\n`;
+  const { key } = given;
   const sealedKey = sealCertificateKey(clusterSecret, { chain, key }, random(sealIvBytes));
   await admin.change({ type: "setCertificate", chain, sealedKey });
   return certificateView(chain)!;
@@ -70,7 +74,7 @@ export async function useCertificate(
 
 /** Why browsers could not use this certificate and key, or null if they can. */
 export function wrongCertificate(chain: string, key: string, nowMs: number): string | null {
-  const certificate = readCertificate(chain);
+  const certificate = readCertificate(chain.match(pemCertificate)?.[0] ?? "");
   if (certificate === null) return "chain: this is not a certificate in PEM text";
   try {
     if (!certificate.checkPrivateKey(createPrivateKey(key))) {

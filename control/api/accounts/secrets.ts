@@ -7,7 +7,7 @@ import type { PasswordHash } from "../../../brick/cluster/accounts.ts";
 const secretBytes = 32;
 export const passwordCharactersMin = 10;
 export const passwordCharactersMax = 200;
-/** OWASP's scrypt parameters for 16 MiB of memory. Only one hash is computed at a time. */
+/** OWASP's scrypt parameters for 16 MiB of memory. `Attempts` runs one hash at a time. */
 const scryptCost = { N: 2 ** 14, r: 8, p: 5, maxmem: 64 * 1024 * 1024 };
 const hashBytes = 32;
 const saltBytes = 16;
@@ -42,19 +42,12 @@ export async function isNobodysPassword(password: string): Promise<false> {
   return false;
 }
 
-let last: Promise<unknown> = Promise.resolve();
-
 function derive(password: string, salt: Buffer): Promise<Buffer> {
-  const next = last.then(
-    () =>
-      new Promise<Buffer>((resolve, reject) => {
-        // Normalize the password, because Unicode has several encodings of the same text.
-        scrypt(password.normalize("NFKC"), salt, hashBytes, scryptCost, (error, key) => {
-          if (error === null) resolve(key);
-          else reject(error);
-        });
-      }),
-  );
-  last = next.catch(() => {});
-  return next;
+  return new Promise((resolve, reject) => {
+    // Normalize the password, because Unicode has several encodings of the same text.
+    scrypt(password.normalize("NFKC"), salt, hashBytes, scryptCost, (error, key) => {
+      if (error === null) resolve(key);
+      else reject(error);
+    });
+  });
 }

@@ -20,6 +20,8 @@ export interface AdminDeps {
   readonly attempts: Attempts;
   /** The secret with which CHAP secrets and the TLS private key are encrypted. */
   readonly clusterSecret: Buffer;
+  /** Where browsers reach this brick through a reverse proxy. Its path ends in a slash. */
+  readonly publicUrl?: URL | undefined;
   /** Returns unpredictable bytes; in the simulator they come from the seed. */
   random(bytes: number): Buffer;
 }

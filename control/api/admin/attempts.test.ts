@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Attempts } from "./attempts.ts";
+import { Attempts, hashesWaitingMax } from "./attempts.ts";
 
 function guess(attempts: Attempts, user: string, address: string, times: number, nowMs = 0): void {
   for (let at = 0; at < times; at += 1) attempts.begin(user, address, nowMs);
@@ -40,3 +40,32 @@ test("an address that tries many users is throttled, with its whole IPv6 /64", (
   assert.ok(attempts.waitMs("ada", "2001:db8::8", 0) > 0);
   assert.equal(attempts.waitMs("ada", "2001:db8:0:1::8", 0), 0);
 });
+
+test("a right password does not make up for the wrong ones of its address", () => {
+  const attempts = new Attempts();
+  for (let at = 0; at < 30; at += 1) {
+    guess(attempts, "own", "10.0.0.5", 1);
+    attempts.succeeded("own", "10.0.0.5");
+    assert.equal(attempts.waitMs("ada", "10.0.0.5", 0), 0);
+    guess(attempts, `user${at}`, "10.0.0.5", 1);
+  }
+  assert.ok(attempts.waitMs("ada", "10.0.0.5", 0) > 0);
+});
+
+for (const [flood, addressOf] of [
+  ["two addresses of the same network", (at: number) => `10.0.0.${10 + (at % 2)}`],
+  ["a whole /24", (at: number) => `10.0.1.${at}`],
+  ["a whole /48", (at: number) => `2001:db8:0:${at}::1`],
+] as const) {
+  test(`a sign-in waits for only one hash during a flood from ${flood}`, async () => {
+    const attempts = new Attempts();
+    const hashed: string[] = [];
+    const addresses = [...Array.from({ length: 60 }, (_, at) => addressOf(at)), "10.0.0.5"];
+    await Promise.allSettled(
+      addresses.map((address) => attempts.inTurn(address, 0, async () => hashed.push(address))),
+    );
+    assert.equal(hashed.indexOf("10.0.0.5"), 1);
+    assert.equal(hashed.length, 1 + hashesWaitingMax);
+    assert.equal(await attempts.inTurn("10.0.0.5", 0, async () => "idle again"), "idle again");
+  });
+}

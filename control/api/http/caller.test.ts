@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Accounts, noAccounts, sessionIdleMsMax } from "../../../brick/cluster/accounts.ts";
+import { type Accounts, sessionIdleMsMax } from "../../../brick/cluster/accounts.ts";
 import { secretHash } from "../accounts/secrets.ts";
 import { type CallerDeps, callerOf, type RequestFacts } from "./caller.ts";
 import { mayCall } from "./dispatch.ts";
@@ -26,11 +26,10 @@ function ask(headers: Headers, changed: Partial<RequestFacts & CallerDeps> = {})
   const facts: RequestFacts = {
     method: "GET",
     headers: { host: "10.0.0.1:3280", ...headers },
-    remote: "::ffff:10.0.0.5",
-    local: "::ffff:10.0.0.1",
+    remote: "10.0.0.5",
+    publicOrigin: null,
     isEncrypted: true,
     memberName: () => null,
-    isFromOwner: () => false,
     ...changed,
   };
   const isOurName = (name: string) => name === "brick1.example";
@@ -64,7 +63,8 @@ test("cross-site requests are refused even with a valid cookie", () => {
   const post = { cookie, "content-type": "application/json; charset=utf-8" };
   const own = "https://10.0.0.1:3280";
   const yes = "admin: ada from 10.0.0.5";
-  const no = "pages of other sites may not use this API";
+  const no =
+    "pages of other sites may not use this API; a reverse proxy must pass on the Host of `--public-url`";
   assert.equal(ask({ ...post, origin: own }, { method: "POST" }), yes);
   assert.equal(ask({ ...post, "sec-fetch-site": "same-origin" }, { method: "POST" }), yes);
   const foreign = ["https://evil.example", "http://10.0.0.1:3280", "https://10.0.0.1:8080", "null"];
@@ -88,25 +88,12 @@ test("a browser's Host header must be an IP address or a known name of the brick
     assert.match(ask({ cookie, host }), /^this brick is not known as/, host);
 });
 
-test("before any user exists, only the brick owner's local browser needs no password", () => {
-  const here = {
-    accounts: noAccounts,
-    remote: "127.0.0.1",
-    local: "127.0.0.1",
-    isEncrypted: false,
-    isFromOwner: () => true,
-  };
-  const host = "localhost:3280";
-  assert.equal(ask({ host }, here), "admin: this machine");
-  const others: [string, Headers, Partial<RequestFacts & CallerDeps>][] = [
-    ["there are users", { host }, { ...here, accounts }],
-    ["another user's program", { host }, { ...here, isFromOwner: () => false }],
-    ["another machine", { host }, { ...here, remote: "10.0.0.5" }],
-    ["a forwarded port", { host }, { ...here, local: "10.0.0.1" }],
-    ["a proxy", { host, "x-forwarded-for": "10.0.0.5" }, here],
-    ["a proxy that keeps the name", { host: "10.0.0.1:3280" }, here],
-  ];
-  for (const [why, headers, facts] of others) assert.equal(ask(headers, facts), "nobody", why);
+test("behind a proxy, only pages of the public address may use the API", () => {
+  const proxied = { isEncrypted: false, publicOrigin: "https://storage.example" };
+  const from = (origin: string) =>
+    ask({ cookie: "c=fresh", host: "storage.example", origin }, proxied);
+  assert.match(from("https://storage.example"), /^admin/);
+  assert.match(from("http://storage.example"), /^pages of other sites/);
 });
 
 test("each route requires its role, and anonymous callers reach only open routes", () => {

@@ -1,5 +1,4 @@
 import { type Accounts, tokenOf, userOfSession } from "../../../brick/cluster/accounts.ts";
-import { isLoopback } from "../../state/access.ts";
 import { secretHash } from "../accounts/secrets.ts";
 import type { Caller } from "../admin/admin.ts";
 
@@ -11,22 +10,24 @@ import type { Caller } from "../admin/admin.ts";
  * So a request without a token must come from our own page: its Host must be a name of this brick,
  * and its Origin must be that Host.
  *
- * While the cluster has no users, the system user who runs the brick needs no password in a browser
- * on the same machine. Other users of that machine do.
+ * A browser also sends the cookie to every other port of the host, where another user's server may
+ * listen. So the cookie has only half of a session's secret. The page keeps the other half in
+ * storage that belongs to its origin, and sends it in a header.
  */
+
+export const sessionKeyHeader = "endisk-session-key";
 
 /** The parts of a request that authentication needs. */
 export interface RequestFacts {
   readonly method: string;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
-  /** The addresses of both ends of the connection. */
+  /** The client's address. */
   readonly remote: string;
-  readonly local: string;
+  /** The origin of `--public-url` if the request's Host is that one, otherwise null. */
+  readonly publicOrigin: string | null;
   readonly isEncrypted: boolean;
   /** The caller's name if it has proved that it knows the cluster secret, otherwise null. */
   memberName(): string | null;
-  /** Whether the other end belongs to the user who runs this brick, or to root. */
-  isFromOwner(): boolean;
 }
 
 export interface CallerDeps {
@@ -42,7 +43,7 @@ export type CallerFault = { readonly code: "sign_in" | "forbidden"; readonly mes
 /** Returns null for an anonymous caller. */
 export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | CallerFault | null {
   const { accounts, nowMs } = deps;
-  const from = `from ${plainAddress(facts.remote)}`;
+  const from = `from ${facts.remote}`;
   const member = facts.memberName();
   if (member !== null) return { role: "admin", by: member, session: null };
   const token = bearerToken(facts);
@@ -57,32 +58,37 @@ export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | Caller
   if (foreign !== null) return foreign;
   const cookie = cookieNamed(facts, deps.cookieName);
   if (cookie !== null) {
-    const hash = secretHash(cookie);
+    const hash = secretHash(cookie + textOf(facts.headers[sessionKeyHeader]));
     const user = userOfSession(accounts, hash, nowMs);
     if (user !== null) {
       const { role } = accounts.users[user]!;
       return { role, by: `${user} ${from}`, session: { user, hash } };
     }
   }
-  const isOpen = Object.keys(accounts.users).length === 0 && isOnThisMachine(facts);
-  if (isOpen && facts.isFromOwner()) return { role: "admin", by: "this machine", session: null };
   return null;
+}
+
+/** The user or the API token of a caller, whatever address it calls from. */
+export function accountOf({ by }: Caller): string {
+  return by.replace(/ from \S*$/, "");
 }
 
 /** Guards against cross-site requests. Returns null if the request comes from our own page. */
 function foreignFault(
-  { method, headers, isEncrypted }: RequestFacts,
+  { method, headers, isEncrypted, publicOrigin }: RequestFacts,
   isOurName: CallerDeps["isOurName"],
 ): CallerFault | null {
-  const wrongHost = hostFault({ headers }, isOurName);
+  const wrongHost = hostFault({ headers, publicOrigin }, isOurName);
   if (wrongHost !== null) return wrongHost;
   const origin = headers.origin;
-  const own = `${isEncrypted ? "https" : "http"}://${textOf(headers.host)}`;
+  const own = publicOrigin ?? `${isEncrypted ? "https" : "http"}://${textOf(headers.host)}`;
   const site = textOf(headers["sec-fetch-site"]);
   const isForeign =
     origin !== undefined ? origin !== own : !["", "same-origin", "none"].includes(site);
   if (isForeign) {
-    return { code: "forbidden", message: "pages of other sites may not use this API" };
+    const message =
+      "pages of other sites may not use this API; a reverse proxy must pass on the Host of `--public-url`";
+    return { code: "forbidden", message };
   }
   // Require JSON: any site's form can post other types, and old browsers then send no Origin.
   const isJson = /^application\/json\b/i.test(textOf(headers["content-type"]));
@@ -94,21 +100,15 @@ function foreignFault(
 
 /** Guards against DNS rebinding: the Host must be an IP address or a known name of this brick. */
 export function hostFault(
-  { headers }: Pick<RequestFacts, "headers">,
+  { headers, publicOrigin }: Pick<RequestFacts, "headers" | "publicOrigin">,
   isOurName: CallerDeps["isOurName"],
 ): CallerFault | null {
+  if (publicOrigin !== null) return null;
   const host = textOf(headers.host);
   const name = hostNameOf(host);
   if (name !== null && (isAddress(name) || isOurName(name))) return null;
-  const message = `this brick is not known as ${JSON.stringify(host)}: use its address, or a name that its certificate has`;
+  const message = `this brick is not known as ${JSON.stringify(host)}: use its address or a name that its certificate has, or start it with --public-url`;
   return { code: "forbidden", message };
-}
-
-/** Whether the request is local. A proxied request is not, because it may come from anywhere. */
-function isOnThisMachine({ headers, remote, local }: RequestFacts): boolean {
-  const name = hostNameOf(textOf(headers.host)) ?? "";
-  const isForwarded = ["forwarded", "x-forwarded-for", "via"].some((key) => headers[key]);
-  return [name, plainAddress(remote), plainAddress(local)].every(isLoopback) && !isForwarded;
 }
 
 function bearerToken({ headers }: RequestFacts): string | null {
@@ -130,11 +130,6 @@ function hostNameOf(text: string): string | null {
 
 function isAddress(name: string): boolean {
   return name.includes(":") || /^\d{1,3}(?:\.\d{1,3}){3}$/.test(name) || name === "localhost";
-}
-
-/** Removes the "::ffff:" that a dual-stack socket puts before IPv4 addresses. */
-export function plainAddress(address: string): string {
-  return address.replace(/^::ffff:/i, "");
 }
 
 function textOf(header: string | string[] | undefined): string {

@@ -1,27 +1,30 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { promisify } from "node:util";
-import { gzip } from "node:zlib";
-import { pageFile, plainBytes } from "../../dashboard/page-files-io.ts";
+import { gzip, gzipSync } from "node:zlib";
+import { type PageFile, pageFile, plainBytes } from "../../dashboard/page-files-io.ts";
 import { isLoopback } from "../../state/access.ts";
 import { Admin, type AdminDeps, type Caller, type Requester } from "../admin/admin.ts";
 import { Attempts } from "../admin/attempts.ts";
 import { ClusterWatch } from "../admin/cluster-watch.ts";
+import type { Route } from "../admin/route.ts";
+import { type ApiFrontOptions, type Client, endWithMetrics } from "../api-front-io.ts";
 import { requestBytesMax } from "../call-limits.ts";
 import { byHeader, proofHeader } from "../member-key.ts";
 import { readBody } from "../read-body-io.ts";
 import { isMember } from "../tls-front-io.ts";
+import { CallShares } from "./call-shares-io.ts";
 import {
+  accountOf,
   type CallerFault,
   callerOf,
   hostFault,
-  plainAddress,
   type RequestFacts,
+  sessionKeyHeader,
 } from "./caller.ts";
 import { carryOut, faultAnswer, findRoute, type HttpAnswer, mayCall } from "./dispatch.ts";
 import { LiveStream } from "./live-io.ts";
 import { openApi } from "./openapi.ts";
 import { routes } from "./routes.ts";
-import { isFromOwner } from "./socket-owner-io.ts";
 
 /** Serves the HTTP API and the dashboard: reads requests, and writes answers. */
 
@@ -41,17 +44,18 @@ const headersOfAll = {
     "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
 } as const;
 
-export interface HttpApiOptions extends Pick<AdminDeps, "node" | "clusterSecret" | "random"> {
+export interface HttpApiOptions
+  extends Pick<AdminDeps, "node" | "clusterSecret" | "random" | "publicUrl"> {
   /** Whether `name`, in lower case, is a valid Host for this brick. */
   isOurName(name: string): boolean;
+  /** All metrics, including those that name volumes and repositories. */
+  metrics(): Promise<string>;
 }
 
-export type HttpHandler = (request: IncomingMessage, reply: ServerResponse) => void;
-
-export function httpApi(options: HttpApiOptions): HttpHandler {
+export function httpApi(options: HttpApiOptions): ApiFrontOptions["http"] {
   const server = new HttpApi(options);
-  return (request, reply) => {
-    server.serve(request, reply).catch((error: unknown) => {
+  return (request, reply, client) => {
+    server.serve(request, reply, client).catch((error: unknown) => {
       // A caller that hangs up in the middle of its request is not a fault in END.
       if (error === request.errored) return;
       const why = error instanceof Error ? error.stack : String(error);
@@ -65,11 +69,20 @@ export function httpApi(options: HttpApiOptions): HttpHandler {
   };
 }
 
+/** A request, its reply, and what is known of the other end. */
+interface Exchange {
+  readonly request: IncomingMessage;
+  readonly reply: ServerResponse;
+  readonly client: Client;
+  readonly facts: RequestFacts;
+}
+
 class HttpApi {
   readonly #options: HttpApiOptions;
   readonly #deps: AdminDeps;
   readonly #live: LiveStream;
-  #openApi: object | null = null;
+  readonly #shares = new CallShares();
+  #openApi: PageFile | null = null;
   readonly #noting = new Set<string>();
 
   constructor(options: HttpApiOptions) {
@@ -79,12 +92,12 @@ class HttpApi {
     this.#live = new LiveStream(() => watch.live(), options.node.host.log);
   }
 
-  async serve(request: IncomingMessage, reply: ServerResponse): Promise<void> {
-    const facts = factsOf(request, this.#options.clusterSecret);
+  async serve(request: IncomingMessage, reply: ServerResponse, client: Client): Promise<void> {
+    const facts = factsOf(request, client, this.#options);
     const path = pathOf(request);
-    const isPage = path !== "/v1" && !path.startsWith("/v1/");
+    const isPage = path !== "/v1" && !path.startsWith("/v1/") && path !== "/metrics";
     const { isOurName, node } = this.#options;
-    const inTheOpen = openFault(facts);
+    const inTheOpen = openFault(facts, client);
     const refusal = inTheOpen ?? (isPage ? hostFault(facts, isOurName) : null);
     if (inTheOpen !== null && isPage && node.control.loggedState().certificate !== null) {
       // A browser tries plain HTTP first if the user types no scheme.
@@ -92,12 +105,16 @@ class HttpApi {
     } else if (refusal !== null) {
       await write(request, reply, faultAnswer(refusal.code, refusal.message));
     } else if (path === "/v1/openapi.json") {
-      await write(request, reply, { status: 200, body: (this.#openApi ??= openApi(routes)) });
+      writeFile(request, reply, (this.#openApi ??= openApiFile()));
+    } else if (path === "/metrics") {
+      const scrape = async () => endWithMetrics(reply, await this.#options.metrics());
+      await this.#inShare({ request, reply, client, facts }, { role: "viewer" }, scrape);
     } else if (isPage) await writePage(request, reply, path);
-    else await this.#call(request, reply, facts);
+    else await this.#call({ request, reply, client, facts });
   }
 
-  async #call(request: IncomingMessage, reply: ServerResponse, facts: RequestFacts): Promise<void> {
+  async #call(exchange: Exchange): Promise<void> {
+    const { request, reply, client, facts } = exchange;
     const { method } = facts;
     const path = pathOf(request);
     const caller = this.#callerOf(facts);
@@ -107,16 +124,39 @@ class HttpApi {
     if ("status" in found) return write(request, reply, found);
     const refusal = mayCall(found.route, caller);
     if (refusal !== null) return write(request, reply, refusal);
-    if (found.route.isStream) return this.#watch(request, reply, facts);
+    if (caller !== null && "role" in caller) client.account = accountOf(caller);
     const body = await readBody(request, requestBytesMax);
     if (body === null) {
       const message = `the body is larger than ${requestBytesMax} bytes`;
       return write(request, reply, faultAnswer("too_large", message));
     }
-    const known = caller !== null && "role" in caller ? caller : null;
-    const admin = new Admin(this.#deps, this.#requesterOf(facts, reply, known));
-    const asked = { method, path, query: queryOf(request), body };
-    return write(request, reply, await carryOut(found, asked, admin));
+    return this.#inShare(exchange, found.route, async (known) => {
+      if (found.route.isStream) return this.#watch(exchange, known!);
+      const admin = new Admin(this.#deps, this.#requesterOf(facts, reply, known));
+      const asked = { method, path, query: queryOf(request), body };
+      return write(request, reply, await carryOut(found, asked, admin));
+    });
+  }
+
+  /**
+   * Runs `work` within the share of the caller's account, if the caller then still has the role.
+   */
+  async #inShare(
+    { request, reply, facts }: Exchange,
+    route: Pick<Route, "role" | "isBytes">,
+    work: (caller: Caller | null) => Promise<void>,
+  ): Promise<void> {
+    const run = async () => {
+      const caller = this.#callerOf(facts);
+      const refusal = mayCall(route, caller);
+      if (refusal !== null) return write(request, reply, refusal);
+      return work(caller !== null && "role" in caller ? caller : null);
+    };
+    const caller = this.#callerOf(facts);
+    // Strangers have had their turn already. The cluster secret can stop a brick in any case.
+    if (caller === null || !("role" in caller) || facts.memberName() !== null) return run();
+    const isFree = route.isBytes === true;
+    return this.#shares.run({ account: accountOf(caller), reply, isFree }, run);
   }
 
   #callerOf(facts: RequestFacts): ReturnType<typeof callerOf> {
@@ -144,63 +184,72 @@ class HttpApi {
       .finally(() => this.#noting.delete(hash));
   }
 
-  async #watch(
-    request: IncomingMessage,
-    reply: ServerResponse,
-    facts: RequestFacts,
-  ): Promise<void> {
-    if (this.#live.isFull) {
-      return write(request, reply, faultAnswer("too_many", "too many browsers watch this brick"));
-    }
+  #watch({ request, reply, facts }: Exchange, watcher: Caller): void {
     const isAllowed = () => {
       const caller = this.#callerOf(facts);
       return caller !== null && "role" in caller;
     };
-    this.#live.add(reply, takesGzip(request), isAllowed);
+    this.#live.add(reply, {
+      account: accountOf(watcher),
+      takesGzip: takesGzip(request),
+      isAllowed,
+    });
   }
 
   /** Cookies ignore ports, so the name has the cluster's id: two clusters may share a machine. */
-  #cookieName({ isEncrypted }: RequestFacts): string {
+  #cookieName(facts: RequestFacts): string {
     // RFC 6265bis §4.1.3.2: only this exact host can set a __Host- cookie, and only by HTTPS.
     const { clusterId } = this.#options.node.store.superblock;
-    return `${isEncrypted ? "__Host-" : ""}endisk-${clusterId.slice(0, 8)}`;
+    return `${isHttps(facts) ? "__Host-" : ""}endisk-${clusterId.slice(0, 8)}`;
   }
 
   #requesterOf(facts: RequestFacts, reply: ServerResponse, caller: Caller | null): Requester {
     const name = this.#cookieName(facts);
-    const attributes = `Path=/; HttpOnly; SameSite=Strict${facts.isEncrypted ? "; Secure" : ""}`;
+    const attributes = `Path=/; HttpOnly; SameSite=Strict${isHttps(facts) ? "; Secure" : ""}`;
     const setCookie = (value: string, more = "") =>
       reply.setHeader("set-cookie", `${name}=${value}; ${attributes}${more}`);
+    // The secret is split between the cookie and the page's key: see caller.ts.
+    const set = (secret: string) => {
+      const half = Math.ceil(secret.length / 2);
+      setCookie(secret.slice(0, half));
+      reply.setHeader(sessionKeyHeader, secret.slice(half));
+    };
     return {
       caller,
-      from: plainAddress(facts.remote),
-      cookie: { set: (secret) => setCookie(secret), clear: () => setCookie("", "; Max-Age=0") },
+      from: facts.remote,
+      cookie: { set, clear: () => setCookie("", "; Max-Age=0") },
     };
   }
 }
 
 function factsOf(
   { method, headers, socket }: IncomingMessage,
-  clusterSecret: Buffer,
+  client: Client,
+  { clusterSecret, publicUrl }: HttpApiOptions,
 ): RequestFacts {
+  const isPublic = publicUrl !== undefined && headers.host?.toLowerCase() === publicUrl.host;
   return {
     method: method === "HEAD" ? "GET" : (method ?? "GET"),
     headers,
-    remote: socket.remoteAddress ?? "",
-    local: socket.localAddress ?? "",
+    remote: client.address,
+    publicOrigin: isPublic ? publicUrl.origin : null,
     isEncrypted: "encrypted" in socket,
     memberName: () => {
       const proof = headers[proofHeader];
       if (typeof proof !== "string" || !isMember(socket, clusterSecret, proof)) return null;
       return decodeURIComponent(String(headers[byHeader] ?? "")).slice(0, memberNameMax);
     },
-    isFromOwner: () => isFromOwner(socket),
   };
 }
 
+/** Whether the browser uses HTTPS, to this brick or to the proxy before it. */
+function isHttps({ isEncrypted, publicOrigin }: RequestFacts): boolean {
+  return isEncrypted || publicOrigin !== null;
+}
+
 /** Refuses plain HTTP except on loopback, to protect passwords, cookies and tokens. */
-function openFault({ local, isEncrypted }: RequestFacts): CallerFault | null {
-  if (isEncrypted || isLoopback(plainAddress(local))) return null;
+function openFault({ isEncrypted }: RequestFacts, { localAddress }: Client): CallerFault | null {
+  if (isEncrypted || isLoopback(localAddress)) return null;
   const message =
     "beyond this machine, this API and the dashboard answer only by https; `endisk login`, run beside a brick, prints the address";
   return { code: "forbidden", message };
@@ -249,6 +298,15 @@ async function writePage(
     await write(request, reply, faultAnswer("not_found", `there is no ${path}`));
     return;
   }
+  writeFile(request, reply, file);
+}
+
+function openApiFile(): PageFile {
+  const gzip = gzipSync(`${JSON.stringify(openApi(routes))}\n`);
+  return { type: "application/json", caching: "no-store", gzip };
+}
+
+function writeFile(request: IncomingMessage, reply: ServerResponse, file: PageFile): void {
   const isCompressed = takesGzip(request);
   const bytes = isCompressed ? file.gzip : plainBytes(file);
   reply.writeHead(200, {

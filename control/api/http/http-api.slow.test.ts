@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
-import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { type Accounts, noAccounts, sessionIdleMsMax } from "../../../brick/cluster/accounts.ts";
 import { hashPassword, secretHash } from "../accounts/secrets.ts";
+import { listenApiFront } from "../api-front-io.ts";
 import { requestBytesMax } from "../call-limits.ts";
 import { StubNode } from "../testing/stub-node.ts";
+import { runningCallsMax } from "./call-shares-io.ts";
 import { httpApi } from "./http-api-io.ts";
 
 const password = "correct horse";
@@ -25,18 +26,25 @@ async function withApi(
     clusterSecret: Buffer.alloc(32),
     random: (bytes) => Buffer.alloc(bytes, 9),
     isOurName: () => false,
+    metrics: async () => "",
   });
-  const server = createServer(serve);
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const { port } = server.address() as AddressInfo;
+  const server = await listenApiFront({
+    host: "127.0.0.1",
+    port: 0,
+    metrics: async () => "",
+    health: () => ({ ready: true, facts: {} }),
+    tls: { clusterSecret: Buffer.alloc(32), certificate: () => null },
+    http: serve,
+    log: () => {},
+  });
+  const { port } = server;
   try {
     await run({
       ask: (path, init) => fetch(`http://127.0.0.1:${port}${path}`, init),
       stub,
     });
   } finally {
-    server.closeAllConnections();
-    server.close();
+    await server.close();
   }
 }
 
@@ -57,15 +65,50 @@ test("the cookie is HttpOnly and SameSite, and wrong passwords are throttled", a
     const right = await signIn(password);
     assert.deepEqual(await right.json(), { user: "ada", role: "viewer" });
     const cookie = right.headers.get("set-cookie")!;
-    assert.match(cookie, /^endisk-01234567=[\w-]{43}; Path=\/; HttpOnly; SameSite=Strict$/);
+    assert.match(cookie, /^endisk-01234567=[\w-]{22}; Path=\/; HttpOnly; SameSite=Strict$/);
     assert.ok(
-      !JSON.stringify(stub.submitted).includes(cookie.slice(16, 59)),
+      !JSON.stringify(stub.submitted).includes(cookie.slice(16, 38)),
       "only its hash is kept",
     );
     const statuses: number[] = [];
     for (let at = 0; at < 6; at += 1) statuses.push((await signIn("wrong horse")).status);
     assert.deepEqual(statuses, [401, 401, 401, 401, 401, 429]);
     assert.equal((await signIn(password)).status, 429);
+  });
+});
+
+test("the cookie alone, which other ports of the host get too, is no session", async () => {
+  await withApi({ ...noAccounts, users }, async ({ ask }) => {
+    const { headers } = await ask("/v1/session", post({ name: "ada", password }));
+    const cookie = { cookie: headers.get("set-cookie")!.split(";")[0]! };
+    const key = { "endisk-session-key": headers.get("endisk-session-key")! };
+    const statusWith = async (headers: Record<string, string>) =>
+      (await ask("/v1/session", { headers })).status;
+    assert.equal(await statusWith({ ...cookie, ...key }), 200);
+    assert.equal(await statusWith(cookie), 401);
+    assert.equal(await statusWith(key), 401);
+  });
+});
+
+test("an account's calls wait for their share, and a revocation ends those that wait", async (t) => {
+  const tokens = Object.fromEntries(
+    ["a", "b"].map((name) => [
+      secretHash(name),
+      { name, role: "viewer", madeMs: 1, endsMs: 0 } as const,
+    ]),
+  );
+  await withApi({ ...noAccounts, tokens }, async ({ ask, stub }) => {
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    const refresh = t.mock.method(stub.node.control, "refresh", () => promise);
+    const statusOf = async (token: string, path: string) =>
+      (await ask(path, { headers: { authorization: `Bearer ${token}` } })).status;
+    const calls = Array.from({ length: runningCallsMax + 2 }, () => statusOf("a", "/v1/events"));
+    while (refresh.mock.callCount() < runningCallsMax) await sleep(10);
+    assert.equal(await statusOf("b", "/v1/session"), 200);
+    await sleep(200);
+    stub.cluster.ok({ type: "removeApiToken", name: "a" });
+    resolve(true);
+    assert.equal((await Promise.all(calls)).filter((status) => status === 401).length, 2);
   });
 });
 

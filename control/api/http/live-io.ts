@@ -1,6 +1,7 @@
 import type { ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { constants, createGzip, type Gzip } from "node:zlib";
+import { oldestOfBusiest } from "../../../brick/rpc/eviction.ts";
 import type { Live } from "../resources/cluster-resources.ts";
 import { mergePatchOf } from "./merge-patch.ts";
 
@@ -11,17 +12,23 @@ import { mergePatchOf } from "./merge-patch.ts";
  */
 
 const changesEveryMs = 2000;
-const watchersMax = 64;
+/** A further watcher evicts one of the account that has the most. */
+export const watchersMax = 64;
 /** A browser with more unsent bytes than this is disconnected. It reconnects automatically. */
-const unsentBytesMax = 8 * 1024 * 1024;
+export const unsentBytesMax = 8 * 1024 * 1024;
 /** Use a small gzip window, because each open dashboard has its own compressor (about 50 KiB). */
 const compression = { windowBits: 13, memLevel: 5, flush: constants.Z_SYNC_FLUSH };
 
-interface Watcher {
+interface Reader {
+  readonly account: string;
+  readonly takesGzip: boolean;
+  /** False once the reader's session has expired. */
+  isAllowed(): boolean;
+}
+
+interface Watcher extends Reader {
   readonly reply: ServerResponse;
   readonly out: ServerResponse | Gzip;
-  /** False once the watcher's session has expired. */
-  isAllowed(): boolean;
 }
 
 export class LiveStream {
@@ -38,27 +45,32 @@ export class LiveStream {
     this.#everyMs = everyMs;
   }
 
-  get isFull(): boolean {
-    return this.#watchers.size >= watchersMax;
-  }
-
   /** Answers a request with the stream. */
-  add(reply: ServerResponse, takesGzip: boolean, isAllowed: () => boolean): void {
+  add(reply: ServerResponse, reader: Reader): void {
+    if (reply.destroyed) return;
+    if (this.#watchers.size >= watchersMax) {
+      const evicted = oldestOfBusiest(this.#watchers, ({ account }) => [account])!;
+      this.#watchers.delete(evicted);
+      evicted.reply.destroy();
+    }
+    const { takesGzip } = reader;
     reply.writeHead(200, {
       "content-type": "text/event-stream",
       "cache-control": "no-store",
+      // Without this, nginx holds the events back until its buffer is full.
+      "x-accel-buffering": "no",
       ...(takesGzip && { "content-encoding": "gzip" }),
     });
     const gzip = takesGzip ? createGzip(compression) : null;
     gzip?.pipe(reply);
-    const watcher = { reply, out: gzip ?? reply, isAllowed };
+    const watcher = { ...reader, reply, out: gzip ?? reply };
     this.#watchers.add(watcher);
     reply.on("close", () => {
       this.#watchers.delete(watcher);
       gzip?.destroy();
     });
     // If other dashboards are open, send the cached state, which is at most two seconds old.
-    if (this.#shown !== null) watcher.out.write(eventText(this.#shown));
+    if (this.#shown !== null) watcher.out.write(eventBytes(this.#shown));
     else if (!this.#isRunning) void this.#run();
   }
 
@@ -84,16 +96,17 @@ export class LiveStream {
   }
 
   #broadcast(data: unknown): void {
-    const text = eventText(data);
+    const bytes = eventBytes(data);
     for (const watcher of this.#watchers) {
       const { reply, out, isAllowed } = watcher;
-      if (!isAllowed()) out.end();
-      else if (reply.writableLength > unsentBytesMax) reply.destroy();
-      else out.write(text);
+      // With compression, the unsent bytes wait before the compressor.
+      if (out.writableLength > unsentBytesMax) reply.destroy();
+      else if (isAllowed()) out.write(bytes);
+      else out.end();
     }
   }
 }
 
-function eventText(data: unknown): string {
-  return `data: ${JSON.stringify(data)}\n\n`;
+function eventBytes(data: unknown): Buffer {
+  return Buffer.from(`data: ${JSON.stringify(data)}\n\n`);
 }

@@ -1,9 +1,12 @@
 import assert from "node:assert/strict";
-import { createServer } from "node:http";
+import { randomBytes } from "node:crypto";
+import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
+import { PassThrough } from "node:stream";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Live } from "../resources/cluster-resources.ts";
-import { LiveStream } from "./live-io.ts";
+import { LiveStream, unsentBytesMax, watchersMax } from "./live-io.ts";
 
 /** A live stream of a counter instead of a cluster, with an HTTP server for it. */
 class Scene {
@@ -19,7 +22,7 @@ class Scene {
   );
   readonly #server = createServer(({ url = "", headers }, reply) => {
     const takesGzip = headers["accept-encoding"]?.includes("gzip") === true;
-    this.#stream.add(reply, takesGzip, () => !this.refused.has(url));
+    this.#stream.add(reply, { account: url, takesGzip, isAllowed: () => !this.refused.has(url) });
   });
 
   async open(): Promise<void> {
@@ -91,4 +94,36 @@ test("a stream ends when its reader is no longer authorized", async () => {
   } finally {
     scene.close();
   }
+});
+
+/** Adds a watcher that never reads. */
+function stalledWatcher(stream: LiveStream, account: string, takesGzip: boolean): PassThrough {
+  const reply = Object.assign(new PassThrough(), { writeHead: () => {} });
+  stream.add(reply as unknown as ServerResponse, { account, takesGzip, isAllowed: () => true });
+  return reply;
+}
+
+test("an account that opens too many streams loses its own, and no other's", () => {
+  const stream = new LiveStream(
+    async () => ({}) as Live,
+    () => {},
+  );
+  const accounts = ["admin", ...new Array<string>(watchersMax).fill("viewer"), "admin"];
+  const replies = accounts.map((account) => stalledWatcher(stream, account, false));
+  const ended = replies.flatMap(({ destroyed }, at) => (destroyed ? [at] : []));
+  for (const reply of replies) reply.destroy();
+  assert.deepEqual(ended, [1, 2]);
+});
+
+test("a compressed stream that is not read is closed before it fills the memory", async () => {
+  let polls = 0;
+  const poll = async () => {
+    polls += 1;
+    return { at: randomBytes(unsentBytesMax / 8).toString("hex") } as Live;
+  };
+  const reply = stalledWatcher(new LiveStream(poll, () => {}, 5), "viewer", true);
+  while (!reply.destroyed && polls < 10) await sleep(5);
+  const wasClosed = reply.destroyed;
+  reply.destroy();
+  assert.ok(wasClosed);
 });

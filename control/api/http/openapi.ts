@@ -2,6 +2,7 @@ import { z } from "zod";
 import { capital } from "../../state/counted-text.ts";
 import { statusOfFault } from "../api.ts";
 import { fault } from "../resources/cluster-resources.ts";
+import { sessionKeyHeader } from "./caller.ts";
 import type { RouteTable } from "./dispatch.ts";
 
 /** Describes the HTTP API for programs: OpenAPI 3.1, made from the schemas of the routes. */
@@ -30,7 +31,7 @@ export function openApi(routes: RouteTable): object {
         "200": { description: "Done", content },
         default: faultReply,
       },
-      security: role === null ? [] : [{ token: [] }, { cookie: [] }],
+      security: role === null ? [] : [{ token: [] }, { cookie: [], key: [] }],
       ...(role !== null && { "x-role": role }),
     };
   }
@@ -49,6 +50,7 @@ export function openApi(routes: RouteTable): object {
       securitySchemes: {
         token: { type: "http", scheme: "bearer" },
         cookie: { type: "apiKey", in: "cookie", name: "__Host-endisk-CLUSTER" },
+        key: { type: "apiKey", in: "header", name: sessionKeyHeader },
       },
     },
   };

@@ -318,7 +318,7 @@ export type User = z.infer<typeof user>;
 
 export const session = z
   .object({
-    user: about(z.string().optional(), "absent: loopback, while the cluster has no users"),
+    user: about(z.string().optional(), "absent for an API token and for the command line"),
     role: z.enum(roles),
   })
   .meta({ id: "Session" });

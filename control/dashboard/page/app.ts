@@ -6,6 +6,7 @@ import { BackupsPage } from "./backups/backups-page.ts";
 import { BricksPage } from "./bricks/bricks-page.ts";
 import { api } from "./cluster/api.ts";
 import { useLive } from "./cluster/live.ts";
+import { root, withoutRoot } from "./cluster/root.ts";
 import { EventsPage } from "./events/events-page.ts";
 import { Frame } from "./frame/frame.ts";
 import { lostBanner } from "./frame/lost-banner.ts";
@@ -24,7 +25,7 @@ import { VolumesPage } from "./volumes/volumes-page.ts";
 
 const retryMs = 2_000;
 
-/** Shows the sign-in form if the cluster requires it, and the dashboard otherwise. */
+/** Shows the sign-in form, or the dashboard once there is a session. */
 export function App() {
   const [answer, setAnswer] = useState<AdminReply<Session> | null>(null);
   const ask = () => api("GET /v1/session").then(setAnswer);
@@ -35,8 +36,8 @@ export function App() {
     const timer = setInterval(ask, retryMs);
     return () => clearInterval(timer);
   }, [code]);
-  // A link from `endisk login` opens the form even if no password is required yet.
-  const hasLink = location.pathname === "/login" && location.hash !== "";
+  // A link from `endisk login` opens the form even if somebody is signed in.
+  const hasLink = withoutRoot(location.pathname) === "/login" && location.hash !== "";
   if (answer === null) return null;
   if (code === "sign_in" || hasLink) return html`<${LoginPage} onSignedIn=${ask} />`;
   if (!answer.ok) return noDashboard(sentence(answer.fault.message));
@@ -115,7 +116,7 @@ interface Shown {
 function usePlace() {
   const [{ place, carried }, setShown] = useState<Shown>(() => ({ place: here(), carried: {} }));
   const go = (path: string, given: Carried = {}) => {
-    history.pushState(null, "", path);
+    history.pushState(null, "", `${root}${path}`);
     setShown({ place: here(), carried: given });
     const target = location.hash === "" ? null : document.getElementById(location.hash.slice(1));
     if (target === null) scrollTo(0, 0);
@@ -129,7 +130,7 @@ function usePlace() {
       if (link === null || !isPlain || link.origin !== location.origin) return;
       if (link.getAttribute("href")!.startsWith("#") || event.defaultPrevented) return;
       event.preventDefault();
-      go(link.pathname + link.hash);
+      go(withoutRoot(link.pathname) + link.hash);
     };
     addEventListener("popstate", onBack);
     document.addEventListener("click", onClick);
@@ -141,4 +142,4 @@ function usePlace() {
   return { place, carried, go };
 }
 
-const here = () => placeOf(location.pathname);
+const here = () => placeOf(withoutRoot(location.pathname));

@@ -399,7 +399,7 @@ export function sampleOfNothing(): SampleCluster {
     hosts: [],
     deleted: [],
     events: [],
-    session: { role: "admin" },
+    session: { user: "owner", role: "admin" },
   };
 }
 

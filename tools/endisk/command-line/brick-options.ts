@@ -1,5 +1,6 @@
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { isLoopback } from "../../../control/state/access.ts";
+import type { ReverseProxy } from "./proxy-options.ts";
 
 /** Options of one brick, from the command line or the supervisor. */
 export interface BrickOptions {
@@ -14,6 +15,7 @@ export interface BrickOptions {
    * "HOST:PORT" for administration, metrics and health; null takes the one in the identity file.
    */
   api: string | null;
+  proxy?: ReverseProxy;
   /** Space offered to the cluster; null keeps the old value, or takes 80 % of the free space. */
   capacityBytes: number | null;
   /** Memory budget of the process. */

@@ -19,6 +19,12 @@ import {
   UsageError,
 } from "../command-line/options.ts";
 import { ignoresHangup, sayLine } from "../command-line/output-io.ts";
+import {
+  type ProxyOptions,
+  publicUrlOption,
+  reverseProxyOf,
+  trustedProxyOption,
+} from "../command-line/proxy-options.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { saveCompiledCode } from "../runtime/compiled-code-io.js";
 import { collectWhenIdle } from "../runtime/idle-memory.ts";
@@ -33,7 +39,7 @@ import { waitForJob } from "./wait-for-job.ts";
 
 const tokenLookEveryMs = 20;
 
-export interface BrickCommandOptions {
+export interface BrickCommandOptions extends ProxyOptions {
   data?: string;
   listen?: string;
   portal?: string;
@@ -112,6 +118,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
     portal: parseOptional("--portal", given.portal, addressSchema),
     announce: parseOptional("--announce", given.announce, addressSchema),
     api: parseOptional("--api", given.api, addressSchema),
+    proxy: reverseProxyOf(given),
     capacityBytes: parseOptional("--capacity", given.capacity, capacitySchema),
     memoryBytes: parseOption("--memory", given.memory, memorySchema),
     domain: parseOptional("--domain", given.domain, failureDomain),
@@ -152,6 +159,8 @@ export function addBrick(endisk: Command): void {
       "--listen addresses of other bricks, if they changed while the cluster was down",
     )
     .option(...peerEncryptionOption)
+    .option(...publicUrlOption)
+    .option(...trustedProxyOption)
     .option("--join <HOST:PORT>", "API address of any brick of the cluster to join")
     .option("--token-file <FILE>", "file with a token that `endisk join-token` printed")
     .option("--spare", "stay empty until another brick is lost, then take its place")

@@ -46,7 +46,12 @@ function textOf(option: string, file: string | undefined): string {
   return readFileSync(file, "utf8");
 }
 
-function certificateText({ names, validUntil, fingerprint, selfSigned }: Certificate): string {
+export function certificateText({
+  names,
+  validUntil,
+  fingerprint,
+  selfSigned,
+}: Certificate): string {
   return [
     `names        ${names.join(", ")}`,
     `valid until  ${timeText(validUntil)}`,

@@ -18,6 +18,11 @@ import {
   volumeSpecOption,
 } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
+import {
+  type ProxyOptions,
+  type ReverseProxy,
+  reverseProxyOf,
+} from "../command-line/proxy-options.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import type { WantedVolume } from "../up/wanted-volumes-io.ts";
 
@@ -27,7 +32,7 @@ export const bricksDefault = 3;
 /** Default distance between the ports of --listen and --api. */
 export const listenPortDistance = 20;
 
-export interface UpCommandOptions {
+export interface UpCommandOptions extends ProxyOptions {
   data: string;
   bricks?: string;
   portal: string;
@@ -50,6 +55,7 @@ export interface UpPlan {
   /** The first brick's portal address, as reported by iSCSI discovery. */
   announce: Address;
   api: Address;
+  proxy: ReverseProxy;
   listen: Address;
   capacityBytes: number | null;
   memoryBytes: number;
@@ -81,6 +87,7 @@ export function upPlan(given: UpCommandOptions): UpPlan {
     portal,
     announce,
     api,
+    proxy: reverseProxyOf(given),
     listen,
     capacityBytes: parseOptional("--capacity", given.capacity, capacitySchema),
     memoryBytes: parseOption("--memory", given.memory, memorySchema),

@@ -18,6 +18,7 @@ import type { BrickOptions } from "../command-line/brick-options.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { endpointAfter, memoryDefault, outerHost } from "../command-line/options.ts";
 import { sayLine as say } from "../command-line/output-io.ts";
+import { proxyArgs, publicUrlOption, trustedProxyOption } from "../command-line/proxy-options.ts";
 import { establishIdentity, offeredBytes, readIdentity } from "../data-folder/brick-identity-io.ts";
 import { requireFree } from "../data-folder/free-address-io.ts";
 import { isNewCluster, markNewCluster, unmarkNewCluster } from "../data-folder/new-cluster-io.ts";
@@ -26,6 +27,7 @@ import { isNotYetThere } from "../server/late-listener-io.ts";
 import { requireMachine } from "../server/machine-needs-io.ts";
 import { pidFileHolder, pidFileIn } from "../server/pid-file-io.ts";
 import { requireSpace, withStartSpace } from "../server/start-space-io.ts";
+import { ownerLink } from "../up/owner-link.ts";
 import { SupervisorLink } from "../up/supervisor-link-io.ts";
 import { patiently, provideVolumes } from "../up/wanted-volumes-io.ts";
 import { peerEncryptionOption } from "./brick.ts";
@@ -103,6 +105,8 @@ export function addUp(endisk: Command): void {
       "file with the key (32 bytes or 64 hex digits) that encrypts volume keys (default: each brick makes its own)",
     )
     .option(...peerEncryptionOption)
+    .option(...publicUrlOption)
+    .option(...trustedProxyOption)
     .option("--no-restart", "do not restart bricks that die")
     .addOption(new Option("--supervised").hideHelp())
     .addHelpText("after", upHelp)
@@ -224,7 +228,9 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
   if (missing.length === 0) await waitFullyReplicated(api);
   // Stop removed bricks only now, after they could learn of their removal and destroy their keys.
   for (const number of removed) dropRemoved(plan, supervisor, number);
-  announce(plan, volume, members, missing);
+  const hasAddress = isLoopback(plan.api.host) || plan.proxy.publicUrl !== undefined;
+  const link = hasAddress ? await ownerLink(api) : null;
+  announce(plan, { volume, link }, members, missing);
 }
 
 /** The bricks that the cluster has removed, but whose folders are still there. */
@@ -260,7 +266,7 @@ function brickArgs(plan: UpPlan, number: number, capacityBytes: number | null): 
   args.push("--listen", addressOf(plan.listen, number), "--api", addressOf(plan.api, number));
   args.push("--portal", addressOf(plan.portal, number));
   args.push("--announce", addressOf(plan.announce, number));
-  args.push("--memory", `${plan.memoryBytes}B`);
+  args.push("--memory", `${plan.memoryBytes}B`, ...proxyArgs(plan.proxy));
   if (plan.masterKeyFile !== null) args.push("--master-key-file", plan.masterKeyFile);
   if (plan.encryptPeers !== null) {
     args.push("--peer-encryption", plan.encryptPeers ? "on" : "off");
@@ -396,10 +402,10 @@ async function isReady(plan: UpPlan, number: number): Promise<boolean> {
   }
 }
 
-/** Prints that the cluster is ready and how to use it. `volume` is null if there is none. */
+/** Prints that the cluster is ready and how to use it. `volume` and `link` may be missing. */
 function announce(
   plan: UpPlan,
-  volume: string | null,
+  { volume, link }: { volume: string | null; link: string | null },
   numbers: readonly number[],
   missing: readonly number[],
 ): void {
@@ -428,7 +434,8 @@ function announce(
   const dashboard = isLoopback(plan.api.host)
     ? `http://${apiOf(plan, numbers[0]!)}`
     : `${endisk} login ${data} prints a link`;
-  say(`Dashboard: ${dashboard}`);
+  say(`Dashboard: ${link ?? plan.proxy.publicUrl ?? dashboard}`);
+  if (link !== null) say("  This link signs you in as an admin. It works once, within a day.");
   say(`Status: ${endisk} status ${data}    Stop: Ctrl-C`);
   say("");
   for (const number of missing)

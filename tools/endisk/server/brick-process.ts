@@ -49,7 +49,7 @@ import { LateNetwork } from "./late-network.ts";
 import { masterKeyOf } from "./master-key-io.ts";
 import { brickMetrics } from "./metrics/brick-metrics.ts";
 import { CommandCounters } from "./metrics/command-counters.ts";
-import { metricsText } from "./metrics/metrics.ts";
+import { type MetricsText, metricsText } from "./metrics/metrics.ts";
 import { searchPeers } from "./peer-search-io.ts";
 import { storeFolderName, withStartSpace } from "./start-space-io.ts";
 
@@ -184,7 +184,14 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   const metrics = metricsText(self, sources);
   const api = await LateListener.open({
     what: "--api",
-    open: () => openApi(identity, node, { secret, metrics, log, hasPortal: () => portal.isOpen }),
+    open: () =>
+      openApi(identity, node, {
+        secret,
+        metrics,
+        proxy: options.proxy,
+        log,
+        hasPortal: () => portal.isOpen,
+      }),
     log,
   });
   settleCompiler();
@@ -231,12 +238,14 @@ function openApi(
   node: BrickNode,
   parts: {
     secret: Buffer;
-    metrics: () => Promise<string>;
+    metrics: MetricsText;
+    proxy: BrickOptions["proxy"];
     log: (line: string) => void;
     hasPortal: () => boolean;
   },
 ): Promise<ApiFront> {
-  const { secret, metrics, log, hasPortal } = parts;
+  const { secret, metrics, proxy, log, hasPortal } = parts;
+  const allMetrics = () => metrics({ withNames: true });
   const { host, port } = parseAddress(identity.api);
   return startApiServer({
     host,
@@ -245,7 +254,12 @@ function openApi(
     secret,
     metrics,
     certificate: certificateOf(node, secret),
-    http: httpFront(node, secret, log),
+    http: httpFront(
+      node,
+      { clusterSecret: secret, metrics: allMetrics, publicUrl: proxy?.publicUrl },
+      log,
+    ),
+    trustedProxies: proxy?.trusted ?? [],
     health: () => {
       const { control, store } = node;
       const ready = hasPortal() && control.leaseValid(node.host.clock.nowMs());

@@ -4,6 +4,7 @@ import type { CertificateRecord } from "../../../brick/cluster/accounts.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import type { ApiFrontOptions } from "../../../control/api/api-front-io.ts";
 import { readCertificate } from "../../../control/api/certificate.ts";
+import type { HttpApiOptions } from "../../../control/api/http/http-api-io.ts";
 import { openCertificateKey } from "../../../control/api/secret-seal.ts";
 import type { Certificate } from "../../../control/api/tls-front-io.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
@@ -14,18 +15,18 @@ import type { BrickNode } from "../../../control/node/brick-node.ts";
  */
 export function httpFront(
   node: BrickNode,
-  clusterSecret: Buffer,
+  parts: Pick<HttpApiOptions, "clusterSecret" | "metrics" | "publicUrl">,
   log: (line: string) => void,
 ): ApiFrontOptions["http"] {
   let loading: Promise<ApiFrontOptions["http"]> | null = null;
   const load = async () => {
     const { httpApi } = await import("../../../control/api/http/http-api-io.ts");
-    return httpApi({ node, clusterSecret, random: randomBytes, isOurName: isNameOf(node) });
+    return httpApi({ ...parts, node, random: randomBytes, isOurName: isNameOf(node) });
   };
-  return (request, reply) => {
+  return (request, reply, client) => {
     loading ??= load();
     loading.then(
-      (serve) => serve(request, reply),
+      (serve) => serve(request, reply, client),
       (error) => {
         log(`api: cannot load the HTTP API: ${error?.stack ?? error}`);
         reply.destroy();

@@ -8,9 +8,8 @@ import { notice, refusalNotice } from "../parts/notice.ts";
 import { type Role, roleChoice } from "./role-choice.ts";
 
 /** Creates a login link, with which the new user chooses a name and a password. */
-export function AddUser({ isFirst, onClose }: { isFirst: boolean; onClose: () => void }) {
-  // Once a user exists everybody must sign in, so the first user should be an admin.
-  const [role, setRole] = useState<Role>(isFirst ? "admin" : "viewer");
+export function AddUser({ onClose }: { onClose: () => void }) {
+  const [role, setRole] = useState<Role>("viewer");
   const [made, setMade] = useState<ReplyOf<"POST /v1/login-links"> | null>(null);
   const { isBusy, refusal, carryOut } = useChange();
   const onSubmit = async (event: SubmitEvent) => {

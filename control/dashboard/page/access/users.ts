@@ -36,14 +36,13 @@ export function Users({ users, onChange }: UsersProps) {
     <header><h2>Users</h2>
       ${mayChange && html`<button class="button small" onClick=${() => setAdding(true)}>${icon("plus")}Add user</button>`}
     </header>
-    ${whenLoaded(users, (list) =>
-      list.length === 0
-        ? html`<p class="soft pad">There are none yet, so a browser on a brick's own machine needs no password.</p>`
-        : html`<table class="table access">
-            <thead><tr><th scope="col">Name</th><th scope="col">Role</th><th scope="col">Added</th><td></td></tr></thead>
-            <tbody>${list.map(row)}</tbody></table>`,
+    ${whenLoaded(
+      users,
+      (list) => html`<table class="table access">
+        <thead><tr><th scope="col">Name</th><th scope="col">Role</th><th scope="col">Added</th><td></td></tr></thead>
+        <tbody>${list.map(row)}</tbody></table>`,
     )}
-    ${isAdding && html`<${AddUser} isFirst=${users.ok && users.value.length === 0} onClose=${() => setAdding(false)} />`}
+    ${isAdding && html`<${AddUser} onClose=${() => setAdding(false)} />`}
     ${
       removed !== null &&
       html`<${Confirm} title=${`Remove ${removed}?`} verb="Remove" onDone=${onDone}

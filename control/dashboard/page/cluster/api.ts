@@ -1,13 +1,17 @@
 import { apiOver, replyIn } from "../../../api/client/api-call.ts";
+import { root } from "./root.ts";
+import { keepSessionKey, sessionHeaders } from "./session-key.ts";
 
 const timeoutMs = 60_000;
 
 /** Calls the API of the brick that serves this page. Failures are returned, never thrown. */
 export const api = apiOver(async ({ method, path, body }) => {
-  const content = method === "POST" && { headers: { "content-type": "application/json" }, body };
   try {
     const signal = AbortSignal.timeout(timeoutMs);
-    const reply = await fetch(path, { method, ...content, signal, cache: "no-store" });
+    const headers = { ...sessionHeaders(), "content-type": "application/json" };
+    const request = { method, headers, body: method === "POST" ? body : null, signal };
+    const reply = await fetch(`${root}${path}`, { ...request, cache: "no-store" });
+    keepSessionKey(reply);
     return replyIn(reply.status, await reply.text());
   } catch {
     const doubt = method === "POST" ? "; it may still have carried out the change" : "";

@@ -1,6 +1,8 @@
 import { useEffect, useState } from "preact/hooks";
 import type { Live } from "../../../api/resources/cluster-resources.ts";
 import { mergePatch } from "./merge-patch.ts";
+import { root } from "./root.ts";
+import { sessionHeaders } from "./session-key.ts";
 
 /** The current state of the cluster, kept up to date by the stream GET /v1/live. */
 export interface LiveView {
@@ -24,18 +26,19 @@ type SetView = (change: (view: LiveView) => LiveView) => void;
 
 /** Follows the stream, and reconnects when it breaks. Returns a function that stops it. */
 function watch(setView: SetView, onRefused: () => void): () => void {
-  let source: EventSource;
+  let source: AbortController;
   let timer = 0;
   const lose = () => setView((view) => (view.isFresh ? { ...view, isFresh: false } : view));
   const connect = () => {
     let isFirst = true;
-    source = new EventSource("/v1/live");
+    source = new AbortController();
+    const { signal } = source;
     const awaitData = () => {
       clearTimeout(timer);
       timer = window.setTimeout(reconnect, silentMsMax);
     };
     awaitData();
-    source.onmessage = ({ data }: MessageEvent<string>) => {
+    const onData = (data: string) => {
       awaitData();
       const patch: unknown = JSON.parse(data);
       const base = isFirst;
@@ -45,21 +48,19 @@ function watch(setView: SetView, onRefused: () => void): () => void {
         isFresh: true,
       }));
     };
-    source.onerror = () => {
-      // CLOSED means that the reply was not a stream: the session may have expired.
-      if (source.readyState === EventSource.CLOSED) onRefused();
-      reconnect();
-    };
+    void readEvents(signal, onData, onRefused)
+      .catch(() => {})
+      .then(() => signal.aborted || reconnect());
   };
   const reconnect = () => {
-    source.close();
+    source.abort();
     lose();
     clearTimeout(timer);
     timer = window.setTimeout(connect, retryMs);
   };
   const end = () => {
     clearTimeout(timer);
-    source.close();
+    source.abort();
   };
   // Disconnect while the page is in the back/forward cache, and reconnect when it is shown again,
   // because browsers allow only six connections to a server.
@@ -74,4 +75,26 @@ function watch(setView: SetView, onRefused: () => void): () => void {
     window.removeEventListener("pageshow", onShow);
     end();
   };
+}
+
+/** Reads the stream until it ends. An EventSource would do that, but it cannot send headers. */
+async function readEvents(
+  signal: AbortSignal,
+  onData: (data: string) => void,
+  onRefused: () => void,
+): Promise<void> {
+  const reply = await fetch(`${root}/v1/live`, {
+    headers: sessionHeaders(),
+    signal,
+    cache: "no-store",
+  });
+  // The session may have expired.
+  if (!reply.ok) return onRefused();
+  const reader = reply.body!.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    const events = (rest + part.value).split("\n\n");
+    rest = events.pop()!;
+    for (const event of events) onData(event.slice("data: ".length));
+  }
 }

@@ -32,11 +32,9 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
     { text: "Light or dark", act: switchTheme },
     { text: "Keyboard shortcuts", act: () => show("help") },
     { text: "Users and tokens", act: () => go("/access") },
+    { text: "Change password", act: () => show("password") },
+    { text: "Sign out", act: onSignOut },
   ];
-  if (user !== undefined) {
-    items.push({ text: "Change password", act: () => show("password") });
-    items.push({ text: "Sign out", act: onSignOut });
-  }
   const onPassword = () => {
     say("Your password is changed");
     close();
@@ -52,7 +50,7 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
         ${brand}
         <button class="jump-button" onClick=${onJump}>${icon("search")}Jump to<kbd>/</kbd></button>
         <nav aria-label="Main">${navigation.map((item) => sideLink(item, place, live))}</nav>
-        <div class="me"><span><b>${user ?? "This machine"}</b>
+        <div class="me"><span><b>${user}</b>
           <small>at brick ${live.overview.brick}</small></span>${menu}</div>
       </header>
       <header class="top">

@@ -1,4 +1,6 @@
 import type { Live } from "../../../api/resources/cluster-resources.ts";
+import { withoutRoot } from "../cluster/root.ts";
+import { sessionKeyHash } from "../cluster/session-key.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { secondText } from "../text/date-time.ts";
@@ -15,8 +17,14 @@ export function lostBanner({ at, overview, bricks }: Live, isFresh: boolean) {
     <span><b>Brick ${overview.brick} stopped answering.</b> This is the state as of ${secondText(new Date(at))}.</span>
     ${
       next &&
-      html`<a class="button small" href=${`${location.protocol}//${next.apiAddress}${location.pathname}`}
+      html`<a class="button small" href=${samePageAt(next.apiAddress)}
         >Continue at brick ${next.number}</a>`
     }
   </div></div>`;
+}
+
+function samePageAt(address: string): string {
+  const page = `${location.protocol}//${address}${withoutRoot(location.pathname)}`;
+  // Only a brick on this host gets the session's cookie.
+  return address.startsWith(`${location.hostname}:`) ? `${page}${sessionKeyHash()}` : page;
 }

@@ -1,5 +1,6 @@
-import { useId, useState } from "preact/hooks";
+import { useEffect, useId, useState } from "preact/hooks";
 import { api } from "../cluster/api.ts";
+import { root, withoutRoot } from "../cluster/root.ts";
 import { useTitle } from "../frame/title.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { useChange } from "../parts/dialog.ts";
@@ -8,23 +9,41 @@ import { html, typed } from "../parts/html.ts";
 import { refusalNotice } from "../parts/notice.ts";
 import { brickWork } from "./brick-work.ts";
 
-/** The sign-in form. If the URL has a login link's code after "#", it sets a new password. */
+/**
+ * The sign-in form. If the URL has a login link's code after "#", it sets a new password. If the
+ * link also names a user, as that of `endisk up` does, it signs in as that user without asking.
+ */
 export function LoginPage({ onSignedIn }: { onSignedIn: () => void }) {
-  const [code] = useState(() => location.hash.slice(1));
+  const isLink = withoutRoot(location.pathname) === "/login";
+  const [code, setCode] = useState(() => (isLink ? location.hash.slice(1) : ""));
+  const linkUser = code === "" ? null : new URLSearchParams(location.search).get("as");
   const [name, setName] = useState("");
   const [password, setPassword] = useState("");
   const { isBusy, refusal, carryOut } = useChange();
   const id = useId();
   const isFirst = code !== "";
   useTitle(isFirst ? "Choose a password" : "Sign in");
+  const leave = () => {
+    history.replaceState(null, "", isLink ? `${root}/` : location.pathname);
+    onSignedIn();
+  };
+  useEffect(() => {
+    if (linkUser === null) return;
+    const unknown = crypto.getRandomValues(new Uint32Array(8)).join("-");
+    const reply = api("POST /v1/session/first", { code, name: linkUser, password: unknown });
+    // If the link was used, this browser may have a session from that time.
+    void carryOut(reply).then(() => {
+      setCode("");
+      leave();
+    });
+  }, []);
+  if (linkUser !== null) return null;
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
     const reply = isFirst
       ? api("POST /v1/session/first", { code, name, password })
       : api("POST /v1/session", { name, password });
-    if ((await carryOut(reply)) === null) return;
-    history.replaceState(null, "", location.pathname === "/login" ? "/" : location.pathname);
-    onSignedIn();
+    if ((await carryOut(reply)) !== null) leave();
   };
   return html`<div class="login">
     ${brickWork()}

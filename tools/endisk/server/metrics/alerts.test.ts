@@ -85,7 +85,7 @@ test("alerts use only metrics that a brick exports", async () => {
   const commands = () => [{ opcode: "READ(10)", status: "GOOD", count: 1 }];
   const stages = new StageTimes({ nowMs: () => 0 });
   const sources = { values: () => ({}), commands, latencies, stages };
-  const exported = await metricsText(1, sources)();
+  const exported = await metricsText(1, sources)({ withNames: true });
   const names = new Set([...exported.matchAll(/^(endisk_\w+)\{/gm)].map(([, name]) => name!));
   const named = rules.flatMap(({ alert, fields }) =>
     [...fields.get("expr")!.matchAll(/\bendisk_\w+/g)].map(([name]) => ({ alert, name })),

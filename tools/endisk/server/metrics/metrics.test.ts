@@ -46,9 +46,9 @@ test("values are read at each scrape", async () => {
   );
 });
 
-test("the time of the last good backup is exported per volume and repository", async () => {
+test("the time of the last good backup is exported by name, but not to strangers", async () => {
   const backup = { repository: "offsite", sentBytes: 5 };
-  const text = await metricsText(1, {
+  const metrics = metricsText(1, {
     values: () => ({}),
     commands: () => [],
     latencies: new Map(),
@@ -57,7 +57,9 @@ test("the time of the last good backup is exported per volume and repository", a
       { ...backup, volume: "disk0", lastGoodMs: 1_790_000_000_500 },
       { ...backup, volume: "disk1", lastGoodMs: 0 },
     ],
-  })();
+  });
+  assert.doesNotMatch(await metrics(), /disk0|offsite/);
+  const text = await metrics({ withNames: true });
   const lines = text.split("\n").filter((line) => line.startsWith("endisk_backup_"));
   assert.deepEqual(lines, [
     'endisk_backup_last_good_seconds{volume="disk0",repository="offsite",brick="1"} 1790000000.5',

@@ -142,8 +142,10 @@ const loopDelayEveryMs = 100;
 /** How often the event loop's utilization is sampled; the default is ten times a second. */
 const loopBusyEveryMs = 10_000;
 
-/** Returns a function that formats the metrics for Prometheus. */
-export function metricsText(brick: number, sources: MetricSources): () => Promise<string> {
+/** Formats the metrics for Prometheus. Only a caller with a token gets those that have names. */
+export type MetricsText = (shown?: { withNames: boolean }) => Promise<string>;
+
+export function metricsText(brick: number, sources: MetricSources): MetricsText {
   const registry = new Registry();
   registry.setDefaultLabels({ brick: String(brick) });
   collectDefaultMetrics({
@@ -163,7 +165,9 @@ export function metricsText(brick: number, sources: MetricSources): () => Promis
       value: count,
     })),
   );
-  registerBackups(registry, () => sources.backupStatuses?.() ?? []);
+  const named = new Registry();
+  named.setDefaultLabels({ brick: String(brick) });
+  registerBackups(named, () => sources.backupStatuses?.() ?? []);
   const latencyName = "endisk_latency_seconds";
   register(registry, latencyName, "histogram", "Latency of operations, by kind", () =>
     [...sources.latencies].flatMap(([kind, histogram]) =>
@@ -176,9 +180,10 @@ export function metricsText(brick: number, sources: MetricSources): () => Promis
       histogramSamples(stageName, { op, stage }, sources.stages.histograms[row]!),
     ),
   );
-  return () => {
+  return async (shown) => {
     values = sources.values();
-    return registry.metrics();
+    const text = await registry.metrics();
+    return shown?.withNames ? `${text}\n${await named.metrics()}` : text;
   };
 }
 

@@ -1,0 +1,85 @@
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { memoryBytesDefault } from "../../brick/memory/memory-budget.ts";
+import { parseAddress } from "../../brick/rpc/address.ts";
+import { KiB, MiB } from "../../brick/sizes.ts";
+import { endProcess } from "../../tools/harness/end-process-io.ts";
+import { Initiator } from "../../tools/harness/load/initiator-io.ts";
+import { type RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
+import type { Target } from "./flooder-io.ts";
+import { plainly, type Scenario, unharmed } from "./scenarios.ts";
+
+/** Strangers and a viewer who flood all ports of the brick that a host uses. */
+
+const flooder = fileURLToPath(new URL("flooder-io.ts", import.meta.url));
+const floodMs = 10_000;
+const volumeCount = 1000;
+const volumesAtOnce = 50;
+const admin = { name: "ada", password: "correct horse" };
+
+export const floodScenarios: readonly Scenario[] = [
+  {
+    name: "flood",
+    about: "strangers and a viewer flood all ports of the brick that is logged in to",
+    rounds: 3,
+    promised: { ...unharmed, pauseMsMax: 1000 },
+    begin: plainly({}, async (stage) => {
+      const { cluster } = stage;
+      if ((await cluster.callApi("GET /v1/users")).items.length === 0) await populate(cluster);
+      const brick = await stage.gateway();
+      const target = await targetAt(cluster, brick);
+      return stage.round([brick], async () => {
+        const flood = spawn(process.execPath, [flooder], { stdio: ["pipe", "inherit", "inherit"] });
+        flood.stdin.write(JSON.stringify(target));
+        try {
+          await sleep(floodMs / 2);
+          await Promise.all([letOthersIn(cluster, brick), sleep(floodMs / 2)]);
+          assert.equal(flood.exitCode, null, "the flood has ended early");
+        } finally {
+          await endProcess(flood, "SIGTERM");
+        }
+        const peakBytes = peakMemoryBytes(cluster.pid(brick));
+        assert.ok(peakBytes <= memoryBytesDefault, `the brick took ${peakBytes / MiB} MiB`);
+      });
+    }),
+  },
+];
+
+/** Adds an admin, a certificate, and enough volumes to make the status costly. */
+async function populate(cluster: RealCluster): Promise<void> {
+  const code = (await cluster.callApi("POST /v1/login-links")).links[0]!.split("#")[1]!;
+  await cluster.callApi("POST /v1/session/first", { code, ...admin });
+  await cluster.callApi("POST /v1/certificate/make");
+  for (let from = 0; from < volumeCount; from += volumesAtOnce) {
+    const names = Array.from({ length: volumesAtOnce }, (_, at) => `idle${from + at}`);
+    await Promise.all(
+      names.map((name) => cluster.callApi("POST /v1/volumes", { name, sizeBytes: MiB })),
+    );
+  }
+}
+
+async function targetAt(cluster: RealCluster, brick: number): Promise<Target> {
+  const { token } = await cluster.callApi("POST /v1/api-tokens", { name: `viewer${Date.now()}` });
+  const api = cluster.api(brick);
+  const page = await (await fetch(`http://${api}/`)).text();
+  const script = `/${/page\/\w+\/main\.ts/.exec(page)![0]}`;
+  return { api, portal: cluster.portal(brick), listen: cluster.listen(brick), token, script };
+}
+
+/** An admin signs in, the command line gets an answer, and a further host logs in. */
+async function letOthersIn(cluster: RealCluster, brick: number): Promise<void> {
+  const headers = { "content-type": "application/json" };
+  const signIn = { method: "POST", headers, body: JSON.stringify(admin) };
+  const reply = await fetch(`http://${cluster.api(brick)}/v1/session`, signIn);
+  assert.equal(reply.status, 200, await reply.text());
+  await cluster.endisk("brick", "list", "--api", cluster.api(brick));
+  const portal = parseAddress(cluster.portal(brick));
+  await (await Initiator.connect({ ...portal, target: targetOf("disk0") })).logout();
+}
+
+function peakMemoryBytes(pid: number): number {
+  return Number(/^VmHWM:\s*(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))![1]) * KiB;
+}

@@ -1,0 +1,18 @@
+import type { Api } from "../../../control/api/client/api-call.ts";
+
+/**
+ * The dashboard always needs a credential, but a first look at it should not need a password. So
+ * `endisk up` prints a login link that names a user. The page then asks nothing: it gives that user
+ * a random password, which nobody learns.
+ */
+
+const owner = "owner";
+const linkMinutes = 24 * 60;
+
+/** Returns null once people have users of their own, or if the cluster cannot make a link now. */
+export async function ownerLink(api: Api): Promise<string | null> {
+  const users = await api("GET /v1/users");
+  if (!users.ok || users.value.items.some(({ name }) => name !== owner)) return null;
+  const made = await api("POST /v1/login-links", { role: "admin", minutes: linkMinutes });
+  return made.ok ? (made.value.links[0]?.replace("#", `?as=${owner}#`) ?? null) : null;
+}
