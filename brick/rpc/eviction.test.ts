@@ -11,7 +11,7 @@ function evicted(...addresses: string[]): number | undefined {
 test("the oldest entry of the address with the most is evicted", () => {
   assert.equal(evicted("10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.2"), 1);
   assert.equal(evicted("10.0.0.1", "10.0.0.2"), 0);
-  assert.equal(evicted("::ffff:10.0.0.1", "::ffff:10.0.0.2", "::1", "::1"), 2);
+  assert.equal(evicted("::ffff:10.0.0.1", "::ffff:10.0.1.2", "::1", "::1"), 2);
   assert.equal(evicted(), undefined);
 });
 

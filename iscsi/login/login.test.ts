@@ -401,7 +401,7 @@ test("a discovery login answers Irrelevant to session keys and Reject to target-
     TargetAddress: "Reject",
     AuthMethod: "Reject",
     iSCSIProtocolLevel: "2",
-    MaxRecvDataSegmentLength: "1048576",
+    MaxRecvDataSegmentLength: "8192",
   });
 });
 

@@ -1,5 +1,5 @@
 import { diskScenarios } from "./disks.ts";
-import { floodScenarios } from "./floods.ts";
+import { floodScenario } from "./floods.ts";
 import { lossScenarios } from "./losses.ts";
 import { networkScenarios } from "./networks.ts";
 import { processScenarios } from "./processes.ts";
@@ -10,5 +10,5 @@ export const scenarios: readonly Scenario[] = [
   ...diskScenarios,
   ...networkScenarios,
   ...lossScenarios,
-  ...floodScenarios,
+  floodScenario(1000),
 ];

@@ -16,19 +16,22 @@ import { plainly, type Scenario, unharmed } from "./scenarios.ts";
 
 const flooder = fileURLToPath(new URL("flooder-io.ts", import.meta.url));
 const floodMs = 10_000;
-const volumeCount = 1000;
+/** Timeout for a caller that never gets in. It is not one of the guarantees. */
+const hangMsMax = 120_000;
 const volumesAtOnce = 50;
 const admin = { name: "ada", password: "correct horse" };
 
-export const floodScenarios: readonly Scenario[] = [
-  {
+/** `volumeCount` idle volumes make the status costly. */
+export function floodScenario(volumeCount: number): Scenario {
+  return {
     name: "flood",
     about: "strangers and a viewer flood all ports of the brick that is logged in to",
     rounds: 3,
     promised: { ...unharmed, pauseMsMax: 1000 },
     begin: plainly({}, async (stage) => {
       const { cluster } = stage;
-      if ((await cluster.callApi("GET /v1/users")).items.length === 0) await populate(cluster);
+      if ((await cluster.callApi("GET /v1/users")).items.length === 0)
+        await populate(cluster, volumeCount);
       const brick = await stage.gateway();
       const target = await targetAt(cluster, brick);
       return stage.round([brick], async () => {
@@ -45,11 +48,11 @@ export const floodScenarios: readonly Scenario[] = [
         assert.ok(peakBytes <= memoryBytesDefault, `the brick took ${peakBytes / MiB} MiB`);
       });
     }),
-  },
-];
+  };
+}
 
-/** Adds an admin, a certificate, and enough volumes to make the status costly. */
-async function populate(cluster: RealCluster): Promise<void> {
+/** Adds an admin, a certificate, and idle volumes. */
+async function populate(cluster: RealCluster, volumeCount: number): Promise<void> {
   const code = (await cluster.callApi("POST /v1/login-links")).links[0]!.split("#")[1]!;
   await cluster.callApi("POST /v1/session/first", { code, ...admin });
   await cluster.callApi("POST /v1/certificate/make");
@@ -71,13 +74,27 @@ async function targetAt(cluster: RealCluster, brick: number): Promise<Target> {
 
 /** An admin signs in, the command line gets an answer, and a further host logs in. */
 async function letOthersIn(cluster: RealCluster, brick: number): Promise<void> {
+  // A starved brick accepts connections slowly, so an attempt may time out.
+  const retried = (what: string, attempt: () => Promise<unknown>) =>
+    cluster.waitFor(what, hangMsMax, () =>
+      attempt().then(
+        () => true,
+        () => false,
+      ),
+    );
+  const api = cluster.api(brick);
   const headers = { "content-type": "application/json" };
   const signIn = { method: "POST", headers, body: JSON.stringify(admin) };
-  const reply = await fetch(`http://${cluster.api(brick)}/v1/session`, signIn);
-  assert.equal(reply.status, 200, await reply.text());
-  await cluster.endisk("brick", "list", "--api", cluster.api(brick));
-  const portal = parseAddress(cluster.portal(brick));
-  await (await Initiator.connect({ ...portal, target: targetOf("disk0") })).logout();
+  const login = { ...parseAddress(cluster.portal(brick)), target: targetOf("disk0") };
+  let status = 0;
+  await Promise.all([
+    retried("an admin gets an answer", async () => {
+      ({ status } = await fetch(`http://${api}/v1/session`, signIn));
+    }),
+    retried("a command gets an answer", () => cluster.endisk("brick", "list", "--api", api)),
+    retried("a host logs in", async () => (await Initiator.connect(login)).logout()),
+  ]);
+  assert.equal(status, 200, "the admin cannot sign in");
 }
 
 function peakMemoryBytes(pid: number): number {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { scenarios } from "../failures/all-scenarios.ts";
+import { floodScenario } from "../failures/floods.ts";
 import type { Promised } from "../failures/rounds.ts";
 import { runScenario } from "../failures/run-io.ts";
 
@@ -17,8 +18,11 @@ const rounds: Readonly<Record<string, number>> = {
   flood: 1,
 };
 
+/** Creating the thousand volumes of the full flood would take longer than the flood. */
+const shortened = [floodScenario(200), ...scenarios];
+
 for (const [name, count] of Object.entries(rounds)) {
-  const scenario = scenarios.find((candidate) => candidate.name === name)!;
+  const scenario = shortened.find((candidate) => candidate.name === name)!;
   test(`${name}: ${scenario.about}`, { timeout: 300_000 }, async () => {
     const promised: Promised = { ...scenario.promised, pauseMsMax: null, refusals: "retryable" };
     const seed = Number(process.env.SEED ?? 1);
