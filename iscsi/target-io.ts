@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
-import net from "node:net";
+import type net from "node:net";
 import { isSocketClosedByPeer } from "../brick/machine/c-library-io.ts";
+import { createTcpServer } from "../brick/machine/tcp-server-io.ts";
 import { adoptSocket, descriptorOf, type OnRead } from "../brick/rpc/adopt-socket-io.ts";
 import { plainAddress } from "../brick/rpc/ip-address.ts";
 import { Turns } from "../brick/rpc/turns-io.ts";
@@ -41,7 +42,7 @@ export function listenTarget(portalGroup: PortalGroup, listen: string): Promise<
   const connections = new Set<Connection>();
   const sockets = new Set<net.Socket>();
   const turns = new Turns();
-  const server = net.createServer({ noDelay: true, pauseOnConnect: true }, (socket) => {
+  const server = createTcpServer((socket) => {
     const limits = portalGroup.connectionLimits;
     const evicted = connectionToEvict(connections, limits);
     if (evicted !== undefined) closeNow(evicted, `more than ${limits.transientMax} logins at once`);

@@ -23,6 +23,7 @@ const fallocate = offered("int fallocate(int file, int mode, int64_t offset, int
 const mallocTrim = offered("int malloc_trim(size_t pad)");
 const flock = offered("int flock(int file, int operation)");
 const poll = offered("int poll(void *files, unsigned long count, int timeoutMs)");
+const accept4 = offered("int accept4(int listener, void *address, void *length, int flags)");
 
 /** Operations of flock(2) with LOCK_NB; the numbers are the same on all systems. */
 const lockOperation = { shared: 1 | 4, exclusive: 2 | 4 } as const;
@@ -72,6 +73,15 @@ export function isSocketClosedByPeer(fd: number): boolean {
   polled[0] = fd;
   pollEvents[0] = peerHasClosed;
   return poll?.(polled, 1, 0) === 1;
+}
+
+/** Linux's SOCK_NONBLOCK and SOCK_CLOEXEC. */
+const acceptFlags = 0x800 | 0x80000;
+
+/** The descriptor of the next connection that waits at a listener. Null if there is none. */
+export function acceptWaiting(listenerFd: number): number | null {
+  const fd: number = accept4?.(listenerFd, null, null, acceptFlags) ?? -1;
+  return fd < 0 ? null : fd;
 }
 
 /** Returns unused heap memory to the operating system, which malloc would otherwise keep. */

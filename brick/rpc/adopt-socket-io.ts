@@ -26,6 +26,6 @@ export function takeHandle(socket: net.Socket): object {
 }
 
 /** The socket's file descriptor; null once it is closed. */
-export function descriptorOf(socket: net.Socket): number | null {
+export function descriptorOf(socket: net.Socket | net.Server): number | null {
   return (socket as unknown as { _handle: { fd: number } | null })._handle?.fd ?? null;
 }

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { type AddressInfo, createServer, type Socket } from "node:net";
+import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { createTcpServer } from "../../brick/machine/tcp-server-io.ts";
 import { oldestOfBusiest } from "../../brick/rpc/eviction.ts";
 import { Turns } from "../../brick/rpc/turns-io.ts";
 import { MiB } from "../../brick/sizes.ts";
@@ -53,7 +54,7 @@ export interface ApiFront {
 
 export async function listenApiFront(options: ApiFrontOptions): Promise<ApiFront> {
   const front = new Front(options);
-  const server = createServer({ pauseOnConnect: true }, (socket) => front.accept(socket));
+  const server = createTcpServer((socket) => front.accept(socket));
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);
     server.listen(options.port, options.host, () => {

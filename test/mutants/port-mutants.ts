@@ -111,7 +111,7 @@ export const portMutants: readonly Mutant[] = [
       file: "control/api/admin/attempts.ts",
       text: "asked(a) - asked(b)",
       instead: "0",
-      scenario: "a sign-in waits for only one hash during a flood from a whole /24",
+      scenario: "a sign-in waits for only one hash during a flood",
     },
   ]),
   ...inFile("control/api/reverse-proxy.test.ts", [

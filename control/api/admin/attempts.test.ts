@@ -52,12 +52,13 @@ test("a right password does not make up for the wrong ones of its address", () =
   assert.ok(attempts.waitMs("ada", "10.0.0.5", 0) > 0);
 });
 
-for (const [flood, addressOf] of [
-  ["two addresses of the same network", (at: number) => `10.0.0.${10 + (at % 2)}`],
-  ["a whole /24", (at: number) => `10.0.1.${at}`],
-  ["a whole /48", (at: number) => `2001:db8:0:${at}::1`],
-] as const) {
-  test(`a sign-in waits for only one hash during a flood from ${flood}`, async () => {
+test("a sign-in waits for only one hash during a flood", async () => {
+  const floods = [
+    (at: number) => `10.0.0.${10 + (at % 2)}`,
+    (at: number) => `10.0.1.${at}`,
+    (at: number) => `2001:db8:0:${at}::1`,
+  ];
+  for (const addressOf of floods) {
     const attempts = new Attempts();
     const hashed: string[] = [];
     const addresses = [...Array.from({ length: 60 }, (_, at) => addressOf(at)), "10.0.0.5"];
@@ -67,5 +68,5 @@ for (const [flood, addressOf] of [
     assert.equal(hashed.indexOf("10.0.0.5"), 1);
     assert.equal(hashed.length, 1 + hashesWaitingMax);
     assert.equal(await attempts.inTurn("10.0.0.5", 0, async () => "idle again"), "idle again");
-  });
-}
+  }
+});
