@@ -29,6 +29,11 @@ export class BackupReader implements VolumeBackup {
     return this.record.sizeBytes;
   }
 
+  /** Whether the leaf page that covers this grain lists any data. */
+  hasData(grain: number): boolean {
+    return !isZero(this.#leaves.at(Math.floor(grain / fanOut)));
+  }
+
   /** Rejects with a DamagedBackupError if a block is damaged or gone. */
   async read(firstGrain: number, count: number): Promise<(Buffer | null)[]> {
     const blocks = await this.readSound(firstGrain, count);

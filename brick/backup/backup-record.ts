@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { chunkKey } from "../chunk/key.ts";
 import { digestOf, zeroHash } from "./digest.ts";
 import { type Entry, placeBytes, zeroEntry } from "./page.ts";
 
@@ -6,16 +7,6 @@ import { type Entry, placeBytes, zeroEntry } from "./page.ts";
 
 const hex = (bytes: number) => z.string().regex(new RegExp(`^[0-9a-f]{${2 * bytes}}$`));
 const count = z.int().min(0);
-
-/** The schema of `repository.json`, which is never encrypted. */
-export const repositoryFile = z.object({
-  version: z.literal(1),
-  id: hex(16),
-  /** The public key that objects are encrypted for. Empty if they are not encrypted. */
-  recipient: z.string(),
-  madeMs: count,
-});
-export type RepositoryFile = z.infer<typeof repositoryFile>;
 
 const backupSchema = z.object({
   version: z.literal(1),
@@ -28,6 +19,8 @@ const backupSchema = z.object({
   clusterId: hex(16),
   /** True if a schedule made the backup, so that retention may delete it. */
   isScheduled: z.boolean(),
+  /** Counts the volume's backups. Retention goes by this order, since a clock may have been wrong. */
+  sequence: count,
   snapshot: z.object({
     id: hex(16),
     name: z.string(),
@@ -53,43 +46,33 @@ export interface NamedBackup {
   readonly record: BackupRecord;
 }
 
-export const backupsFolder = "archives/";
+export const backupsFolder = "backups/";
 export const unfinishedFolder = "unfinished/";
 
-/** Builds a backup's object name. The random `unique` separates otherwise equal names. */
-export function backupName({ digest, snapshot }: BackupRecord, unique: Buffer): string {
-  const taken = new Date(snapshot.takenMs).toISOString();
-  return `${backupsFolder}${digest}/${taken}-${unique.toString("hex")}`;
+/**
+ * The start of the ids of all backups of this snapshot and volume. Random bytes complete an id,
+ * because a run that was taken over by another brick may publish a second backup.
+ */
+export function backupIdStart(snapshotId: string, uuid: string): string {
+  return chunkKey(Buffer.from(snapshotId + uuid)).toString("hex", 0, 12);
 }
 
-/** When the snapshot was taken, from the name of a backup, in ms since 1970. */
-export function takenMsInName(name: string): number {
-  const taken = /\/([^/]*Z)-[0-9a-f]*$/.exec(name)?.[1] ?? "";
-  return Date.parse(taken) || 0;
-}
-
-/** The digest in the name of a backup. */
-export function digestInName(name: string): string {
-  return name.slice(backupsFolder.length).split("/")[0]!;
+/** A backup's id, which has 32 hex digits, from its object name. */
+export function backupIdOf(name: string): string {
+  return name.slice(backupsFolder.length);
 }
 
 export function unfinishedName(snapshotId: string, uuid: string): string {
   return `${unfinishedFolder}${snapshotId}-${uuid}`;
 }
 
-/** The stored object has the digest in the field `score`, which is Venti's word for it. */
-const storedBackup = z.preprocess(
-  (stored) => ({ ...Object(stored), digest: Object(stored).score }),
-  backupSchema,
-);
-
-export function encodeBackup({ version, digest, ...rest }: BackupRecord): Buffer {
-  return Buffer.from(`${JSON.stringify({ version, score: digest, ...rest }, null, 2)}\n`);
+export function encodeBackup(record: BackupRecord): Buffer {
+  return Buffer.from(`${JSON.stringify(record, null, 2)}\n`);
 }
 
 /** Returns null if the record is malformed or its digest does not match its size and root. */
 export function decodeBackup(bytes: Buffer): BackupRecord | null {
-  const record = parsed(storedBackup, bytes);
+  const record = parsed(backupSchema, bytes);
   if (record === null) return null;
   const digest = digestOf(record.sizeBytes, topOf(record).hash).toString("hex");
   return record.digest === digest ? record : null;

@@ -28,6 +28,7 @@ import {
 import { DeadPlaces, isClearOf, type NamedList } from "./removal-list.ts";
 import { type Repository, unlessDamagedBackup } from "./repository.ts";
 import { removeBackup, unlessDenied } from "./retention.ts";
+import { StoreError } from "./store/backup-store.ts";
 import { storeNowMs } from "./store-time.ts";
 import { listDamaged } from "./verify.ts";
 
@@ -39,6 +40,8 @@ const cacheMsMax = 60 * 24 * 3_600_000;
 const readGrainsMax = 32;
 /** Hash tree leaves (up to 128 MiB of data) backed up before checking if a checkpoint is due. */
 const leavesAtOnce = 8;
+/** How often a run replaces lost or pruned data before it gives up. It is retried later. */
+const roundsMax = 8;
 
 export interface RunDeps {
   readonly repository: Repository;
@@ -65,7 +68,7 @@ export class SnapshotGoneError extends Error {
 /** The metadata of a backup: which volume and snapshot it holds. */
 export type BackupMetadata = Pick<
   BackupRecord,
-  "volume" | "clusterId" | "snapshot" | "isScheduled"
+  "volume" | "clusterId" | "snapshot" | "isScheduled" | "sequence"
 >;
 
 /**
@@ -152,13 +155,15 @@ class BackupRun {
       if (isClear && isBegunClear) this.#checked.add(list.name);
     }
     await this.#backupLeaves(begun?.doneLeaves ?? 0);
-    for (;;) {
+    for (let round = 0; round < roundsMax; round += 1) {
       const unchecked = this.#lists.filter(({ name }) => !this.#checked.has(name));
       if (unchecked.length > 0) await this.#replaceDead(unchecked);
       for (const { name } of unchecked) this.#checked.add(name);
       const top = await this.#storeTree();
       // Reread the removal lists just before publishing. Any later prune will see this backup.
       const lookedMs = await storeNowMs(repository.objects);
+      // A store may have lost a pack during the run, even one that it had confirmed.
+      await this.#listMissing();
       await this.#loadLists();
       if (this.#lists.some(({ name }) => !this.#checked.has(name))) continue;
       if (!(await this.#deps.confirm())) {
@@ -167,6 +172,8 @@ class BackupRun {
       const published = await this.#publish(top, lookedMs);
       if (published !== null) return published;
     }
+    const text = `${repository.objects.address} keeps losing or pruning what was just stored there`;
+    throw new StoreError("wrong", text);
   }
 
   /**
@@ -236,7 +243,9 @@ class BackupRun {
     await inParallel(runs, async (run) => {
       const first = run * grainsPerShardRun;
       const count = Math.min(grainsPerShardRun, grainCount - first);
-      for (const [at, state] of (await this.#source.look(first, count)).entries()) {
+      const states = await this.#source.look(first, count);
+      if (Buffer.compare(states, noStates.subarray(0, count)) === 0) return;
+      for (const [at, state] of states.entries()) {
         if (state === grainState.empty) continue;
         setBit(this.#filled, first + at);
         if (state === grainState.same && this.#base !== null) continue;
@@ -405,6 +414,7 @@ class BackupRun {
 }
 
 const zeroPage = pageOf([]);
+const noStates = new Uint8Array(grainsPerShardRun).fill(grainState.empty);
 
 /** Whether every bit of `a` is set in `b`. */
 function isWithin(a: Buffer, b: Buffer): boolean {

@@ -13,7 +13,7 @@ import { StoreError } from "./store/backup-store.ts";
 export const hashBytes = 32;
 /** The number of children of each page (node) of the Merkle tree. */
 export const fanOut = 256;
-const digestStart = Buffer.from("endisk score 1\n");
+const digestStart = Buffer.from("endisk digest 1\n");
 
 /** Stands for the hash of an all-zero block or page, which is never stored. Do not modify it. */
 export const zeroHash = Buffer.alloc(hashBytes);

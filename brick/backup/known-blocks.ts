@@ -13,8 +13,8 @@ import { DamagedBackupError, type Repository } from "./repository.ts";
  * is a cache on the brick's disk. If it is lost, `learn` rebuilds it from the backups. It never
  * scans `pages/`, where pages of deleted backups may point to pruned blocks. Keys and values:
  *
- *     "b" hash[32] of a block -> its location[16]
- *     "p" hash[32] of all bytes of a page, locations included -> its location[16]
+ *     "b" keyed hash[32] of a block -> its location[16]
+ *     "p" keyed hash[32] of all bytes of a page, locations included -> its location[16]
  *     "f" location[16] of a page -> bitmap[32] of its non-zero entries
  *     "k" name of a pack file, as "blocks/ID" -> empty: the index points into this pack
  *     "a" name of a backup -> empty: the backup has been indexed
@@ -23,18 +23,25 @@ import { DamagedBackupError, type Repository } from "./repository.ts";
  */
 export class KnownBlocks {
   readonly #kv: Kv;
+  readonly #secret: Buffer;
 
-  constructor(kv: Kv) {
+  /** Hashes are keyed with `secret`, or a thief of the disk could test guesses of a volume's data. */
+  constructor(kv: Kv, secret: Buffer) {
     this.#kv = kv;
+    this.#secret = secret;
+  }
+
+  #keyed(prefix: string, hash: Buffer): Buffer {
+    return keyOf(prefix, chunkKey([this.#secret, hash]));
   }
 
   block(hash: Buffer): Buffer | undefined {
-    return this.#kv.get(keyOf("b", hash));
+    return this.#kv.get(this.#keyed("b", hash));
   }
 
   /** Looks up a stored hash tree page by the hash of all its bytes, and returns its location. */
   page(hash: Buffer): Buffer | undefined {
-    return this.#kv.get(keyOf("p", hash));
+    return this.#kv.get(this.#keyed("p", hash));
   }
 
   /** The bitmap of non-zero entries (see `filledBits`) of the page at this location. */
@@ -44,13 +51,16 @@ export class KnownBlocks {
 
   /** Add only blocks that are already durable in the repository. */
   addBlocks(blocks: readonly Pick<Stored, "hash" | "place">[]): void {
-    const changes = blocks.map(({ hash, place }) => ({ key: keyOf("b", hash), value: place }));
+    const changes = blocks.map(({ hash, place }) => ({
+      key: this.#keyed("b", hash),
+      value: place,
+    }));
     this.#write([...changes, ...this.#newPacks("blocks", blocks)]);
   }
 
   addPages(pages: readonly Stored[]): void {
     const changes = pages.flatMap(({ hash, place, filled }) => [
-      { key: keyOf("p", hash), value: place },
+      { key: this.#keyed("p", hash), value: place },
       { key: keyOf("f", place), value: filled! },
     ]);
     this.#write([...changes, ...this.#newPacks("pages", pages)]);

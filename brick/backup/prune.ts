@@ -7,6 +7,7 @@ import { hasBit, pageBytes } from "./page.ts";
 import {
   encodeList,
   freedFolder,
+  listName,
   liveBitsOf,
   liveBitsText,
   type NamedList,
@@ -16,7 +17,7 @@ import {
 import { type Repository, unlessDamagedBackup } from "./repository.ts";
 import { removeBackup, unlessDenied } from "./retention.ts";
 import { StoreError } from "./store/backup-store.ts";
-import { storeNowMs } from "./store-time.ts";
+import { storeNowOrEarlierMs } from "./store-time.ts";
 import { findUsage, type UsedPlaces } from "./used-places.ts";
 
 /**
@@ -29,6 +30,8 @@ import { findUsage, type UsedPlaces } from "./used-places.ts";
  * A backup run reads all lists right before it publishes, and uploads again any of its blocks that
  * are listed. A backup published before it could see a list is visible by the time of step 2. A
  * crash at any point costs only repeated work. All times come from the store's own clock.
+ *
+ * `pruneNow` skips the waiting, for a repository that is full and that nobody else writes to.
  */
 
 const hour = 3_600_000;
@@ -53,9 +56,37 @@ export interface Pruned {
   readonly laterBytes: number;
 }
 
+/**
+ * Frees at once all that no complete backup uses. No backup may be running, in any cluster: its data
+ * would be deleted. It first deletes whole packs, which needs no space. Dedup caches learn of that
+ * when they miss those packs (backup-run.ts).
+ */
+export async function pruneNow(deps: PruneDeps): Promise<Pruned> {
+  const { repository } = deps;
+  await repository.objects.remove(await repository.namesIn(unfinishedFolder));
+  const usage = await findUsage(repository);
+  let freedBytes = 0;
+  for (const folder of folders) {
+    await inParallel(await repository.namesIn(`${folder}/`), async (name) => {
+      const pack = name.slice(folder.length + 1);
+      if (usage.used[folder].has(pack)) return;
+      const bytes = await freePack(repository, folder, pack, noSlots);
+      freedBytes += bytes;
+    });
+  }
+  try {
+    const { removal } = await listUnused(deps, usage, [], Number.POSITIVE_INFINITY);
+    if (removal !== null) freedBytes += await carryOut(repository, removal, usage);
+  } catch (error) {
+    // Compacting a partly used pack needs space for its replacement.
+    if (!(error instanceof StoreError) || error.fault !== "full") throw error;
+  }
+  return { freedBytes, laterBytes: 0 };
+}
+
 export async function prune(deps: PruneDeps): Promise<Pruned> {
   const { repository } = deps;
-  const nowMs = await storeNowMs(repository.objects);
+  const nowMs = await storeNowOrEarlierMs(repository.objects);
   await dropAbandoned(repository, nowMs);
   const found = await repository.removalLists();
   const lists = found.flatMap(({ name, list }) => (list === null ? [] : [{ name, list }]));
@@ -78,7 +109,7 @@ export async function prune(deps: PruneDeps): Promise<Pruned> {
     running.some((record) => !record?.checkedLists.includes(name));
   const old = lists.filter((list) => isDone(list) && ageMs(list) >= listMsMax && !isAwaited(list));
   const others = lists.filter((list) => !old.includes(list));
-  const laterBytes = await listUnused(deps, usage, others, nowMs);
+  const { laterBytes } = await listUnused(deps, usage, others, nowMs - graceMs);
   // Expired removal lists can go only now that the new list has taken over their pack files.
   for (const list of old) await repository.objects.remove([list.name, freedName(list)]);
   // The new list also replaces the damaged lists.
@@ -111,16 +142,19 @@ async function dropAbandoned(repository: Repository, nowMs: number): Promise<voi
 
 // Step 1: list the unused locations.
 
-/** Writes a list of the unused locations, and returns how many bytes it schedules for removal. */
+/**
+ * Writes a list of the unused locations in packs that were stored by `storedByMs`. Returns the list,
+ * if there are any, and how many bytes it schedules for removal.
+ */
 async function listUnused(
   { repository, random }: PruneDeps,
   { used, backups }: { used: UsedPlaces; backups: readonly string[] },
   others: readonly NamedList[],
-  nowMs: number,
-): Promise<number> {
+  storedByMs: number,
+): Promise<{ removal: NamedList | null; laterBytes: number }> {
   const list: RemovalList = {
     version: 1,
-    archives: [...backups],
+    backups: [...backups],
     blocks: {},
     pages: {},
   };
@@ -128,8 +162,7 @@ async function listUnused(
   for (const folder of folders) {
     const packs: { pack: string; sizeBytes: number }[] = [];
     for await (const { name, sizeBytes, storedMs } of repository.objects.list(`${folder}/`)) {
-      if (nowMs - storedMs >= graceMs)
-        packs.push({ pack: name.slice(folder.length + 1), sizeBytes });
+      if (storedMs <= storedByMs) packs.push({ pack: name.slice(folder.length + 1), sizeBytes });
     }
     await inParallel(packs, async ({ pack, sizeBytes }) => {
       const live = used[folder].get(pack) ?? noSlots;
@@ -144,10 +177,12 @@ async function listUnused(
       laterBytes += isEmpty ? sizeBytes : deadBytes(frames, live);
     });
   }
-  if (Object.keys(list.blocks).length + Object.keys(list.pages).length === 0) return 0;
-  const name = `${removalsFolder}${new Date(nowMs).toISOString()}-${random(4).toString("hex")}`;
+  if (Object.keys(list.blocks).length + Object.keys(list.pages).length === 0) {
+    return { removal: null, laterBytes };
+  }
+  const name = listName(await storeNowOrEarlierMs(repository.objects), random(4));
   await repository.objects.put(name, [encodeList(list)]);
-  return laterBytes;
+  return { removal: { name, list }, laterBytes };
 }
 
 const noSlots = Buffer.alloc(packSlotsMax / 8);
@@ -178,7 +213,8 @@ async function carryOut(
     await inParallel(Object.entries(removal.list[folder]), async ([pack, listed]) => {
       const live = liveBitsOf(listed);
       for (const [at, bits] of (used[folder].get(pack) ?? noSlots).entries()) live[at]! |= bits;
-      freedBytes += await freePack(repository, folder, pack, live);
+      const bytes = await freePack(repository, folder, pack, live);
+      freedBytes += bytes;
     });
   }
   await repository.objects.put(freedName(removal), [Buffer.from("carried out\n")]);

@@ -5,6 +5,8 @@ import type { RepositoryAccess } from "./store/repository-access.ts";
  * that is needed to restore backups on any machine after the whole cluster is lost.
  */
 
+type Field = Exclude<keyof RepositoryAccess, "isEncrypted">;
+
 /** The label of each field's line. Empty fields are left out. */
 const lines = {
   address: "Address",
@@ -12,12 +14,13 @@ const lines = {
   region: "Region",
   accessKeyId: "Access key ID",
   secretAccessKey: "Secret access key",
+  ca: "CA certificate",
   identity: "Recovery key",
-} as const satisfies Record<keyof RepositoryAccess, string>;
+} as const satisfies Record<Field, string>;
 /** A recovery file for backup servers has one such line per server, instead of an S3 secret key. */
 const accessTokenLine = "Access token";
 
-const fields = Object.keys(lines) as (keyof RepositoryAccess)[];
+const fields = Object.keys(lines) as Field[];
 const width = Math.max(...fields.map((field) => lines[field].length)) + 3;
 
 function factLines(access: RepositoryAccess): string[] {
@@ -29,7 +32,12 @@ function factLines(access: RepositoryAccess): string[] {
   });
 }
 
-export function recoveryFileText(name: string, access: RepositoryAccess): string {
+/** `scriptHash` is the SHA-256 of the repository's `restore.py`, or empty if it is unknown. */
+export function recoveryFileText(
+  name: string,
+  access: RepositoryAccess,
+  scriptHash: string,
+): string {
   // Only endisk can reassemble the fragments stored on backup servers.
   const isServers = access.address.startsWith("servers:");
   return [
@@ -37,22 +45,32 @@ export function recoveryFileText(name: string, access: RepositoryAccess): string
     "",
     "Keep this file away from the cluster, so that no fire or theft takes both. It says where the",
     "backups are and how to reach them.",
-    ...(access.identity === "" ? [] : ["If the cluster is lost, they cannot be read without it."]),
+    `If the cluster is lost, they cannot be ${access.isEncrypted ? "read" : "verified"} without it.`,
     "",
     ...factLines(access),
     "",
     "To restore a volume, save this file as recovery.txt on a machine that has endisk:",
     "",
     "  endisk backup list --recovery-file recovery.txt",
-    "  endisk backup restore DIGEST --recovery-file recovery.txt --to disk.img",
+    "  endisk backup restore ID --recovery-file recovery.txt --to disk.img",
     "",
-    ...(isServers
-      ? []
-      : ["README.txt in the repository explains how to restore without endisk.", ""]),
+    ...(isServers || scriptHash === "" ? [] : withoutEndisk(scriptHash)),
   ].join("\n");
 }
 
-/** Parses a recovery file. Returns null if the text has no address line. */
+function withoutEndisk(scriptHash: string): string[] {
+  return [
+    "Without endisk, copy restore.py out of the repository. Run it only if `sha256sum restore.py`",
+    "prints this hash. It needs zstd and age, and the repository as a folder.",
+    "",
+    `  ${scriptHash}`,
+    "  python3 -I restore.py --key recovery.txt FOLDER",
+    "  python3 -I restore.py --key recovery.txt FOLDER ID disk.img",
+    "",
+  ];
+}
+
+/** Parses a recovery file, for reading backups. Returns null if the text has no address line. */
 export function parseRecoveryFile(text: string): RepositoryAccess | null {
   const valueAfter = (label: string) => {
     const start = `${label}:`;
@@ -63,14 +81,15 @@ export function parseRecoveryFile(text: string): RepositoryAccess | null {
   const address = valueAfter(lines.address);
   if (address === "") return null;
   return {
-    // Older recovery files use the former names, such as the scheme "rooms:" for "servers:".
-    address: address.replace(/^rooms:/, "servers:"),
+    address,
     endpoint: valueAfter(lines.endpoint),
     region: valueAfter(lines.region),
     accessKeyId: valueAfter(lines.accessKeyId),
-    secretAccessKey:
-      valueAfter(lines.secretAccessKey) || valueAfter(accessTokenLine) || valueAfter("Invitation"),
-    identity: valueAfter(lines.identity),
+    secretAccessKey: valueAfter(lines.secretAccessKey) || valueAfter(accessTokenLine),
+    ca: valueAfter(lines.ca),
+    identity: valueAfter(lines.identity).toUpperCase(),
+    // Reading handles both kinds of objects.
+    isEncrypted: true,
   };
 }
 

@@ -18,8 +18,8 @@ export const freedFolder = "freed/";
 const packs = z.record(z.string(), z.string());
 const listSchema = z.object({
   version: z.literal(1),
-  /** The complete backups known to use no listed location. The stored format fixes this name. */
-  archives: z.array(z.string()),
+  /** The complete backups known to use no listed location. */
+  backups: z.array(z.string()),
   blocks: packs,
   pages: packs,
 });
@@ -28,6 +28,11 @@ export type RemovalList = z.infer<typeof listSchema>;
 export interface NamedList {
   readonly name: string;
   readonly list: RemovalList;
+}
+
+/** Names a new removal list. `unique` is random bytes. */
+export function listName(nowMs: number, unique: Buffer): string {
+  return `${removalsFolder}${nowMs}-${unique.toString("hex")}`;
 }
 
 export function encodeList(list: RemovalList): Buffer {
@@ -82,7 +87,7 @@ export class DeadPlaces {
 
 /** Builds a removal list that covers these missing or damaged pack files in full. */
 export function listOfPacks(names: Iterable<string>): RemovalList {
-  const list: RemovalList = { version: 1, archives: [], blocks: {}, pages: {} };
+  const list: RemovalList = { version: 1, backups: [], blocks: {}, pages: {} };
   for (const name of names) {
     const [folder, pack] = name.split("/") as [PackFolder, string];
     list[folder][pack] = "";
@@ -95,5 +100,5 @@ export function isClearOf(
   { name, record }: { name: string; record: { checkedLists: readonly string[] } },
   removal: NamedList,
 ): boolean {
-  return record.checkedLists.includes(removal.name) || removal.list.archives.includes(name);
+  return record.checkedLists.includes(removal.name) || removal.list.backups.includes(name);
 }

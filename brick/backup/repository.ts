@@ -1,19 +1,16 @@
 import {
   type BackupRecord,
-  backupName,
+  backupIdOf,
+  backupIdStart,
   backupsFolder,
   decodeBackup,
-  digestInName,
   encodeBackup,
   type NamedBackup,
-  parsed,
-  type RepositoryFile,
-  repositoryFile,
   topOf,
 } from "./backup-record.ts";
 import { fanOut, pageCounts } from "./digest.ts";
 import { inParallel, PackReader } from "./pack-reader.ts";
-import { decodePlace, Entries, type Entry, isZero, pageHash } from "./page.ts";
+import { decodePlace, Entries, type Entry, isZero, pageBytes, pageHash } from "./page.ts";
 import {
   decodeList,
   isClearOf,
@@ -21,10 +18,10 @@ import {
   type RemovalList,
   removalsFolder,
 } from "./removal-list.ts";
+import { readRepositoryFile, repositoryFileName } from "./repository-file.ts";
 import { type BackupStore, DamagedObjectError, StoreError } from "./store/backup-store.ts";
-import { recipientOf, SealedStore } from "./store/sealed-store.ts";
+import { type SealDeps, SealedStore } from "./store/sealed-store.ts";
 
-const repositoryFileName = "repository.json";
 /** A backup must be published this soon after checking for pending prunes, which wait a day. */
 const publishMsMax = 60 * 60_000;
 
@@ -62,60 +59,54 @@ export interface Published {
 
 /** A folder, bucket or group of backup servers that holds backups of any number of clusters. */
 export class Repository {
-  readonly file: RepositoryFile;
-  /** The store, with transparent encryption and decryption. */
-  readonly objects: BackupStore;
+  /** The store, through which only authentic objects can be read, listed and deleted. */
+  readonly objects: SealedStore;
   readonly blocks: PackReader;
   readonly pages: PackReader;
-  /** The raw store, which bypasses encryption. */
-  readonly #store: BackupStore;
+  /** The raw store, for the files that need no key. */
+  readonly store: BackupStore;
+  readonly #deps: SealDeps;
+
+  /** Does not contact the store. Throws a StoreError if the recovery key is mistyped. */
+  constructor(store: BackupStore, deps: SealDeps) {
+    this.store = store;
+    this.#deps = deps;
+    this.objects = new SealedStore(store, deps);
+    this.blocks = new PackReader(this.objects, "blocks");
+    this.pages = new PackReader(this.objects, "pages");
+  }
 
   /**
-   * Creates a repository in an empty store. `identity` is "AGE-SECRET-KEY-1...", or "" for no
-   * encryption. `guide` holds files that explain how to read the repository without END.
+   * Rejects with a StoreError ("wrong") unless the store has a repository with this key. A backup
+   * proves that as well as `repository.json` does, so a store gains nothing by changing that file.
    */
-  static async create(
-    store: BackupStore,
-    identity: string,
-    about: { readonly id: string; readonly madeMs: number },
-    guide: ReadonlyMap<string, Buffer>,
-  ): Promise<Repository> {
-    if ((await store.get(repositoryFileName)) !== null) {
-      const advice = "give its key to use it, or choose another address";
-      throw new StoreError("wrong", `there is a repository in ${store.address} already: ${advice}`);
-    }
-    const recipient = identity === "" ? "" : await recipientOf(identity);
-    const file: RepositoryFile = { version: 1, ...about, recipient };
-    for (const [name, bytes] of guide) await store.put(name, [bytes]);
-    await store.put(repositoryFileName, [Buffer.from(`${JSON.stringify(file, null, 2)}\n`)]);
-    return Repository.open(store, identity);
+  static async open(store: BackupStore, deps: SealDeps): Promise<Repository> {
+    const repository = new Repository(store, deps);
+    await repository.#requirePresent();
+    return repository;
   }
 
-  /** Rejects with a StoreError ("wrong") if there is no repository or the key does not match. */
-  static async open(store: BackupStore, identity: string): Promise<Repository> {
-    const found = await store.get(repositoryFileName);
-    if (found === null) throw new StoreError("wrong", `there is no repository in ${store.address}`);
-    const file = parsed(repositoryFile, found.bytes);
-    if (file === null) {
-      const what = `${repositoryFileName} in ${store.address} is damaged, or of a newer END`;
-      throw new StoreError("wrong", what);
+  async #requirePresent(): Promise<void> {
+    const { address } = this.store;
+    const file = await readRepositoryFile(this.store, this.#deps.identity);
+    if (typeof file !== "string") return;
+    if (await this.hasBackups()) {
+      const what = file === "missing" ? "is missing" : "is damaged, or was changed";
+      this.#deps.onDamage?.(`${repositoryFileName} in ${address} ${what}`);
+      return;
     }
-    if (file.recipient === "") return new Repository(store, store, file);
-    if (identity === "") {
-      throw new StoreError("wrong", `${store.address} is encrypted: give its recovery file`);
-    }
-    if ((await recipientOf(identity)) !== file.recipient) {
-      throw new StoreError("wrong", `the key is not that of the repository in ${store.address}`);
-    }
-    return new Repository(store, await SealedStore.open(store, identity), file);
+    if (file === "missing") throw new StoreError("wrong", `there is no repository in ${address}`);
+    const text = `the key is not that of the repository in ${address}`;
+    throw new StoreError("wrong", `${text}, or its ${repositoryFileName} was changed`);
   }
 
-  private constructor(store: BackupStore, objects: BackupStore, file: RepositoryFile) {
-    this.#store = store;
-    this.file = file;
-    this.objects = objects;
-    this.blocks = new PackReader(objects, "blocks");
-    this.pages = new PackReader(objects, "pages");
+  async hasBackups(): Promise<boolean> {
+    // A folder without a marker refuses to be listed.
+    const names = await this.namesIn(backupsFolder).catch((error: unknown) => {
+      if (error instanceof StoreError && error.fault === "wrong") return [];
+      throw error;
+    });
+    return names.length > 0;
   }
 
   // Backups.
@@ -126,9 +117,10 @@ export class Repository {
   }
 
   async namesIn(prefix: string): Promise<string[]> {
-    const names: string[] = [];
-    for await (const { name } of this.objects.list(prefix)) names.push(name);
-    return names;
+    // A set, because a store may list a name more than once.
+    const names = new Set<string>();
+    for await (const { name } of this.objects.list(prefix)) names.add(name);
+    return [...names];
   }
 
   async #records(
@@ -165,9 +157,9 @@ export class Repository {
     if (found === undefined) return null;
     const { record } = found;
     if (record !== null) return { name, record };
-    const digest = digestInName(name).slice(0, 8);
-    const advice = `\`endisk backup delete ${digest}\` removes it`;
-    throw new DamagedBackupError(`the record of backup ${digest} is damaged: ${advice}`);
+    const id = backupIdOf(name);
+    const advice = `\`endisk backup delete ${id}\` removes it`;
+    throw new DamagedBackupError(`the record of backup ${id} is damaged: ${advice}`);
   }
 
   /**
@@ -179,18 +171,18 @@ export class Repository {
     lists: readonly NamedList[],
     unique: Buffer,
   ): Promise<Published> {
-    const { digest, snapshot, volume } = record;
-    const equal = await this.#records(await this.namesIn(`${backupsFolder}${digest}/`));
-    const same = equal.flatMap(({ name, record: other }) => {
-      const isSame = other?.snapshot.id === snapshot.id && other.volume.uuid === volume.uuid;
-      return isSame ? [{ name, record: other }] : [];
-    });
+    const start = backupsFolder + backupIdStart(record.snapshot.id, record.volume.uuid);
+    const same = (await this.#records(await this.namesIn(start))).flatMap(
+      ({ name, record: other }) =>
+        other?.digest === record.digest ? [{ name, record: other }] : [],
+    );
     for (const backup of same) {
       const isClear = lists.every((list) => isClearOf(backup, list));
       if (isClear && (await this.isInTime(backup))) return { backup, isNew: false, doubtful: [] };
     }
-    await this.#requireSame();
-    const name = backupName(record, unique);
+    // The store may have been emptied, or given to another repository, during the run.
+    await this.#requirePresent();
+    const name = start + unique.toString("hex");
     await this.objects.put(name, [encodeBackup(record)]);
     return { backup: { name, record }, isNew: true, doubtful: same.map((twin) => twin.name) };
   }
@@ -201,14 +193,6 @@ export class Repository {
       if (found.name === name) return found.storedMs - (record.lookedMs ?? 0) <= publishMsMax;
     }
     return false;
-  }
-
-  /** Fails if the repository was replaced by a new one, which may have another key. */
-  async #requireSame(): Promise<void> {
-    const found = await this.#store.get(repositoryFileName);
-    const file = found && parsed(repositoryFile, found.bytes);
-    if (file?.id === this.file.id) return;
-    throw new StoreError("wrong", `there is another repository in ${this.objects.address} now`);
   }
 
   /** Reads all removal lists. A damaged list is null, and any location may have been on it. */
@@ -224,7 +208,7 @@ export class Repository {
     const pages = await this.pages.read(entries.map(({ place }) => place));
     return pages.map((page, index) => {
       const { hash, place } = entries[index]!;
-      if (page !== null && pageHash(page).equals(hash)) return page;
+      if (page?.length === pageBytes && pageHash(page).equals(hash)) return page;
       const { pack } = decodePlace(place);
       throw new DamagedBackupError(`page ${hash.toString("hex")} is damaged or gone`, pack);
     });

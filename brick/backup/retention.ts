@@ -1,8 +1,9 @@
 import { type KeepRule, keptBy } from "../cluster/keep-rule.ts";
-import { backupsFolder, type NamedBackup } from "./backup-record.ts";
-import { DamagedBackupError, type Repository } from "./repository.ts";
+import { backupIdOf, backupsFolder, type NamedBackup } from "./backup-record.ts";
+import type { Repository } from "./repository.ts";
+import { repositoryFileName, scriptName } from "./repository-file.ts";
 import { StoreError } from "./store/backup-store.ts";
-import { storeNowMs } from "./store-time.ts";
+import { storeNowMs, storeNowOrEarlierMs } from "./store-time.ts";
 import { packsOf } from "./used-places.ts";
 
 /** Which backups are kept: locks, retention and deletion. All times are those of the store. */
@@ -33,20 +34,21 @@ async function lockObjects({
 }: Repository): Promise<Map<string, { untilMs: number; names: string[] }>> {
   const locks = new Map<string, { untilMs: number; names: string[] }>();
   for await (const { name } of objects.list(locksFolder)) {
-    const end = name.lastIndexOf("/");
+    const end = name.lastIndexOf("-");
     const backup = backupsFolder + name.slice(locksFolder.length, end);
     const lock = locks.get(backup) ?? { untilMs: 0, names: [] };
-    lock.untilMs = Math.max(lock.untilMs, Date.parse(name.slice(end + 1)) || 0);
+    lock.untilMs = Math.max(lock.untilMs, Number(name.slice(end + 1)));
     lock.names.push(name);
     locks.set(backup, lock);
   }
   return locks;
 }
 
-async function putLock({ objects }: Repository, backup: string, untilMs: number): Promise<void> {
-  const until = new Date(untilMs).toISOString();
-  const name = `${locksFolder}${backup.slice(backupsFolder.length)}/${until}`;
-  await objects.put(name, [Buffer.from("The backup stays until then.\n")]);
+/** Returns the name of the lock's object. */
+async function putLock({ objects }: Repository, backup: string, untilMs: number): Promise<string> {
+  const name = `${locksFolder}${backupIdOf(backup)}-${Math.ceil(untilMs)}`;
+  await objects.put(name, [Buffer.from("The backup stays until the time in this name.\n")]);
+  return name;
 }
 
 /**
@@ -61,12 +63,17 @@ export async function lockBackup(
   const { objects } = repository;
   const backup = await repository.backup(name);
   if (backup === null) throw new StoreError("wrong", `${name} does not exist any more`);
-  const known = (await locksIn(repository)).get(name) ?? 0;
-  if (untilMs > known) await putLock(repository, name, untilMs);
+  const known = (await lockObjects(repository)).get(name) ?? { untilMs: 0, names: [] };
+  const latestMs = Math.max(untilMs, known.untilMs);
+  const locks = untilMs > known.untilMs ? [await putLock(repository, name, untilMs)] : known.names;
   try {
     // Lock the objects even if the backup already has a lock: that call may have been interrupted.
-    for (const objectName of [name, ...(await packsOf(repository, backup))]) {
-      await objects.lock(objectName, Math.max(untilMs, known));
+    for (const objectName of [name, ...locks, ...(await packsOf(repository, backup))]) {
+      await objects.lock(objectName, latestMs);
+    }
+    for (const fileName of [repositoryFileName, scriptName]) {
+      const isThere = (await repository.store.get(fileName, { lastBytes: 1 })) !== null;
+      if (isThere) await repository.store.lock(fileName, latestMs);
     }
     return true;
   } catch (error) {
@@ -89,7 +96,7 @@ export async function reserveBackup(repository: Repository, name: string): Promi
 /** Deletes a backup. Rejects with a StoreError ("locked") while the backup is locked. */
 export async function removeBackup(repository: Repository, name: string): Promise<void> {
   const { untilMs, names } = (await lockObjects(repository)).get(name) ?? { untilMs: 0, names: [] };
-  if (untilMs > (await storeNowMs(repository.objects))) {
+  if (untilMs > 0 && untilMs > (await storeNowOrEarlierMs(repository.objects))) {
     const until = new Date(untilMs).toISOString();
     throw new StoreError("locked", `the backup is locked until ${until}, and nobody can delete it`);
   }
@@ -107,17 +114,19 @@ export async function unlessDenied(change: Promise<void>): Promise<void> {
 }
 
 /**
- * Deletes a volume's scheduled backups that the retention rule does not keep. The volume's newest
- * backup, locked backups and backups in use are never deleted.
+ * Deletes a volume's scheduled backups that the retention rule does not keep. The backup that was
+ * made last, locked backups and backups in use are never deleted.
  */
 export async function expireBackups(
   repository: Repository,
   volume: { readonly clusterId: string; readonly uuid: string },
   { keep, used }: { readonly keep: KeepRule; readonly used: readonly string[] },
 ): Promise<void> {
-  const backups = (await listBackups(repository)).filter(
-    ({ record }) => record.clusterId === volume.clusterId && record.volume.uuid === volume.uuid,
-  );
+  const backups = (await listBackups(repository))
+    .filter(
+      ({ record }) => record.clusterId === volume.clusterId && record.volume.uuid === volume.uuid,
+    )
+    .sort((a, b) => b.record.sequence - a.record.sequence);
   const taken = backups
     .filter(({ record }) => record.isScheduled)
     .map(({ name, record: { snapshot } }) => ({
@@ -133,17 +142,8 @@ export async function expireBackups(
   const expired = taken.filter(({ name, id }) => !kept.has(id) && !used.includes(name));
   if (expired.length === 0) return;
   const locks = await lockObjects(repository);
-  const nowMs = await storeNowMs(repository.objects);
+  const nowMs = await storeNowOrEarlierMs(repository.objects);
   const free = expired.filter(({ name }) => (locks.get(name)?.untilMs ?? 0) <= nowMs);
   const names = free.flatMap(({ name }) => [name, ...(locks.get(name)?.names ?? [])]);
   await repository.objects.remove(names);
-}
-
-/** The backup whose digest begins with these digits. Rejects if there is none, or several. */
-export function backupWithDigest(backups: readonly NamedBackup[], digits: string): NamedBackup {
-  const found = backups.filter(({ record }) => record.digest.startsWith(digits));
-  const digests = new Set(found.map(({ record }) => record.digest));
-  if (digests.size === 1) return found[0]!;
-  const what = digests.size === 0 ? "no backup has" : `${digests.size} backups have`;
-  throw new DamagedBackupError(`${what} a digest that begins with ${digits}`);
 }

@@ -1,5 +1,6 @@
 import {
   type BackupRecord,
+  backupIdStart,
   backupsFolder,
   type NamedBackup,
   unfinishedFolder,
@@ -92,12 +93,8 @@ async function hasTwin(
   const backup = await repository.backup(name);
   if (backup === null) return true;
   const { snapshot, volume } = backup.record;
-  const folder = name.slice(0, name.lastIndexOf("/") + 1);
-  for (const other of backups.filter((candidate) => candidate.startsWith(folder))) {
-    const twin = (await repository.backup(other))?.record;
-    if (twin?.snapshot.id === snapshot.id && twin.volume.uuid === volume.uuid) return true;
-  }
-  return false;
+  const start = backupsFolder + backupIdStart(snapshot.id, volume.uuid);
+  return backups.some((other) => other.startsWith(start));
 }
 
 /** The object names of all packs that the backup needs. */

@@ -1,7 +1,8 @@
 import { blockHash } from "./digest.ts";
 import { decodePlace, type Entry } from "./page.ts";
-import { DeadPlaces, encodeList, listOfPacks, removalsFolder } from "./removal-list.ts";
+import { DeadPlaces, encodeList, listName, listOfPacks } from "./removal-list.ts";
 import { DamagedBackupError, type Repository } from "./repository.ts";
+import { StoreError } from "./store/backup-store.ts";
 import { storeNowMs } from "./store-time.ts";
 import { UsedPlaces, walkBackup } from "./used-places.ts";
 
@@ -55,7 +56,10 @@ export async function verifyBackups(
   }
   for (const name of await missingPacks(repository, used)) bad.add(name);
   if (isSound && bad.size === 0) return { readBytes, damaged: unreadable };
-  await listDamaged(repository, bad, random);
+  // The result also counts if the store is full or read-only, and takes no removal list.
+  await listDamaged(repository, bad, random).catch((error: unknown) => {
+    if (!(error instanceof StoreError) || error.fault === "unreachable") throw error;
+  });
   const damaged: string[] = [];
   for (const name of names) {
     const own = new UsedPlaces();
@@ -77,8 +81,7 @@ export async function listDamaged(
   const known = new DeadPlaces(found.flatMap(({ name, list }) => (list ? [{ name, list }] : [])));
   const news = [...packs].filter((name) => !known.hasPack(name));
   if (news.length === 0) return;
-  const now = new Date(await storeNowMs(repository.objects)).toISOString();
-  const name = `${removalsFolder}${now}-${random(4).toString("hex")}`;
+  const name = listName(await storeNowMs(repository.objects), random(4));
   await repository.objects.put(name, [encodeList(listOfPacks(news))]);
 }
 

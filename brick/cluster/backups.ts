@@ -14,7 +14,7 @@ export interface RepositoryRecord {
   readonly endpoint: string;
   readonly region: string;
   readonly isEncrypted: boolean;
-  /** True once an operator has confirmed the recovery key by retyping it, or if there is no key. */
+  /** True once an operator has confirmed the recovery key by retyping it. */
   readonly isConfirmed: boolean;
   /** The bandwidth limit for backups in bytes per second, or 0 for no limit. */
   readonly rateBytes: number;

@@ -9,7 +9,7 @@ import { nonceBytes, open, seal, sealingKey } from "./master-key.ts";
 
 export type RepositorySecrets = Pick<
   RepositoryAccess,
-  "accessKeyId" | "secretAccessKey" | "identity"
+  "accessKeyId" | "secretAccessKey" | "ca" | "identity" | "isEncrypted"
 >;
 
 /** The associated data of the encryption, which binds the secrets to one repository. */
@@ -26,8 +26,10 @@ export function sealRepository(
   secrets: RepositorySecrets,
   nonce: Buffer,
 ): string {
-  const { accessKeyId, secretAccessKey, identity } = secrets;
-  const content = Buffer.from(JSON.stringify({ accessKeyId, secretAccessKey, identity }));
+  const { accessKeyId, secretAccessKey, ca, identity, isEncrypted } = secrets;
+  const content = Buffer.from(
+    JSON.stringify({ accessKeyId, secretAccessKey, ca, identity, isEncrypted }),
+  );
   const sealed = seal(sealingKey(dataKey, "repository"), nonce, ownerBytes(owner), content);
   return Buffer.concat([nonce, sealed]).toString("base64");
 }

@@ -22,6 +22,7 @@ const library = koffi.load(null);
 const fallocate = offered("int fallocate(int file, int mode, int64_t offset, int64_t length)");
 const mallocTrim = offered("int malloc_trim(size_t pad)");
 const flock = offered("int flock(int file, int operation)");
+const lseek = offered("int64_t lseek(int file, int64_t offset, int whence)");
 const poll = offered("int poll(void *files, unsigned long count, int timeoutMs)");
 
 /** Operations of flock(2) with LOCK_NB; the numbers are the same on all systems. */
@@ -59,6 +60,20 @@ export function lockFile(fd: number, kind: keyof typeof lockOperation): boolean 
   // This also covers EWOULDBLOCK, which has the same errno value as EAGAIN.
   if (code === "EAGAIN") return false;
   throw new DiskError(code, `flock: ${code}`);
+}
+
+/** Linux's SEEK_DATA. */
+const seekData = 3;
+
+/**
+ * The offset of the first byte at or after `offsetBytes` that is not in a hole of a sparse file, or
+ * Infinity if there is none. Where holes cannot be found, it returns `offsetBytes`.
+ */
+export function nextDataIn(fd: number, offsetBytes: number): number {
+  if (lseek === null) return offsetBytes;
+  const found = Number(lseek(fd, offsetBytes, seekData));
+  if (found >= 0) return found;
+  return getSystemErrorName(-koffi.errno()) === "ENXIO" ? Number.POSITIVE_INFINITY : offsetBytes;
 }
 
 /** A `struct pollfd`: the descriptor, then the events asked for and those found, 16 bits each. */

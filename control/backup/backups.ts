@@ -1,5 +1,7 @@
 import type { BackupReport, BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
+import { type TroubleKind, troubleKinds } from "../../brick/backup/worker/store-troubles.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import { BackupReads } from "./backup-reads.ts";
 import { RepositoryKeys, type RepositoryKeysDeps } from "./repository-keys.ts";
 import { RepositoryUpkeep } from "./repository-upkeep.ts";
@@ -20,7 +22,7 @@ export class Backups {
   readonly #runner: BackupRunner;
   readonly #upkeep: RepositoryUpkeep;
   readonly #worker: BackupWorker;
-  readonly #openSnapshot: BackupsDeps["openSnapshot"];
+  readonly #deps: BackupsDeps;
 
   constructor(deps: BackupsDeps) {
     const { keys: _dataKeys, ...parts } = deps;
@@ -30,12 +32,24 @@ export class Backups {
     this.#runner = new BackupRunner({ ...parts, keys: this.keys });
     this.#upkeep = new RepositoryUpkeep({ ...parts, keys: this.keys });
     this.#worker = deps.worker;
-    this.#openSnapshot = deps.openSnapshot;
+    this.#deps = deps;
   }
 
   /** The progress of the backups that this brick is running. */
   get reports(): readonly (BackupReport & { readonly repository: string })[] {
     return this.#runner.reports;
+  }
+
+  /** What is wrong with the stores of the repositories that this brick serves. */
+  get troubles(): { repository: string; kind: TroubleKind; text: string }[] {
+    const state = this.#deps.state();
+    return Object.values(state.repositories).flatMap((record) =>
+      troubleKinds.flatMap((kind) => {
+        const text = this.#worker.troubles.of(record, kind);
+        const isOurs = text !== "" && workerBrickOf(state, record) === this.#deps.self;
+        return isOurs ? [{ repository: record.id, kind, text }] : [];
+      }),
+    );
   }
 
   /** Bytes sent since this brick started. The key is "VOLUME_UUID REPOSITORY_ID". */
@@ -45,7 +59,7 @@ export class Backups {
 
   /** Computes the digest of a volume (uuid) in a snapshot (id). Null if the snapshot is gone. */
   async digestOf(volume: string, snapshot: string): Promise<string | null> {
-    const source = this.#openSnapshot({ snapshot, volume, older: "" });
+    const source = this.#deps.openSnapshot({ snapshot, volume, older: "" });
     if (source === null) return null;
     const digest = await this.#worker.digest(source);
     return (await source.confirm()) ? digest : null;

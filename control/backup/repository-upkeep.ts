@@ -1,24 +1,16 @@
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import type { RepositoryRecord } from "../../brick/cluster/backups.ts";
-import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Host, TimerHandle } from "../../brick/host/host.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
+import { type VerifyDeps, verifyRepository } from "./missing-backups.ts";
 
-interface NoteRepository {
-  readonly type: "noteRepository";
-  readonly id: string;
-  readonly damagedCount: number;
-}
-
-export interface RepositoryUpkeepDeps {
+export interface RepositoryUpkeepDeps extends VerifyDeps {
   readonly host: Host;
   readonly self: BrickNumber;
-  readonly worker: Pick<BackupWorker, "prune" | "verify">;
+  readonly worker: Pick<BackupWorker, "prune" | "verify" | "list">;
   readonly keys: { accessTo(repository: RepositoryRecord): RepositoryAccess | null };
-  state(): ClusterState;
-  submit(command: NoteRepository): Promise<unknown>;
 }
 
 const checkEveryMs = 3_600_000;
@@ -37,6 +29,7 @@ const readShare = 1 / 100;
 export class RepositoryUpkeep {
   readonly #deps: RepositoryUpkeepDeps;
   #timer: TimerHandle;
+  readonly #tending = new Set<string>();
   #closed = false;
 
   constructor(deps: RepositoryUpkeepDeps) {
@@ -49,18 +42,22 @@ export class RepositoryUpkeep {
     this.#timer.cancel();
   }
 
-  async #begin(): Promise<void> {
+  #begin(): void {
     const { host, self, state } = this.#deps;
+    if (this.#closed) return;
+    this.#timer = host.clock.after(checkEveryMs, () => this.#begin());
     for (const repository of Object.values(state().repositories)) {
-      if (this.#closed) return;
-      const isDue = host.clock.wallMs() - repository.tendedMs >= everyMs;
-      if (isDue && workerBrickOf(state(), repository) === self) await this.#tend(repository);
+      // A last run in the future means that the clock was ahead.
+      const isDue = Math.abs(host.clock.wallMs() - repository.tendedMs) >= everyMs;
+      const isOurs = workerBrickOf(state(), repository) === self;
+      if (!isDue || !isOurs || this.#tending.has(repository.id)) continue;
+      this.#tending.add(repository.id);
+      void this.#tend(repository).finally(() => this.#tending.delete(repository.id));
     }
-    if (!this.#closed) this.#timer = host.clock.after(checkEveryMs, () => this.#begin());
   }
 
   async #tend(repository: RepositoryRecord): Promise<void> {
-    const { host, keys, worker, submit } = this.#deps;
+    const { host, keys, worker } = this.#deps;
     const { id, name } = repository;
     const access = keys.accessTo(repository);
     if (access === null) return;
@@ -70,9 +67,7 @@ export class RepositoryUpkeep {
       return null;
     };
     // Verify even if pruning fails: a repository may forbid the cluster to delete anything.
-    await worker.prune(access).catch(logFailure("pruned"));
-    const verified = await worker.verify(access, readShare).catch(logFailure("verified"));
-    if (verified === null) return;
-    await submit({ type: "noteRepository", id, damagedCount: verified.damaged.length });
+    await worker.prune(access, false).catch(logFailure("pruned"));
+    await verifyRepository(this.#deps, id, access, readShare).catch(logFailure("verified"));
   }
 }

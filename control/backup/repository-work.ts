@@ -1,5 +1,6 @@
+import type { FoundBackup } from "../../brick/backup/found-backup.ts";
+import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
-import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import { crc32 } from "../../brick/crc32.ts";
 import type { Host } from "../../brick/host/host.ts";
@@ -8,6 +9,7 @@ import type { Calls } from "../../brick/rpc/calls.ts";
 import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
 import { type BrickNumber, MiB } from "../../brick/sizes.ts";
 import type { AdminFaultCode, AdminReply } from "../api/api.ts";
+import { type VerifyDeps, verifyRepository } from "./missing-backups.ts";
 import type { RepositoryKeys, SealedRepository } from "./repository-keys.ts";
 import { faultCodeOf, storeFaultText } from "./store-fault.ts";
 import {
@@ -22,13 +24,12 @@ import {
   workOutcome,
 } from "./work-messages.ts";
 
-export interface RepositoryWorkDeps {
+export interface RepositoryWorkDeps extends VerifyDeps {
   readonly host: Host;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly worker: BackupWorker;
   readonly keys: RepositoryKeys;
-  state(): ClusterState;
 }
 
 /** The serving brick replies within this time, if only to report that the job still runs. */
@@ -38,22 +39,35 @@ const pollEveryMs = 200;
 const silentMsMax = 15_000;
 /** A finished job expires if its result has not been requested for this long. */
 const forgetAfterMs = 60_000;
-/** A brick holds at most this many jobs, and refuses more. */
-const workMax = 32;
+/**
+ * The most jobs that run on one repository. Listings do not count: they share their work, and a
+ * viewer who lists must not hold up a restore.
+ */
+const runningMax = 8;
+/** The most results that are kept for retries. */
+const answersMax = 32;
+/** A brick that has just started may still be fetching a repository's key from its peers. */
+const keyWaitMsMax = 20_000;
 const partBytesMax = MiB;
 
 interface Job {
+  /** The id of the repository, unless the job is a listing. */
+  readonly countsFor: string;
   /** The encoded result, or null while the job runs. */
   answer: Buffer | null;
   readonly finished: Promise<void>;
   askedMs: number;
 }
 
+type Listing = Promise<FoundBackup[]>;
+
 /** Sends repository jobs to the brick that serves the repository, and runs those it receives. */
 export class RepositoryWork {
   readonly #deps: RepositoryWorkDeps;
   /** The jobs of this brick, by request id. */
   readonly #jobs = new Map<string, Job>();
+  /** By repository id: the listing in progress, and the one that follows for later callers. */
+  readonly #listings = new Map<string, { now: Listing; next: Listing | null }>();
 
   constructor(deps: RepositoryWorkDeps) {
     this.#deps = deps;
@@ -107,11 +121,21 @@ export class RepositoryWork {
   }
 
   #begin(id: string, repository: SealedRepository, work: Work): Job {
-    const isFull = this.#jobs.size >= workMax && !this.#forgetOldestAnswer();
+    const countsFor = work.name === "list" ? "" : repository.id;
+    const running = [...this.#jobs.values()].filter(
+      (job) => job.countsFor === countsFor && job.answer === null,
+    );
+    const isFull = countsFor !== "" && running.length >= runningMax;
     const outcome = isFull
-      ? Promise.resolve(fault("unavailable", "the brick has too much to do; try again later"))
+      ? Promise.resolve(
+          fault(
+            "unavailable",
+            `${runningMax} jobs are running on ${repository.address}; try again later`,
+          ),
+        )
       : this.#do(repository, work);
     const job: Job = {
+      countsFor,
       answer: null,
       askedMs: this.#deps.host.clock.nowMs(),
       finished: outcome.then((done) => {
@@ -122,30 +146,48 @@ export class RepositoryWork {
     return job;
   }
 
-  /** Evicts the oldest finished job, which is kept only for retries. False if there is none. */
-  #forgetOldestAnswer(): boolean {
-    const finished = [...this.#jobs].filter(([, { answer }]) => answer !== null);
-    const [oldest] = finished.sort(([, a], [, b]) => a.askedMs - b.askedMs);
-    return oldest !== undefined && this.#jobs.delete(oldest[0]);
-  }
-
+  /** Finished jobs are kept only for retries, and for results that take several messages. */
   #forgetOld(): void {
     const nowMs = this.#deps.host.clock.nowMs();
-    for (const [id, { answer, askedMs }] of this.#jobs) {
-      if (answer !== null && nowMs - askedMs >= forgetAfterMs) this.#jobs.delete(id);
+    const finished = [...this.#jobs].filter(([, { answer }]) => answer !== null);
+    finished.sort(([, a], [, b]) => b.askedMs - a.askedMs);
+    for (const [at, [id, { askedMs }]] of finished.entries()) {
+      if (at >= answersMax || nowMs - askedMs >= forgetAfterMs) this.#jobs.delete(id);
     }
   }
 
+  /** A caller never joins a listing that has begun, which might miss the caller's last change. */
+  #list(id: string, access: RepositoryAccess): Listing {
+    const known = this.#listings.get(id);
+    if (known !== undefined) {
+      const again = () => this.#list(id, access);
+      known.next ??= known.now.then(again, again);
+      return known.next;
+    }
+    const now = this.#deps.worker.list(access).finally(() => this.#listings.delete(id));
+    this.#listings.set(id, { now, next: null });
+    return now;
+  }
+
   async #do(repository: SealedRepository, work: Work): Promise<WorkOutcome> {
-    const access = this.#deps.keys.accessTo(repository);
+    const { host, keys, self } = this.#deps;
+    const untilMs = host.clock.nowMs() + keyWaitMsMax;
+    while (keys.accessTo(repository) === null && host.clock.nowMs() < untilMs) {
+      await pauseFor(host.clock, pollEveryMs);
+    }
+    const access = keys.accessTo(repository);
     if (access === null) {
-      return fault("unavailable", "the brick that works on it lacks its key; try again shortly");
+      return fault(
+        "unavailable",
+        `brick ${self} lacks the key of the repository; try again shortly`,
+      );
     }
     try {
       return { ok: true, value: await this.#carryOut(repository, access, work) };
     } catch (error) {
-      const text = storeFaultText(error, repository.address, this.#deps.self);
-      const isElsewhere = work.name === "make" && isFolderOfAny(repository);
+      const text = storeFaultText(error, repository.address, self);
+      const isElsewhere =
+        work.name === "examine" && isFolderOfAny(repository) && !/not empty/.test(text);
       const message = isElsewhere ? `${text}; if only one machine has it, give --brick` : text;
       return fault(faultCodeOf(error), message);
     }
@@ -153,21 +195,22 @@ export class RepositoryWork {
 
   async #carryOut(
     repository: SealedRepository,
-    access: Parameters<BackupWorker["list"]>[0],
+    access: RepositoryAccess,
     work: Work,
   ): Promise<WorkAnswer<WorkName>> {
     const { worker, keys } = this.#deps;
     switch (work.name) {
-      case "make": {
-        const made = await worker.make(access, work.encrypt);
-        const sealed = keys.seal(repository, made);
+      case "examine": {
+        const sealed = keys.seal(repository, await worker.examine(access));
         if (sealed === null) throw new Error("its key was retired meanwhile; try again");
-        return { sealed, isEncrypted: made.identity !== "" };
+        return sealed;
       }
+      case "initialize":
+        return worker.initialize(access);
       case "test":
         return worker.test(access);
       case "list":
-        return worker.list(access);
+        return this.#list(repository.id, access);
       case "remove":
         await worker.remove(access, work.backup);
         return null;
@@ -175,9 +218,9 @@ export class RepositoryWork {
         await worker.lock(access, work.backup, work.untilMs);
         return null;
       case "prune":
-        return worker.prune(access);
+        return worker.prune(access, work.isNow);
       case "verify":
-        return worker.verify(access, work.share);
+        return verifyRepository(this.#deps, repository.id, access, work.share);
     }
   }
 }

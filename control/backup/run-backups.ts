@@ -19,7 +19,7 @@ import {
   snapshotById,
 } from "../../brick/cluster/cluster-state.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
-import type { Host } from "../../brick/host/host.ts";
+import type { Host, TimerHandle } from "../../brick/host/host.ts";
 import { pauseFor } from "../../brick/host/pause.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { SnapshotFault } from "../../brick/volume/snapshot/snapshot-fault.ts";
@@ -89,6 +89,7 @@ export class BackupRunner {
   readonly #pauses = new Map<string, Pause>();
   /** Bytes sent since this brick started, by volume uuid and repository id. */
   readonly sentBytes = new Map<string, number>();
+  #reviewTimer: TimerHandle | null = null;
   #closed = false;
 
   constructor(deps: BackupRunnerDeps) {
@@ -117,16 +118,34 @@ export class BackupRunner {
       .filter((run) => (this.#pauses.get(run.id)?.untilMs ?? 0) <= nowMs)
       .sort((a, b) => a.begunMs - b.begunMs);
     for (const run of waiting) {
-      const isFree = this.#active.size < repositoriesAtOnce && !this.#active.has(run.repository);
+      const isFree =
+        this.#busyCount(state) < repositoriesAtOnce && !this.#active.has(run.repository);
       const snapshot = snapshotById(state, run.snapshot);
-      if (!isFree || snapshot === undefined || !this.#isOurs(state, run)) continue;
-      this.#begin(run, repositoryById(state, run.repository)!, snapshot);
+      if (snapshot === undefined || !this.#isOurs(state, run)) continue;
+      if (isFree) this.#begin(run, repositoryById(state, run.repository)!, snapshot);
+      else if (!this.#active.has(run.repository)) this.#reviewLater();
     }
   }
 
   close(): void {
     this.#closed = true;
     for (const { abort } of this.#active.values()) abort.abort();
+  }
+
+  /** No state change tells that a store has begun to hang, so a waiting run checks again. */
+  #reviewLater(): void {
+    this.#reviewTimer ??= this.#deps.host.clock.after(retryMsMin, () => {
+      this.#reviewTimer = null;
+      this.review();
+    });
+  }
+
+  /** Counts the runs that use this brick's resources. Those whose store hangs do not. */
+  #busyCount(state: ClusterState): number {
+    return [...this.#active.keys()].filter((id) => {
+      const repository = repositoryById(state, id);
+      return repository !== undefined && this.#deps.worker.troubles.of(repository, "hang") === "";
+    }).length;
   }
 
   #isOurs(state: ClusterState, { id, repository }: BackupRunRecord): boolean {
@@ -266,8 +285,10 @@ export class BackupRunner {
     try {
       const used = [...backupsInUse(state(), repository.id).keys()];
       await worker.expire(access, { clusterId: state().clusterId, uuids, keep, used });
-    } catch {
-      // Ignore the failure: the next backup retries, and some repositories forbid deletes anyway.
+    } catch (error) {
+      // The next backup retries, and some repositories forbid deletes on purpose.
+      const why = storeFaultText(error, repository.address, this.#deps.self);
+      this.#deps.host.log(`backups: old backups in ${repository.name} cannot be expired: ${why}`);
     }
   }
 

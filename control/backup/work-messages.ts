@@ -26,6 +26,7 @@ const repository: z.ZodType<SealedRepository> = z.object({
 const backup = z.object({
   backup: text,
   uuid: text,
+  snapshot: text,
   digest: text,
   volume: text,
   sizeBytes: count,
@@ -36,8 +37,9 @@ const backup = z.object({
 
 /** The schema of each job's result. */
 export const workAnswers = {
-  /** The encrypted secrets from `BackupWorker.make`, and whether the repository is encrypted. */
-  make: z.object({ sealed: text, isEncrypted: z.boolean() }),
+  /** The encrypted secrets from `BackupWorker.examine`. */
+  examine: text,
+  initialize: text,
   test: z.array(z.object({ what: text, ok: z.boolean(), result: text })),
   list: z.array(backup),
   remove: z.null(),
@@ -50,12 +52,13 @@ export type WorkName = keyof typeof workAnswers;
 export type WorkAnswer<Name extends WorkName> = z.infer<(typeof workAnswers)[Name]>;
 
 const workSchema = z.discriminatedUnion("name", [
-  z.object({ name: z.literal("make"), encrypt: z.boolean() }),
+  z.object({ name: z.literal("examine") }),
+  z.object({ name: z.literal("initialize") }),
   z.object({ name: z.literal("test") }),
   z.object({ name: z.literal("list") }),
   z.object({ name: z.literal("remove"), backup: text }),
   z.object({ name: z.literal("lock"), backup: text, untilMs: count }),
-  z.object({ name: z.literal("prune") }),
+  z.object({ name: z.literal("prune"), isNow: z.boolean() }),
   z.object({ name: z.literal("verify"), share: z.number().min(0).max(1) }),
 ]);
 export type Work = z.infer<typeof workSchema>;

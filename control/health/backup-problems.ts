@@ -11,12 +11,31 @@ export function backupProblems(facts: HealthInput): Finding[] {
   const old = oldBackups(facts.state, facts.wallMs).map(oldBackup);
   // Stalled backup runs are listed first, because they are the cause of overdue backups.
   return [
+    ...storeTroubles(facts),
     ...stuckRuns(facts),
     ...givenUp(facts),
     ...old,
     ...damagedBackups(facts),
     ...unconfirmedKeys(facts),
   ];
+}
+
+function storeTroubles({ state, stats }: HealthInput): Finding[] {
+  const troubles = [...stats.values()].flatMap((report) => report.storeTroubles);
+  return troubles.flatMap(({ repository: id, kind, text }): Finding | [] => {
+    const name = repositoryById(state, id)?.name;
+    if (name === undefined) return [];
+    const subject = `repository ${name}`;
+    const common = { subject, what: `${subject}: ${text}`, sinceMs: 0 };
+    if (kind === "hang") {
+      const doing = "other repositories are not affected; its backups resume once it answers";
+      const advice = `check its mount or its network; \`endisk repository test ${name}\` tries it again`;
+      return { ...common, code: "repository_hanging", doing, advice, isCause: [subject] };
+    }
+    const doing = "END treats what is not authentic as missing, and never restores it";
+    const advice = `find out who can write there; \`endisk repository verify ${name}\` names damaged backups, and ends this warning if all is sound`;
+    return { ...common, code: "repository_altered", doing, advice };
+  });
 }
 
 function stuckRuns({ state }: HealthInput): Finding[] {
@@ -30,7 +49,9 @@ function stuckRuns({ state }: HealthInput): Finding[] {
     // A store that is full, or denies only some calls, may still pass `repository test`.
     const advice = lacksSnapshot
       ? "the repository is not the cause: fix the other problems first, and check that the bricks' processors and disks are not overloaded"
-      : `fix the error; \`endisk repository test ${name}\` shows whether the store can be reached`;
+      : /\bfull\b|quota/.test(obstacle.why)
+        ? `add space; or \`endisk backup cancel --to ${name}\`, delete backups, and \`endisk repository prune ${name} --now\``
+        : `fix the error; \`endisk repository test ${name}\` shows whether the store can be reached`;
     return [
       {
         code: "backup_stuck",
@@ -82,7 +103,7 @@ function damagedBackups({ state }: HealthInput): Finding[] {
     .map(({ name, damagedCount, tendedMs }) => ({
       code: "backups_damaged",
       subject: `repository ${name}`,
-      what: `${counted(damagedCount, "backup")} in repository ${name} cannot be read completely`,
+      what: `${counted(damagedCount, "backup")} in repository ${name} cannot be read completely, or are gone`,
       sinceMs: tendedMs,
       doing: "the other backups are not affected",
       advice: `\`endisk repository verify ${name}\` names them; back up again what you need`,
@@ -97,7 +118,8 @@ function unconfirmedKeys({ state }: HealthInput): Finding[] {
       subject: `repository ${name}`,
       what: `nobody has confirmed that the recovery key of repository ${name} is saved`,
       sinceMs: 0,
-      doing: "backups continue, but if the cluster is lost, nobody can read them without that key",
+      doing:
+        "backups continue, but if the cluster is lost, END cannot restore them without that key",
       advice: `type the key from its recovery file into \`endisk repository confirm ${name}\``,
     }));
 }

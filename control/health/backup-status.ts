@@ -1,3 +1,4 @@
+import { backupIdStart } from "../../brick/backup/backup-record.ts";
 import {
   type BackupRunRecord,
   type RepositoryRecord,
@@ -52,6 +53,7 @@ export function backupStatusesOf(state: ClusterState, stats: Stats): BackupStatu
         volume: volume.name,
         repository: repositoryById(state, repository)!.name,
         lastGoodAt: last && knownTime(last.takenMs),
+        id: last && backupIdStart(last.snapshot, uuid),
         digest: last?.digest,
         run: run && progressView(progressIn(stats, run, [uuid])[0] ?? notCounted, ""),
         fault: stuck?.why,
@@ -81,7 +83,8 @@ export function oldBackups(state: ClusterState, wallMs: number): OldBackup[] {
       const volume = volumeByUuid(state, uuid);
       const last = newest.get(pairKey({ uuid, repository: id }));
       const sinceMs = last?.takenMs ?? setMs;
-      if (volume === undefined || wallMs - sinceMs <= 2 * everyMs) return [];
+      // A time in the future, from a clock that was ahead, must not hide that backups have stopped.
+      if (volume === undefined || Math.abs(wallMs - sinceMs) <= 2 * everyMs) return [];
       return [{ volume, repository, everyMs, sinceMs, isFirst: last === undefined }];
     });
   });

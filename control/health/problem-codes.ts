@@ -47,6 +47,8 @@ export const problemTable = {
   snapshot_late: ["warning", "A schedule could not take its snapshot for ten minutes."],
   journals_short: ["warning", "Journals lost retention, because the bricks are nearly full."],
   journals_regrowing: ["info", "Journals lost retention, but there is space again."],
+  repository_hanging: ["warning", "A repository's store does not answer."],
+  repository_altered: ["warning", "A store or backup server has sent data that is not authentic."],
   backup_stuck: ["warning", "Volumes cannot be backed up to a repository at present."],
   backup_failed: ["warning", "The last backup of a volume to a repository failed."],
   backup_old: ["warning", "A volume's last good backup is older than twice its interval."],

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { troubleKinds } from "../../brick/backup/worker/store-troubles.ts";
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import { writableBytesOn } from "../../brick/cluster/fill-weights.ts";
 import type { KeyService } from "../../brick/crypt/key-service.ts";
@@ -107,6 +108,10 @@ const statsSchema = z.object({
   mappedGuesses: z.array(count),
   /** Jobs that were started through this brick's API. The API layer validates their schema. */
   jobs: z.array(z.unknown()).max(8 * startedJobsMax),
+  /** What is wrong with the stores of the repositories (by id) that this brick serves. */
+  storeTroubles: z.array(
+    z.object({ repository: z.string(), kind: z.enum(troubleKinds), text: z.string() }),
+  ),
   /** The progress of the backups that this brick is running, by repository id and volume uuid. */
   backups: z.array(
     z.object({
@@ -160,7 +165,7 @@ interface StatsSources {
   readonly gc: Pick<Gc, "dataBytes" | "guessedBranches" | "pastSpace">;
   readonly control: Control;
   readonly keys: KeyService;
-  readonly backups: Pick<Backups, "reports">;
+  readonly backups: Pick<Backups, "reports" | "troubles">;
   readonly loopDelay: { readonly isStarved: boolean };
   readonly levels: LevelRange;
   readonly build: string;
@@ -218,6 +223,7 @@ export function brickStats(node: StatsSources): BrickStats {
     mappedShards: [...node.map.replicas()].filter(({ role }) => role.is === "primary").length,
     mappedGuesses: node.gc.guessedBranches(),
     jobs: node.jobs.list(),
+    storeTroubles: node.backups.troubles,
     backups: [...node.backups.reports],
     past: pastStats(node.gc.pastSpace()),
   };

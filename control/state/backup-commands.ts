@@ -46,7 +46,7 @@ import { clientId } from "./values.ts";
  */
 
 /** The length limit of a repository's encrypted credentials: a few KiB, in base64. */
-const sealedMax = 16_384;
+const sealedMax = 32_768;
 const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
 
 /** The settings for connecting to a repository. */
@@ -70,7 +70,7 @@ export const backupCommands = {
     address: repositoryAddress,
     ...reach,
     isEncrypted: z.boolean(),
-    /** True if the repository needs no recovery key, or the operator has already retyped it. */
+    /** True if the operator has already retyped the recovery key. */
     isConfirmed: z.boolean(),
     /** The number of the encryption key that was reserved for this repository. */
     keyDomain,
@@ -115,14 +115,45 @@ export const backupCommands = {
       .readonly(),
     sentBytes: counter,
   }),
+  /** Records that a volume's newest backup is gone. `older` is the newest one that is left. */
+  noteBackupGone: plainCommand(noteBackupGone, {
+    repository: clientId,
+    uuid: clientId,
+    snapshot: clientId,
+    older: z.object({ snapshot: clientId, digest: backupDigest, takenMs: counter }).nullable(),
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof backupCommands, Type>;
 
 function createRepository(state: ClusterState, command: CommandOf<"createRepository">): Applied {
   const { type: _type, ...values } = command;
-  const { name, id, brick, address, endpoint, keyDomain } = values;
-  const refused = (code: CommandFault["code"], why: string) =>
-    refuse(state, code, `cannot add repository ${name}: ${why}`);
+  const { name, id, keyDomain } = values;
+  const fault = newRepositoryFault(state, values);
+  if (fault !== null) return refuse(state, fault.code, fault.message);
+  const taken = takePending(state, id, keyDomain);
+  if (taken === null) {
+    const why = `key ${keyDomain} is not reserved for it; try again`;
+    return refuse(state, "stale", `cannot add repository ${name}: ${why}`);
+  }
+  const keyCheck = taken.pending.check;
+  const news = { tendedMs: state.wallTimeMs, damagedCount: 0 };
+  return done(withRepository(taken.state, { ...values, keyCheck, ...news }));
+}
+
+/** Why such a repository cannot be added, or null if it can. */
+export function newRepositoryFault(
+  state: ClusterState,
+  {
+    name,
+    id,
+    brick,
+    address,
+    endpoint,
+  }: Pick<RepositoryRecord, "name" | "id" | "brick" | "address" | "endpoint">,
+): CommandFault | null {
+  const refused = (code: CommandFault["code"], why: string) => {
+    return { code, message: `cannot add repository ${name}: ${why}` };
+  };
   const others = Object.values(state.repositories);
   if (others.some((other) => other.name === name || other.id === id)) {
     return refused("taken", "there is one of that name; choose another");
@@ -135,12 +166,7 @@ function createRepository(state: ClusterState, command: CommandOf<"createReposit
     return refused("limit", `the limit is ${repositoriesMax} repositories; forget another one`);
   }
   const fault = brickFault(state, brick);
-  if (fault !== null) return refused("unknown", fault);
-  const taken = takePending(state, id, keyDomain);
-  if (taken === null) return refused("stale", `key ${keyDomain} is not reserved for it; try again`);
-  const keyCheck = taken.pending.check;
-  const news = { tendedMs: state.wallTimeMs, damagedCount: 0 };
-  return done(withRepository(taken.state, { ...values, keyCheck, ...news }));
+  return fault === null ? null : refused("unknown", fault);
 }
 
 function confirmRepository(state: ClusterState, { id }: CommandOf<"confirmRepository">): Applied {
@@ -316,6 +342,19 @@ function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applie
   const backupsGivenUp = givenUpAfter(state, run, backups.length > 0);
   const backedUp = [...others, ...newest];
   return done(withoutIdleSnapshots(state, { ...state, backupRuns, backedUp, backupsGivenUp }));
+}
+
+function noteBackupGone(state: ClusterState, command: CommandOf<"noteBackupGone">): Applied {
+  const { repository, uuid, snapshot, older } = command;
+  const others = state.backedUp.filter(
+    (known) =>
+      known.repository !== repository || known.uuid !== uuid || known.snapshot !== snapshot,
+  );
+  if (others.length === state.backedUp.length) {
+    return refuse(state, "no_change", `the backup of snapshot ${snapshot} is not the newest`);
+  }
+  const backedUp = older === null ? others : [...others, { uuid, repository, ...older }];
+  return done(withoutIdleSnapshots(state, { ...state, backedUp }));
 }
 
 /** Remembers a run that failed without making a backup, until a later run succeeds. */

@@ -8,6 +8,7 @@ export const backupRunsMax = 1024;
 /** The most "latest backup" records in the state, which has one per volume and repository. */
 export const backedUpMax = 16_384;
 export const backupFaultMax = 300;
+const caCharactersMax = 8192;
 const minute = 60_000;
 const day = 24 * 3_600_000;
 
@@ -26,14 +27,29 @@ export const repositoryAddress = z
     "is not the address of a repository: write a folder such as /srv/backup, or s3://BUCKET/FOLDER",
   );
 
-/** The URL of an S3 store, without credentials. "" means Amazon S3. */
+/** The URL of an S3 store, without credentials (s3-address.ts). "" means Amazon S3. */
 export const storeEndpoint = z
   .string()
   .max(255, "is too long for the address of a store: at most 255 characters")
   .regex(
-    /^(?:https?:\/\/[^\s/?#@]+)?$/,
+    /^(?:https?:\/\/(?:\{bucket\}\.)?[\w.:[\]-]+(?:\/[\w.~-]*)*)?$/,
     "is not the address of a store: write it as in https://s3.example.org",
   );
+
+/** The CAs that an S3 store's certificate may come from, as PEM. Other text is dropped. */
+export const storeCa = z
+  .string()
+  .max(65_536)
+  .transform((text, context) => {
+    const found =
+      text.match(/-----BEGIN CERTIFICATE-----[\w\s+/=]+-----END CERTIFICATE-----/g) ?? [];
+    const pem = found.join("\n").replace(/\s*\n\s*/g, "\n");
+    if ((text === "" || pem !== "") && pem.length <= caCharactersMax) return pem;
+    context.addIssue(
+      `must have PEM certificates, of at most ${caCharactersMax} characters together`,
+    );
+    return z.NEVER;
+  });
 
 export const storeRegion = z
   .string()

@@ -34,13 +34,14 @@ export const snapshotName = z
     "is not a snapshot name: 1 to 63 letters, digits, '.', '_', ':' and '-', beginning and ending with a letter or digit",
   );
 
-/** The shortest digest prefix accepted: long enough that a typo is unlikely to match a backup. */
-const digestDigitsMin = 6;
-export const digestStart = z
+/** The shortest prefix accepted: long enough that a typo is unlikely to match a backup. */
+const backupDigitsMin = 6;
+/** The first digits of a backup's id or digest. */
+export const backupDigits = z
   .string()
   .regex(
-    new RegExp(`^[0-9a-f]{${digestDigitsMin},64}$`),
-    `is not the digest of a backup: write at least its first ${digestDigitsMin} digits, as in 60c5cc2c`,
+    new RegExp(`^[0-9a-f]{${backupDigitsMin},64}$`),
+    `is not the id or digest of a backup: write at least its first ${backupDigitsMin} digits, as in 60c5cc2c`,
   );
 
 /** The private age encryption key from a recovery file. Messages never show it. */

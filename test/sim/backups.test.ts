@@ -231,10 +231,10 @@ test("a volume restored from a backup has the backup's data", async () => {
   const { digest } = cluster.backups[0]!;
   cluster.stepMsMax = 2 * second;
   await cluster.ask((api) =>
-    api("POST /v1/backups/{digest}/restore", { repository: "offsite", digest, as: "old" }),
+    api("POST /v1/backups/{backup}/restore", { repository: "offsite", digest, as: "old" }),
   );
   const early = await cluster.asked((api) =>
-    api("POST /v1/backups/{digest}/delete", { repository: "offsite", digest }),
+    api("POST /v1/backups/{backup}/delete", { repository: "offsite", digest }),
   );
   assert.match(early.ok ? "" : early.fault.message, /volume old is being restored from it/);
   cluster.stepMsMax = 20;
@@ -378,7 +378,7 @@ test("backups can be listed, locked and deleted; a wrong recovery key is rejecte
   const start = (await list()).items[0]!.digest.slice(0, 8);
   const untilMs = cluster.anyNode()!.host.clock.wallMs() + hour;
   const lock = (ms: number) => (api: Api) =>
-    api("POST /v1/backups/{digest}/lock", {
+    api("POST /v1/backups/{backup}/lock", {
       repository: "offsite",
       digest: start,
       until: timeOf(ms),
@@ -386,7 +386,7 @@ test("backups can be listed, locked and deleted; a wrong recovery key is rejecte
   await cluster.ask(lock(untilMs));
   const shorter = untilMs - 60 * second;
   const remove = (api: Api) =>
-    api("POST /v1/backups/{digest}/delete", { repository: "offsite", digest: start });
+    api("POST /v1/backups/{backup}/delete", { repository: "offsite", digest: start });
   assert.equal(await faultOf(lock(shorter)), "conflict");
   assert.equal(await faultOf(remove), "conflict");
   cluster.backups[0]!.lockedUntilMs = 0;

@@ -8,7 +8,7 @@ import { beginOperating } from "./verbs/operator.ts";
 
 const clone = "POST /v1/volumes/{name}/clone";
 const rollback = "POST /v1/volumes/{name}/rollback";
-const restore = "POST /v1/backups/{digest}/restore";
+const restore = "POST /v1/backups/{backup}/restore";
 
 /** A volume whose first sector was 1 in snapshot "first", and 2 in snapshot "second". */
 async function begin() {

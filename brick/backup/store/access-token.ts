@@ -23,9 +23,8 @@ export interface ServerGroup {
   readonly code: CodeName | null;
 }
 
-/** Also accepts the former scheme `room://`, which stored tokens may still have. */
 const accessTokenPattern =
-  /^(?:endisk-backup|room):\/\/(\w+):(\w+)@([^\s/@]+:\d{1,5})\/([a-z0-9][a-z0-9.-]*)\?size=(\d{1,15})#([0-9a-f]{64})$/;
+  /^endisk-backup:\/\/(\w+):(\w+)@([^\s/@]+:\d{1,5})\/([a-z0-9][a-z0-9.-]*)\?size=(\d{1,15})#([0-9a-f]{64})$/;
 
 export function accessTokenText(server: AccessToken): string {
   const { name, address, accessKeyId, secretAccessKey, sizeBytes, fingerprint } = server;

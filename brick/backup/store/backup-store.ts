@@ -2,7 +2,8 @@
  * The object store under a repository: a folder, an S3-compatible store, or backup servers on other
  * people's machines. All implementations pass the same tests (testing/store-suite.ts).
  *
- * Names are paths with "/" between parts, of the characters a-z, A-Z, 0-9, "-", "_", "." and ":".
+ * Names are paths with "/" between parts, of the characters a-z, A-Z, 0-9, "-", "_" and ".",
+ * which exFAT and SMB accept, too.
  */
 export interface BackupStore {
   /** For display: "/srv/backup" or "s3://bucket/prefix". Never contains a secret. */
@@ -25,6 +26,11 @@ export interface BackupStore {
    * Forbids deleting or replacing the object until `untilMs` (since 1970). Never shortens a lock.
    */
   lock(name: string, untilMs: number): Promise<void>;
+  /**
+   * Names anything that is stored at this address, even if it is no valid object. Null if there is
+   * nothing. Only the stores themselves have this method, not the layers on top of them.
+   */
+  anyContent?(): Promise<string | null>;
   /** Daily maintenance, which any process may run. Most stores need none. */
   tend?(): Promise<void>;
   /**
@@ -44,7 +50,12 @@ export interface StoreLink {
   readonly name: string;
   /** Probes the machine, and rejects with a StoreError if it does not answer. */
   try(): Promise<void>;
+  /** Describes what the machine sent that was not authentic, and forgets it. Empty if nothing. */
+  takeDamage(): string;
 }
+
+/** The most that one read returns. END's largest objects, its packs, have about 16 MiB. */
+export const objectBytesMax = 64 * 1024 ** 2;
 
 /** A byte range, or the last bytes of an object. It is clipped to the object's size. */
 export type ObjectRange =
@@ -87,7 +98,7 @@ export class StoreError extends Error {
   }
 }
 
-/** An object has changed since it was stored, or was encrypted with another key. */
+/** An object has changed since it was stored. */
 export class DamagedObjectError extends StoreError {
   constructor(message: string) {
     super("wrong", message);

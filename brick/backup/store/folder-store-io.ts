@@ -1,95 +1,76 @@
-import {
-  type FileHandle,
-  mkdir,
-  open,
-  readdir,
-  readFile,
-  rename,
-  rmdir,
-  stat,
-  unlink,
-  writeFile,
-} from "node:fs/promises";
-import { dirname, join, resolve } from "node:path";
+import type { Stats } from "node:fs";
+import { lstat, open, readdir, rename, rmdir, unlink, writeFile } from "node:fs/promises";
+import { join, resolve } from "node:path";
 import {
   type BackupStore,
   type FoundObject,
   type ObjectRange,
+  objectBytesMax,
   type StoredObject,
   StoreError,
 } from "./backup-store.ts";
-import { codeOf, folderFault } from "./folder-faults.ts";
+import { codeOf, folderFault, ignoring, orNull } from "./folder-faults.ts";
 import { compareNames, isObjectName, requireObjectName } from "./object-name.ts";
 import { rangeWithin } from "./object-range.ts";
+import { SafeFolder } from "./safe-folder-io.ts";
 
 /**
  * A repository in a folder, with one file per object. Files with "~" in their names are internal:
  * NAME~lock holds the expiry of an object's lock, and NAME~new-... is a write in progress.
  *
- * A folder without its marker, `repository.json`, is refused. Most likely its file system is not
- * mounted, so writes would fill another disk and be missing from the repository.
+ * A folder without a marker, such as `repository.json`, is refused. Most likely its file system is
+ * not mounted, so writes would fill another disk and be missing from the repository.
  */
 
-const newMark = "~new-";
+const leftoverName = /^[\w.-]+(?:~lock)?~new-\d+-\d+-\d+$/;
 const createAttemptsMax = 5;
 /** A temporary file unmodified for this long was left by a crash. */
 const leftoverMs = 24 * 3_600_000;
-/** Only the owner gets access, because backups may hold whole disks unencrypted. */
 const fileMode = 0o600;
-const folderMode = 0o700;
+/** A lock file holds one time. */
+const lockRange = { fromBytes: 0, lengthBytes: 64 };
+/** Entries that file systems, NAS boxes and desktops put into an otherwise empty disk or share. */
+const systemEntry =
+  /^(?:lost\+found|System Volume Information|\$RECYCLE\.BIN|[#@].*|\.(?:zfs|snapshots?|DS_Store|Trash.*|fseventsd|Spotlight.*))$/;
 
 export interface FolderOptions {
-  readonly markerName?: string;
+  /** The folder counts as mounted if it has any of these entries. */
+  readonly markerNames?: readonly string[];
   /** The clock that decides when locks expire. */
   readonly nowMs?: () => number;
 }
 
+/** An object's folders, from the root down to the one with its file, and the file's own name. */
+type Act<Result> = (folders: readonly SafeFolder[], entry: string) => Promise<Result>;
+
 export class FolderStore implements BackupStore {
   readonly address: string;
-  readonly #markerName: string;
+  readonly #markerNames: readonly string[];
   readonly #nowMs: () => number;
   #writes = 0;
 
   constructor(folder: string, options: FolderOptions = {}) {
     this.address = resolve(folder);
-    this.#markerName = options.markerName ?? "repository.json";
+    this.#markerNames = options.markerNames ?? ["repository.json", "backups"];
     this.#nowMs = options.nowMs ?? Date.now;
   }
 
   async put(name: string, parts: readonly Buffer[]): Promise<void> {
     requireObjectName(name);
-    await this.#orFault(name, async () => {
-      await this.#requireMarker(name);
-      await this.#requireUnlocked(name);
-      await this.#write(name, parts);
-      // Recheck the mount: if the file system was unmounted meanwhile, the write hit another disk.
-      await this.#requireMarker(name);
-    });
+    const write: Act<boolean> = async (folders, entry) => {
+      await this.#requireUnlocked(name, folders.at(-1)!, entry);
+      return this.#write(folders, entry, parts);
+    };
+    // A concurrent `remove` may delete the object's folder while that is still empty.
+    for (let attempt = 1; !(await this.#at(name, write, true)); attempt += 1) {
+      if (attempt < createAttemptsMax) continue;
+      throw new StoreError("unreachable", `${this.#pathOf(name)} cannot be created in its folder`);
+    }
   }
 
   async get(name: string, range?: ObjectRange): Promise<FoundObject | null> {
     requireObjectName(name);
-    return this.#orFault(name, async () => {
-      const file = await orNull(open(this.#pathOf(name), "r"));
-      if (file === null) {
-        await this.#requireMarker(name);
-        return null;
-      }
-      try {
-        const { size } = await file.stat();
-        const { from, to } = rangeWithin(size, range);
-        const bytes = Buffer.allocUnsafe(to - from);
-        let at = 0;
-        while (at < bytes.length) {
-          const { bytesRead } = await file.read(bytes, at, bytes.length - at, from + at);
-          if (bytesRead === 0) throw new StoreError("wrong", `${name} became shorter`);
-          at += bytesRead;
-        }
-        return { bytes, sizeBytes: size };
-      } finally {
-        await file.close();
-      }
-    });
+    return this.#at(name, (folders, entry) => readRange(folders.at(-1)!, entry, range));
   }
 
   /** Lists only names that sort after `after`. */
@@ -97,69 +78,91 @@ export class FolderStore implements BackupStore {
     const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
     // Reject prefixes such as "../", which could escape the repository's folder.
     if (folder !== "" && !isObjectName(folder.slice(0, -1))) return;
-    await this.#orFault(folder, () => this.#requireMarker(`${folder}any/object`));
     yield* this.#listFolder(folder, prefix, after);
   }
 
   async remove(names: readonly string[]): Promise<void> {
     for (const name of names) requireObjectName(name);
-    const folders = new Set<string>();
     for (const name of names) {
-      await this.#orFault(name, () => this.#requireUnlocked(name));
+      await this.#at(name, (folders, entry) => this.#requireUnlocked(name, folders.at(-1)!, entry));
     }
-    for (const name of names) {
-      await this.#orFault(name, async () => {
-        const path = this.#pathOf(name);
-        const isGone = (await orNull(unlink(path))) === null;
-        if (isGone) await this.#requireMarker(name);
-        await orNull(unlink(`${path}~lock`));
-        folders.add(dirname(path));
+    const byFolder = Map.groupBy(names, (name) => name.slice(0, name.lastIndexOf("/") + 1));
+    for (const [path, own] of byFolder) {
+      await this.#at(own[0]!, async (folders) => {
+        const folder = folders.at(-1)!;
+        for (const entry of own.map((name) => name.slice(path.length))) {
+          await orNull(unlink(folder.pathOf(entry)));
+          await orNull(unlink(folder.pathOf(`${entry}~lock`)));
+        }
+        await folder.sync();
+        await removeEmpty(folders, path.split("/"));
       });
-    }
-    for (const folder of folders) {
-      await this.#orFault(folder, () => this.#leaveFolder(folder));
     }
   }
 
   async lock(name: string, untilMs: number): Promise<void> {
     requireObjectName(name);
-    await this.#orFault(name, async () => {
-      await this.#requireMarker(name);
-      if ((await orNull(stat(this.#pathOf(name)))) === null) {
-        throw new StoreError("wrong", `there is no object ${name} to lock`);
-      }
-      if (untilMs <= (await this.lockedUntilMs(name))) return;
-      await this.#write(`${name}~lock`, [Buffer.from(`${new Date(untilMs).toISOString()}\n`)]);
+    const isLocked = await this.#at(name, async (folders, entry) => {
+      const folder = folders.at(-1)!;
+      if ((await orNull(lstat(folder.pathOf(entry)))) === null) return false;
+      if (untilMs <= (await lockOf(folder, entry))) return true;
+      const text = `${new Date(untilMs).toISOString()}\n`;
+      return this.#write(folders, `${entry}~lock`, [Buffer.from(text)]);
     });
+    if (!isLocked) throw new StoreError("wrong", `there is no object ${name} to lock`);
+  }
+
+  /** Returns 0 if the object is not locked. */
+  async lockedUntilMs(name: string): Promise<number> {
+    return (await this.#at(name, (folders, entry) => lockOf(folders.at(-1)!, entry))) ?? 0;
+  }
+
+  async anyContent(): Promise<string | null> {
+    const entries = await this.#at("any", ([root]) => readdir(root!.pathOf("")));
+    return entries!.find((entry) => !systemEntry.test(entry)) ?? null;
   }
 
   #pathOf(name: string): string {
     return join(this.address, name);
   }
 
-  /** Checks the mount by its marker file. Top-level files are exempt, as they may come first. */
-  async #requireMarker(name: string): Promise<void> {
-    if ((await orNull(stat(this.address))) === null) {
-      const text = `${this.address} does not exist: create the folder, or mount its file system`;
-      throw new StoreError("wrong", text);
+  /** Opens the object's folders, and runs `act`. Returns null if one of them does not exist. */
+  async #at<Result>(name: string, act: Act<Result>, isCreated = false): Promise<Result | null> {
+    const parts = name.split("/");
+    const entry = parts.pop()!;
+    const folders: SafeFolder[] = [];
+    try {
+      const root = await SafeFolder.open(this.address);
+      if (root === null) {
+        const text = `${this.address} does not exist: create the folder, or mount its file system`;
+        throw new StoreError("wrong", text);
+      }
+      folders.push(root);
+      // Top-level files need no marker, because they come first.
+      if (parts.length > 0) await this.#requireMarker(root);
+      for (const part of parts) {
+        const folder = await folders.at(-1)!.folder(part, isCreated);
+        if (folder === null) return null;
+        folders.push(folder);
+      }
+      return await act(folders, entry);
+    } catch (error) {
+      throw folderFault(this.#pathOf(name), error);
+    } finally {
+      await Promise.allSettled(folders.map((folder) => folder.close()));
     }
-    if (!name.includes("/")) return;
-    if ((await orNull(stat(this.#pathOf(this.#markerName)))) !== null) return;
-    const text = `${this.address} has no ${this.#markerName}: mount its file system`;
+  }
+
+  async #requireMarker(root: SafeFolder): Promise<void> {
+    for (const marker of this.#markerNames) {
+      if ((await orNull(lstat(root.pathOf(marker)))) !== null) return;
+    }
+    const text = `${this.address} has no ${this.#markerNames[0]}: mount its file system`;
     throw new StoreError("wrong", `${text}, or correct the address`);
   }
 
-  /** Returns 0 if the object is not locked. */
-  async lockedUntilMs(name: string): Promise<number> {
-    const text = await orNull(readFile(`${this.#pathOf(name)}~lock`, "utf8"));
-    if (text === null) return 0;
-    const untilMs = Date.parse(text.trim());
-    // An unreadable lock never expires: an operator has to remove it.
-    return Number.isNaN(untilMs) ? Number.POSITIVE_INFINITY : untilMs;
-  }
-
-  async #requireUnlocked(name: string): Promise<void> {
-    const untilMs = await this.lockedUntilMs(name);
+  async #requireUnlocked(name: string, folder: SafeFolder, entry: string): Promise<void> {
+    const untilMs = await lockOf(folder, entry);
     if (untilMs <= this.#nowMs()) return;
     const until = Number.isFinite(untilMs)
       ? `locked until ${new Date(untilMs).toISOString()}`
@@ -167,11 +170,13 @@ export class FolderStore implements BackupStore {
     throw new StoreError("locked", `${this.#pathOf(name)} is ${until}`);
   }
 
-  async #write(name: string, parts: readonly Buffer[]): Promise<void> {
-    const path = this.#pathOf(name);
+  /** Returns false if the folder has been deleted. */
+  async #write(folders: readonly SafeFolder[], entry: string, parts: readonly Buffer[]) {
     this.#writes += 1;
-    const newPath = `${path}${newMark}${process.pid}-${this.#nowMs()}-${this.#writes}`;
-    const file = await this.#create(newPath, name);
+    const path = folders.at(-1)!.pathOf(entry);
+    const newPath = `${path}~new-${process.pid}-${Math.floor(this.#nowMs())}-${this.#writes}`;
+    const file = await orNull(open(newPath, "wx", fileMode));
+    if (file === null) return false;
     try {
       // 1. Make the data durable under a temporary name, which is never listed.
       await writeFile(file, parts);
@@ -186,102 +191,81 @@ export class FolderStore implements BackupStore {
       await file.close();
     }
     // 3. Make the name durable, and those of the parent folders, which may be new.
-    for (let folder = dirname(path); ; folder = dirname(folder)) {
-      await syncFolder(folder);
-      if (folder.length <= this.address.length) return;
-    }
+    for (const folder of folders.toReversed()) await folder.sync();
+    return true;
   }
 
-  /** Creates a file and its parent folders, but never the repository's root folder. */
-  async #create(path: string, name: string): Promise<FileHandle> {
-    for (let attempt = 1; ; attempt += 1) {
-      const parts = name.split("/").slice(0, -1);
-      for (const [index] of parts.entries()) {
-        const folder = this.#pathOf(parts.slice(0, index + 1).join("/"));
-        await mkdir(folder, { mode: folderMode }).catch(ignore("EEXIST"));
-      }
-      try {
-        return await open(path, "wx", fileMode);
-      } catch (error) {
-        // A concurrent `remove` may have deleted the folder while it was still empty.
-        if (codeOf(error) !== "ENOENT" || attempt === createAttemptsMax) throw error;
-      }
-    }
-  }
-
-  /** Makes removals durable, and deletes the folder and those above it when they are empty. */
-  async #leaveFolder(path: string): Promise<void> {
-    await orNull(syncFolder(path));
-    for (let folder = path; folder.length > this.address.length; folder = dirname(folder)) {
-      try {
-        await rmdir(folder);
-      } catch (error) {
-        if (["ENOTEMPTY", "EEXIST"].includes(codeOf(error))) return;
-        ignore("ENOENT")(error);
-      }
-    }
-  }
-
-  /** Lists a folder recursively. `folder` is "" for the root, or else ends with "/". */
-  async *#listFolder(folder: string, prefix: string, after: string): AsyncIterable<StoredObject> {
-    const path = this.#pathOf(folder);
-    const entries = await this.#orFault(folder, () => orNull(readdir(path, typed)));
-    // Append "/" to folder names so that they sort like their objects: "a/b" follows "a-b".
-    const names = (entries ?? []).map((entry) =>
-      entry.isDirectory() ? `${folder}${entry.name}/` : `${folder}${entry.name}`,
-    );
-    for (const name of names.sort(compareNames)) {
+  /** Lists a folder recursively. `path` is "" for the root, or else ends with "/". */
+  async *#listFolder(path: string, prefix: string, after: string): AsyncIterable<StoredObject> {
+    const entries = await this.#at(`${path}*`, async (folders) => {
+      const found = await readdir(folders.at(-1)!.pathOf(""), { withFileTypes: true });
+      // Append "/" to folder names so that they sort like their objects: "a/b" follows "a-b".
+      return found.map((entry) => `${path}${entry.name}${entry.isDirectory() ? "/" : ""}`);
+    });
+    const names = (entries ?? []).filter((name) => name.startsWith(prefix)).sort(compareNames);
+    for (const name of names) {
       if (name.endsWith("/")) {
-        const isWanted = name.startsWith(prefix) && (name > after || after.startsWith(name));
+        const isWanted =
+          isObjectName(name.slice(0, -1)) && (name > after || after.startsWith(name));
         if (isWanted) yield* this.#listFolder(name, prefix, after);
-        continue;
+      } else if (leftoverName.test(name.slice(path.length))) {
+        await this.#at(name, (folders, entry) => this.#removeLeftover(folders.at(-1)!, entry));
+      } else if (name > after && isObjectName(name)) {
+        const found = await this.#at(name, (folders, entry) => fileStats(folders.at(-1)!, entry));
+        if (found !== null) yield { name, sizeBytes: found.size, storedMs: found.mtimeMs };
       }
-      if (name.includes(newMark)) await this.#orFault(name, () => this.#removeLeftover(name));
-      if (name <= after || !name.startsWith(prefix) || !isObjectName(name)) continue;
-      const found = await this.#orFault(name, () => orNull(stat(this.#pathOf(name))));
-      if (found !== null) yield { name, sizeBytes: found.size, storedMs: found.mtimeMs };
     }
   }
 
-  async #removeLeftover(name: string): Promise<void> {
-    const found = await orNull(stat(this.#pathOf(name)));
+  async #removeLeftover(folder: SafeFolder, entry: string): Promise<void> {
+    const found = await fileStats(folder, entry);
     if (found === null || found.mtimeMs > this.#nowMs() - leftoverMs) return;
-    await orNull(unlink(this.#pathOf(name)));
+    // A listing must also work on a read-only file system.
+    await unlink(folder.pathOf(entry)).catch(ignoring("ENOENT", "EROFS", "EACCES", "EPERM"));
   }
+}
 
-  async #orFault<T>(name: string, action: () => Promise<T>): Promise<T> {
-    try {
-      return await action();
-    } catch (error) {
-      throw folderFault(this.#pathOf(name), error);
+/** Returns null unless the entry is a regular file. */
+async function fileStats(folder: SafeFolder, entry: string): Promise<Stats | null> {
+  const found = await orNull(lstat(folder.pathOf(entry)));
+  return found?.isFile() ? found : null;
+}
+
+async function readRange(folder: SafeFolder, entry: string, range?: ObjectRange) {
+  const opened = await folder.file(entry);
+  if (opened === null) return null;
+  const { file, sizeBytes } = opened;
+  try {
+    const { from, to } = rangeWithin(sizeBytes, range);
+    // Longer files are cut off: END did not write them, so they fail every check anyway.
+    const bytes = Buffer.allocUnsafe(Math.min(to - from, objectBytesMax));
+    for (let at = 0; at < bytes.length; ) {
+      const { bytesRead } = await file.read(bytes, at, bytes.length - at, from + at);
+      if (bytesRead === 0) throw new StoreError("wrong", `${entry} became shorter`);
+      at += bytesRead;
     }
-  }
-}
-
-const typed = { withFileTypes: true } as const;
-
-/** Returns null if the file does not exist. */
-async function orNull<T>(found: Promise<T>): Promise<T | null> {
-  try {
-    return await found;
-  } catch (error) {
-    ignore("ENOENT", "ENOTDIR")(error);
-    return null;
-  }
-}
-
-function ignore(...codes: readonly string[]): (error: unknown) => void {
-  return (error) => {
-    if (!codes.includes(codeOf(error))) throw error;
-  };
-}
-
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, "r");
-  try {
-    // Some network file systems cannot fsync a folder.
-    await folder.sync().catch(ignore("EINVAL", "ENOTSUP"));
+    return { bytes, sizeBytes };
   } finally {
-    await folder.close();
+    await file.close();
+  }
+}
+
+/** When the object's lock expires, or 0. An unreadable lock never does: an operator removes it. */
+async function lockOf(folder: SafeFolder, entry: string): Promise<number> {
+  const found = await readRange(folder, `${entry}~lock`, lockRange);
+  if (found === null) return 0;
+  const untilMs = Date.parse(found.bytes.toString().trim());
+  return Number.isNaN(untilMs) ? Number.POSITIVE_INFINITY : untilMs;
+}
+
+/** Deletes the innermost folder and those above it while they are empty, but never the root. */
+async function removeEmpty(folders: readonly SafeFolder[], names: readonly string[]) {
+  for (let depth = folders.length - 2; depth >= 0; depth -= 1) {
+    try {
+      await rmdir(folders[depth]!.pathOf(names[depth]!));
+    } catch (error) {
+      if (["ENOTEMPTY", "EEXIST", "EBUSY"].includes(codeOf(error))) return;
+      ignoring("ENOENT")(error);
+    }
   }
 }

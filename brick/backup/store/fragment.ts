@@ -1,22 +1,27 @@
 import { assert } from "../../assert.ts";
+import { chunkKey } from "../../chunk/key.ts";
 import { ReedSolomon } from "../../codes/reed-solomon.ts";
-import { crc32 } from "../../crc32.ts";
+import { isSameMac, macBytes, macOf } from "./repository-key.ts";
 
 /**
  * The format of an object on backup servers. The object is split into k equal data blocks, the last
  * one zero-padded, plus m parity blocks. Each block (a "member") is stored on a different server as
  * a fragment: this big-endian header of 64 bytes, followed by the member.
  *
- *   magic[4]="ENDf" version[1]=1 dataCount[1] parityCount[1] index[1] sizeBytes[8] storedMs[8]
- *   putId[16] zero[16] memberChecksum[4] checksum[4]
+ *   magic[4]="ENDf" version[1]=2 dataCount[1] parityCount[1] index[1] sizeBytes[8] storedMs[8]
+ *   putId[8] memberHash[16] mac[16]
  *
- * Both checksums are CRC-32. `putId` is a random id of the write; different writes never mix.
+ * The MAC covers the object's name and the header, which has the member's BLAKE3 hash. So a server
+ * can neither forge a fragment nor pass one off as another. `putId` is a random id of the write;
+ * different writes never mix.
  */
 
 export const fragmentHeaderBytes = 64;
 const magic = Buffer.from("ENDf");
-const version = 1;
-export const putIdBytes = 16;
+const version = 2;
+export const putIdBytes = 8;
+const memberHashBytes = 16;
+const macAt = fragmentHeaderBytes - macBytes;
 /** The limit for data and parity fragments together. */
 export const fragmentsMax = 16;
 
@@ -31,7 +36,13 @@ export interface PutHeader extends CodeName {
 export interface FragmentHeader extends PutHeader {
   /** The fragment's position in the code: data first, then parity. */
   readonly index: number;
-  readonly memberChecksum: number;
+  readonly memberHash: Buffer;
+}
+
+/** The object that a fragment belongs to, and the key that authenticates its header. */
+export interface FragmentOwner {
+  readonly key: Buffer;
+  readonly name: string;
 }
 
 /** The length of each fragment's payload, without its header. */
@@ -39,7 +50,12 @@ export function memberBytesOf({ sizeBytes, dataCount }: PutHeader): number {
   return Math.ceil(sizeBytes / dataCount);
 }
 
-export function encodeFragmentHeader(put: PutHeader, index: number, member: Buffer): Buffer {
+export function encodeFragmentHeader(
+  { key, name }: FragmentOwner,
+  put: PutHeader,
+  index: number,
+  member: Buffer,
+): Buffer {
   assert(put.putId.length === putIdBytes);
   const out = Buffer.alloc(fragmentHeaderBytes);
   let at = magic.copy(out);
@@ -49,28 +65,30 @@ export function encodeFragmentHeader(put: PutHeader, index: number, member: Buff
   at = out.writeUInt8(index, at);
   at = out.writeBigUInt64BE(BigInt(put.sizeBytes), at);
   at = out.writeBigUInt64BE(BigInt(Math.floor(put.storedMs)), at);
-  at += put.putId.copy(out, at) + 16;
-  at = out.writeUInt32BE(crc32(member), at);
-  at = out.writeUInt32BE(crc32(out.subarray(0, at)), at);
+  at += put.putId.copy(out, at);
+  at += chunkKey(member).copy(out, at, 0, memberHashBytes);
+  at += macOf(key, name, out.subarray(0, at)).copy(out, at);
   assert(at === fragmentHeaderBytes);
   return out;
 }
 
-/** Returns null if the bytes do not begin with a valid fragment header. */
-export function decodeFragmentHeader(bytes: Buffer): FragmentHeader | null {
-  if (bytes.length < fragmentHeaderBytes || !bytes.subarray(0, 4).equals(magic)) return null;
-  if (bytes.readUInt32BE(60) !== crc32(bytes.subarray(0, 60)) || bytes[4] !== version) return null;
+/** Returns null if the bytes do not begin with an authentic header of this object's fragments. */
+export function decodeFragmentHeader(
+  { key, name }: FragmentOwner,
+  bytes: Buffer,
+): FragmentHeader | null {
+  const mac = bytes.subarray(macAt, fragmentHeaderBytes);
+  if (!isSameMac(mac, macOf(key, name, bytes.subarray(0, macAt))) || bytes[4] !== version)
+    return null;
   const [, , , , , dataCount = 0, parityCount = 0, index = 0] = bytes;
-  const count = dataCount + parityCount;
-  if (dataCount === 0 || count > fragmentsMax || index >= count) return null;
   return {
     dataCount,
     parityCount,
     index,
     sizeBytes: Number(bytes.readBigUInt64BE(8)),
     storedMs: Number(bytes.readBigUInt64BE(16)),
-    putId: Buffer.from(bytes.subarray(24, 40)),
-    memberChecksum: bytes.readUInt32BE(56),
+    putId: Buffer.from(bytes.subarray(24, 32)),
+    memberHash: Buffer.from(bytes.subarray(32, macAt)),
   };
 }
 
@@ -78,7 +96,8 @@ export function decodeFragmentHeader(bytes: Buffer): FragmentHeader | null {
 export function memberOf(header: FragmentHeader, bytes: Buffer): Buffer | null {
   const member = bytes.subarray(fragmentHeaderBytes);
   const isWhole = member.length === memberBytesOf(header);
-  return isWhole && crc32(member) === header.memberChecksum ? member : null;
+  const hash = chunkKey(member).subarray(0, memberHashBytes);
+  return isWhole && hash.equals(header.memberHash) ? member : null;
 }
 
 export const isSamePut = (a: PutHeader, b: PutHeader): boolean => a.putId.equals(b.putId);

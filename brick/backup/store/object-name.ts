@@ -7,7 +7,7 @@ const nameBytesMax = 512;
  * folder, and none may contain "~", which marks a store's internal files.
  */
 export function isObjectName(name: string): boolean {
-  return name.length <= nameBytesMax && /^(?!\.)[\w.:-]+(?:\/(?!\.)[\w.:-]+)*$/.test(name);
+  return name.length <= nameBytesMax && /^(?!\.)[\w.-]+(?:\/(?!\.)[\w.-]+)*$/.test(name);
 }
 
 export function requireObjectName(name: string): void {

@@ -6,6 +6,7 @@ import { type BackupStore, StoreError } from "./backup-store.ts";
 import { FolderStore } from "./folder-store-io.ts";
 import { PinnedAgent } from "./pinned-agent-io.ts";
 import type { RepositoryAccess } from "./repository-access.ts";
+import { keyFor } from "./repository-key.ts";
 import { s3Place } from "./s3-address.ts";
 import { S3Client } from "./s3-client-io.ts";
 import { S3Store } from "./s3-store.ts";
@@ -23,7 +24,7 @@ const openedMax = 64;
 
 /** Throws if the address is malformed. It does not contact the store. */
 export function openStore(access: RepositoryAccess): BackupStore {
-  const key = JSON.stringify({ ...access, identity: "" });
+  const key = JSON.stringify(access);
   const store = opened.get(key) ?? openNew(access);
   opened.delete(key);
   opened.set(key, store);
@@ -34,18 +35,20 @@ export function openStore(access: RepositoryAccess): BackupStore {
 function openNew(access: RepositoryAccess): BackupStore {
   const { address } = access;
   if (isAbsolute(address)) return new FolderStore(address);
-  if (address.startsWith("s3://")) return new S3Store(new S3Client(s3Place(access), access));
+  if (address.startsWith("s3://"))
+    return new S3Store(new S3Client(s3Place(access), access, access));
   if (address.startsWith(serversScheme)) return openServers(access);
   const kinds = "an absolute path, s3://BUCKET/FOLDER or servers:NAME";
   throw new StoreError("wrong", `${JSON.stringify(address)} is not ${kinds}`);
 }
 
-function openServers({ address, secretAccessKey }: RepositoryAccess): BackupStore {
+function openServers({ address, secretAccessKey, identity }: RepositoryAccess): BackupStore {
   const { servers, code } = parseServerGroup(secretAccessKey);
   return new ServersStore({
     name: address.slice(serversScheme.length),
     links: servers.map(openBackupServer),
     code: code ?? usualCode(servers.length),
+    key: keyFor(identity, "fragments"),
     clock: realClock,
     random: randomBytes,
   });
@@ -53,7 +56,11 @@ function openServers({ address, secretAccessKey }: RepositoryAccess): BackupStor
 
 function openBackupServer(accessToken: AccessToken): ServerLink {
   const { name, address, accessKeyId, fingerprint, sizeBytes } = accessToken;
-  const place = { origin: `https://${address}`, region: "server", bucket: name, prefix: "" };
+  const place = s3Place({
+    address: `s3://${name}`,
+    endpoint: `https://${address}`,
+    region: "server",
+  });
   const agent = new PinnedAgent(fingerprint);
   const client = new S3Client(place, accessToken, { agent, attemptsMax: serverAttemptsMax });
   const about = { name: `${name} at ${address}`, sizeBytes };

@@ -2,13 +2,17 @@
 export interface RepositoryAccess {
   /** "/srv/backup", "s3://bucket/prefix", or "servers:NAME" for a group of backup servers. */
   readonly address: string;
-  /** For S3: "https://s3.example.org", or "" for Amazon S3. */
+  /** For S3: "https://s3.example.org", or "" for Amazon S3. It may have a path, and "{bucket}". */
   readonly endpoint: string;
   readonly region: string;
   /** The S3 access key id. Empty if the repository is a folder. */
   readonly accessKeyId: string;
   /** The S3 secret key or, for backup servers, their access tokens (see `parseServerGroup`). */
   readonly secretAccessKey: string;
-  /** The decryption key, "AGE-SECRET-KEY-1...". Empty if the repository is not encrypted. */
+  /** For S3: certificates, as PEM, that are trusted besides the system's. Usually empty. */
+  readonly ca: string;
+  /** The recovery key, "AGE-SECRET-KEY-1...", which authenticates everything in the repository. */
   readonly identity: string;
+  /** Whether new objects are encrypted. This never comes from the store. */
+  readonly isEncrypted: boolean;
 }

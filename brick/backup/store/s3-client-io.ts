@@ -2,8 +2,9 @@ import { createHash } from "node:crypto";
 import { Agent as HttpAgent, type IncomingMessage, request as requestHttp } from "node:http";
 import { Agent as HttpsAgent, request as requestHttps } from "node:https";
 import { setTimeout as pause } from "node:timers/promises";
+import { createSecureContext, getCACertificates } from "node:tls";
 import { AwsV4Signer } from "aws4fetch";
-import { StoreError } from "./backup-store.ts";
+import { objectBytesMax, StoreError } from "./backup-store.ts";
 import type { S3Place } from "./s3-address.ts";
 import {
   codeOfReply,
@@ -15,7 +16,11 @@ import {
 
 /** Signs and sends requests to an S3-compatible store, and retries transient failures. */
 
-const replyBytesMax = 1024 ** 3;
+/** The limit of any reply but an object's data. A page of a listing has less than 2 MiB. */
+const textBytesMax = 4 * 1024 ** 2;
+/** A request times out after a minute, plus the time that its bytes take at this rate. */
+const bytesPerMsMin = 8;
+const requestMsMin = 60_000;
 /** The timeout for connecting, and for an idle connection during a request. */
 const silenceMsMax = 30_000;
 const connectionsMax = 32;
@@ -31,6 +36,8 @@ export interface S3ClientOptions {
   readonly attemptsMax?: number;
   /** Replaces the default agent, for stores with a self-signed certificate. */
   readonly agent?: HttpsAgent;
+  /** Certificates, as PEM, to trust besides those of Node.js and of the system. */
+  readonly ca?: string;
 }
 
 export interface S3Request {
@@ -56,9 +63,7 @@ export class S3Client {
     this.place = place;
     this.#credentials = credentials;
     this.#attemptsMax = options.attemptsMax ?? 6;
-    const Agent = place.origin.startsWith("https:") ? HttpsAgent : HttpAgent;
-    this.#agent =
-      options.agent ?? new Agent({ keepAlive: true, maxSockets: connectionsMax, timeout: 60_000 });
+    this.#agent = options.agent ?? agentFor(place.origin, options.ca ?? "");
   }
 
   async call(asked: S3Request): Promise<S3Reply> {
@@ -90,15 +95,16 @@ export class S3Client {
   }
 
   async #send({ method, key, query, headers, body = [] }: S3Request): Promise<S3Reply> {
-    const { origin, region, bucket, prefix } = this.place;
+    const { origin, region, bucketPath, prefix } = this.place;
     // Percent-encode the path before signing, because some stores verify it exactly as sent.
-    const path = key === "" ? [bucket] : [bucket, ...`${prefix}${key}`.split("/")];
-    const url = new URL(`${origin}/${path.map(encodeURIComponent).join("/")}`);
+    const path = key === "" ? [] : `${prefix}${key}`.split("/").map(encodeURIComponent);
+    const url = new URL([`${origin}${bucketPath}`, ...path].join("/"));
     for (const [name, value] of Object.entries(query ?? {})) url.searchParams.set(name, value);
     const sizeBytes = body.reduce((sum, part) => sum + part.length, 0);
     const sends = method === "PUT" || method === "POST";
     const signed = await new AwsV4Signer({
-      ...this.#credentials,
+      accessKeyId: this.#credentials.accessKeyId,
+      secretAccessKey: this.#credentials.secretAccessKey,
       method,
       url: url.href,
       // Stores with Object Lock require Content-MD5, and all others verify it.
@@ -122,9 +128,32 @@ export class S3Client {
     request.on("timeout", () => request.destroy(new Error(silence)));
     for (const part of body) request.write(part);
     request.end();
-    const response = await promise;
-    const found = await readReply(response);
-    return { status: response.statusCode ?? 0, headers: response.headers, body: found };
+    // A store that trickles its answer would never hit the idle timeout.
+    let movedBytes = sizeBytes;
+    const begunMs = performance.now();
+    const deadline = setInterval(() => {
+      if (performance.now() - begunMs < requestMsMin + movedBytes / bytesPerMsMin) return;
+      request.destroy(new Error(`it moves less than ${bytesPerMsMin} kB a second`));
+    }, 5000);
+    try {
+      const response = await promise;
+      const { statusCode: status = 0, headers: found } = response;
+      const isData = method === "GET" && key !== "" && status < 300;
+      const parts: Buffer[] = [];
+      for await (const part of response) {
+        movedBytes += part.length;
+        parts.push(part);
+        if (movedBytes - sizeBytes <= (isData ? objectBytesMax : textBytesMax)) continue;
+        throw new StoreError("wrong", `${origin} sent an answer that is too large`);
+      }
+      return {
+        status,
+        headers: found,
+        body: parts.length === 1 ? parts[0]! : Buffer.concat(parts),
+      };
+    } finally {
+      clearInterval(deadline);
+    }
   }
 }
 
@@ -140,13 +169,12 @@ function md5Of(parts: readonly Buffer[]): string {
   return sum.digest("base64");
 }
 
-async function readReply(response: IncomingMessage): Promise<Buffer> {
-  const parts: Buffer[] = [];
-  let sizeBytes = 0;
-  for await (const part of response) {
-    sizeBytes += part.length;
-    if (sizeBytes > replyBytesMax) throw new StoreError("wrong", "the store's answer is too large");
-    parts.push(part);
-  }
-  return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+/** An agent that follows this machine's settings: its CAs, and HTTPS_PROXY and NO_PROXY. */
+function agentFor(origin: string, ca: string): HttpAgent {
+  const options = { keepAlive: true, maxSockets: connectionsMax, timeout: 60_000 };
+  if (!origin.startsWith("https:")) return new HttpAgent({ ...options, proxyEnv: process.env });
+  const trusted = [...getCACertificates("default"), ...getCACertificates("system")];
+  // One context for all connections, since parsing the certificates takes a tenth of a second.
+  const secureContext = createSecureContext({ ca: ca === "" ? trusted : [...trusted, ca] });
+  return new HttpsAgent({ ...options, proxyEnv: process.env, secureContext });
 }

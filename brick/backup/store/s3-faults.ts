@@ -22,7 +22,7 @@ const otherRegion: Row = [
   "wrong",
   ({ bucket, region }, xml) =>
     `the bucket ${bucket} is not in the region ${region}: set the region to ${
-      textOf(xml, "Region") || "the one where it was made"
+      printable(textOf(xml, "Region")) || "the one where it was made"
     }`,
 ];
 const clockSkew: Row = [
@@ -74,17 +74,21 @@ export function mayPass(reply: S3Reply): boolean {
 export function faultOfReply(target: S3Target, reply: S3Reply): StoreError {
   const xml = reply.body.toString("utf8");
   const code = codeOfReply(reply);
-  const message = textOf(xml, "Message").slice(0, 300);
+  const message = printable(textOf(xml, "Message"));
   const [fault, text] = rowOf(reply.status, code, message);
-  const said = [reply.status, code, message].filter(Boolean).join(" ");
+  const said = [reply.status, printable(code), message].filter(Boolean).join(" ");
   return new StoreError(fault, `${text(target, xml)} (${said})`);
+}
+
+/** Makes a store's text safe to show: short, and without control codes for terminals. */
+export function printable(text: string): string {
+  return text.slice(0, 300).replace(/[\p{Cc}\p{Cf}]/gu, " ");
 }
 
 function rowOf(status: number, code: string, message: string): Row {
   // Some stores report an exceeded quota as a denial, and mention it only in the message.
   if (/quota|cap exceeded|storage full/i.test(message) || status === 507) return full;
-  const row = codes[code];
-  if (row !== undefined) return row;
+  if (Object.hasOwn(codes, code)) return codes[code]!;
   // The reply to HEAD has no body, and so no code.
   if (status === 401 || status === 403) return codes.AccessDenied!;
   if (status === 301) return otherRegion;
@@ -95,6 +99,8 @@ function rowOf(status: number, code: string, message: string): Row {
   return ["wrong", ({ origin }) => `${origin} refused the request: is it an S3 address?`];
 }
 
+const unknownCa = "this machine does not trust its certificate: give the CA as --ca-file";
+
 /** Maps error codes of Node.js and the system to a fault and advice. */
 const connectionFaults: Readonly<Record<string, readonly [StoreFault, string]>> = {
   ENOTFOUND: ["unreachable", "no host of that name is known: correct the endpoint"],
@@ -104,15 +110,16 @@ const connectionFaults: Readonly<Record<string, readonly [StoreFault, string]>> 
   ENETUNREACH: ["unreachable", "this machine has no way to that network"],
   EPROTO: ["wrong", "it does not speak HTTPS there: does the endpoint begin with http://?"],
   CERT_HAS_EXPIRED: ["wrong", "its certificate has expired"],
-  DEPTH_ZERO_SELF_SIGNED_CERT: ["wrong", "nobody vouches for its certificate"],
-  SELF_SIGNED_CERT_IN_CHAIN: ["wrong", "this machine does not know who vouches for it"],
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: ["wrong", "this machine does not know who vouches for it"],
+  DEPTH_ZERO_SELF_SIGNED_CERT: ["wrong", unknownCa],
+  SELF_SIGNED_CERT_IN_CHAIN: ["wrong", unknownCa],
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: ["wrong", unknownCa],
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: ["wrong", unknownCa],
   ERR_TLS_CERT_ALTNAME_INVALID: ["wrong", "its certificate is for another name"],
 };
 
 export function faultOfConnection(origin: string, cause: unknown): StoreError {
   if (cause instanceof StoreError) return cause;
   const { code = "", message } = cause as NodeJS.ErrnoException;
-  const [fault, text] = connectionFaults[code] ?? ["unreachable", message];
+  const [fault, text] = connectionFaults[code] ?? ["unreachable", printable(message)];
   return new StoreError(fault, `${origin}: ${text}${code && ` (${code})`}`, { cause });
 }

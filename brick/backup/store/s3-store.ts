@@ -7,7 +7,7 @@ import {
 import { isObjectName, requireObjectName } from "./object-name.ts";
 import { rangeWithin } from "./object-range.ts";
 import type { S3Client } from "./s3-client-io.ts";
-import { codeOfReply, faultOfReply, type S3Reply } from "./s3-faults.ts";
+import { codeOfReply, faultOfReply, printable, type S3Reply } from "./s3-faults.ts";
 import type { FoundHead, ServerAccess, StoredHead } from "./server-link.ts";
 import { element, elementsOf, escapeXml, textOf } from "./xml-text.ts";
 
@@ -20,6 +20,8 @@ import { element, elementsOf, escapeXml, textOf } from "./xml-text.ts";
 
 /** The maximum number of keys in one batch deletion. */
 const batchNamesMax = 1000;
+/** A listing with more pages than this counts as endless. That is 160 TB of full packs. */
+const pagesMax = 10_000;
 /** Stores may round retention times to whole seconds. */
 const retentionStepMs = 1000;
 
@@ -107,12 +109,21 @@ export class S3Store implements ServerAccess {
       // As a workaround, list the whole folder.
       for (const { name } of objects) listed.add(name);
     }
-    let token = "";
-    do {
+    for (let token = "", count = 0; count < pagesMax; count += 1) {
       const { objects, next } = await this.#page(folder, query, token);
       yield* objects.filter(({ name }) => name.startsWith(prefix) && !listed.has(name));
+      if (next === "") return;
+      if (next === token) break;
       token = next;
-    } while (token !== "");
+    }
+    throw new StoreError("wrong", `${this.address}: the store sends a list that never ends`);
+  }
+
+  async anyContent(): Promise<string | null> {
+    const { names } = await this.#page("", {}, "");
+    // Consoles create a folder as an empty object with the folder's name.
+    const name = names.find((found) => found !== "");
+    return name === undefined ? null : printable(name);
   }
 
   /** Fetches one page of a listing. `next` is the continuation token, or "" on the last page. */
@@ -120,7 +131,7 @@ export class S3Store implements ServerAccess {
     prefix: string,
     query: Readonly<Record<string, string>>,
     token: string,
-  ): Promise<{ objects: StoredHead[]; next: string }> {
+  ): Promise<{ objects: StoredHead[]; names: string[]; next: string }> {
     const ownPrefix = this.#client.place.prefix;
     const reply = await this.#client.call({
       method: "GET",
@@ -142,13 +153,14 @@ export class S3Store implements ServerAccess {
     }
     const objects = elementsOf(xml, "Contents").map((found) => ({
       name: textOf(found, "Key").slice(ownPrefix.length),
-      sizeBytes: Number(textOf(found, "Size")),
+      sizeBytes: Math.max(0, Number(textOf(found, "Size")) || 0),
       storedMs: Date.parse(textOf(found, "LastModified")),
       head: Buffer.from(textOf(found, "Head"), "base64"),
     }));
     return {
       // Other programs may have put objects of their own beside the repository's.
       objects: objects.filter(({ name }) => isObjectName(name)),
+      names: objects.map(({ name }) => name),
       next,
     };
   }
@@ -254,7 +266,8 @@ export class S3Store implements ServerAccess {
       (error) => textOf(error, "Code") !== "NoSuchKey",
     );
     if (left === undefined) return;
-    const name = textOf(left, "Key").slice(prefix.length);
+    const named = textOf(left, "Key").slice(prefix.length);
+    const { name } = versions.find((version) => version.name === named) ?? versions[0]!;
     const fault = faultOfReply(this.#client.place, { ...reply, body: Buffer.from(left) });
     if (fault.fault === "denied") await this.#requireUnlocked(name);
     throw new StoreError(fault.fault, `${name} was not deleted: ${fault.message}`);

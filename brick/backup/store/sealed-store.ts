@@ -1,5 +1,3 @@
-import { createDecipheriv, hkdfSync } from "node:crypto";
-import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
 import { KiB } from "../../sizes.ts";
 import {
   type BackupStore,
@@ -7,49 +5,60 @@ import {
   type FoundObject,
   type ObjectRange,
   type StoredObject,
-  StoreError,
 } from "./backup-store.ts";
+import { rangeWithin } from "./object-range.ts";
+import type { RepositoryAccess } from "./repository-access.ts";
+import { isSameMac, keyFor, macOf } from "./repository-key.ts";
+import { AgeSeal, type PieceSeal, PlainSeal, type Seal, tagBytes } from "./seals.ts";
 
 /**
- * An age file (age-encryption.org/v1) is a header, nonce[16], then pieces of 64 KiB, each with a
- * tag[16]. The last piece may be shorter. Each piece can be decrypted separately.
+ * A store may be hostile: it can change, swap and invent objects. This layer makes it one that can
+ * only lose an object, or return an older version of the same name.
+ *
+ * - Contents are sealed (seals.ts). A changed or swapped object reads as damaged.
+ * - Names end in a MAC. Listings skip every other name, so END never deletes what it did not write.
+ *
+ * Ranges are those of the plaintext; `list` gives the sizes of the sealed objects.
  */
+
 const pieceBytes = 64 * KiB;
-const tagBytes = 16;
 const sealedPieceBytes = pieceBytes + tagBytes;
-const nonceBytes = 16;
-/** Enough to hold the header of an age file, which has about 200 bytes for one recipient. */
-const headBytesMax = 1024;
+/** The hex digits of the MAC at the end of a stored name. */
+const nameMacDigits = 16;
 /** The number of headers to cache, because reading one costs a request. */
 const headsMax = 4096;
 
 interface Head {
-  readonly key: Buffer;
-  /** The offset in the object at which the encrypted payload begins. */
+  readonly pieces: PieceSeal;
+  /** The offset in the object at which the first piece begins. */
   readonly bodyAt: number;
-  /** The size of the whole object. */
+  /** The size of the whole object, as the store claims it. The last piece's tag confirms it. */
   readonly sizeBytes: number;
 }
 
-/**
- * Encrypts every object that it stores as an age file, which the program `age` can open as well.
- * Ranges are those of the plaintext; `list` gives the sizes of the encrypted objects.
- */
+export interface SealDeps extends Pick<RepositoryAccess, "identity" | "isEncrypted"> {
+  /** Returns cryptographically random bytes. */
+  random(bytes: number): Buffer;
+  /** Called with a description whenever an object turns out not to be authentic. */
+  onDamage?(what: string): void;
+}
+
 export class SealedStore implements BackupStore {
   readonly #store: BackupStore;
-  readonly #encrypter = new Encrypter();
-  readonly #decrypter = new Decrypter();
+  readonly #deps: SealDeps;
+  readonly #namesKey: Buffer;
+  /** The seal of new objects comes first. The store has no say in which one that is. */
+  readonly #seals: readonly [Seal, Seal];
   readonly #heads = new Map<string, Head>();
 
-  /** `identity` is the age secret key: "AGE-SECRET-KEY-1...". */
-  static async open(store: BackupStore, identity: string): Promise<SealedStore> {
-    return new SealedStore(store, identity, await recipientOf(identity));
-  }
-
-  private constructor(store: BackupStore, identity: string, recipient: string) {
+  /** Throws a StoreError if the identity is mistyped. */
+  constructor(store: BackupStore, deps: SealDeps) {
     this.#store = store;
-    this.#encrypter.addRecipient(recipient);
-    this.#decrypter.addIdentity(identity);
+    this.#deps = deps;
+    this.#namesKey = keyFor(deps.identity, "names");
+    const key = keyFor(deps.identity, "objects");
+    const [age, plain] = [new AgeSeal(deps.identity, key, deps.random), new PlainSeal(key)];
+    this.#seals = deps.isEncrypted ? [age, plain] : [plain, age];
   }
 
   get address(): string {
@@ -60,140 +69,124 @@ export class SealedStore implements BackupStore {
     return this.#store.isInFragments ?? false;
   }
 
+  /** The name of an object in the underlying store. */
+  storedName(name: string): string {
+    return `${name}.${macOf(this.#namesKey, name).toString("hex").slice(0, nameMacDigits)}`;
+  }
+
   async put(name: string, parts: readonly Buffer[]): Promise<void> {
-    const sealed = await this.#encrypter.encrypt(Buffer.concat(parts));
+    const plain = Buffer.concat(parts);
+    const { head, pieces } = this.#seals[0].begin(name, plain);
+    const count = Math.max(1, Math.ceil(plain.length / pieceBytes));
+    const sealed = Array.from({ length: count }, (_, piece) => {
+      const bytes = plain.subarray(piece * pieceBytes, (piece + 1) * pieceBytes);
+      return pieces.seal(nonceOf(piece, count), bytes);
+    });
     this.#heads.delete(name);
-    await this.#store.put(name, [asBuffer(sealed)]);
+    await this.#store.put(this.storedName(name), [Buffer.concat([head, ...sealed.flat()])]);
   }
 
   async get(name: string, range?: ObjectRange): Promise<FoundObject | null> {
-    const known = this.#heads.has(name);
-    const found = await this.#get(name, range);
+    let found = await this.#get(name, range);
+    if (found === "damaged" && range !== undefined) {
+      // The object may have been replaced since its header was read.
+      this.#heads.delete(name);
+      found = await this.#get(name, range);
+    }
     if (found !== "damaged") return found;
-    // The cached header may be stale: a replaced object has a new file key.
-    this.#heads.delete(name);
-    const again = known ? await this.#get(name, range) : found;
-    if (again !== "damaged") return again;
-    throw new DamagedObjectError(`${name} in ${this.address} is damaged, or has another key`);
+    const what = `${name} in ${this.address} is damaged, or was changed`;
+    // A range of an erasure-coded object is not checked below this layer. The caller reads the
+    // whole object next, which finds the server that is to blame.
+    if (range === undefined || !this.isInFragments) this.#deps.onDamage?.(what);
+    throw new DamagedObjectError(what);
   }
 
-  list(prefix: string): AsyncIterable<StoredObject> {
-    return this.#store.list(prefix);
+  async *list(prefix: string): AsyncIterable<StoredObject> {
+    for await (const { name: stored, sizeBytes, storedMs } of this.#store.list(prefix)) {
+      const name = stored.slice(0, -nameMacDigits - 1);
+      const isOwn = isSameMac(Buffer.from(stored), Buffer.from(this.storedName(name)));
+      if (isOwn && name.startsWith(prefix)) yield { name, sizeBytes, storedMs };
+    }
   }
 
   remove(names: readonly string[]): Promise<void> {
-    return this.#store.remove(names);
+    return this.#store.remove(names.map((name) => this.storedName(name)));
   }
 
   lock(name: string, untilMs: number): Promise<void> {
-    return this.#store.lock(name, untilMs);
+    return this.#store.lock(this.storedName(name), untilMs);
   }
 
   async #get(name: string, range?: ObjectRange): Promise<FoundObject | null | "damaged"> {
     if (range === undefined) {
-      const whole = await this.#store.get(name);
+      const whole = await this.#store.get(this.storedName(name));
       if (whole === null) return null;
-      const head = await this.#headIn(whole.bytes, whole.sizeBytes);
-      if (head === null) return "damaged";
-      const bytes = openPieces(head, 0, whole.bytes.subarray(head.bodyAt));
+      const head = this.#headIn(name, whole.bytes, whole.bytes.length);
+      const bytes = head && openPieces(head, 0, whole.bytes.subarray(head.bodyAt));
       return bytes === null ? "damaged" : { bytes, sizeBytes: bytes.length };
     }
     const head = await this.#headOf(name);
     if (head === null || head === "damaged") return head;
-    const sizeBytes = plainBytesOf(head);
-    const from = "lastBytes" in range ? sizeBytes - range.lastBytes : range.fromBytes;
-    const fromBytes = Math.max(0, from);
-    const endBytes =
-      "lastBytes" in range ? sizeBytes : Math.min(sizeBytes, fromBytes + range.lengthBytes);
-    if (endBytes <= fromBytes) return { bytes: Buffer.alloc(0), sizeBytes };
-    const first = Math.floor(fromBytes / pieceBytes);
-    const count = Math.ceil(endBytes / pieceBytes) - first;
-    const sealed = await this.#store.get(name, {
+    const sizeBytes = head.sizeBytes - head.bodyAt - pieceCountOf(head) * tagBytes;
+    const { from, to } = rangeWithin(sizeBytes, range);
+    if (to <= from) return { bytes: Buffer.alloc(0), sizeBytes };
+    const first = Math.floor(from / pieceBytes);
+    const sealed = await this.#store.get(this.storedName(name), {
       fromBytes: head.bodyAt + first * sealedPieceBytes,
-      lengthBytes: count * sealedPieceBytes,
+      lengthBytes: (Math.ceil(to / pieceBytes) - first) * sealedPieceBytes,
     });
     if (sealed === null) return null;
-    const bytes =
-      sealed.sizeBytes === head.sizeBytes ? openPieces(head, first, sealed.bytes) : null;
-    if (bytes === null) return "damaged";
     const startBytes = first * pieceBytes;
-    return { bytes: bytes.subarray(fromBytes - startBytes, endBytes - startBytes), sizeBytes };
+    const bytes = openPieces(head, first, sealed.bytes);
+    if (bytes === null || bytes.length < to - startBytes) return "damaged";
+    return { bytes: bytes.subarray(from - startBytes, to - startBytes), sizeBytes };
   }
 
   async #headOf(name: string): Promise<Head | null | "damaged"> {
     const known = this.#heads.get(name);
     if (known !== undefined) return known;
-    const start = await this.#store.get(name, { fromBytes: 0, lengthBytes: headBytesMax });
+    const lengthBytes = Math.max(...this.#seals.map(({ headBytes }) => headBytes));
+    const start = await this.#store.get(this.storedName(name), { fromBytes: 0, lengthBytes });
     if (start === null) return null;
-    const head = await this.#headIn(start.bytes, start.sizeBytes);
+    const head = this.#headIn(name, start.bytes, start.sizeBytes);
     if (head === null) return "damaged";
     if (this.#heads.size >= headsMax) this.#heads.delete(this.#heads.keys().next().value!);
     this.#heads.set(name, head);
     return head;
   }
 
-  /** Decrypts the header. Returns null if this is not an age file for our identity. */
-  async #headIn(start: Buffer, sizeBytes: number): Promise<Head | null> {
-    const macAt = start.indexOf("\n--- ");
-    const end = start.indexOf("\n", macAt + 1) + 1;
-    if (macAt < 0 || end === 0 || start.length < end + nonceBytes) return null;
-    try {
-      const fileKey = await this.#decrypter.decryptHeader(start.subarray(0, end));
-      const nonce = start.subarray(end, end + nonceBytes);
-      const key = Buffer.from(hkdfSync("sha256", fileKey, nonce, "payload", 32));
-      return { key, bodyAt: end + nonceBytes, sizeBytes };
-    } catch {
-      return null;
-    }
+  /** Returns null if `start` is not the beginning of an object that END stored under this name. */
+  #headIn(name: string, start: Buffer, sizeBytes: number): Head | null {
+    const seal = this.#seals.find(({ magic }) => magic.equals(start.subarray(0, magic.length)));
+    if (seal === undefined || start.length < seal.headBytes) return null;
+    const isPossible = Number.isSafeInteger(sizeBytes) && sizeBytes >= seal.headBytes + tagBytes;
+    const pieces = isPossible ? seal.openHead(name, start.subarray(0, seal.headBytes)) : null;
+    return pieces && { pieces, bodyAt: seal.headBytes, sizeBytes };
   }
 }
 
-/** Derives the public key. Rejects with a StoreError that does not reveal the identity. */
-export async function recipientOf(identity: string): Promise<string> {
-  try {
-    return await identityToRecipient(identity);
-  } catch {
-    throw new StoreError(
-      "wrong",
-      "the recovery key is mistyped: compare it with the recovery file",
-    );
-  }
+function pieceCountOf({ bodyAt, sizeBytes }: Head): number {
+  return Math.ceil((sizeBytes - bodyAt) / sealedPieceBytes);
 }
 
-function plainBytesOf({ bodyAt, sizeBytes }: Head): number {
-  const bodyBytes = sizeBytes - bodyAt;
-  return bodyBytes - Math.ceil(bodyBytes / sealedPieceBytes) * tagBytes;
+/** As in age: the piece's number, and a flag for the last piece, which exposes a truncation. */
+function nonceOf(piece: number, count: number): Buffer {
+  const nonce = Buffer.alloc(12);
+  nonce.writeUIntBE(piece, 5, 6);
+  nonce[11] = piece === count - 1 ? 1 : 0;
+  return nonce;
 }
 
-/** Decrypts the 64 KiB pieces of an age file from index `first`. Null if authentication fails. */
+/** Opens consecutive pieces, from number `first` on. Returns null if any is not authentic. */
 function openPieces(head: Head, first: number, sealed: Buffer): Buffer | null {
-  const lastPiece = Math.ceil((head.sizeBytes - head.bodyAt) / sealedPieceBytes) - 1;
   const plain: Buffer[] = [];
-  for (let at = 0, piece = first; at < sealed.length; at += sealedPieceBytes, piece += 1) {
-    // In the age format, the nonce is the 64 KiB piece's index plus a flag for the last piece.
-    const nonce = Buffer.alloc(12);
-    nonce.writeUIntBE(piece, 5, 6);
-    nonce[11] = piece === lastPiece ? 1 : 0;
-    const bytes = sealed.subarray(at, at + sealedPieceBytes);
-    const opened = openPiece(head.key, nonce, bytes);
+  for (let at = 0; at < sealed.length; at += sealedPieceBytes) {
+    const piece = sealed.subarray(at, at + sealedPieceBytes);
+    if (piece.length < tagBytes) return null;
+    const nonce = nonceOf(first + plain.length, pieceCountOf(head));
+    const opened = head.pieces.open(nonce, piece.subarray(0, -tagBytes), piece.subarray(-tagBytes));
     if (opened === null) return null;
     plain.push(opened);
   }
   return plain.length === 1 ? plain[0]! : Buffer.concat(plain);
-}
-
-function openPiece(key: Buffer, nonce: Buffer, sealed: Buffer): Buffer | null {
-  const tagAt = sealed.length - tagBytes;
-  if (tagAt < 0) return null;
-  const decipher = createDecipheriv("chacha20-poly1305", key, nonce, { authTagLength: tagBytes });
-  decipher.setAuthTag(sealed.subarray(tagAt));
-  try {
-    return Buffer.concat([decipher.update(sealed.subarray(0, tagAt)), decipher.final()]);
-  } catch {
-    return null;
-  }
-}
-
-function asBuffer({ buffer, byteOffset, byteLength }: Uint8Array): Buffer {
-  return Buffer.from(buffer, byteOffset, byteLength);
 }

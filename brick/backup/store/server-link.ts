@@ -28,6 +28,8 @@ export interface ServerAccess extends BackupStore {
 /** The backoff for a server that did not answer. It doubles with each failure. */
 const restMsMin = 60_000;
 const restMsMax = 10 * 60_000;
+/** A server that has sent a forged or damaged fragment is asked last for this long. */
+const suspectMs = 3_600_000;
 /** The weight of the latest call in the moving average of the latency. */
 const latestShare = 0.2;
 
@@ -42,6 +44,8 @@ export class ServerLink {
   #meanMs = 0;
   #restsUntilMs = Number.NEGATIVE_INFINITY;
   #restMs = restMsMin;
+  #suspectUntilMs = Number.NEGATIVE_INFINITY;
+  #damage = "";
 
   /** `id` must be unique among the backup servers. */
   constructor(
@@ -61,9 +65,27 @@ export class ServerLink {
     return this.#clock.nowMs() < this.#restsUntilMs;
   }
 
-  /** Sorts servers by latency, with those that recently failed to answer last. */
+  /** Whether reads should avoid this server: it is down, or has recently sent wrong data. */
+  isAvoided(): boolean {
+    return this.isResting() || this.#clock.nowMs() < this.#suspectUntilMs;
+  }
+
+  /** Sorts servers by latency, with those to avoid last. */
   static compareSpeed(a: ServerLink, b: ServerLink): number {
-    return Number(a.isResting()) - Number(b.isResting()) || a.#meanMs - b.#meanMs;
+    return Number(a.isAvoided()) - Number(b.isAvoided()) || a.#meanMs - b.#meanMs;
+  }
+
+  /** Records that the server sent something that is not authentic. Returns the error to throw. */
+  noteDamage(what: string): StoreError {
+    this.#suspectUntilMs = this.#clock.nowMs() + suspectMs;
+    this.#damage = what;
+    return new StoreError("wrong", what);
+  }
+
+  takeDamage(): string {
+    const damage = this.#damage;
+    this.#damage = "";
+    return damage;
   }
 
   /** Lists the server's objects with their first bytes. Wrap each `next()` in `this.call`. */

@@ -2,6 +2,7 @@ import { StoreError } from "./backup-store.ts";
 import { decodeFragmentHeader, type FragmentHeader, fragmentHeaderBytes } from "./fragment.ts";
 import { compareNames } from "./object-name.ts";
 import type { ServerLink, StoredHead } from "./server-link.ts";
+import { inUseName } from "./servers-in-use.ts";
 
 export interface Fragment {
   readonly link: ServerLink;
@@ -19,8 +20,13 @@ export interface ListedFragments {
 interface Cursor {
   readonly link: ServerLink;
   readonly objects: AsyncIterator<StoredHead>;
-  next: StoredHead | null;
+  next: (Fragment & { readonly name: string }) | null;
+  lastName: string;
+  damagedCount: number;
 }
+
+/** A server's listing is abandoned after this many fragments that are not authentic. */
+const damagedMax = 1000;
 
 /**
  * Merges the sorted listings of all servers as a stream, so that memory use stays bounded. A server
@@ -28,14 +34,13 @@ interface Cursor {
  */
 export async function* listServers(
   links: readonly ServerLink[],
-  prefix: string,
+  { key, prefix }: { readonly key: Buffer; readonly prefix: string },
   away: Set<ServerLink>,
 ): AsyncIterable<ListedFragments> {
   const advance = async (cursor: Cursor): Promise<void> => {
     cursor.next = null;
     try {
-      const { value, done } = await cursor.link.call(() => cursor.objects.next());
-      if (!done) cursor.next = value;
+      cursor.next = await nextFragment(cursor, key, prefix);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       away.add(cursor.link);
@@ -44,19 +49,37 @@ export async function* listServers(
   const cursors: Cursor[] = [];
   for (const link of links) {
     const objects = link.objects(prefix, fragmentHeaderBytes);
-    cursors.push({ link, objects, next: null });
+    cursors.push({ link, objects, next: null, lastName: "", damagedCount: 0 });
   }
   await Promise.all(cursors.map(advance));
   for (;;) {
     const [name] = cursors.flatMap(({ next }) => next?.name ?? []).sort(compareNames);
     if (name === undefined) return;
     const found = cursors.filter(({ next }) => next?.name === name);
-    const fragments = found.flatMap(({ link, next }) => {
-      const header = decodeFragmentHeader(next!.head);
-      return header === null ? [] : [{ link, header, storedMs: next!.storedMs }];
-    });
+    const fragments = found.map(({ next }) => next!);
     // Yield first: a server that fails on its next entry must not count as down for this object.
     yield { name, fragments };
     await Promise.all(found.map(advance));
   }
+}
+
+/** The server's next authentic fragment, or null at the end of its listing. */
+async function nextFragment(cursor: Cursor, key: Buffer, prefix: string): Promise<Cursor["next"]> {
+  const { link, objects } = cursor;
+  while (cursor.damagedCount < damagedMax) {
+    const { value, done } = await link.call(() => objects.next());
+    if (done) return null;
+    const { name, head, storedMs } = value;
+    // The merge depends on the order, and a server that repeats names could go on for ever.
+    if (name <= cursor.lastName || !name.startsWith(prefix)) {
+      throw link.noteDamage("its list of fragments is out of order");
+    }
+    cursor.lastName = name;
+    if (name === inUseName) continue;
+    const header = decodeFragmentHeader({ key, name }, head);
+    if (header !== null) return { name, link, header, storedMs: storedMs || 0 };
+    link.noteDamage(`its fragment of ${name} is damaged or forged`);
+    cursor.damagedCount += 1;
+  }
+  throw link.noteDamage(`it lists over ${damagedMax} fragments that are damaged or forged`);
 }

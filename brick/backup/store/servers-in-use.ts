@@ -1,4 +1,5 @@
 import { StoreError } from "./backup-store.ts";
+import { isSameMac, macBytes, macOf } from "./repository-key.ts";
 import type { ServerLink } from "./server-link.ts";
 
 /**
@@ -7,15 +8,19 @@ import type { ServerLink } from "./server-link.ts";
  * set of the last daily maintenance, and a cluster with only a subset of it is refused.
  */
 
-/** Each server's copy of the server set: `{"version":1,"rooms":[NUMBER,...],"atMs":MS}`. */
-const objectName = "rooms/in-use";
+/** Each server's copy of the server set: mac[16], then `{"servers":[NUMBER,...],"atMs":MS}`. */
+export const inUseName = "in-use";
 /** The record expires after this long, so that servers can be removed on purpose. */
 const staleMs = 3 * 24 * 3_600_000;
 
 /** Rejects with a StoreError ("wrong") if another cluster uses a superset of these servers. */
-export async function agreeOnServers(links: readonly ServerLink[], nowMs: number): Promise<void> {
+export async function agreeOnServers(
+  links: readonly ServerLink[],
+  key: Buffer,
+  nowMs: number,
+): Promise<void> {
   const own = new Set(links.map(({ number }) => number));
-  const found = await Promise.all(links.map(readServers));
+  const found = await Promise.all(links.map((link) => readServers(link, key)));
   for (const named of found) {
     if (named === null || nowMs - named.atMs >= staleMs) continue;
     const isPart = [...own].every((number) => named.servers.includes(number));
@@ -24,21 +29,21 @@ export async function agreeOnServers(links: readonly ServerLink[], nowMs: number
     const text = `another cluster has ${lacking} more backup servers for this repository`;
     throw new StoreError("wrong", `${text}: give this one the same access tokens`);
   }
-  const bytes = Buffer.from(JSON.stringify({ version: 1, rooms: [...own], atMs: nowMs }));
-  const put = (link: ServerLink) => orAway(link.call((server) => server.put(objectName, [bytes])));
+  const bytes = Buffer.from(JSON.stringify({ servers: [...own], atMs: nowMs }));
+  const parts = [macOf(key, inUseName, bytes), bytes];
+  const put = (link: ServerLink) => orAway(link.call((server) => server.put(inUseName, parts)));
   await Promise.all(links.map(put));
 }
 
 /** Returns null if the server is down or has no valid record. */
-async function readServers(link: ServerLink): Promise<{ servers: number[]; atMs: number } | null> {
-  const found = await orAway(link.call((server) => server.get(objectName)));
+async function readServers(
+  link: ServerLink,
+  key: Buffer,
+): Promise<{ servers: number[]; atMs: number } | null> {
+  const found = await orAway(link.call((server) => server.get(inUseName)));
   if (!found) return null;
-  try {
-    const { rooms: servers, atMs } = JSON.parse(found.bytes.toString());
-    return Array.isArray(servers) && typeof atMs === "number" ? { servers, atMs } : null;
-  } catch {
-    return null;
-  }
+  const [mac, text] = [found.bytes.subarray(0, macBytes), found.bytes.subarray(macBytes)];
+  return isSameMac(mac, macOf(key, inUseName, text)) ? JSON.parse(text.toString()) : null;
 }
 
 async function orAway<T>(call: Promise<T>): Promise<T | null> {

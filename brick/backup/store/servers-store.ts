@@ -39,6 +39,8 @@ import { type PutMembers, type TendedServers, tendServers } from "./servers-upke
  * A put or deletion needs a quorum of three quarters of the object's servers. So an object found on
  * at most a quarter of them was deleted or never committed.
  *
+ * A fragment that is not authentic counts as missing, and its server is reported (fragment.ts).
+ *
  * Adding servers changes the placement of some objects. They are read from their old servers until
  * the daily upkeep has moved them.
  */
@@ -47,6 +49,8 @@ export interface ServersOptions {
   readonly name: string;
   readonly links: readonly ServerLink[];
   readonly code: CodeName;
+  /** Authenticates the headers of fragments. */
+  readonly key: Buffer;
   readonly clock: Clock;
   random(bytes: number): Buffer;
 }
@@ -68,6 +72,7 @@ export class ServersStore implements BackupStore, TendedServers {
   readonly address: string;
   readonly isInFragments = true;
   readonly links: readonly ServerLink[];
+  readonly key: Buffer;
   readonly #code: CodeName;
   readonly #clock: Clock;
   readonly #random: (bytes: number) => Buffer;
@@ -75,10 +80,11 @@ export class ServersStore implements BackupStore, TendedServers {
   readonly #serverCount: number;
   readonly #shapes = new Map<string, Shape>();
 
-  constructor({ name, links, code, clock, random }: ServersOptions) {
+  constructor({ name, links, code, key, clock, random }: ServersOptions) {
     requireCode(code, links.length);
     this.address = `servers:${name}`;
     this.links = links;
+    this.key = key;
     this.#code = code;
     this.#clock = clock;
     this.#random = random;
@@ -115,7 +121,11 @@ export class ServersStore implements BackupStore, TendedServers {
 
   async *list(prefix: string): AsyncIterable<StoredObject> {
     const away = new Set<ServerLink>();
-    for await (const { name, fragments } of listServers(this.links, prefix, away)) {
+    for await (const { name, fragments } of listServers(
+      this.links,
+      { key: this.key, prefix },
+      away,
+    )) {
       this.#requireMost(away);
       const put = this.existing(name, fragments, away);
       if (put !== null) yield { name, sizeBytes: put.sizeBytes, storedMs: timeOf(put, fragments) };
@@ -147,9 +157,22 @@ export class ServersStore implements BackupStore, TendedServers {
     await this.#awaitQuorum(this.serversOf(name).map(lock));
   }
 
+  /** Ignores the servers that are down, since a write needs only most of them. */
+  async anyContent(): Promise<string | null> {
+    const found = await Promise.all(
+      this.links.map(async (link) => {
+        const first = await link.call(() => link.objects("", 0).next()).catch(storeErrorOrThrow);
+        return first instanceof StoreError || first.done
+          ? []
+          : [`${first.value.name} on ${link.name}`];
+      }),
+    );
+    return found.flat()[0] ?? null;
+  }
+
   /** Daily upkeep: finds and repairs the fragments that servers have missed or lost. */
   async tend(): Promise<void> {
-    await agreeOnServers(this.links, this.#clock.wallMs());
+    await agreeOnServers(this.links, this.key, this.#clock.wallMs());
     await tendServers(this, this.#clock.wallMs(), this.#random);
   }
 
@@ -172,7 +195,7 @@ export class ServersStore implements BackupStore, TendedServers {
     index: number,
     member: Buffer,
   ): Promise<void> {
-    const parts = [encodeFragmentHeader(put, index, member), member];
+    const parts = [encodeFragmentHeader({ key: this.key, name }, put, index, member), member];
     return link.call((server) => server.put(name, parts));
   }
 
@@ -279,10 +302,10 @@ export class ServersStore implements BackupStore, TendedServers {
       link.read(async (server) => {
         const found = await server.get(name, range);
         if (found === null) return null;
-        const header = decodeFragmentHeader(found.bytes);
+        const header = decodeFragmentHeader({ key: this.key, name }, found.bytes);
         const bytes = header && (range ? Buffer.alloc(0) : memberOf(header, found.bytes));
         if (bytes !== null) return { header: header!, bytes };
-        throw new StoreError("wrong", `its fragment of ${name} is damaged`);
+        throw link.noteDamage(`its fragment of ${name} is damaged, forged, or has another key`);
       });
     const order = links.toSorted(ServerLink.compareSpeed);
     return askServers(this.#clock, order, ask, (answers) => {
@@ -397,7 +420,7 @@ export class ServersStore implements BackupStore, TendedServers {
     const readFrom = (link: ServerLink): Promise<NonNullable<Member>> =>
       link.read(async (server) => {
         const found = await server.getWithHead(name, range, fragmentHeaderBytes);
-        const header = found && decodeFragmentHeader(found.head);
+        const header = found && decodeFragmentHeader({ key: this.key, name }, found.head);
         // The object may have been overwritten since its fragment locations were cached.
         const isSame = header !== null && isSamePut(header, put);
         if (isSame && found!.bytes.length === place.lengthBytes) {
@@ -408,7 +431,7 @@ export class ServersStore implements BackupStore, TendedServers {
     const own = answers.find(
       ({ value }) => value !== null && "header" in value && value.header.index === index,
     )?.link;
-    if (own !== undefined && !own.isResting()) {
+    if (own !== undefined && !own.isAvoided()) {
       const member = await readFrom(own).catch(storeErrorOrThrow);
       // After a repair, the server may hold a fragment with another index.
       if ("header" in member && member.header.index === index) return member.bytes;

@@ -2,6 +2,7 @@ import { StoreError } from "./backup-store.ts";
 import {
   codeOf,
   decodeFragmentHeader,
+  type FragmentOwner,
   fragmentHeaderBytes,
   isSamePut,
   memberBytesOf,
@@ -25,6 +26,8 @@ export interface PutMembers {
 
 export interface TendedServers {
   readonly links: readonly ServerLink[];
+  /** Authenticates the headers of fragments. */
+  readonly key: Buffer;
   serversOf(name: string): ServerLink[];
   existing(
     name: string,
@@ -59,7 +62,11 @@ export async function tendServers(
   const away = new Set<ServerLink>();
   let sample: StoredPut | null = null;
   let count = 0;
-  for await (const { name, fragments } of listServers(servers.links, "", away)) {
+  for await (const { name, fragments } of listServers(
+    servers.links,
+    { key: servers.key, prefix: "" },
+    away,
+  )) {
     if (fragments.every(({ header }) => header.storedMs > nowMs - settledMs)) continue;
     const put = servers.existing(name, fragments, away);
     if (put === null) {
@@ -162,17 +169,19 @@ async function prove(
   }
   const damaged: ServerLink[] = [];
   for (const { link } of fragments) {
-    if (await isDamaged(link, name)) damaged.push(link);
+    if (await isDamaged(link, { key: servers.key, name })) damaged.push(link);
   }
   if (damaged.length > 0) await renew(servers, { name, put, fragments }, damaged);
 }
 
-/** Checks a fragment's checksums. A server that does not answer does not count as damaged. */
-async function isDamaged(link: ServerLink, name: string): Promise<boolean> {
+/** Checks a whole fragment. A server that does not answer does not count as damaged. */
+async function isDamaged(link: ServerLink, owner: FragmentOwner): Promise<boolean> {
   const read = link.call(async (server) => {
-    const bytes = (await server.get(name))?.bytes ?? Buffer.alloc(0);
-    const header = decodeFragmentHeader(bytes);
-    return header === null || memberOf(header, bytes) === null;
+    const bytes = (await server.get(owner.name))?.bytes ?? Buffer.alloc(0);
+    const header = decodeFragmentHeader(owner, bytes);
+    if (header !== null && memberOf(header, bytes) !== null) return false;
+    link.noteDamage(`its fragment of ${owner.name} is damaged or forged`);
+    return true;
   });
   return (await orLater(read)) === true;
 }

@@ -6,6 +6,10 @@ import type { BackupMetadata, RunDeps } from "../backup-run.ts";
 import { KnownBlocks } from "../known-blocks.ts";
 import { prune } from "../prune.ts";
 import { Repository } from "../repository.ts";
+import { writeRepositoryFile } from "../repository-file.ts";
+import type { BackupStore } from "../store/backup-store.ts";
+import { newIdentity } from "../store/repository-key.ts";
+import { type SealDeps, SealedStore } from "../store/sealed-store.ts";
 import { MemoryStore } from "../store/testing/memory-store.ts";
 import { memoryKv } from "./memory-kv.ts";
 
@@ -98,6 +102,11 @@ export class MemorySnapshot {
   }
 }
 
+export async function createRepository(store: BackupStore, seal: SealDeps): Promise<Repository> {
+  await writeRepositoryFile(store, seal, new Map());
+  return Repository.open(store, seal);
+}
+
 const clusterId = "c".repeat(32);
 
 export class BackupScene {
@@ -116,14 +125,24 @@ export class BackupScene {
   readonly random = (bytes: number): Buffer =>
     Buffer.from(Array.from({ length: bytes }, () => this.#prng.between(0, 255)));
 
-  async create(identity = ""): Promise<Repository> {
-    const about = { id: this.random(16).toString("hex"), madeMs: this.wallMs };
-    return Repository.create(this.store, identity, about, new Map());
+  readonly seal: SealDeps = {
+    identity: newIdentity(this.random),
+    isEncrypted: false,
+    random: this.random,
+  };
+
+  /** The name under which the store has an object. */
+  stored(name: string): string {
+    return new SealedStore(this.store, this.seal).storedName(name);
+  }
+
+  create(isEncrypted = false, store: BackupStore = this.store): Promise<Repository> {
+    return createRepository(store, { ...this.seal, isEncrypted });
   }
 
   /** The dependencies of a backup run, with an empty block cache. */
   deps(repository: Repository): RunDeps {
-    const known = new KnownBlocks(memoryKv());
+    const known = new KnownBlocks(memoryKv(), Buffer.alloc(32));
     return {
       repository,
       known,
@@ -147,7 +166,13 @@ export class BackupScene {
     this.#snapshots += 1;
     const id = String(this.#snapshots).padStart(32, "5");
     const snapshot = { id, name: `daily-${this.#snapshots}`, takenMs: this.wallMs, volumeCount: 1 };
-    return { volume: { name, uuid }, clusterId, snapshot, isScheduled: true };
+    return {
+      volume: { name, uuid },
+      clusterId,
+      snapshot,
+      isScheduled: true,
+      sequence: this.#snapshots,
+    };
   }
 }
 

@@ -1,13 +1,15 @@
 import type { KeepRule } from "../../cluster/keep-rule.ts";
 import type { Progress } from "../../metrics/progress.ts";
 import type { SnapshotSource, VolumeBackup } from "../backup-data.ts";
+import type { FoundBackup } from "../found-backup.ts";
 import { StoreError } from "../store/backup-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { StoreCheck } from "../store/test-store.ts";
+import { StoreTroubles } from "./store-troubles.ts";
 
 /**
- * The interface for all repository operations. They run in a child process, so that they can
- * neither slow down a brick nor take its memory. The brick that serves a repository is the caller
+ * The interface for all repository operations. They run in a child process for each repository,
+ * so that they can neither slow down a brick or each other, nor take its memory. The brick that serves a repository is the caller
  * (brick/cluster/worker-brick.ts).
  *
  * Any call may reject with a StoreError, whose message explains the problem to the user. Any other
@@ -15,12 +17,19 @@ import type { StoreCheck } from "../store/test-store.ts";
  * for the same repository.
  */
 export interface BackupWorker {
+  /** What is wrong with the stores that this worker has used. */
+  readonly troubles: StoreTroubles;
   /**
-   * Creates a repository, or opens an existing one. Returns the credentials to use from now on,
-   * which include a new key if `encrypt` is set. An existing encrypted repository needs its key,
-   * but an empty one may be recreated, since the brick may have died before showing the key.
+   * Checks a new address without changing anything there. With a recovery key, it must have that
+   * key's repository. Without one, it must be empty, and a key is generated. Returns the access to
+   * use from now on.
    */
-  make(access: RepositoryAccess, encrypt: boolean): Promise<RepositoryAccess>;
+  examine(access: RepositoryAccess): Promise<RepositoryAccess>;
+  /**
+   * Writes the files that make the address a repository, unless it has them. Returns the SHA-256 of
+   * its `restore.py`. Safe to repeat.
+   */
+  initialize(access: RepositoryAccess): Promise<string>;
   /** Checks that the store behaves correctly. */
   test(access: RepositoryAccess): Promise<StoreCheck[]>;
   /** Lists the complete backups, newest first. */
@@ -31,8 +40,11 @@ export interface BackupWorker {
   lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<void>;
   /** Applies the retention rule. A volume's newest backup, and locked or used ones, are kept. */
   expire(access: RepositoryAccess, kept: KeptBackups): Promise<void>;
-  /** Frees the data that no backup uses any more. */
-  prune(access: RepositoryAccess): Promise<{ freedBytes: number; laterBytes: number }>;
+  /** Frees the data that no backup uses any more. `isNow` skips the day of waiting (prune.ts). */
+  prune(
+    access: RepositoryAccess,
+    isNow: boolean,
+  ): Promise<{ freedBytes: number; laterBytes: number }>;
   /** Verifies a share of the data, from 0 to 1, and returns the damaged backups. */
   verify(
     access: RepositoryAccess,
@@ -53,7 +65,9 @@ const refuse = () =>
 
 /** A stub for tests that do not use backups. */
 export const noBackupWorker: BackupWorker = {
-  make: refuse,
+  troubles: new StoreTroubles(),
+  examine: refuse,
+  initialize: refuse,
   test: refuse,
   list: refuse,
   remove: refuse,
@@ -66,25 +80,6 @@ export const noBackupWorker: BackupWorker = {
   open: refuse,
   close: () => Promise.resolve(),
 };
-
-/** A complete backup in a repository. */
-export interface FoundBackup {
-  /** The hash of the backup's whole content, as 64 hex digits. */
-  digest: string;
-  /** The volume's name at the time of the backup. */
-  volume: string;
-  sizeBytes: number;
-  /** When the snapshot was taken, in ms since 1970. */
-  takenMs: number;
-  /** The id of the cluster that made the backup, as 32 hex digits. */
-  clusterId: string;
-  /** The wall-clock time at which the backup's lock expires, or 0 if it has none. */
-  lockedUntilMs: number;
-  /** The backup's object name, which identifies it in calls to the worker. */
-  backup: string;
-  /** The volume's uuid in its cluster. */
-  uuid: string;
-}
 
 export interface KeptBackups {
   readonly clusterId: string;

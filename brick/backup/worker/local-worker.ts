@@ -1,25 +1,19 @@
-import { generateIdentity } from "age-encryption";
-import type { Clock } from "../../host/host.ts";
+import { chunkKey } from "../../chunk/key.ts";
+import type { Clock, Kv, TimerHandle } from "../../host/host.ts";
 import { progressOf } from "../../metrics/progress.ts";
 import type { SnapshotSource, VolumeBackup } from "../backup-data.ts";
 import { BackupReader } from "../backup-reader.ts";
-import {
-  type BackupRecord,
-  digestInName,
-  type NamedBackup,
-  parsed,
-  repositoryFile,
-  takenMsInName,
-} from "../backup-record.ts";
+import { backupIdOf, backupsFolder, type NamedBackup } from "../backup-record.ts";
 import { backUpVolume, SnapshotGoneError } from "../backup-run.ts";
-import type { KnownBlocks } from "../known-blocks.ts";
-import { prune } from "../prune.ts";
+import { type FoundBackup, foundBackups } from "../found-backup.ts";
+import { KnownBlocks } from "../known-blocks.ts";
+import { prune, pruneNow } from "../prune.ts";
 import { DamagedBackupError, Repository } from "../repository.ts";
+import { type Guide, readRepositoryFile, writeRepositoryFile } from "../repository-file.ts";
 import {
   expireBackups,
   listBackups,
   lockBackup,
-  locksIn,
   removeBackup,
   reserveBackup,
 } from "../retention.ts";
@@ -27,39 +21,46 @@ import { digestOfSource } from "../source-digest.ts";
 import { type BackupStore, StoreError } from "../store/backup-store.ts";
 import { PacedStore } from "../store/paced-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
+import { keyFor, newIdentity } from "../store/repository-key.ts";
 import type { StoreCheck } from "../store/test-store.ts";
 import { testStore } from "../store/test-store.ts";
+import { WatchedStore } from "../store/watched-store.ts";
 import { verifyBackups } from "../verify.ts";
 import type {
   BackupRun,
   BackupRunDone,
   BackupWorker,
-  FoundBackup,
   KeptBackups,
   VolumeToBackUp,
 } from "./backup-worker.ts";
+import { type OnTrouble, placeKey, StoreTroubles } from "./store-troubles.ts";
 
 export interface LocalWorkerDeps {
   readonly clock: Clock;
   /** Returns cryptographically random bytes. */
   random(bytes: number): Buffer;
   openStore(access: RepositoryAccess): BackupStore;
-  /** Opens the block cache for the repository with this id. */
-  openKnown(repository: string): Promise<KnownBlocks>;
-  /** Files that tell how to read a repository without END. */
-  readonly guide: ReadonlyMap<string, Buffer>;
+  /** Opens the store of a dedup cache, which has a name of 32 hex digits. */
+  openCache(name: string): Promise<Kv>;
+  readonly guide: Guide;
+  /** Passes each change of `troubles` on, for a worker that runs in a child process. */
+  readonly onTrouble?: OnTrouble;
 }
 
 /** The window over which the reported speed is measured. */
 const speedMs = 10_000;
 const readersMax = 16;
 const reserveEveryMs = 12 * 3_600_000;
-/** For this long, a new and empty repository may be recreated, since its key may have been lost. */
-const anewMsMax = 3_600_000;
+/** During a long call, backup servers that sent wrong data are reported this often. */
+const damageEveryMs = 10_000;
 
 /** The `BackupWorker` that runs repository operations in the current process. */
 export class LocalWorker implements BackupWorker {
+  readonly troubles = new StoreTroubles();
   readonly #deps: LocalWorkerDeps;
+  /** The runs in progress, and whether an immediate prune is, by place. They exclude each other. */
+  readonly #writers = new Set<{ readonly place: string; readonly isPrune: boolean }>();
+  readonly #watches = new WeakMap<BackupStore, WatchedStore>();
   /** An LRU cache of readers of the backups that are being restored, most recent last. */
   readonly #readers = new Map<string, Promise<BackupReader>>();
   /** When each backup being restored was last locked against deletion. */
@@ -69,93 +70,141 @@ export class LocalWorker implements BackupWorker {
     this.#deps = deps;
   }
 
-  async make(access: RepositoryAccess, encrypt: boolean): Promise<RepositoryAccess> {
-    const { openStore, random, clock, guide } = this.#deps;
-    const store = openStore(access);
-    if (access.identity !== "" || !(await isNew(store, clock.wallMs()))) {
-      await Repository.open(store, access.identity);
-      return access;
+  async examine(access: RepositoryAccess): Promise<RepositoryAccess> {
+    const { openStore, random } = this.#deps;
+    if (access.identity !== "") {
+      const file = await this.#with(access, ({ store }) =>
+        readRepositoryFile(store, access.identity),
+      );
+      return typeof file === "string" ? access : { ...access, isEncrypted: file.isEncrypted };
     }
-    if (!encrypt && access.address.startsWith("servers:")) {
+    if (!access.isEncrypted && access.address.startsWith("servers:")) {
       throw new StoreError("wrong", "a repository on backup servers must be encrypted");
     }
-    const identity = encrypt ? await generateIdentity() : "";
-    const about = { id: random(16).toString("hex"), madeMs: clock.wallMs() };
-    await Repository.create(store, identity, about, guide);
-    return { ...access, identity };
+    const made = { ...access, identity: newIdentity(random) };
+    const found = await this.#using(made, (store) => store.watch(openStore(made).anyContent!()));
+    if (found === null) return made;
+    const advice = "give the recovery file of the repository there, or choose an empty place";
+    const what = `${access.address} is not empty, it has ${JSON.stringify(found)}`;
+    throw new StoreError("wrong", `${what}: ${advice}`);
   }
 
-  test(access: RepositoryAccess): Promise<StoreCheck[]> {
-    const { openStore, clock, random } = this.#deps;
-    return testStore(openStore(access), clock, random);
-  }
-
-  async list(access: RepositoryAccess): Promise<FoundBackup[]> {
-    return this.#with(access, async (repository) => {
-      const locks = await locksIn(repository);
-      const backups = await repository.backups();
-      return backups
-        .map((backup) => foundBackup(backup, locks))
-        .sort((a, b) => b.takenMs - a.takenMs);
+  initialize(access: RepositoryAccess): Promise<string> {
+    const { guide, random } = this.#deps;
+    return this.#using(access, async (store) => {
+      const file = await readRepositoryFile(store, access.identity);
+      if (typeof file !== "string") return file.scriptHash;
+      // Replace the file only if backups prove that the repository is ours. Otherwise this rejects.
+      if (file === "foreign") await Repository.open(store, { ...access, random });
+      return (await writeRepositoryFile(store, access, guide)).scriptHash;
     });
   }
 
+  async test(access: RepositoryAccess): Promise<StoreCheck[]> {
+    const { openStore, clock, random } = this.#deps;
+    const checks = await this.#using(access, (store) =>
+      store.watch(testStore(openStore(access), clock, random)),
+    );
+    const result = await this.#with(access, async () => "").catch((error: Error) => error.message);
+    const what = "open it with its key";
+    return [...checks, { what, ok: result === "", result: result || "it is this repository" }];
+  }
+
+  list(access: RepositoryAccess): Promise<FoundBackup[]> {
+    return this.#with(access, foundBackups);
+  }
+
   remove(access: RepositoryAccess, backup: string): Promise<void> {
-    return this.#with(access, (repository) => removeBackup(repository, backup));
+    return this.#with(access, (repository) => removeBackup(repository, backupsFolder + backup));
   }
 
   async lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<void> {
-    await this.#with(access, (repository) => lockBackup(repository, backup, untilMs));
+    await this.#with(access, (repository) =>
+      lockBackup(repository, backupsFolder + backup, untilMs),
+    );
   }
 
-  expire(access: RepositoryAccess, { clusterId, uuids, ...kept }: KeptBackups): Promise<void> {
+  expire(access: RepositoryAccess, { clusterId, uuids, keep, used }: KeptBackups): Promise<void> {
+    const kept = { keep, used: used.map((backup) => backupsFolder + backup) };
     return this.#with(access, async (repository) => {
       for (const uuid of uuids) await expireBackups(repository, { clusterId, uuid }, kept);
     });
   }
 
-  async prune(access: RepositoryAccess): Promise<{ freedBytes: number; laterBytes: number }> {
+  async prune(
+    access: RepositoryAccess,
+    isNow: boolean,
+  ): Promise<{ freedBytes: number; laterBytes: number }> {
     const { random, openStore } = this.#deps;
+    if (isNow) {
+      return this.#writing(access, true, () =>
+        this.#with(access, (repository) => pruneNow({ repository, random })),
+      );
+    }
     // Run the upkeep first, because a single damaged backup makes every prune fail.
-    await openStore(access).tend?.();
+    await this.#using(access, async () => openStore(access).tend?.());
     return this.#with(access, (repository) => prune({ repository, random }));
   }
 
-  verify(
+  async verify(
     access: RepositoryAccess,
     share: number,
   ): Promise<{ readBytes: number; damaged: FoundBackup[] }> {
-    return this.#with(access, async (repository) => {
-      const turn = this.#deps.random(4).readUInt32BE() / 2 ** 32;
-      const { random } = this.#deps;
-      const { readBytes, damaged } = await verifyBackups(repository, share, turn, random);
-      const found = await this.list(access);
-      return { readBytes, damaged: found.filter(({ backup }) => damaged.includes(backup)) };
-    });
+    const { random } = this.#deps;
+    const turn = random(4).readUInt32BE() / 2 ** 32;
+    // A full verification meets again all damage that still matters.
+    if (share === 1) this.#note(access, "damage", "");
+    const { readBytes, damaged } = await this.#with(access, (repository) =>
+      verifyBackups(repository, share, turn, random),
+    );
+    const found = await this.list(access);
+    const ids = new Set(damaged.map(backupIdOf));
+    return { readBytes, damaged: found.filter(({ backup }) => ids.has(backup)) };
   }
 
   run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone> {
-    return this.#with(
-      access,
-      async (repository) => {
-        const known = await this.#deps.openKnown(repository.file.id);
-        const backups: { uuid: string; digest: string }[] = [];
-        let sentBytes = 0;
-        for (const volume of run.volumes) {
-          const before = sentBytes;
-          const backup = await this.#backup(repository, known, run, volume, (bytes) => {
-            sentBytes = before + bytes;
-            return sentBytes;
-          });
-          backups.push({ uuid: volume.uuid, digest: backup.record.digest });
-        }
-        return { backups, sentBytes };
-      },
-      run.rateBytes,
-    );
+    const backUp = async (repository: Repository) => {
+      const known = await this.#openKnown(access);
+      const backups: { uuid: string; digest: string }[] = [];
+      let sentBytes = 0;
+      for (const volume of run.volumes) {
+        const before = sentBytes;
+        const backup = await this.#backup(access, repository, known, run, volume, (bytes) => {
+          sentBytes = before + bytes;
+          return sentBytes;
+        });
+        backups.push({ uuid: volume.uuid, digest: backup.record.digest });
+      }
+      return { backups, sentBytes };
+    };
+    return this.#writing(access, false, () => this.#with(access, backUp, run.rateBytes));
+  }
+
+  /** A copy of a repository has the same key, so the cache's name depends on the address, too. */
+  async #openKnown(access: RepositoryAccess): Promise<KnownBlocks> {
+    const secret = keyFor(access.identity, "cache");
+    const name = chunkKey([secret, Buffer.from(placeKey(access))]).toString("hex", 0, 16);
+    return new KnownBlocks(await this.#deps.openCache(name), secret);
+  }
+
+  async #writing<Result>(access: RepositoryAccess, isPrune: boolean, act: () => Promise<Result>) {
+    const writer = { place: placeKey(access), isPrune };
+    if (
+      [...this.#writers].some((other) => other.place === writer.place && (other.isPrune || isPrune))
+    ) {
+      const what = isPrune ? "still written to" : "being pruned";
+      throw new StoreError("unreachable", `${access.address} is ${what}; try again shortly`);
+    }
+    this.#writers.add(writer);
+    try {
+      return await act();
+    } finally {
+      this.#writers.delete(writer);
+    }
   }
 
   async #backup(
+    access: RepositoryAccess,
     repository: Repository,
     known: KnownBlocks,
     run: BackupRun,
@@ -164,9 +213,14 @@ export class LocalWorker implements BackupWorker {
   ): Promise<NamedBackup> {
     const { clock, random } = this.#deps;
     const { clusterId, snapshot, isScheduled, signal } = run;
-    const older = (await listBackups(repository)).find(
-      ({ record }) => record.digest === base && record.volume.uuid === uuid,
+    const earlier = (await listBackups(repository)).filter(
+      ({ record }) => record.volume.uuid === uuid,
     );
+    const older = earlier.find(({ record }) => record.digest === base);
+    if (base !== "" && older === undefined) {
+      this.#note(access, "damage", `the previous backup of ${name} is gone from ${access.address}`);
+    }
+    const sequence = 1 + earlier.reduce((most, { record }) => Math.max(most, record.sequence), 0);
     const speed = new Speed(clock);
     const deps = {
       repository,
@@ -180,7 +234,7 @@ export class LocalWorker implements BackupWorker {
         run.report({ uuid, progress, sentBytes: sent(sentBytes) });
       },
     };
-    const about = { volume: { name, uuid }, clusterId, snapshot, isScheduled };
+    const about = { volume: { name, uuid }, clusterId, snapshot, isScheduled, sequence };
     return backUpVolume(deps, about, source, older ?? null);
   }
 
@@ -189,11 +243,11 @@ export class LocalWorker implements BackupWorker {
   }
 
   async open(access: RepositoryAccess, backup: string): Promise<VolumeBackup> {
-    const name = `${access.address} ${backup}`;
+    const name = `${placeKey(access)} ${backup}`;
     let reader = this.#readers.get(name);
     if (reader === undefined) {
       reader = this.#with(access, async (repository) => {
-        const found = await repository.backup(backup);
+        const found = await repository.backup(backupsFolder + backup);
         if (found !== null) return BackupReader.open(repository, found.record);
         throw new StoreError("wrong", `the backup was deleted from ${access.address}`);
       });
@@ -206,18 +260,19 @@ export class LocalWorker implements BackupWorker {
     }
     const opened = await reader;
     await this.#reserve(access, backup);
-    const read = (first: number, count: number) => asStoreError(opened.read(first, count));
+    const read = (first: number, count: number) =>
+      this.#using(access, () => opened.read(first, count));
     return { sizeBytes: opened.sizeBytes, read };
   }
 
   /** Keeps the backup from being deleted while a volume is restored from it. */
   async #reserve(access: RepositoryAccess, backup: string): Promise<void> {
     const nowMs = this.#deps.clock.nowMs();
-    const name = `${access.address} ${backup}`;
+    const name = `${placeKey(access)} ${backup}`;
     if (nowMs - (this.#reservedMs.get(name) ?? Number.NEGATIVE_INFINITY) < reserveEveryMs) return;
     this.#reservedMs.set(name, nowMs);
     try {
-      await this.#with(access, (repository) => reserveBackup(repository, backup));
+      await this.#with(access, (repository) => reserveBackup(repository, backupsFolder + backup));
     } catch {
       // Ignore a failure to lock: the store may be read-only, and real faults fail the restore.
     }
@@ -225,16 +280,60 @@ export class LocalWorker implements BackupWorker {
 
   async close(): Promise<void> {}
 
-  async #with<Result>(
+  /** Opens the repository, and runs `act` on it. */
+  #with<Result>(
     access: RepositoryAccess,
     act: (repository: Repository) => Promise<Result>,
     rateBytes = 0,
   ): Promise<Result> {
+    const { clock, random } = this.#deps;
+    const onDamage = (what: string) => this.#note(access, "damage", what);
+    return this.#using(access, (store) => {
+      const paced = rateBytes === 0 ? store : new PacedStore(store, rateBytes, clock);
+      return Repository.open(paced, { ...access, random, onDamage }).then(act);
+    });
+  }
+
+  /** Runs `act` on the store, and reports meanwhile if it hangs or one of its servers lies. */
+  async #using<Result>(access: RepositoryAccess, act: (store: WatchedStore) => Promise<Result>) {
     const { openStore, clock } = this.#deps;
     const store = openStore(access);
-    const paced = rateBytes === 0 ? store : new PacedStore(store, rateBytes, clock);
-    return asStoreError(Repository.open(paced, access.identity).then(act));
+    const noteServers = () => {
+      const found = (store.links ?? []).flatMap((link) => {
+        const what = link.takeDamage();
+        return what === "" ? [] : [{ name: link.name, what }];
+      });
+      if (found.length === 0) return;
+      const names = found.map(({ name }) => name).join(", ");
+      this.#note(access, "damage", `backup server ${names}: ${found[0]!.what}`);
+    };
+    const repeat = (): TimerHandle =>
+      clock.after(damageEveryMs, () => {
+        noteServers();
+        timer = repeat();
+      });
+    let timer = repeat();
+    try {
+      return await asStoreError(act(this.#watched(access, store)));
+    } finally {
+      timer.cancel();
+      noteServers();
+    }
   }
+
+  /** All calls to a store share one watch, so that one that ends does not hide one that hangs. */
+  #watched(access: RepositoryAccess, store: BackupStore): WatchedStore {
+    const text = `${access.address} does not answer`;
+    const onHang = (isHanging: boolean) => this.#note(access, "hang", isHanging ? text : "");
+    const watched = this.#watches.get(store) ?? new WatchedStore(store, this.#deps.clock, onHang);
+    this.#watches.set(store, watched);
+    return watched;
+  }
+
+  readonly #note: OnTrouble = ({ address, endpoint }, kind, text) => {
+    this.troubles.note({ address, endpoint }, kind, text);
+    this.#deps.onTrouble?.({ address, endpoint }, kind, text);
+  };
 }
 
 /** Converts backup errors to StoreErrors, whose messages are shown to the user. */
@@ -247,42 +346,6 @@ async function asStoreError<Result>(result: Promise<Result>): Promise<Result> {
     }
     throw error;
   }
-}
-
-/** Whether no repository exists. A recently created, empty one is removed and counts as none. */
-async function isNew(store: BackupStore, wallMs: number): Promise<boolean> {
-  const found = await store.get("repository.json");
-  if (found === null) return true;
-  const file = parsed(repositoryFile, found.bytes);
-  if (file === null || wallMs - file.madeMs > anewMsMax) return false;
-  // An empty repository may be recreated: its creator may have died before showing the key.
-  for await (const _ of store.list("blocks/")) return false;
-  for await (const _ of store.list("archives/")) return false;
-  await store.remove(["repository.json"]);
-  return true;
-}
-
-function foundBackup(
-  { name, record }: { readonly name: string; readonly record: BackupRecord | null },
-  locks: ReadonlyMap<string, number>,
-): FoundBackup {
-  const lockedUntilMs = locks.get(name) ?? 0;
-  if (record === null) {
-    // The backup's record is damaged, so take the digest and time from its object name.
-    const about = { digest: digestInName(name), takenMs: takenMsInName(name) };
-    const unknown = { volume: "(damaged)", uuid: "", sizeBytes: 0, clusterId: "" };
-    return { backup: name, ...about, ...unknown, lockedUntilMs };
-  }
-  return {
-    backup: name,
-    digest: record.digest,
-    volume: record.volume.name,
-    uuid: record.volume.uuid,
-    sizeBytes: record.sizeBytes,
-    takenMs: record.snapshot.takenMs,
-    clusterId: record.clusterId,
-    lockedUntilMs,
-  };
 }
 
 class Speed {

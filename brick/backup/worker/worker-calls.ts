@@ -8,6 +8,7 @@ import type {
   BackupWorker,
   VolumeToBackUp,
 } from "./backup-worker.ts";
+import type { OnTrouble } from "./store-troubles.ts";
 
 /**
  * The calls between a brick and its backup worker process. Node's "advanced" serialization carries
@@ -15,7 +16,12 @@ import type {
  */
 
 /** The methods of `BackupWorker` whose arguments and results are plain data. */
-export type PlainMethod = Exclude<keyof BackupWorker, "run" | "digest" | "open" | "close">;
+export type PlainMethod = Exclude<
+  keyof BackupWorker,
+  "run" | "digest" | "open" | "close" | "troubles"
+>;
+
+export const aliveEveryMs = 5000;
 
 /** The serializable part of a `BackupRun`. */
 export interface RunOrder extends Omit<BackupRun, "volumes" | "report" | "confirm" | "signal"> {
@@ -39,6 +45,9 @@ export interface BrickCalls {
   read(run: number, uuid: string, grains: readonly number[]): Promise<Buffer[]>;
   confirm(run: number): Promise<boolean>;
   report(run: number, report: BackupReport): void;
+  trouble: OnTrouble;
+  /** Sent every few seconds, to show that the process is neither stuck nor starved. */
+  alive(): void;
 }
 
 /** Serves `functions` over a process's IPC channel, and returns the other side's functions. */

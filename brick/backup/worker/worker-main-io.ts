@@ -5,15 +5,24 @@ import type { SnapshotSource } from "../backup-data.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { BackupRunDone, VolumeToBackUp } from "./backup-worker.ts";
 import { realWorker } from "./real-worker-io.ts";
-import { type BrickCalls, connect, type RunOrder, type WorkerCalls } from "./worker-calls.ts";
+import {
+  aliveEveryMs,
+  type BrickCalls,
+  connect,
+  type RunOrder,
+  type WorkerCalls,
+} from "./worker-calls.ts";
 
-/** The entry point of a brick's backup worker process. It exits when the brick disconnects. */
+/** The entry point of a backup worker process. It exits when the brick disconnects. */
 
 /** A low CPU priority keeps backups from slowing down the hosts' I/O. */
 const niceness = 10;
 setPriority(niceness);
 
-const worker = realWorker(process.argv[2]!);
+// The dedup cache is for this user alone, whatever the mode of the brick's folder.
+process.umask(0o077);
+
+const worker = realWorker(process.argv[2]!, (...trouble) => void brick.trouble.asEvent(...trouble));
 const stops = new Map<number, AbortController>();
 const brick = connect<BrickCalls, WorkerCalls>(process, {
   invoke: (method, args) => Reflect.apply(worker[method], worker, args),
@@ -23,7 +32,9 @@ const brick = connect<BrickCalls, WorkerCalls>(process, {
   sizeOf: async (access, backup) => (await worker.open(access, backup)).sizeBytes,
   read: async (access, backup, ...range) => (await worker.open(access, backup)).read(...range),
 });
-process.on("disconnect", () => process.exit());
+setInterval(() => brick.alive.asEvent(), aliveEveryMs).unref();
+// An ordinary exit would wait for threads that hang in a dead mount.
+process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
 // Ignore signals to the process group: only the brick stops this process.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {});
 

@@ -7,13 +7,31 @@ import type { SnapshotSource, VolumeBackup } from "../backup-data.ts";
 import { inParallel } from "../pack-reader.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { BackupRun, BackupRunDone, BackupWorker } from "./backup-worker.ts";
-import { type BrickCalls, connect, type PlainMethod, type WorkerCalls } from "./worker-calls.ts";
+import { type Place, placeKey, StoreTroubles } from "./store-troubles.ts";
+import {
+  aliveEveryMs,
+  type BrickCalls,
+  connect,
+  type PlainMethod,
+  type WorkerCalls,
+} from "./worker-calls.ts";
 
 const program = fileURLToPath(new URL("worker-main-io.ts", import.meta.url));
 /** The child's heap limit. Most of its memory is in Buffers, which lie outside the heap. */
 const heapMiB = 256;
 const idleMsMax = 2 * 60_000;
+/** Idle children are stopped early when there are this many children. */
+const childrenUsual = 4;
+/** A child that has sent nothing for this long is reported like a store that hangs. */
+const silentMsMax = 45_000;
+/** A child is killed once it or its store has hung for this long, which fails its calls. */
+const hangMsMax = 5 * 60_000;
+/** More than a run's calls to a folder, so that a slow disk can still answer a probe. */
+const fileThreads = 16;
 const looksAtOnce = 8;
+const silentText = "its worker process is stuck, or gets no processor time";
+/** The place of the child that computes digests, which uses no store. */
+const noPlace: Place = { address: "", endpoint: "" };
 
 interface ServedRun extends Pick<BackupRun, "confirm" | "report"> {
   readonly volumes: readonly { readonly uuid: string; readonly source: SnapshotSource }[];
@@ -22,12 +40,22 @@ interface ServedRun extends Pick<BackupRun, "confirm" | "report"> {
 interface Child {
   readonly process: ChildProcess;
   readonly calls: BirpcReturn<WorkerCalls, BrickCalls>;
+  readonly place: Place;
   callsInFlight: number;
+  /** When it was last called, last heard from, and last known not to hang. */
+  usedMs: number;
+  heardMs: number;
+  wellMs: number;
 }
 
-/** Runs the backup worker in a child process, which starts on demand and stops when idle. */
+/**
+ * Runs the backup worker in one child process for each repository, so that a store which hangs or
+ * floods its process harms no other. A child starts on demand and stops when idle.
+ */
 export class WorkerProcess implements BackupWorker {
-  readonly make = this.#forward("make");
+  readonly troubles = new StoreTroubles();
+  readonly examine = this.#forward("examine");
+  readonly initialize = this.#forward("initialize");
   readonly test = this.#forward("test");
   readonly list = this.#forward("list");
   readonly remove = this.#forward("remove");
@@ -40,8 +68,9 @@ export class WorkerProcess implements BackupWorker {
   /** The runs whose snapshots the child process may read, by run number. */
   readonly #runs = new Map<number, ServedRun>();
   #runNext = 1;
-  #child: Child | null = null;
-  #idle: NodeJS.Timeout | null = null;
+  /** The children, by the place of their repository. */
+  readonly #children = new Map<string, Child>();
+  readonly #timer = setInterval(() => this.#checkChildren(), aliveEveryMs).unref();
   #closed = false;
 
   /** In `cacheFolder`, the child caches which blocks each repository holds. */
@@ -58,10 +87,10 @@ export class WorkerProcess implements BackupWorker {
       return { uuid, name, base, sizeBytes };
     });
     const order = { clusterId, snapshot, isScheduled, rateBytes, volumes };
-    const stop = () => void this.#call((child) => child.abort(number)).catch(() => {});
+    const stop = () => void this.#call(access, (child) => child.abort(number)).catch(() => {});
     signal.addEventListener("abort", stop, { once: true });
     try {
-      return await this.#call((child) => child.run(access, number, order));
+      return await this.#call(access, (child) => child.run(access, number, order));
     } finally {
       signal.removeEventListener("abort", stop);
       this.#runs.delete(number);
@@ -72,7 +101,7 @@ export class WorkerProcess implements BackupWorker {
     const volumes = [{ uuid: "", source }];
     const number = this.#serveRun({ volumes, confirm: async () => true, report: () => {} });
     try {
-      return await this.#call((child) => child.digest(number, source.sizeBytes));
+      return await this.#call(noPlace, (child) => child.digest(number, source.sizeBytes));
     } finally {
       this.#runs.delete(number);
     }
@@ -80,18 +109,22 @@ export class WorkerProcess implements BackupWorker {
 
   async open(access: RepositoryAccess, backup: string): Promise<VolumeBackup> {
     return {
-      sizeBytes: await this.#call((child) => child.sizeOf(access, backup)),
-      read: (first, count) => this.#call((child) => child.read(access, backup, first, count)),
+      sizeBytes: await this.#call(access, (child) => child.sizeOf(access, backup)),
+      read: (first, count) =>
+        this.#call(access, (child) => child.read(access, backup, first, count)),
     };
   }
 
   async close(): Promise<void> {
     this.#closed = true;
-    this.#stop();
+    clearInterval(this.#timer);
+    for (const child of this.#children.values())
+      this.#stop(child, "the backup worker process was stopped");
   }
 
   #forward<Method extends PlainMethod>(method: Method): BackupWorker[Method] {
-    const forward = (...args: unknown[]) => this.#call((child) => child.invoke(method, args));
+    const forward = (access: RepositoryAccess, ...args: unknown[]) =>
+      this.#call(access, (child) => child.invoke(method, [access, ...args]));
     return forward as BackupWorker[Method];
   }
 
@@ -102,52 +135,75 @@ export class WorkerProcess implements BackupWorker {
     return number;
   }
 
-  async #call<Value>(call: (child: Child["calls"]) => Promise<Value>): Promise<Value> {
+  async #call<Value>(
+    place: Place,
+    call: (child: Child["calls"]) => Promise<Value>,
+  ): Promise<Value> {
     if (this.#closed) throw new Error("this brick is stopping");
-    this.#child ??= this.#start();
-    const child = this.#child;
+    const child = this.#children.get(placeKey(place)) ?? this.#start(place);
     child.callsInFlight += 1;
     try {
       return await call(child.calls);
     } finally {
       child.callsInFlight -= 1;
-      if (this.#idle !== null) clearTimeout(this.#idle);
-      this.#idle = setTimeout(() => {
-        if (this.#child?.callsInFlight === 0) this.#stop();
-      }, idleMsMax).unref();
+      child.usedMs = performance.now();
     }
   }
 
-  #start(): Child {
-    const child = fork(program, [this.#cacheFolder], {
+  #checkChildren(): void {
+    const nowMs = performance.now();
+    for (const child of this.#children.values()) {
+      const { place, callsInFlight } = child;
+      const isUnneeded = nowMs - child.usedMs >= idleMsMax || this.#children.size > childrenUsual;
+      if (callsInFlight === 0 && isUnneeded) this.#stop(child, "");
+      if (callsInFlight > 0 && nowMs - child.heardMs >= silentMsMax) {
+        this.troubles.note(place, "hang", silentText);
+      }
+      const hang = this.troubles.of(place, "hang");
+      if (callsInFlight === 0 || hang === "") child.wellMs = nowMs;
+      else if (nowMs - child.wellMs >= hangMsMax) this.#stop(child, hang);
+    }
+  }
+
+  #start({ address, endpoint }: Place): Child {
+    const place = { address, endpoint };
+    const started = fork(program, [this.#cacheFolder], {
       serialization: "advanced",
       execArgv: ["--no-warnings", `--max-old-space-size=${heapMiB}`],
+      env: { ...process.env, UV_THREADPOOL_SIZE: String(fileThreads) },
       stdio: ["ignore", "pipe", "pipe", "ipc"],
     });
-    const calls = connect<WorkerCalls, BrickCalls>(child, {
+    const calls = connect<WorkerCalls, BrickCalls>(started, {
       look: (run, uuid, first, count) => lookFar(this.#sourceOf(run, uuid), first, count),
       read: (run, uuid, grains) => this.#sourceOf(run, uuid).read(grains),
       confirm: (run) => this.#runOf(run).confirm(),
       report: (run, report) => this.#runOf(run).report(report),
+      trouble: (_place, kind, text) => this.troubles.note(place, kind, text),
+      alive: () => {
+        child.heardMs = performance.now();
+        if (this.troubles.of(place, "hang") === silentText) this.troubles.note(place, "hang", "");
+      },
     });
-    const gone = (why: string) => {
-      calls.$close(new Error(`the backup worker process has exited: ${why}`));
-      if (this.#child?.process === child) this.#child = null;
-    };
-    for (const stream of [child.stdout!, child.stderr!]) {
+    const nowMs = performance.now();
+    const times = { usedMs: nowMs, heardMs: nowMs, wellMs: nowMs };
+    const child: Child = { process: started, calls, place, callsInFlight: 0, ...times };
+    const gone = (why: string) => this.#stop(child, `the backup worker process has exited: ${why}`);
+    for (const stream of [started.stdout!, started.stderr!]) {
       createInterface({ input: stream }).on("line", (line) => this.#log(`backups: ${line}`));
     }
-    child.on("error", (error) => gone(error.message));
-    child.on("exit", (code, signal) => gone(signal ?? `exit code ${code}`));
-    return { process: child, calls, callsInFlight: 0 };
+    started.on("error", (error) => gone(error.message));
+    started.on("exit", (code, signal) => gone(signal ?? `exit code ${code}`));
+    this.#children.set(placeKey(place), child);
+    return child;
   }
 
-  /** Rejects the calls in flight and disconnects, which makes the child exit. */
-  #stop(): void {
-    const child = this.#child;
-    this.#child = null;
-    child?.calls.$close(new Error("the backup worker process was stopped"));
-    if (child?.process.connected) child.process.disconnect();
+  /** Kills the child, and rejects its calls in flight with `why`. Its cache survives a kill. */
+  #stop(child: Child, why: string): void {
+    if (this.#children.get(placeKey(child.place)) !== child) return;
+    this.#children.delete(placeKey(child.place));
+    child.calls.$close(new Error(why));
+    if (child.process.connected) child.process.disconnect();
+    child.process.kill("SIGKILL");
   }
 
   #runOf(number: number): ServedRun {

@@ -2,8 +2,9 @@ import { z } from "zod";
 import { backupStatusesOf } from "../../health/backup-status.ts";
 import { backupEveryMs, repositoryName } from "../../state/backup-schema.ts";
 import { keepRule } from "../../state/snapshot-schema.ts";
-import { digestStart, recoveryKey, volumeName } from "../../state/values.ts";
+import { backupDigits, recoveryKey, volumeName } from "../../state/values.ts";
 import { newestFirst, pageInput, pageOf } from "../admin/lists.ts";
+import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { jobIdField, startJob } from "../admin/start-job.ts";
 import { byName } from "../admin/views.ts";
@@ -12,6 +13,7 @@ import {
   backup,
   backupSchedule,
   backupStatus,
+  backupView,
   repository,
   storeCheck,
 } from "../resources/backup-resources.ts";
@@ -21,7 +23,7 @@ import { idField, volumesField } from "../snapshots/snapshot-routes.ts";
 import { uuidField } from "../volumes/volume-routes.ts";
 import {
   backupScheduleViews,
-  backupView,
+  cancelBackups,
   deleteBackup,
   listBackups,
   lockBackup,
@@ -42,7 +44,10 @@ const damagedShownMax = 100;
 
 const named = z.object({ name: repositoryName });
 const chosen = z.object({
-  digest: about(digestStart, "its first digits are enough if no other digest begins with them"),
+  backup: about(
+    backupDigits,
+    "its id or its digest; the first digits are enough if they match no other backup",
+  ),
   repository: repositoryName,
 });
 
@@ -103,12 +108,28 @@ export const repositoryRoutes = {
     summary: "Start a job that frees the space which no backup uses any more",
     role: "admin",
     commands: ["repository prune"],
-    input: named.extend({ id: jobIdField }),
+    input: named.extend({
+      now: about(
+        z.boolean().default(false),
+        "do not wait a day; only if no other cluster is backing up to it",
+      ),
+      id: jobIdField,
+    }),
     reply: job,
-    act: async (admin, { name, id }) => {
+    act: async (admin, { name, now: isNow, id }) => {
       const found = await freshRepository(admin, name);
+      if (
+        isNow &&
+        Object.values(admin.state.backupRuns).some((run) => run.repository === found.id)
+      ) {
+        const advice = `wait, or \`endisk backup cancel --to ${name}\``;
+        throw new Refusal(
+          "conflict",
+          `a backup to ${name} is running, and would lose its data; ${advice}`,
+        );
+      }
       const what = `pruning repository ${name}`;
-      const prune = () => work(admin, found, { name: "prune" });
+      const prune = () => work(admin, found, { name: "prune", isNow });
       return startJob(admin, { id, kind: "prune", what }, prune);
     },
   }),
@@ -127,8 +148,6 @@ export const repositoryRoutes = {
       return startJob(admin, { id, kind: "verify", what }, async () => {
         const { readBytes, damaged } = await work(admin, found, { name: "verify", share });
         const damagedCount = damaged.length;
-        // Record the damage so that status shows it. The job's result is valid even if this fails.
-        await admin.node.control.submit({ type: "noteRepository", id: found.id, damagedCount });
         const shown = damaged.slice(0, damagedShownMax).map((backup) => backupView(name, backup));
         return { readBytes, damagedCount, damaged: shown };
       });
@@ -165,7 +184,20 @@ export const backupRoutes = {
     reply: listOf(backupStatus),
     act: async (admin, input) => ({ items: await startBackup(admin, input) }),
   }),
-  "POST /v1/backups/{digest}/restore": route({
+  "POST /v1/backups/cancel": route({
+    summary: "Cancel running backups; schedules stay",
+    role: "admin",
+    commands: ["backup cancel"],
+    input: z.object({
+      volumes: about(volumesField.optional(), "absent: all backups to this repository"),
+      repository: repositoryName,
+    }),
+    reply: listOf(backupStatus),
+    act: async (admin, { volumes, repository }) => ({
+      items: await cancelBackups(admin, repository, volumes),
+    }),
+  }),
+  "POST /v1/backups/{backup}/restore": route({
     summary: "Make a new volume from a backup; it can be used while it is being restored",
     role: "admin",
     commands: ["backup restore"],
@@ -173,7 +205,7 @@ export const backupRoutes = {
     reply: volume,
     act: restoreBackup,
   }),
-  "POST /v1/backups/{digest}/lock": route({
+  "POST /v1/backups/{backup}/lock": route({
     summary: "Protect a backup from deletion until a given time; a lock is never shortened",
     role: "admin",
     commands: ["backup lock"],
@@ -181,7 +213,7 @@ export const backupRoutes = {
     reply: backup,
     act: (admin, input) => lockBackup(admin, input, input.until.ms),
   }),
-  "POST /v1/backups/{digest}/delete": route({
+  "POST /v1/backups/{backup}/delete": route({
     summary: "Delete a backup; other backups are not affected",
     role: "admin",
     commands: ["backup delete"],

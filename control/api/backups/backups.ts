@@ -1,4 +1,5 @@
-import type { FoundBackup } from "../../../brick/backup/worker/backup-worker.ts";
+import { chooseBackup } from "../../../brick/backup/backup-choice.ts";
+import { backupIdStart } from "../../../brick/backup/backup-record.ts";
 import { repositoryById } from "../../../brick/cluster/backups.ts";
 import { backupsInUse } from "../../../brick/cluster/backups-in-use.ts";
 import {
@@ -8,11 +9,17 @@ import {
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
 import { pauseFor } from "../../../brick/host/pause.ts";
+import { goneCommand } from "../../backup/missing-backups.ts";
 import { backupStatusesOf } from "../../health/backup-status.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
-import type { Backup, BackupSchedule, BackupStatus } from "../resources/backup-resources.ts";
-import { knownTime, timeOf } from "../resources/fields.ts";
+import {
+  type Backup,
+  type BackupSchedule,
+  type BackupStatus,
+  backupView,
+} from "../resources/backup-resources.ts";
+import { timeOf } from "../resources/fields.ts";
 import { createVolume, madeBefore, uuidTaken } from "../volumes/volume-changes.ts";
 import { freshRepository, work } from "./repositories.ts";
 
@@ -24,10 +31,10 @@ const copiesUsual = 2;
 const snapshotMsMax = 15_000;
 const pollEveryMs = 50;
 
-/** Selects a backup. `digest` may be any prefix that is unambiguous. */
+/** Selects a backup. `backup` is any prefix of its id or digest that is unambiguous. */
 interface BackupChoice {
   readonly repository: string;
-  readonly digest: string;
+  readonly backup: string;
 }
 
 /** Starts a backup. It and its snapshot take the caller's id, which makes retries idempotent. */
@@ -60,12 +67,28 @@ export async function startBackup(
 }
 
 /** Waits for the backup's snapshot, so that the caller knows that later writes are not included. */
-async function untilSnapshotTaken(admin: Admin, id: string): Promise<void> {
+async function untilSnapshotTaken(admin: Admin, id: string, snapshot = id): Promise<void> {
   const { clock } = admin.node.host;
   const untilMs = clock.nowMs() + snapshotMsMax;
   const isPending = (state: ClusterState) =>
-    state.backupRuns[id]?.fault === "" && snapshotById(state, id) === undefined;
+    state.backupRuns[id]?.fault === "" && snapshotById(state, snapshot) === undefined;
   while (clock.nowMs() < untilMs && isPending(admin.state)) await pauseFor(clock, pollEveryMs);
+}
+
+/** Ends the runs to a repository that include any of these volumes, or all runs if none is named. */
+export async function cancelBackups(admin: Admin, name: string, volumes: readonly string[] = []) {
+  const { id: repository } = await freshRepository(admin, name);
+  const uuids = volumes.map((volume) => admin.volume(volume).uuid);
+  for (const run of Object.values(admin.state.backupRuns)) {
+    const isMeant = uuids.length === 0 || run.uuids.some((uuid) => uuids.includes(uuid));
+    if (run.repository !== repository || !isMeant) continue;
+    // A snapshot that is completed after its run has ended would never be deleted.
+    await untilSnapshotTaken(admin, run.id, run.snapshot);
+    if (admin.state.backupRuns[run.id] === undefined) continue;
+    await admin.submit({ type: "endBackup", id: run.id, backups: [], sentBytes: 0 });
+  }
+  const statuses = backupStatusesOf(await admin.fresh(), await admin.stats());
+  return statuses.filter((status) => status.repository === name);
 }
 
 /** Lists a repository's backups. A volume's list includes those made before it was renamed. */
@@ -80,35 +103,38 @@ export async function listBackups(admin: Admin, name: string, volume?: string) {
   );
 }
 
-/** Deletes a backup. If several have the same content and digest, it deletes the oldest. */
 export async function deleteBackup(admin: Admin, choice: BackupChoice): Promise<Backup> {
-  const { repository, equal } = await chosenBackups(admin, choice);
-  const used = backupsInUse(admin.state, repository.id);
-  const oldest = equal.findLast(({ backup }) => !used.has(backup));
-  if (oldest === undefined) {
-    const { name } = used.get(equal[0]!.backup)!;
-    const message = `cannot delete backup ${choice.digest}: volume ${name} is being restored from it; wait, or delete the volume for good`;
+  const { repository, chosen, all } = await chosenBackup(admin, choice, "change");
+  const restored = backupsInUse(admin.state, repository.id).get(chosen.backup);
+  if (restored !== undefined) {
+    const message = `cannot delete backup ${choice.backup}: volume ${restored.name} is being restored from it; wait, or delete the volume for good`;
     throw new Refusal("conflict", message);
   }
-  await work(admin, repository, { name: "remove", backup: oldest.backup });
-  return backupView(repository.name, oldest);
+  await work(admin, repository, { name: "remove", backup: chosen.backup });
+  const state = await admin.fresh();
+  const known = state.backedUp.find(
+    ({ repository: id, snapshot, uuid }) =>
+      id === repository.id && chosen.backup.startsWith(backupIdStart(snapshot, uuid)),
+  );
+  const left = all.filter((backup) => backup !== chosen);
+  if (known !== undefined) await admin.submit(goneCommand(state, known, left));
+  return backupView(repository.name, chosen);
 }
 
 export async function lockBackup(admin: Admin, choice: BackupChoice, untilMs: number) {
-  const { repository, equal } = await chosenBackups(admin, choice);
-  const newest = equal[0]!;
-  const { backup, lockedUntilMs } = newest;
+  const { repository, chosen } = await chosenBackup(admin, choice, "change");
+  const { backup, lockedUntilMs } = chosen;
   if (untilMs <= admin.wallMs()) {
-    throw new Refusal("invalid", `cannot lock backup ${choice.digest}: that time is in the past`);
+    throw new Refusal("invalid", `cannot lock backup ${choice.backup}: that time is in the past`);
   }
   if (untilMs < lockedUntilMs) {
     // Accept a time up to a second early, since listings round a lock's expiry to whole seconds.
-    if (lockedUntilMs - untilMs < 1000) return backupView(repository.name, newest);
-    const message = `backup ${choice.digest} is locked until ${timeOf(lockedUntilMs)}, and a lock is never shortened`;
+    if (lockedUntilMs - untilMs < 1000) return backupView(repository.name, chosen);
+    const message = `backup ${choice.backup} is locked until ${timeOf(lockedUntilMs)}, and a lock is never shortened`;
     throw new Refusal("conflict", message);
   }
   await work(admin, repository, { name: "lock", backup, untilMs });
-  return backupView(repository.name, { ...newest, lockedUntilMs: untilMs });
+  return backupView(repository.name, { ...chosen, lockedUntilMs: untilMs });
 }
 
 export async function restoreBackup(
@@ -117,14 +143,19 @@ export async function restoreBackup(
 ) {
   const { as: name, uuid = admin.newId() } = request;
   const made = await madeBefore(admin, name, uuid, {});
-  // Refuse a retry whose source differs. The digest can be compared only until the restore ends.
+  // Refuse a retry whose source differs. The backup can be compared only until the restore ends.
   if (made !== null) {
-    const { volume, backup = request.digest } = made.source ?? {};
-    if (volume === undefined && backup.startsWith(request.digest)) return made;
+    const { restore } = volumeByUuid(admin.state, uuid) ?? {};
+    const names = restore === undefined ? [request.backup] : [restore.backup, restore.digest];
+    const isSame = names.some((text) => text.startsWith(request.backup));
+    if (made.source?.volume === undefined && isSame) return made;
     throw uuidTaken(made, "it began as something else");
   }
-  const { repository, equal } = await chosenBackups(admin, request);
-  const { backup, digest, sizeBytes, uuid: from } = equal[0]!;
+  const { repository, chosen } = await chosenBackup(admin, request, "restore");
+  const { backup, digest, sizeBytes, uuid: from } = chosen;
+  if (digest === "") {
+    throw new Refusal("conflict", `cannot restore backup ${request.backup}: its record is damaged`);
+  }
   const original = volumeByUuid(admin.state, from);
   // The new volume is encrypted like its original, or like the repository if there is none.
   const encrypt = original ? original.keyDomain !== undefined : repository.isEncrypted;
@@ -133,25 +164,12 @@ export async function restoreBackup(
   return createVolume(admin, { name, uuid, sizeBytes, copies, restore }, encrypt);
 }
 
-/** Finds the backups with that digest, newest first: only this cluster's, if it has any. */
-async function chosenBackups(admin: Admin, { repository: name, digest }: BackupChoice) {
-  const repository = await freshRepository(admin, name);
-  const found = await work(admin, repository, { name: "list" });
-  const all = found.filter((backup) => backup.digest.startsWith(digest));
-  const { size } = new Set(all.map((backup) => backup.digest));
-  if (size === 0) throw new Refusal("not_found", `repository ${name} has no backup ${digest}`);
-  if (size > 1) {
-    const message = `${size} backups in ${name} begin with ${digest}; write more digits of the one that you mean`;
-    throw new Refusal("conflict", message);
-  }
-  const ours = all.filter(({ clusterId }) => clusterId === admin.state.clusterId);
-  return { repository, equal: ours.length > 0 ? ours : all };
-}
-
-export function backupView(repository: string, found: FoundBackup): Backup {
-  const { digest, volume, sizeBytes, clusterId, takenMs, lockedUntilMs } = found;
-  const times = { takenAt: timeOf(takenMs), lockedUntil: knownTime(lockedUntilMs) };
-  return { repository, digest, volume, sizeBytes, clusterId, ...times };
+async function chosenBackup(admin: Admin, choice: BackupChoice, purpose: "restore" | "change") {
+  const repository = await freshRepository(admin, choice.repository);
+  const all = await work(admin, repository, { name: "list" });
+  const found = chooseBackup(all, choice.backup, purpose);
+  if (!found.ok) throw new Refusal(found.code, `repository ${repository.name} ${found.why}`);
+  return { repository, chosen: found.backup, all };
 }
 
 export function backupScheduleViews(state: ClusterState): BackupSchedule[] {

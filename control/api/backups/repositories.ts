@@ -7,17 +7,18 @@ import {
   repositoryById,
   repositoryNamed,
 } from "../../../brick/cluster/backups.ts";
-import { brickOf, keptVolume } from "../../../brick/cluster/cluster-state.ts";
+import { keptVolume } from "../../../brick/cluster/cluster-state.ts";
 import type { SealedRepository } from "../../backup/repository-keys.ts";
 import type { Work, WorkAnswer, WorkName } from "../../backup/work-messages.ts";
+import { newRepositoryFault } from "../../state/backup-commands.ts";
 import {
   backupRate,
   repositoryAddress,
   repositoryName,
+  storeCa,
   storeEndpoint,
   storeRegion,
 } from "../../state/backup-schema.ts";
-import { previewCommand } from "../../state/committed-entry.ts";
 import { clientId, recoveryKey } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, refusalOf, unwrap } from "../admin/refusal.ts";
@@ -34,33 +35,36 @@ const credential = z.string().max(8192).default("");
 export const newRepository = z.object({
   name: repositoryName,
   address: about(repositoryAddress, "a folder, s3://BUCKET/PREFIX, or servers:NAME"),
-  endpoint: about(storeEndpoint.default(""), "S3 only; absent: Amazon's own"),
+  endpoint: about(
+    storeEndpoint.default(""),
+    "S3 only; absent: Amazon's own; https://{bucket}.HOST for virtual-hosted buckets",
+  ),
+  ca: about(storeCa.default(""), "S3 only: certificates (PEM) to trust besides the system's"),
   region: about(storeRegion.default(""), "S3 only"),
   accessKeyId: about(credential, "S3 only"),
   secretAccessKey: about(credential, "for backup servers: their access tokens, one per line"),
-  encrypt: z.boolean().default(true),
+  encrypt: about(z.boolean().default(true), "a repository that exists stays as it is"),
   key: about(recoveryKey.optional(), "the key in its recovery file, if it exists there already"),
   bytesPerSecondMax: about(backupRate.optional(), "a bandwidth limit for backups"),
   brick: about(brickNumber.optional(), "the only brick that can reach it"),
-  id: about(clientId.optional(), "a repeated call with this id gets the recovery file again"),
+  id: about(clientId.optional(), "makes it safe to repeat the call"),
 });
 type NewRepository = z.output<typeof newRepository>;
 
 /**
- * Creates the repository in its storage first, and then records it in the cluster state. If the
- * brick dies in between, the call can be retried, since an empty repository may be created again.
+ * Nothing is written to the store before the cluster state has the repository and its key. So a
+ * refused request leaves the store as it was, and a retry after a crash finishes the job.
  */
 export async function createRepository(admin: Admin, request: NewRepository) {
   const { name, address, endpoint, region, brick = 0, id = admin.newId() } = request;
   const state = await admin.fresh();
   const known = repositoryNamed(state, name);
   if (known !== undefined) return changeCredentials(admin, known, request);
-  if (brick !== 0 && brickOf(state, brick) === undefined) {
-    throw new Refusal("not_found", `there is no brick ${brick}, which should reach ${address}`);
-  }
   if ((repositoryById(state, id) ?? keptVolume(state, id)) !== undefined) {
     throw new Refusal("exists", `id ${id} is that of another repository or volume: choose another`);
   }
+  const fault = newRepositoryFault(state, { name, id, brick, address, endpoint });
+  if (fault !== null) throw refusalOf(fault);
   // A second attempt would replace the key that the first one is about to commit.
   if (Object.values(state.pendingKeys).some(({ uuid }) => uuid === id)) {
     throw new Refusal(
@@ -71,59 +75,64 @@ export async function createRepository(admin: Admin, request: NewRepository) {
   const key = await admin.node.keys.make(id, keyCopies);
   if (!key.ok) throw new Refusal("unavailable", `cannot add repository ${name}: ${key.reason}`);
   const draft = { id, address, endpoint, region, brick, keyDomain: key.domain };
-  const sealed = seal(admin, draft, request);
+  const asked = { ...draft, sealed: seal(admin, draft, request, request.encrypt) };
+  // 1. Check the store, which only reads. 2. Commit. 3. Write to the store.
+  const made = { ...draft, sealed: await work(admin, asked, { name: "examine" }) };
+  const { isEncrypted } = accessTo(admin, name, made);
+  const rest = { isEncrypted, isConfirmed: request.key !== undefined };
   const rateBytes = request.bytesPerSecondMax ?? 0;
-  const command = { type: "createRepository", name, ...draft, rateBytes } as const;
-  // What the cluster would refuse, such as the address of another repository, must not reach the
-  // store.
-  const unmade = { sealed, isEncrypted: request.encrypt, isConfirmed: true };
-  const preview = previewCommand(await admin.fresh(), { ...command, ...unmade });
-  if (!preview.ok) throw refusalOf(preview.fault);
-  const made = await work(admin, { ...draft, sealed }, { name: "make", encrypt: request.encrypt });
-  const access = accessTo(admin, name, { ...draft, sealed: made.sealed });
-  const isConfirmed = !made.isEncrypted || request.key !== undefined;
-  await admin.submit({ ...command, ...made, isConfirmed });
-  return withRecoveryFile(admin, name, access);
+  await admin.submit({ type: "createRepository", name, ...made, ...rest, rateBytes });
+  try {
+    return await withRecoveryFile(admin, name);
+  } catch (error) {
+    // A store that takes no writes can still be restored from.
+    if (request.key !== undefined) return withRecoveryFile(admin, name, false);
+    if (error instanceof Refusal && error.code !== "unavailable") {
+      await admin.submit({ type: "forgetRepository", id });
+    }
+    throw error;
+  }
 }
 
-/** Only the recovery key, if the repository has one, allows its credentials to be replaced. */
+/** Only the recovery key allows a repository's credentials to be replaced. */
 async function changeCredentials(admin: Admin, known: RepositoryRecord, request: NewRepository) {
-  const { name, address, id } = known;
+  const { name, address, id, isEncrypted } = known;
   const old = accessTo(admin, name, known);
   // A retry means that the reply with the recovery file was lost, so return the file again, unless
   // the operator has already confirmed its key.
   const isRepeated =
-    request.id === id &&
+    request.key === undefined &&
     !known.isConfirmed &&
-    request.encrypt &&
+    request.encrypt === isEncrypted &&
+    request.endpoint === known.endpoint &&
     isEqual(request.secretAccessKey, old.secretAccessKey);
-  if (address === request.address && isRepeated) return withRecoveryFile(admin, name, old);
+  if (address === request.address && isRepeated) return withRecoveryFile(admin, name);
+  if (address === request.address && request.encrypt && !isEncrypted) {
+    const message = `there is a repository ${name} already, and it is not encrypted; choose another name and address, or say --no-encrypt to change its credentials`;
+    throw new Refusal("exists", message);
+  }
   if (address !== request.address || !isEqual(request.key ?? "", old.identity)) {
     const message = `there is a repository ${name} already; to change its credentials, give the same address and its recovery file`;
     throw new Refusal("exists", message);
   }
-  if (request.encrypt && !known.isEncrypted) {
-    const message = `there is a repository ${name} already, and it is not encrypted; choose another name and address, or say --no-encrypt to change its credentials`;
-    throw new Refusal("exists", message);
-  }
   const { endpoint, region, brick = 0, bytesPerSecondMax: rateBytes = 0 } = request;
-  const reach = { endpoint, region, brick, sealed: seal(admin, known, request) };
-  await work(admin, { ...known, ...reach }, { name: "make", encrypt: false });
+  const reach = { endpoint, region, brick, sealed: seal(admin, known, request, isEncrypted) };
+  await work(admin, { ...known, ...reach }, { name: "examine" });
   await admin.submit({ type: "changeRepository", id, ...reach, rateBytes });
-  return withRecoveryFile(admin, name, { ...old, ...request });
+  return withRecoveryFile(admin, name);
 }
 
-async function withRecoveryFile(admin: Admin, name: string, access: RepositoryAccess) {
-  const repository = repositoryView(await freshRepository(admin, name));
-  return { repository, recoveryFile: recoveryFileText(name, access) };
+/** Writes the repository's first files unless it has them, and returns its recovery file. */
+async function withRecoveryFile(admin: Admin, name: string, isWritable = true) {
+  const found = await freshRepository(admin, name);
+  const scriptHash = isWritable ? await work(admin, found, { name: "initialize" }) : "";
+  const recoveryFile = recoveryFileText(name, accessTo(admin, name, found), scriptHash);
+  return { repository: repositoryView(found), recoveryFile };
 }
 
 export async function confirmRepository(admin: Admin, name: string, key: string) {
   const found = await freshRepository(admin, name);
   const { identity } = accessTo(admin, name, found);
-  if (identity === "") {
-    throw new Refusal("conflict", `repository ${name} is not encrypted, so it has no key`);
-  }
   if (!isEqual(key, identity)) {
     throw new Refusal("refused", `that is not the recovery key of repository ${name}`);
   }
@@ -152,8 +161,17 @@ export async function work<Name extends WorkName>(
   return unwrap(await node.backups.work.ask(repository, request));
 }
 
-function seal({ node }: Admin, owner: Omit<SealedRepository, "sealed">, request: NewRepository) {
-  const sealed = node.backups.keys.seal(owner, { ...request, identity: request.key ?? "" });
+function seal(
+  { node }: Admin,
+  owner: Omit<SealedRepository, "sealed">,
+  request: NewRepository,
+  isEncrypted: boolean,
+) {
+  const sealed = node.backups.keys.seal(owner, {
+    ...request,
+    identity: request.key ?? "",
+    isEncrypted,
+  });
   return sealed ?? lacksKey(request.name);
 }
 

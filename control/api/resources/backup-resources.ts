@@ -1,5 +1,6 @@
 import { z } from "zod";
-import { about, brickNumber, bytes, progressFields, time } from "./fields.ts";
+import type { FoundBackup } from "../../../brick/backup/found-backup.ts";
+import { about, brickNumber, bytes, knownTime, progressFields, time, timeOf } from "./fields.ts";
 import { keepCounts } from "./snapshot-resources.ts";
 
 export const repository = z
@@ -26,7 +27,11 @@ export type StoreCheck = z.infer<typeof storeCheck>;
 export const backup = z
   .object({
     repository: z.string(),
-    digest: about(z.string(), "64 hex digits, which prove its whole content"),
+    id: about(z.string(), "hex digits that no other backup has"),
+    digest: about(
+      z.string(),
+      "64 hex digits, which prove its whole content; equal data have equal ones",
+    ),
     volume: about(z.string(), "the name that the volume had then"),
     sizeBytes: bytes,
     takenAt: about(time, "when its snapshot was taken"),
@@ -35,6 +40,12 @@ export const backup = z
   })
   .meta({ id: "Backup" });
 export type Backup = z.infer<typeof backup>;
+
+export function backupView(repository: string, found: FoundBackup): Backup {
+  const { backup: id, digest, volume, sizeBytes, clusterId, takenMs, lockedUntilMs } = found;
+  const times = { takenAt: timeOf(takenMs), lockedUntil: knownTime(lockedUntilMs) };
+  return { repository, id, digest, volume, sizeBytes, clusterId, ...times };
+}
 
 export const backupSchedule = z
   .object({
@@ -51,6 +62,7 @@ export const backupStatus = z
     volume: z.string(),
     repository: z.string(),
     lastGoodAt: about(time.optional(), "when the snapshot of its newest backup was taken"),
+    id: about(z.string().optional(), "the first digits of that backup's id"),
     digest: about(z.string().optional(), "the digest of that backup"),
     run: about(z.object(progressFields).optional(), "the progress of a running backup"),
     fault: about(z.string().optional(), "why the backup is stalled, and what would help"),

@@ -64,6 +64,7 @@ export const stats: BrickStats = {
   mappedGuesses: [],
   jobs: [],
   backups: [],
+  storeTroubles: [],
   past: { shards: [], branches: [] },
 };
 

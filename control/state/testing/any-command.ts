@@ -185,6 +185,9 @@ const examples: Examples = {
       sealed: "bmV3",
     },
   ],
+  noteBackupGone: [
+    { type: "noteBackupGone", repository, uuid: repository, snapshot: repository, older: null },
+  ],
   noteRepository: [{ type: "noteRepository", id: repository, damagedCount: 1 }],
   setBackupSchedule: [
     {

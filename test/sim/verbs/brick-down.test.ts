@@ -78,9 +78,9 @@ test("a request that needs a brick which is down is refused at once, naming the 
     ["POST /v1/repositories/{name}/prune", { name }],
     ["POST /v1/repositories/{name}/verify", { name }],
     ["GET /v1/backups", { repository }],
-    ["POST /v1/backups/{digest}/delete", backup],
-    ["POST /v1/backups/{digest}/lock", { ...backup, until: "2100-01-01T00:00:00Z" }],
-    ["POST /v1/backups/{digest}/restore", { ...backup, as: "old" }],
+    ["POST /v1/backups/{backup}/delete", backup],
+    ["POST /v1/backups/{backup}/lock", { ...backup, until: "2100-01-01T00:00:00Z" }],
+    ["POST /v1/backups/{backup}/restore", { ...backup, as: "old" }],
     ["POST /v1/volumes", { name: "secret", sizeBytes: MiB, copies: 3, encrypt: true }],
   ];
   for (const [route, fields] of requests) {

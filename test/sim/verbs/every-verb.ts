@@ -121,15 +121,15 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "GET /v1/backup-status": none,
   "GET /v1/backups": async (has) => ({ repository: await has.repository() }),
   "POST /v1/backups": newBackup,
-  "POST /v1/backups/{digest}/restore": async (has) => ({
+  "POST /v1/backups/{backup}/restore": async (has) => ({
     ...(await has.backup()),
     as: has.name(),
   }),
-  "POST /v1/backups/{digest}/lock": async (has) => ({
+  "POST /v1/backups/{backup}/lock": async (has) => ({
     ...(await has.backup()),
     until: until(has),
   }),
-  "POST /v1/backups/{digest}/delete": ofBackup,
+  "POST /v1/backups/{backup}/delete": ofBackup,
   "GET /v1/backup-schedules": none,
   "POST /v1/backup-schedules": async (has) => ({
     ...(await newBackup(has)),

@@ -13,7 +13,7 @@ import { syncFolder } from "../data-folder/sync-folder-io.ts";
  */
 
 /** The file that holds the identity, and marks a folder as a backup server's. */
-export const identityFileName = "room.json";
+export const identityFileName = "server.json";
 const accessTokenFileName = "access-token.txt";
 
 const identitySchema = z.object({

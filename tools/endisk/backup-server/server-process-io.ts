@@ -28,7 +28,7 @@ export async function openBackupServer(options: BackupServerOptions): Promise<Op
   const identity = establishServer(folder, name);
   const backupServer = await BackupServer.open(
     name,
-    new FolderStore(folder, { markerName: identityFileName }),
+    new FolderStore(folder, { markerNames: [identityFileName] }),
     sizeBytes,
   );
   const certificate = { cert: identity.certificate, key: identity.privateKey };

@@ -17,16 +17,20 @@ export function accessBy(
   keyFile: string | undefined,
 ): RepositoryAccess | null {
   if (address === null && keyFile === undefined) return null;
-  const text = keyFile === undefined ? "" : readKeyFile("--recovery-file", keyFile);
+  if (keyFile === undefined) {
+    throw new UsageError("--recovery-file is missing: its key proves what is in the repository");
+  }
+  const text = readKeyFile("--recovery-file", keyFile);
+  const identity = keyIn("--recovery-file", keyFile, text);
   const recoveryFile = parseRecoveryFile(text);
-  if (recoveryFile !== null) return address === null ? recoveryFile : { ...recoveryFile, address };
+  if (recoveryFile !== null) return { ...recoveryFile, address: address ?? recoveryFile.address };
   if (address === null) {
     throw new UsageError(
       `--recovery-file ${keyFile} is no whole recovery file: give --from ADDRESS, too`,
     );
   }
-  const identity = keyFile === undefined ? "" : keyIn("--recovery-file", keyFile, text);
-  return { address, endpoint: "", region: "", accessKeyId: "", secretAccessKey: "", identity };
+  const none = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "", ca: "" };
+  return { address, ...none, identity, isEncrypted: true };
 }
 
 export function recoveryKeyFile(option: string, path: string): string {

@@ -3,8 +3,9 @@ import type { Command } from "commander";
 import type { DamagedRange } from "../../../brick/backup/restore.ts";
 import { percentDone, progressOf, progressText } from "../../../brick/metrics/progress.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { backupView } from "../../../control/api/resources/backup-resources.ts";
 import { repositoryAddress } from "../../../control/state/backup-schema.ts";
-import { digestStart, volumeName } from "../../../control/state/values.ts";
+import { backupDigits, volumeName } from "../../../control/state/values.ts";
 import { accessBy } from "../client/recovery-file-io.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { timeText } from "../command-line/health-text.ts";
@@ -32,6 +33,9 @@ const help = `
 Examples:
   endisk backup restore 60c5cc2c --volume disk0-old
   endisk backup restore 60c5cc2c --to disk0.img --recovery-file recovery.txt
+  endisk backup restore 60c5cc2c --to - --recovery-file recovery.txt | zstd > disk0.img.zst
+
+BACKUP is an id or a digest from \`endisk backup list\`, or its first digits.
 
 The first makes a new volume, which can be used at once: what is not there yet is fetched when it is
 read. The second needs no cluster. If it is interrupted, give it again with --overwrite: it fetches
@@ -40,33 +44,33 @@ only what the file lacks.`;
 export function addBackupRestore(backup: Command): void {
   withClusterOptions(
     backup
-      .command("restore <DIGEST>")
+      .command("restore <BACKUP>")
       .description("Get a backup back, as a new volume or as a file")
       .option("--volume <NAME>", "make a new volume of this name")
       .option("--from <REPOSITORY>", "repository, if there are several; for --to, its address")
-      .option("--to <FILE>", "write a file or a disk instead, without any cluster")
+      .option("--to <FILE>", "write a file, a disk or - (standard output), without any cluster")
       .option("--recovery-file <FILE>", "for --to: the repository's recovery file")
       .option("--overwrite", "for --to: the file exists, and may be overwritten"),
   )
     .addHelpText("after", help)
     .action(async (given: string, options: RestoreOptions) => {
-      const digest = parseOption("DIGEST", given, digestStart);
+      const backup = parseOption("BACKUP", given, backupDigits);
       if ((options.volume === undefined) === (options.to === undefined)) {
         throw new UsageError("say where the backup shall go: --volume NAME or --to FILE");
       }
-      if (options.to === undefined) await restoreVolume(digest, options);
-      else await restoreFile(digest, options.to, options);
+      if (options.to === undefined) await restoreVolume(backup, options);
+      else await restoreFile(backup, options.to, options);
     });
 }
 
-async function restoreVolume(digest: string, options: RestoreOptions): Promise<void> {
+async function restoreVolume(backup: string, options: RestoreOptions): Promise<void> {
   const name = parseOption("--volume", options.volume, volumeName);
   if (options.recoveryFile !== undefined)
     throw new UsageError("--recovery-file belongs to --to FILE");
   const repository = await chosenRepository("--from", options.from, options);
-  const made = await ask(options, "POST /v1/backups/{digest}/restore", {
+  const made = await ask(options, "POST /v1/backups/{backup}/restore", {
     repository,
-    digest,
+    backup,
     as: name,
   });
   sayNote(`volume ${name} can be used already; its data follow, also if you stop this command`);
@@ -74,7 +78,7 @@ async function restoreVolume(digest: string, options: RestoreOptions): Promise<v
   print(options, value, () => volumesText([value]));
 }
 
-async function restoreFile(digest: string, file: string, options: RestoreOptions): Promise<void> {
+async function restoreFile(backup: string, file: string, options: RestoreOptions): Promise<void> {
   const access = accessBy(
     parseOptional("--from", options.from, repositoryAddress),
     options.recoveryFile,
@@ -82,27 +86,31 @@ async function restoreFile(digest: string, file: string, options: RestoreOptions
   if (access === null) {
     throw new UsageError("--recovery-file is missing: give the repository's recovery file");
   }
-  if (existsSync(file) && options.overwrite !== true) {
+  // Imported on demand, so that other commands do not load this code.
+  const { isStandardOutput, isStream, restoreToFile } = await import(
+    "../client/restore-file-io.ts"
+  );
+  if (isStandardOutput(file) && (process.stdout.isTTY || options.json)) {
+    throw new UsageError("--to - writes the disk itself: redirect it, and leave --json out");
+  }
+  if (!isStream(file) && existsSync(file) && options.overwrite !== true) {
     const message = `${file} exists: choose another name, or give --overwrite to lose what is in it`;
     throw new CommandError(exitCode.conflict, message);
   }
-  // Imported on demand, so that other commands do not load this code.
-  const { restoreToFile } = await import("../client/restore-file-io.ts");
   const startMs = performance.now();
-  const { record, damaged } = await openingStore(() =>
-    restoreToFile(access, digest, file, (doneBytes, totalBytes) => {
+  const { backup: found, damaged } = await openingStore(() =>
+    restoreToFile(access, backup, file, (doneBytes, totalBytes) => {
       const progress = progressSince(startMs, doneBytes, totalBytes);
       showProgress({ text: progressText(progress), step: `${percentDone(progress)}` });
     }),
   );
   showProgress(null);
-  const { volume, snapshot } = record;
+  const proof = `as volume ${found.volume} was at ${timeText(found.takenMs)}, proven by its digest ${found.digest}`;
+  if (isStandardOutput(file)) return sayNote(`the output is ${proof}`);
   if (damaged.length > 0) process.exitCode = exitCode.unhealthy;
-  print(options, { file, ...record, damaged }, () => {
-    const then = timeText(snapshot.takenMs);
-    if (damaged.length > 0) return damagedText(file, damaged);
-    return `${file} is as volume ${volume.name} was at ${then}, proven by its digest ${record.digest}`;
-  });
+  print(options, { file, ...backupView(access.address, found), damaged }, () =>
+    damaged.length > 0 ? damagedText(file, damaged) : `${file} is ${proof}`,
+  );
 }
 
 function damagedText(file: string, damaged: readonly DamagedRange[]): string {

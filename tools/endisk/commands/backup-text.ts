@@ -1,4 +1,3 @@
-import type { BackupRecord } from "../../../brick/backup/backup-record.ts";
 import { keepText } from "../../../brick/cluster/keep-rule.ts";
 import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
@@ -15,39 +14,27 @@ import { table } from "../command-line/table.ts";
 
 export function backupsText(backups: readonly Backup[]): string {
   if (backups.length === 0) return "no backups";
-  const shown = shortDigests(backups);
+  const ids = abbreviated(backups.map(({ id }) => id));
+  const digests = abbreviated(backups.map(({ digest }) => digest));
   const rows = backups.map((one, at) => [
-    shown[at]!,
+    ids[at]!,
     one.volume,
     timeText(one.takenAt),
     exactSizeText(one.sizeBytes),
+    digests[at]!,
     one.lockedUntil === undefined ? "" : timeText(one.lockedUntil),
   ]);
-  return table(["digest", "volume", "taken", "size", "locked until"], rows);
-}
-
-/** Formats backups that were listed directly from a repository, without a cluster. */
-export function recordsText(records: readonly BackupRecord[]): string {
-  if (records.length === 0) return "no backups";
-  const shown = shortDigests(records);
-  const rows = records.map(({ volume, snapshot, sizeBytes }, at) => [
-    shown[at]!,
-    volume.name,
-    timeText(snapshot.takenMs),
-    exactSizeText(sizeBytes),
-  ]);
-  return table(["digest", "volume", "taken", "size"], rows);
+  return table(["id", "volume", "taken", "size", "digest", "locked until"], rows);
 }
 
 const shownDigitsMin = 8;
 
-/** Abbreviates the digests, keeping enough digits to tell them apart. */
-function shortDigests(backups: readonly { readonly digest: string }[]): string[] {
-  const digests = [...new Set(backups.map(({ digest }) => digest))];
+/** Abbreviates hex texts, keeping enough digits to tell them apart. */
+function abbreviated(texts: readonly string[]): string[] {
+  const distinct = [...new Set(texts)];
   let digits = shownDigitsMin;
-  while (new Set(digests.map((digest) => digest.slice(0, digits))).size < digests.length)
-    digits += 1;
-  return backups.map(({ digest }) => digest.slice(0, digits));
+  while (new Set(distinct.map((text) => text.slice(0, digits))).size < distinct.length) digits += 1;
+  return texts.map((text) => text.slice(0, digits));
 }
 
 export function backupStatusText(backupStatuses: readonly BackupStatus[], wallMs: number): string {

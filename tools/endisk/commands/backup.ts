@@ -1,7 +1,8 @@
 import type { Command } from "commander";
+import { backupView } from "../../../control/api/resources/backup-resources.ts";
 import { timeOf } from "../../../control/api/resources/fields.ts";
 import { backupEveryMs, repositoryAddress } from "../../../control/state/backup-schema.ts";
-import { digestStart, volumeName } from "../../../control/state/values.ts";
+import { backupDigits, volumeName } from "../../../control/state/values.ts";
 import { accessBy } from "../client/recovery-file-io.ts";
 import { timeText } from "../command-line/health-text.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
@@ -9,7 +10,7 @@ import { table } from "../command-line/table.ts";
 import { durationSchema, futureTimeSchema, keepSchema } from "../command-line/time-options.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "./admin.ts";
 import { addBackupRestore } from "./backup-restore.ts";
-import { backupSchedulesText, backupStatusText, backupsText, recordsText } from "./backup-text.ts";
+import { backupSchedulesText, backupStatusText, backupsText } from "./backup-text.ts";
 import { chosenRepository } from "./chosen-repository.ts";
 import { openingStore } from "./store-failure.ts";
 import { waitForBackups } from "./wait-for-backup.ts";
@@ -35,8 +36,13 @@ export function addBackup(endisk: Command): void {
     const made = await waitForBackups(options, volumes, repository);
     print(options, { items: made }, () =>
       table(
-        ["volume", "backed up in", "digest"],
-        made.map(({ volume, digest }) => [volume, repository, digest ?? "-"]),
+        ["volume", "backed up in", "id", "digest"],
+        made.map(({ volume, id = "-", digest = "-" }) => [
+          volume,
+          repository,
+          id.slice(0, 8),
+          digest,
+        ]),
       ),
     );
   });
@@ -54,6 +60,19 @@ export function addBackup(endisk: Command): void {
       const status = backupStatusText(items, Date.now());
       return schedules.items.length === 0 ? status : `${status}\n\n${text}`;
     });
+  });
+
+  withClusterOptions(
+    backup
+      .command("cancel [VOLUMES...]")
+      .description("Cancel the running backups of these volumes, or of all; schedules stay")
+      .option("--to <REPOSITORY>", toHelp),
+  ).action(async (given: string[], options: ToOptions) => {
+    const volumes = given.length === 0 ? undefined : volumesOf(given);
+    const repository = await chosenRepository("--to", options.to, options);
+    await askAndPrint(options, "POST /v1/backups/cancel", { volumes, repository }, ({ items }) =>
+      backupStatusText(items, Date.now()),
+    );
   });
 
   addSchedule(backup);
@@ -111,36 +130,36 @@ function addStored(backup: Command): void {
 
   withClusterOptions(
     backup
-      .command("lock <DIGEST>")
+      .command("lock <BACKUP>")
       .description("Protect a backup from deletion, by anybody, until a given time")
       .option("--until <TIME>", 'as in "2027-02-01", or 30d for in thirty days (required)')
       .option("--repository <REPOSITORY>", toHelp),
   )
     .addHelpText("after", "\nA lock can be made longer, and never shorter.")
     .action(async (given: string, options: ChoiceOptions & { until?: string }) => {
-      const digest = parseOption("DIGEST", given, digestStart);
+      const chosen = parseOption("BACKUP", given, backupDigits);
       const until = timeOf(parseOption("--until", options.until, futureTimeSchema));
       const repository = await chosenRepository("--repository", options.repository, options);
       await askAndPrint(
         options,
-        "POST /v1/backups/{digest}/lock",
-        { repository, digest, until },
+        "POST /v1/backups/{backup}/lock",
+        { repository, backup: chosen, until },
         (locked) => backupsText([locked]),
       );
     });
 
   withClusterOptions(
     backup
-      .command("delete <DIGEST>")
+      .command("delete <BACKUP>")
       .description("Delete a backup; the others stay whole")
       .option("--repository <REPOSITORY>", toHelp),
   ).action(async (given: string, options: ChoiceOptions) => {
-    const digest = parseOption("DIGEST", given, digestStart);
+    const chosen = parseOption("BACKUP", given, backupDigits);
     const repository = await chosenRepository("--repository", options.repository, options);
     await askAndPrint(
       options,
-      "POST /v1/backups/{digest}/delete",
-      { repository, digest },
+      "POST /v1/backups/{backup}/delete",
+      { repository, backup: chosen },
       ({ volume, takenAt }) => `the backup of ${volume} from ${timeText(takenAt)} is deleted`,
     );
   });
@@ -156,9 +175,9 @@ async function list(options: ListOptions): Promise<void> {
     // Imported on demand, so that other commands do not load this code.
     const { backupsIn } = await import("../client/restore-file-io.ts");
     const found = (await openingStore(() => backupsIn(access)))
-      .map(({ record }) => record)
-      .filter((record) => volume === undefined || record.volume.name === volume);
-    print(options, { items: found }, () => recordsText(found));
+      .filter((backup) => volume === undefined || backup.volume === volume)
+      .map((backup) => backupView(access.address, backup));
+    print(options, { items: found }, () => backupsText(found));
     return;
   }
   const repository = await chosenRepository("--repository", options.repository, options);

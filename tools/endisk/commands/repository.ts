@@ -1,4 +1,4 @@
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import type { Command } from "commander";
 import { z } from "zod";
 import { exactSizeText } from "../../../brick/metrics/size-text.ts";
@@ -7,6 +7,7 @@ import {
   backupRate,
   repositoryAddress,
   repositoryName,
+  storeCa,
   storeEndpoint,
   storeRegion,
 } from "../../../control/state/backup-schema.ts";
@@ -36,6 +37,7 @@ interface CreateOptions extends AdminOptions {
   at?: string;
   endpoint?: string;
   region?: string;
+  caFile?: string;
   credentialsFile?: string;
   accessTokens?: string;
   code?: string;
@@ -51,6 +53,9 @@ Examples:
   endisk repository create offsite --at s3://backup/end --endpoint https://s3.example.org \\
     --credentials-file s3.txt --rate 20MiB
   endisk repository create partners --access-tokens tokens.txt
+
+The folder or prefix must be empty. For virtual-hosted buckets, write --endpoint as in
+https://{bucket}.s3.example.org. Bricks use HTTPS_PROXY and NO_PROXY from their environment.
 
 The credentials file has two lines, the access key ID and the secret access key, or the form of
 ~/.aws/credentials. Access tokens come from \`endisk backup-server open\`, one a line. Only you may
@@ -123,6 +128,7 @@ function addCreate(repository: Command): void {
       .option("--at <ADDRESS>", "a folder, as in /srv/backup, or s3://BUCKET/PREFIX")
       .option("--endpoint <URL>", "where the S3 service answers (default: Amazon's own)")
       .option("--region <REGION>", "region of the S3 service, if it wants one")
+      .option("--ca-file <FILE>", "CA of the S3 service, if the bricks' systems do not trust it")
       .option("--credentials-file <FILE>", "credentials for S3, mode 0600")
       .option(
         "--access-tokens <FILE>",
@@ -153,6 +159,7 @@ async function create(given: string, options: CreateOptions): Promise<void> {
     ...placeOf(name, options),
     endpoint: parseOptional("--endpoint", options.endpoint, storeEndpoint) ?? "",
     region: parseOptional("--region", options.region, storeRegion) ?? "",
+    ca: options.caFile === undefined ? "" : readCa(options.caFile),
     encrypt: options.encrypt,
     key: isKnown ? recoveryKeyFile("--recovery-file", path) : undefined,
     bytesPerSecondMax:
@@ -180,6 +187,12 @@ async function create(given: string, options: CreateOptions): Promise<void> {
     ...(repository.confirmed ? [] : ["", confirm]),
   ];
   print(options, isKept ? { repository } : made, () => lines.join("\n"));
+}
+
+function readCa(path: string): string {
+  const ca = storeCa.safeParse(readFileSync(path, "utf8") || "empty");
+  if (ca.success) return ca.data;
+  throw new UsageError(`--ca-file ${path} ${ca.error.issues[0]!.message}`);
 }
 
 /** The repository's address and credentials, from the command's options. */
@@ -215,17 +228,18 @@ function addUpkeep(repository: Command): void {
   withClusterOptions(
     repository
       .command("prune <NAME>")
-      .description("Free the space that no backup in a repository uses any more"),
+      .description("Free the space that no backup in a repository uses any more")
+      .option("--now", "do not wait a day; only if no other cluster is backing up to it"),
   )
     .addHelpText(
       "after",
-      "\nThe cluster does this daily. Space is freed a day after it was found to be unused.",
+      "\nThe cluster does this daily. Space is freed a day after it was found to be unused.\n--now also works when the repository is full.",
     )
-    .action(async (given: string, options: AdminOptions) => {
+    .action(async (given: string, options: AdminOptions & { now?: true }) => {
       const name = parseOption("NAME", given, repositoryName);
       await waitForResult(
         options,
-        await ask(options, "POST /v1/repositories/{name}/prune", { name }),
+        await ask(options, "POST /v1/repositories/{name}/prune", { name, now: options.now }),
       );
     });
 
@@ -253,7 +267,7 @@ function repositoriesText(repositories: readonly Repository[]): string {
     one.name,
     one.address,
     one.encrypted ? "yes" : "no",
-    one.encrypted ? (one.confirmed ? "yes" : "NO") : "-",
+    one.confirmed ? "yes" : "NO",
     one.bytesPerSecondMax === undefined ? "-" : `${exactSizeText(one.bytesPerSecondMax)}/s`,
     one.brick === undefined ? "any" : `brick ${one.brick}`,
   ]);

@@ -23,7 +23,6 @@ export async function openingStore<Result>(work: () => Promise<Result>): Promise
     if (error.name === "DamagedBackupError") {
       throw new CommandError(exitCode.unhealthy, error.message);
     }
-    if (error.name === "TargetSizeError") throw new CommandError(exitCode.conflict, error.message);
     throw error;
   }
 }

@@ -56,7 +56,7 @@ export function runOf(
   const at = now.find(({ run }) => run !== undefined);
   if (at !== undefined) return { isOver: false, at };
   const lastOf = (name: string) => before.find(({ volume }) => volume === name)?.lastGoodAt ?? "";
-  const made = now.filter(({ volume, lastGoodAt = "" }) => lastGoodAt > lastOf(volume));
+  const made = now.filter(({ volume, lastGoodAt }) => lastGoodAt && lastGoodAt !== lastOf(volume));
   const lacking = volumes.filter((name) => !made.some(({ volume }) => volume === name));
   return { isOver: true, made, lacking };
 }

@@ -54,7 +54,7 @@ import { searchPeers } from "./peer-search-io.ts";
 import { storeFolderName, withStartSpace } from "./start-space-io.ts";
 
 /** The folder that caches which blocks each repository holds. It can be deleted at any time. */
-const backupCacheName = "archives";
+const backupCacheName = "backup-cache";
 
 /**
  * Starts a brick on a real machine: builds the node on the real disk and network, then opens the

@@ -7,7 +7,7 @@ import { ServersStore } from "../servers-store.ts";
 import { clockOf } from "./fake-clock.ts";
 import { MemoryStore } from "./memory-store.ts";
 
-class MemoryServer extends MemoryStore implements ServerAccess {
+export class MemoryServer extends MemoryStore implements ServerAccess {
   async getWithHead(
     name: string,
     range: ObjectRange,
@@ -58,6 +58,7 @@ export class MemoryServers {
       name: "offsite",
       links,
       code: this.#code,
+      key: Buffer.alloc(32, 7),
       clock: this.clock,
       random,
     });

@@ -112,6 +112,11 @@ export class MemoryStore implements BackupStore {
     });
   }
 
+  async anyContent(): Promise<string | null> {
+    await this.#begin();
+    return this.objects.keys().next().value ?? null;
+  }
+
   #requireUnlocked(name: string): void {
     const untilMs = this.objects.get(name)?.lockedUntilMs ?? 0;
     if (untilMs <= this.#clock.wallMs()) return;

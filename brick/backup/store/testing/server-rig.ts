@@ -25,8 +25,8 @@ export async function startServer(sizeBytes = GiB): Promise<ServerRig> {
   const folder = mkdtempSync(join(tmpdir(), "endisk-server-"));
   const clock = { aheadMs: 0 };
   const nowMs = () => Date.now() + clock.aheadMs;
-  const files = new FolderStore(folder, { markerName: "room.json", nowMs });
-  await files.put("room.json", [Buffer.from("{}")]);
+  const files = new FolderStore(folder, { markerNames: ["server.json"], nowMs });
+  await files.put("server.json", [Buffer.from("{}")]);
   const credentials = { accessKeyId: "client", secretAccessKey: "secret" };
   const backupServer = await BackupServer.open("lab2", files, sizeBytes);
   const log = (line: string) => process.stderr.write(`${line}\n`);

@@ -95,8 +95,8 @@ export function examineStore(
     });
 
     examine("objects are listed in the order of their names", async (store, rig) => {
-      // These names are in byte order: "/", digits, ":", upper case, "_", lower case.
-      const parts = ["a/B", "a/b/c", "a/b:c", "a0", "a:b", "aB", "a_b", "ab"];
+      // These names are in byte order: "/", digits, upper case, "_", lower case.
+      const parts = ["a/B", "a/b/c", "a/b_c", "a0", "a9b", "aB", "a_b", "ab"];
       const names = parts.map((part) => `${folder}/list/${part}`);
       const fromMs = rig.nowMs();
       for (const name of names.toReversed()) await store.put(name, [Buffer.from(name)]);

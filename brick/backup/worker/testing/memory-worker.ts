@@ -4,6 +4,8 @@ import { keptBy } from "../../../cluster/keep-rule.ts";
 import { progressOf } from "../../../metrics/progress.ts";
 import { grainBytes } from "../../../sizes.ts";
 import { grainState, type SnapshotSource } from "../../backup-data.ts";
+import { backupIdStart } from "../../backup-record.ts";
+import type { FoundBackup } from "../../found-backup.ts";
 import { digestOfSource } from "../../source-digest.ts";
 import { StoreError, type StoreFault } from "../../store/backup-store.ts";
 import type { RepositoryAccess } from "../../store/repository-access.ts";
@@ -11,10 +13,10 @@ import type {
   BackupRun,
   BackupRunDone,
   BackupWorker,
-  FoundBackup,
   KeptBackups,
   VolumeToBackUp,
 } from "../backup-worker.ts";
+import { StoreTroubles } from "../store-troubles.ts";
 
 /** The content of a simulated backup: the data of each non-zero grain, by grain number. */
 type Content = ReadonlyMap<number, Buffer>;
@@ -44,6 +46,7 @@ export const memoryIdentity = `AGE-SECRET-KEY-1${"M".repeat(58)}`;
 
 /** A backup worker for simulated bricks. It calls `pause` between steps to let time pass. */
 export class MemoryWorker implements BackupWorker {
+  readonly troubles = new StoreTroubles();
   readonly #repositories: MemoryRepositories;
   readonly #pause: () => Promise<void>;
 
@@ -52,18 +55,22 @@ export class MemoryWorker implements BackupWorker {
     this.#pause = pause;
   }
 
-  async make(access: RepositoryAccess, encrypt: boolean): Promise<RepositoryAccess> {
-    const { backups, identities, fault } = this.#repositories;
+  async examine(access: RepositoryAccess): Promise<RepositoryAccess> {
+    const { backups, fault } = this.#repositories;
+    if (access.identity !== "") return this.#repositories.of(access) && access;
     if (fault !== null) throw new StoreError(fault, `the store is ${fault}`);
-    const isUsed = (backups.get(access.address) ?? []).length > 0;
-    const identity = isUsed || !encrypt ? access.identity : memoryIdentity;
-    if (!isUsed) {
+    if (backups.has(access.address)) throw new StoreError("wrong", "the place is not empty");
+    return { ...access, identity: memoryIdentity };
+  }
+
+  async initialize(access: RepositoryAccess): Promise<string> {
+    const { backups, identities } = this.#repositories;
+    if (!backups.has(access.address)) {
       backups.set(access.address, []);
-      identities.set(access.address, identity);
+      identities.set(access.address, access.identity);
     }
-    const made = { ...access, identity };
-    this.#repositories.of(made);
-    return made;
+    this.#repositories.of(access);
+    return "5c".repeat(32);
   }
 
   async test(access: RepositoryAccess) {
@@ -126,9 +133,16 @@ export class MemoryWorker implements BackupWorker {
       const parts = sorted.flatMap(([grain, bytes]) => [Buffer.from(`${grain} `), bytes]);
       const digest = chunkKey([Buffer.from(`${source.sizeBytes} `), ...parts]).toString("hex");
       const { id, takenMs } = run.snapshot;
-      const about = { digest, volume: name, sizeBytes: source.sizeBytes, takenMs, uuid };
+      const about = {
+        digest,
+        volume: name,
+        sizeBytes: source.sizeBytes,
+        takenMs,
+        uuid,
+        snapshot: id,
+      };
       const stored = this.#repositories.of(access);
-      const backup = `${id} ${uuid}`;
+      const backup = backupIdStart(id, uuid).padEnd(32, "0");
       const isThere = stored.some((known) => known.backup === backup);
       const { clusterId } = run;
       if (!isThere) stored.push({ ...about, backup, clusterId, lockedUntilMs: 0, content });

@@ -31,7 +31,7 @@ export function AddRepository({ onAdded, onClose }: AddRepositoryProps) {
   const encrypt = wantsKey || isOnServers;
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    const input = { name, encrypt, ...storeIn(store, name), ...(isThere && encrypt && { key }) };
+    const input = { name, encrypt, ...storeIn(store, name), ...(isThere && { key }) };
     const made = await carryOut(api("POST /v1/repositories", input));
     if (made !== null) onAdded(made);
   };
@@ -50,10 +50,10 @@ export function AddRepository({ onAdded, onClose }: AddRepositoryProps) {
       <${StoreFields} input=${store} onInput=${setStore} />
       <label class="check"><input type="checkbox" checked=${encrypt} disabled=${isOnServers}
           onChange=${() => setWantsKey(!wantsKey)} />
-        <span><b>Encrypt</b><small>Those who store the backups cannot read them. You get a key to keep.</small></span></label>
+        <span><b>Encrypt</b><small>Those who store the backups cannot read them.</small></span></label>
       <label class="check"><input type="checkbox" checked=${isThere} onChange=${() => setThere(!isThere)} />
         <span>It exists already, with backups in it</span></label>
-      ${isThere && encrypt && text("Recovery key, from its recovery file", key, setKey, "AGE-SECRET-KEY-1…")}
+      ${isThere && text("Recovery key, from its recovery file", key, setKey, "AGE-SECRET-KEY-1…")}
       ${refusalNotice(refusal)}
       <div class="actions">
         <button type="button" class="button" onClick=${onClose}>Cancel</button>

@@ -43,8 +43,7 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
   const id = useId();
   const names = [...new Set(backups.map(({ volume }) => volume))].sort();
   const as = name ?? `${chosen.volume}-restored`;
-  const act = () =>
-    api("POST /v1/backups/{digest}/restore", { digest: chosen.digest, repository, as });
+  const act = () => api("POST /v1/backups/{backup}/restore", { backup: chosen.id, repository, as });
   const onDone = () => {
     say(`${as} can be used while it is being restored`);
     go(volumePath(as));

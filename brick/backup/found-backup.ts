@@ -1,0 +1,48 @@
+import { type BackupRecord, backupIdOf } from "./backup-record.ts";
+import type { Repository } from "./repository.ts";
+import { locksIn } from "./retention.ts";
+
+/** A complete backup in a repository. */
+export interface FoundBackup {
+  /** The hash of the backup's whole content, as 64 hex digits. */
+  digest: string;
+  /** The volume's name at the time of the backup. */
+  volume: string;
+  sizeBytes: number;
+  /** When the snapshot was taken, in ms since 1970. */
+  takenMs: number;
+  /** The id of the cluster that made the backup, as 32 hex digits. */
+  clusterId: string;
+  /** The wall-clock time at which the backup's lock expires, or 0 if it has none. */
+  lockedUntilMs: number;
+  /** The backup's id, as 32 hex digits. */
+  backup: string;
+  /** The id of the snapshot that was backed up. */
+  snapshot: string;
+  /** The volume's uuid in its cluster. */
+  uuid: string;
+}
+
+/** Describes the complete backups, newest first. Those whose record is damaged come last. */
+export async function foundBackups(repository: Repository): Promise<FoundBackup[]> {
+  const locks = await locksIn(repository);
+  const backups = await repository.backups();
+  return backups.map((backup) => describe(backup, locks)).sort((a, b) => b.takenMs - a.takenMs);
+}
+
+function describe(
+  { name, record }: { readonly name: string; readonly record: BackupRecord | null },
+  locks: ReadonlyMap<string, number>,
+): FoundBackup {
+  return {
+    backup: backupIdOf(name),
+    digest: record?.digest ?? "",
+    volume: record?.volume.name ?? "(damaged)",
+    uuid: record?.volume.uuid ?? "",
+    snapshot: record?.snapshot.id ?? "",
+    sizeBytes: record?.sizeBytes ?? 0,
+    takenMs: record?.snapshot.takenMs ?? 0,
+    clusterId: record?.clusterId ?? "",
+    lockedUntilMs: locks.get(name) ?? 0,
+  };
+}

@@ -1,0 +1,64 @@
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import { parsed } from "./backup-record.ts";
+import { unlessDamaged } from "./pack-reader.ts";
+import type { BackupStore } from "./store/backup-store.ts";
+import { isSameMac, keyFor, macOf } from "./store/repository-key.ts";
+
+/**
+ * The files at the top of a repository, which people can read without a key. `repository.json`
+ * shows that the address and the recovery key belong together. A restore needs none of them.
+ */
+
+export const repositoryFileName = "repository.json";
+export const scriptName = "restore.py";
+
+/** The files that explain how to read a repository without END, by name. */
+export type Guide = ReadonlyMap<string, Buffer>;
+
+export interface RepositoryFacts {
+  /** The choice of the cluster that created the repository. Clusters that add it adopt this. */
+  readonly isEncrypted: boolean;
+  /** The SHA-256 of `restore.py`, as 64 hex digits. */
+  readonly scriptHash: string;
+}
+
+const fileSchema = z.object({
+  version: z.literal(2),
+  isEncrypted: z.boolean(),
+  scriptHash: z.string(),
+  mac: z.string(),
+});
+
+function macOfFacts(identity: string, { isEncrypted, scriptHash }: RepositoryFacts): Buffer {
+  const text = Buffer.from(JSON.stringify([2, isEncrypted, scriptHash]));
+  return macOf(keyFor(identity, "repository"), repositoryFileName, text);
+}
+
+/** "foreign" means that the file is damaged, was changed, or belongs to another key. */
+export async function readRepositoryFile(
+  store: BackupStore,
+  identity: string,
+): Promise<RepositoryFacts | "missing" | "foreign"> {
+  const found = await unlessDamaged(store.get(repositoryFileName));
+  if (found === null) return "missing";
+  const file = parsed(fileSchema, found.bytes);
+  if (file === null || !isSameMac(Buffer.from(file.mac, "hex"), macOfFacts(identity, file))) {
+    return "foreign";
+  }
+  return { isEncrypted: file.isEncrypted, scriptHash: file.scriptHash };
+}
+
+/** Writes the guide, and then `repository.json`. */
+export async function writeRepositoryFile(
+  store: BackupStore,
+  { identity, isEncrypted }: { readonly identity: string; readonly isEncrypted: boolean },
+  guide: Guide,
+): Promise<RepositoryFacts> {
+  const script = guide.get(scriptName) ?? "";
+  const facts = { isEncrypted, scriptHash: createHash("sha256").update(script).digest("hex") };
+  const file = { version: 2, ...facts, mac: macOfFacts(identity, facts).toString("hex") };
+  for (const [name, bytes] of guide) await store.put(name, [bytes]);
+  await store.put(repositoryFileName, [Buffer.from(`${JSON.stringify(file, null, 2)}\n`)]);
+  return facts;
+}

@@ -1,0 +1,64 @@
+import { backupIdStart } from "../../brick/backup/backup-record.ts";
+import type { FoundBackup } from "../../brick/backup/found-backup.ts";
+import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
+import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
+import type { BackedUpRecord } from "../../brick/cluster/backups.ts";
+import { type ClusterState, keptVolume } from "../../brick/cluster/cluster-state.ts";
+import type { CommandOf } from "../state/commands.ts";
+
+/**
+ * The cluster state remembers each volume's newest backup. A store can drop that backup and look
+ * sound, so verification compares the two. Status must not call a backup good once it is gone.
+ */
+
+export interface VerifyDeps {
+  readonly worker: Pick<BackupWorker, "verify" | "list">;
+  state(): ClusterState;
+  submit(command: CommandOf<"noteBackupGone"> | CommandOf<"noteRepository">): Promise<unknown>;
+}
+
+/** Verifies a share of a repository's data, and records the result in the cluster state. */
+export async function verifyRepository(
+  { worker, state, submit }: VerifyDeps,
+  id: string,
+  access: RepositoryAccess,
+  share: number,
+): Promise<{ readBytes: number; damaged: FoundBackup[] }> {
+  const verified = await worker.verify(access, share);
+  // A backup that completes or expires during the listing is in only one of the two states.
+  const before = new Set(state().backedUp.map(idStartOf));
+  const found = await worker.list(access);
+  const gone = state().backedUp.filter((known) => {
+    const start = idStartOf(known);
+    const isListed = found.some(({ backup }) => backup.startsWith(start));
+    return known.repository === id && before.has(start) && !isListed;
+  });
+  const damaged = [...verified.damaged, ...gone.map((known) => describe(state(), known))];
+  await submit({ type: "noteRepository", id, damagedCount: damaged.length });
+  for (const known of gone) await submit(goneCommand(state(), known, found));
+  return { readBytes: verified.readBytes, damaged };
+}
+
+/** Replaces the record of a backup that is gone by that of the newest one `left`, if any. */
+export function goneCommand(
+  { clusterId }: ClusterState,
+  { repository, uuid, snapshot }: BackedUpRecord,
+  left: readonly FoundBackup[],
+): CommandOf<"noteBackupGone"> {
+  const next = left.find((backup) => backup.uuid === uuid && backup.clusterId === clusterId);
+  const older = next
+    ? { snapshot: next.snapshot, digest: next.digest, takenMs: next.takenMs }
+    : null;
+  return { type: "noteBackupGone", repository, uuid, snapshot, older };
+}
+
+function idStartOf({ snapshot, uuid }: BackedUpRecord): string {
+  return backupIdStart(snapshot, uuid);
+}
+
+function describe(state: ClusterState, known: BackedUpRecord): FoundBackup {
+  const { uuid, snapshot, digest, takenMs } = known;
+  const { name: volume = uuid, sizeBytes = 0 } = keptVolume(state, uuid) ?? {};
+  const about = { uuid, snapshot, digest, takenMs, volume, sizeBytes };
+  return { backup: idStartOf(known), ...about, clusterId: state.clusterId, lockedUntilMs: 0 };
+}
