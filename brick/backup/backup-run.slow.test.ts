@@ -127,12 +127,12 @@ test("blocks scheduled for pruning are uploaded again, even if a newer backup us
   const backup = (known: RunDeps = deps) =>
     backUpVolume(known, scene.about(volume), snapshot.since(null), null);
   const { name } = await backup();
-  const record = scene.store.objects.get(name)!;
+  const record = scene.store.objects.get(scene.stored(name))!;
   await removeBackup(repository, name);
   await scene.prunes(repository, 1);
   deps.known.forgetListed((await repository.removalLists()) as readonly NamedList[]);
   // Put the backup back, as if another run had published it without seeing the removal list.
-  scene.store.objects.set(name, record);
+  scene.store.objects.set(scene.stored(name), record);
   scene.wallMs += 25 * 3_600_000;
   const confirm = async () => {
     await removeBackup(repository, name);
@@ -173,14 +173,14 @@ test("a retry replaces a backup whose run stalled for days before committing it"
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const about = scene.about(volume);
   const { name } = await backUpVolume(deps, about, snapshot.since(null), null);
-  const record = scene.store.objects.get(name)!;
+  const record = scene.store.objects.get(scene.stored(name))!;
   await removeBackup(repository, name);
   await scene.prunes(repository, 2);
   // As if the run had been killed right after publishing, before it noticed the delay.
-  scene.store.objects.set(name, record);
+  scene.store.objects.set(scene.stored(name), record);
   const backup = await backUpVolume(deps, about, snapshot.since(null), null);
   await assertHolds(repository, backup, snapshot);
-  assert.equal(scene.store.objects.has(name), false);
+  assert.equal(scene.store.objects.has(scene.stored(name)), false);
 });
 
 test("a prune right before a backup is published frees nothing that the backup uses", async () => {

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { generateIdentity } from "age-encryption";
 import { BackupReader } from "./backup-reader.ts";
 import { backUpVolume, type RunDeps } from "./backup-run.ts";
 import { prune } from "./prune.ts";
@@ -23,9 +22,12 @@ class ServersScene {
     this.servers = new MemoryServers(code, serverCount, seed);
   }
 
-  create(identity = ""): Promise<Repository> {
-    const about = { id: "a".repeat(32), madeMs: 0 };
-    return Repository.create(this.servers.store, identity, about, new Map());
+  create(): Promise<Repository> {
+    return this.#scene.create(true, this.servers.store);
+  }
+
+  open(): Promise<Repository> {
+    return Repository.open(this.servers.open(), this.#scene.seal);
   }
 
   deps(repository: Repository): RunDeps {
@@ -54,11 +56,10 @@ async function expectContent(repository: Repository, snapshot: MemorySnapshot): 
 
 test("encrypted blocks stay readable with silent corruption on half of the servers", async () => {
   const scene = new ServersScene({ dataCount: 2, parityCount: 2 });
-  const identity = await generateIdentity();
   const volume = new MemoryVolume(1);
   for (let grain = 0; grain < 8; grain += 1) volume.writeRandom(grain);
   const snapshot = volume.snapshot();
-  const repository = await scene.create(identity);
+  const repository = await scene.create();
   await scene.backup(scene.deps(repository), volume, snapshot);
   for (const server of scene.servers.servers.slice(0, 2)) {
     for (const [name, { bytes }] of server.objects) {
@@ -66,7 +67,7 @@ test("encrypted blocks stay readable with silent corruption on half of the serve
       for (let at = 164; at < bytes.length; at += 1000) bytes[at]! ^= 1;
     }
   }
-  const again = await Repository.open(scene.servers.open(), identity);
+  const again = await scene.open();
   await expectContent(again, snapshot);
   for (const name of await again.namesIn("blocks/")) {
     assert.notEqual(await again.blocks.frames(name.slice("blocks/".length)), null);
@@ -75,7 +76,7 @@ test("encrypted blocks stay readable with silent corruption on half of the serve
 
 test("a pack file on backup servers is never compacted, only deleted when fully unused", async () => {
   const scene = new ServersScene({ dataCount: 2, parityCount: 2 });
-  const repository = await scene.create(await generateIdentity());
+  const repository = await scene.create();
   const deps = scene.deps(repository);
   const volume = new MemoryVolume(1);
   for (let grain = 0; grain < 8; grain += 1) volume.writeRandom(grain);
@@ -84,7 +85,8 @@ test("a pack file on backup servers is never compacted, only deleted when fully 
   const second = await scene.backup(deps, volume, volume.snapshot());
   const packs = await repository.namesIn("blocks/");
   assert.equal(packs.length, 1);
-  const putOf = () => scene.servers.servers[0]!.objects.get(packs[0]!)?.bytes;
+  const putOf = () =>
+    scene.servers.servers[0]!.objects.get(repository.objects.storedName(packs[0]!))?.bytes;
   const put = putOf();
   const pruneForDays = async () => {
     for (let day = 0; day < 4; day += 1) {

@@ -8,15 +8,20 @@ const folder = {
   region: "",
   accessKeyId: "",
   secretAccessKey: "",
-  identity: "",
+  ca: "",
+  identity: `AGE-SECRET-KEY-1${"P".repeat(58)}`,
+  isEncrypted: true,
 };
+const scriptHash = "5c".repeat(32);
 const bucket = {
   address: "s3://backup/end",
   endpoint: "https://s3.example.org",
   region: "eu-1",
   accessKeyId: "AKIA2",
   secretAccessKey: "x/y+z: 1=",
+  ca: "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----",
   identity: `AGE-SECRET-KEY-1${"Q".repeat(58)}`,
+  isEncrypted: true,
 };
 
 const servers = {
@@ -29,11 +34,11 @@ const servers = {
 
 test("a recovery file round-trips, even with CRLF line endings and indentation added", () => {
   for (const access of [folder, bucket, servers]) {
-    const recoveryFile = recoveryFileText("offsite", access);
+    const recoveryFile = recoveryFileText("offsite", access, scriptHash);
     assert.deepEqual(parseRecoveryFile(recoveryFile), access);
     assert.deepEqual(parseRecoveryFile(recoveryFile.replaceAll("\n", "\r\n  ")), access);
   }
-  assert.ok(!recoveryFileText("offsite", folder).includes("Secret access key"));
+  assert.ok(!recoveryFileText("offsite", folder, scriptHash).includes("Secret access key"));
 });
 
 test("other text is not mistaken for a recovery file", () => {
@@ -43,7 +48,10 @@ test("other text is not mistaken for a recovery file", () => {
 });
 
 test("the key is found in a recovery file, and in a file with only the key", () => {
-  for (const text of [recoveryFileText("offsite", bucket), `${bucket.identity.toLowerCase()}\n`]) {
+  for (const text of [
+    recoveryFileText("offsite", bucket, scriptHash),
+    `${bucket.identity.toLowerCase()}\n`,
+  ]) {
     assert.equal(recoveryKeyIn(text), bucket.identity);
   }
 });

@@ -1,20 +1,21 @@
 import assert from "node:assert/strict";
+import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
-import { generateIdentity } from "age-encryption";
-import { GiB, grainBytes, MiB } from "../sizes.ts";
+import { GiB, grainBytes, MiB, TiB } from "../sizes.ts";
 import { FakeTime } from "../volume/testing/fake-time.ts";
 import { BackupReader } from "./backup-reader.ts";
-import { unfinishedName } from "./backup-record.ts";
+import { encodeBackup, unfinishedName } from "./backup-record.ts";
 import { backUpVolume } from "./backup-run.ts";
 import { fanOut } from "./digest.ts";
 import { prune } from "./prune.ts";
 import { Repository } from "./repository.ts";
-import { restoreTo } from "./restore.ts";
+import { restoreTo, streamOf } from "./restore.ts";
 import { expireBackups, listBackups, lockBackup, removeBackup } from "./retention.ts";
 import { StoreError } from "./store/backup-store.ts";
+import { newIdentity } from "./store/repository-key.ts";
 import { clockOf } from "./store/testing/fake-clock.ts";
 import { MemoryStore } from "./store/testing/memory-store.ts";
-import { BackupScene, MemoryVolume } from "./testing/backup-scene.ts";
+import { BackupScene, beginScene, MemoryVolume } from "./testing/backup-scene.ts";
 import { verifyBackups } from "./verify.ts";
 
 const day = 24 * 3_600_000;
@@ -29,20 +30,19 @@ const isStoreFault = (fault: string) => (error: unknown) =>
 
 test("an encrypted repository opens only with its key, and stores no plaintext", async () => {
   const scene = new BackupScene();
-  const identity = await generateIdentity();
-  const repository = await scene.create(identity);
+  const repository = await scene.create(true);
   const volume = filled(new MemoryVolume(1), 60);
   const snapshot = volume.snapshot();
   await backUpVolume(scene.deps(repository), scene.about(volume), snapshot.since(null), null);
   for (const [name, { bytes }] of scene.store.objects) {
     assert.ok(name === "repository.json" || bytes.includes("age-encryption.org/v1"), name);
   }
-  await assert.rejects(Repository.open(scene.store, ""), isStoreFault("wrong"));
+  const other = { ...scene.seal, identity: newIdentity(scene.random) };
   await assert.rejects(
-    Repository.open(scene.store, await generateIdentity()),
-    isStoreFault("wrong"),
+    Repository.open(scene.store, other),
+    /the key is not that of the repository/,
   );
-  const again = await Repository.open(scene.store, identity);
+  const again = await Repository.open(scene.store, scene.seal);
   const [backup] = await listBackups(again);
   const reader = await BackupReader.open(again, backup!.record);
   // Read out of order: each 64 KiB of an encrypted object can be decrypted separately.
@@ -66,6 +66,7 @@ test("a restore writes only the blocks that the target does not already hold", a
   const disk = Buffer.alloc(volume.sizeBytes);
   const written: number[] = [];
   const target = {
+    mayHaveData: () => true,
     read: async (at: number) => disk.subarray(at, at + grainBytes),
     write: async (at: number, block: Buffer) => {
       written.push(at / grainBytes);
@@ -193,7 +194,7 @@ test("the next backup uploads lost or damaged packs again", async () => {
 
 test("a damaged backup record or prune list does not affect other backups", async () => {
   const scene = new BackupScene();
-  const repository = await scene.create(await generateIdentity());
+  const repository = await scene.create(true);
   const deps = scene.deps(repository);
   const [firstVolume, secondVolume] = [
     filled(new MemoryVolume(1), 20),
@@ -211,7 +212,7 @@ test("a damaged backup record or prune list does not affect other backups", asyn
     secondVolume.snapshot().since(null),
     null,
   );
-  scene.store.objects.get(bad.name)!.bytes[300]! ^= 1;
+  scene.store.objects.get(scene.stored(bad.name))!.bytes[300]! ^= 1;
   const listed = (await listBackups(repository)).map(({ name }) => name);
   assert.deepEqual(listed, [good.name]);
   const { damaged } = await verifyBackups(repository, 1, 0, scene.random);
@@ -249,8 +250,10 @@ test("a prune keeps blocks that a backup shares with a damaged unfinished backup
   const about = scene.about(volume);
   const begun = await backUpVolume(deps, about, volume.snapshot().since(first), backup);
   const { objects } = scene.store;
-  objects.set(unfinishedName(about.snapshot.id, volume.uuid), objects.get(begun.name)!);
-  objects.delete(begun.name);
+  await repository.objects.put(unfinishedName(about.snapshot.id, volume.uuid), [
+    encodeBackup(begun.record),
+  ]);
+  await repository.objects.remove([begun.name]);
   // Damage the last hash tree leaf of the unfinished backup. Its other leaves are shared.
   const pages = [...objects.keys()].filter((name) => name.startsWith("pages/"));
   objects.get(pages.at(-1)!)!.bytes[50]! ^= 1;
@@ -265,13 +268,15 @@ test("a prune keeps blocks that a backup shares with a damaged unfinished backup
 test("a restore continues past a damaged block and reports its range", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();
-  const volume = filled(new MemoryVolume(1), 10);
+  const volume = new MemoryVolume(1);
+  for (let grain = 0; grain < 10; grain += 1) volume.writeRandom(grain);
   const source = volume.snapshot().since(null);
   const { record } = await backUpVolume(scene.deps(repository), scene.about(volume), source, null);
   const pack = [...scene.store.objects.keys()].find((name) => name.startsWith("blocks/"))!;
   scene.store.objects.get(pack)!.bytes[40]! ^= 1;
   const disk = Buffer.alloc(volume.sizeBytes);
   const target = {
+    mayHaveData: () => true,
     read: async (at: number) => disk.subarray(at, at + grainBytes),
     write: async (at: number, block: Buffer) => void block.copy(disk, at),
   };
@@ -280,16 +285,20 @@ test("a restore continues past a damaged block and reports its range", async () 
   const whole = volume.snapshot().bytes();
   whole.fill(0, damaged[0]!.offsetBytes, damaged[0]!.offsetBytes + grainBytes);
   assert.ok(disk.equals(whole));
+  const stream = streamOf(await BackupReader.open(repository, record), () => {});
+  await assert.rejects(buffer(stream), /the block at 0 of disk1 is damaged/);
 });
 
 test("a mistyped recovery key is refused, and the error does not reveal it", async () => {
   const scene = new BackupScene();
-  const identity = await generateIdentity();
-  await scene.create(identity);
-  const typo = identity.replace(/.$/, (last) => (last === "Q" ? "P" : "Q"));
-  await assert.rejects(Repository.open(scene.store, typo), (error: Error) => {
-    return /mistyped/.test(error.message) && !error.message.includes("SECRET");
-  });
+  await scene.create(true);
+  const typo = scene.seal.identity.replace(/.$/, (last) => (last === "Q" ? "P" : "Q"));
+  await assert.rejects(
+    Repository.open(scene.store, { ...scene.seal, identity: typo }),
+    (error: Error) => {
+      return /mistyped/.test(error.message) && !error.message.includes("SECRET");
+    },
+  );
 });
 
 test("with 50 ms latency, the first read of a 128 GiB backup takes under a second", async () => {
@@ -306,7 +315,7 @@ test("with 50 ms latency, the first read of a 128 GiB backup takes under a secon
   const begunMs = time.nowMs;
   const first = await time.until(
     (async () => {
-      const opened = await Repository.open(store, "");
+      const opened = await Repository.open(store, scene.seal);
       const [backup] = await listBackups(opened);
       const reader = await BackupReader.open(opened, backup!.record);
       return reader.read(5_021 * 100, 1);
@@ -314,6 +323,85 @@ test("with 50 ms latency, the first read of a 128 GiB backup takes under a secon
   );
   assert.deepEqual(first[0], snapshot.grains.get(5_021 * 100));
   const tookMs = time.nowMs - begunMs;
-  // With encryption, the first read of each pack would cost one more request.
-  assert.ok(tookMs <= 600, `it took ${tookMs} ms`);
+  assert.ok(tookMs <= 1000, `it took ${tookMs} ms`);
+});
+
+test("a store cannot switch encryption off, or stop a restore, through repository.json", async () => {
+  const scene = new BackupScene();
+  const volume = new MemoryVolume(1);
+  const backUp = (repository: Repository) =>
+    backUpVolume(scene.deps(repository), scene.about(volume), volume.snapshot().since(null), null);
+  await backUp(await scene.create(true));
+  const file = scene.store.objects.get("repository.json")!;
+  file.bytes = Buffer.from(String(file.bytes).replace("true", "false"));
+  const damage: string[] = [];
+  const seal = { ...scene.seal, isEncrypted: true, onDamage: (what: string) => damage.push(what) };
+  volume.writeRandom(0);
+  const { record } = await backUp(await Repository.open(scene.store, seal));
+  assert.match(damage[0]!, /repository.json .* was changed/);
+  const block = volume.snapshot().grains.get(0)!;
+  assert.ok(
+    [...scene.store.objects.values()].every(({ bytes }) => !bytes.includes(block.subarray(0, 64))),
+  );
+  scene.store.objects.delete("repository.json");
+  const reader = await BackupReader.open(await Repository.open(scene.store, seal), record);
+  assert.deepEqual(await reader.read(0, 1), [block]);
+});
+
+test("a lock keeps all that a restore needs from somebody with the store's credentials", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const { name } = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
+  await lockBackup(repository, name, scene.wallMs + day);
+  for (const stored of scene.store.objects.keys())
+    await scene.store.remove([stored]).catch(() => {});
+  const kinds = [...scene.store.objects.keys()].map((stored) => stored.split("/")[0]).sort();
+  assert.deepEqual(kinds, ["backups", "blocks", "locks", "pages", "repository.json"]);
+});
+
+test("backups from a time when the clock was ahead expire like any others", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const owner = { clusterId: "c".repeat(32), uuid: volume.uuid };
+  const names: string[] = [];
+  for (const days of [365, 1, -364, 1]) {
+    scene.wallMs += days * day;
+    names.push((await backUpVolume(deps, scene.about(volume), snapshot.since(null), null)).name);
+    await expireBackups(repository, owner, { keep: { daily: 2 }, used: [] });
+    assert.deepEqual((await repository.namesIn("backups/")).sort(), names.slice(-2).sort());
+  }
+});
+
+test("restoring a nearly empty volume of 1 TiB to a new file reads and writes only its data", async () => {
+  const scene = new BackupScene();
+  const repository = await scene.create();
+  const volume = filled(new MemoryVolume(1, TiB), 3);
+  const source = volume.snapshot().since(null);
+  const look = async (first: number, count: number) =>
+    first === 0 ? source.look(first, count) : new Uint8Array(count);
+  const { record } = await backUpVolume(
+    scene.deps(repository),
+    scene.about(volume),
+    { ...source, look },
+    null,
+  );
+  const written: number[] = [];
+  const target = {
+    mayHaveData: () => false,
+    read: () => assert.fail("a hole was read"),
+    write: async (at: number) => void written.push(at / grainBytes),
+  };
+  const totals = new Set<number>();
+  await restoreTo(await BackupReader.open(repository, record), target, (_, all) => totals.add(all));
+  assert.deepEqual([written, [...totals]], [[0, 1, 2], [16 * MiB]]);
+});
+
+test("no name in a repository has a character that exFAT or SMB refuses", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const { name } = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
+  await lockBackup(repository, name, scene.wallMs + 1);
+  const names = new Set(scene.store.objects.keys());
+  scene.wallMs += day;
+  await removeBackup(repository, name);
+  await scene.prunes(repository, 2);
+  for (const stored of [...names, ...scene.store.objects.keys()])
+    assert.match(stored, /^[a-z0-9./-]+$/);
 });

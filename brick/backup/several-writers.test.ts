@@ -43,7 +43,7 @@ test("a new backup stays intact if its base backup is deleted during a prune", a
   scene.wallMs += 2 * day;
   const get = scene.store.get.bind(scene.store);
   scene.store.get = async (name, range) => {
-    if (name === base.name) scene.store.objects.delete(name);
+    if (name === scene.stored(base.name)) scene.store.objects.delete(name);
     return get(name, range);
   };
   await prune(deps);
@@ -67,14 +67,14 @@ test("a damaged backup that commits late does not evict an intact one of the sam
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const about = scene.about(volume);
   const first = await backUpVolume(deps, about, snapshot.since(null), null);
-  const record = scene.store.objects.get(first.name)!;
+  const record = scene.store.objects.get(scene.stored(first.name))!;
   await removeBackup(repository, first.name);
   await scene.prunes(repository, 2);
   const whole = await backUpVolume(scene.deps(repository), about, snapshot.since(null), null);
-  scene.store.objects.set(first.name, record);
+  scene.store.objects.set(scene.stored(first.name), record);
   const owner = { clusterId: "c".repeat(32), uuid: volume.uuid };
   await expireBackups(repository, owner, { keep: { daily: 1 }, used: [] });
-  assert.ok(scene.store.objects.has(whole.name));
+  assert.ok(scene.store.objects.has(scene.stored(whole.name)));
   await prune(deps);
   assert.deepEqual(
     (await listBackups(repository)).map(({ name }) => name),
@@ -111,5 +111,5 @@ test("backing up a snapshot again does not delete its earlier backup if that is 
   await reserveBackup(repository, made[0]!.name);
   await run();
   assert.notEqual(made[1]!.name, made[0]!.name);
-  assert.ok(scene.store.objects.has(made[0]!.name));
+  assert.ok(scene.store.objects.has(scene.stored(made[0]!.name)));
 });

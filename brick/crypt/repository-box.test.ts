@@ -7,7 +7,13 @@ import { dataKeyBytes } from "./xts.ts";
 const key = Buffer.alloc(dataKeyBytes, 7);
 const nonce = Buffer.alloc(nonceBytes, 1);
 const owner = { clusterId: "a".repeat(32), id: "b".repeat(32) };
-const secrets = { accessKeyId: "me", secretAccessKey: "pässword", identity: "AGE-SECRET-KEY-1X" };
+const secrets = {
+  accessKeyId: "me",
+  secretAccessKey: "pässword",
+  identity: "AGE-SECRET-KEY-1X",
+  ca: "",
+  isEncrypted: true,
+};
 
 test("a repository's secrets decrypt only with the right key, repository id and cluster", () => {
   const box = sealRepository(key, owner, secrets, nonce);
@@ -30,10 +36,10 @@ test("encrypted secrets contain no plaintext, and fail to decrypt once altered",
 });
 
 test("sealed secrets match the golden bytes in docs/formats.md", () => {
-  const known = { accessKeyId: "me", secretAccessKey: "secret", identity: "" };
+  const known = { accessKeyId: "me", secretAccessKey: "secret", ca: "", identity: "", isEncrypted: true };
   assert.equal(
     sealRepository(key, owner, known, nonce),
-    "AQEBAQEBAQEBAQEBVe5Qh8IRKLmjpx0BHZbUjtXqy2yAuPpwiQJQupygilSO" +
-      "VNUndMIUvhTPiweNScW24BrfkzoypJkuLy+EyFyYMy88WNM6G/Jr+xu4oRA=",
+    "AQEBAQEBAQEBAQEBVe5Qh8IRKLmjpx0BHZbUjtXqy2yAuPpwiQJQupygilSOVNUndMIUvhTPiweN" +
+"ScW26h+Yx2x5/MJlcWjIwaN8UhlAoIsa0Dsl2S5C8VaylDLirOw6vrJckD2Sg3yWHs6i9cotBvGt14E=",
   );
 });

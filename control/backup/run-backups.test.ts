@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clockOf } from "../../brick/backup/store/testing/fake-clock.ts";
 import type { BackupRun, BackupRunDone } from "../../brick/backup/worker/backup-worker.ts";
+import { StoreTroubles } from "../../brick/backup/worker/store-troubles.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Host } from "../../brick/host/host.ts";
 import { SnapshotFault } from "../../brick/volume/snapshot/snapshot-fault.ts";
@@ -32,6 +33,7 @@ class RunnerScene extends BackupScene {
       confirm: () => Promise.resolve(true),
     };
     const worker = {
+      troubles: new StoreTroubles(),
       run: (_access: unknown, order: BackupRun) => {
         this.runs += 1;
         return run(order);

@@ -1,3 +1,4 @@
+import { hostileStoreMutants } from "./hostile-store-mutants.ts";
 import { backupMutants } from "./backup-mutants.ts";
 import { backupStateMutants } from "./backup-state-mutants.ts";
 import { commandMutants } from "./command-mutants.ts";
@@ -55,6 +56,7 @@ export const mutants: readonly Mutant[] = [
   ...protectionMutants,
   ...cutMutants,
   ...backupMutants,
+  ...hostileStoreMutants,
   ...storeMutants,
   ...spaceMutants,
   ...statusMutants,

@@ -190,7 +190,7 @@ export const oldDataMutants: readonly Mutant[] = [
   {
     name: "a repeated create of a repository ignores that encryption was asked for",
     file: "control/api/backups/repositories.ts",
-    text: "request.encrypt && !known.isEncrypted",
+    text: "request.encrypt && !isEncrypted",
     instead: "false",
     caughtBy: ["test/sim/backups.test.ts"],
     scenario: "repeating a create request with encryption fails if the repository is unencrypted",

@@ -72,7 +72,7 @@ export const verbMutants: readonly Mutant[] = [
     {
       name: "a repository that the cluster refuses has already been made in the store",
       file: "control/api/backups/repositories.ts",
-      text: "if (!preview.ok) throw refusalOf(preview.fault);",
+      text: "if (fault !== null) throw refusalOf(fault);",
       instead: "",
       scenario: "a repository at the address of another one is refused before its store is touched",
     },

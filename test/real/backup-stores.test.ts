@@ -125,7 +125,7 @@ test("restore.py restores a volume from a copy of the bucket, without END", { sk
   }
   const key = /AGE-SECRET-KEY-1\w+/.exec(readFileSync(at("garage.txt"), "utf8"))![0];
   writeFileSync(at("key.txt"), `${key}\n`);
-  const script = [at("bucket/restore.py"), "--key", at("key.txt")];
+  const script = ["-I", at("bucket/restore.py"), "--key", at("key.txt"), at("bucket")];
   await run("python3", ...script, digests.get("garage")!, at("bare.img"));
   await run("cmp", at("written.img"), at("bare.img"));
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -86,8 +86,15 @@ test("a snapshot has the same digest as its backup", () => {
   assert.match(snapshotDigest, new RegExp(`disk0 +${digests[0]}`));
 });
 
-test("the repository's restore.py lists and restores backups without END", async () => {
-  const script = [at("away/restore.py"), "--key", at("recovery.txt")];
+test("a backup is restored to standard output", async () => {
+  const restore = `"$0" backup restore ${digests[0]} --recovery-file "$1" --to - | cmp - "$2"`;
+  await run("bash", "-o", "pipefail", "-c", restore, endisk, at("recovery.txt"), at("written.img"));
+});
+
+test("the repository's restore.py has the recovery file's hash, and restores without END", async () => {
+  const [hash] = (await run("sha256sum", at("away/restore.py"))).split(" ");
+  assert.ok(readFileSync(at("recovery.txt"), "utf8").includes(hash!));
+  const script = ["-I", at("away/restore.py"), "--key", at("recovery.txt"), at("away")];
   assert.match(await run("python3", ...script), new RegExp(`${digests[1]} disk0`));
   await run("python3", ...script, digests[0]!.slice(0, 8), at("bare.img"));
   await run("cmp", at("written.img"), at("bare.img"));

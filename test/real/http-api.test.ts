@@ -63,7 +63,7 @@ const host = "iqn.2026-12.example:host1";
 const password = "correct horse";
 const inAnHour = new Date(Date.now() + 3_600_000).toISOString();
 const jobId = "7".repeat(32);
-const noBackup = { digest: "0badc0de", repository: "usb" };
+const noBackup = { backup: "0badc0de", repository: "usb" };
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
@@ -133,6 +133,7 @@ const calls: readonly (readonly [
   ["POST /v1/backup-schedules", { volumes: ["a"], repository: "usb" }],
   ["POST /v1/backups", { volumes: ["copy"], repository: "usb" }],
   ["GET /v1/backup-status", {}],
+  ["POST /v1/backups/cancel", { repository: "usb" }],
   ["GET /v1/backups", { repository: "usb" }],
   ["POST /v1/backups/{backup}/restore", { ...noBackup, as: "old" }, 404],
   ["POST /v1/backups/{backup}/lock", { ...noBackup, until: inAnHour }, 404],

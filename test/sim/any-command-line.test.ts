@@ -28,7 +28,7 @@ const usualValues: Readonly<Record<string, readonly string[]>> = {
   "NAME:SIZE": ["disk0:1TiB"],
   "HOST:PORT": ["127.0.0.1:3000", "[::1]:4000", "localhost:5000"],
   RULE: ["hourly=48,daily=14"],
-  DIGEST: ["60c5cc2c"],
+  BACKUP: ["60c5cc2c"],
   SHARE: ["5%"],
   "K+M": ["8+8"],
   N: ["2"],

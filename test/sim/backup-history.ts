@@ -7,7 +7,12 @@ import { Repository } from "../../brick/backup/repository.ts";
 import { listBackups, removeBackup } from "../../brick/backup/retention.ts";
 import type { BackupStore } from "../../brick/backup/store/backup-store.ts";
 import { MemoryStore } from "../../brick/backup/store/testing/memory-store.ts";
-import { type MemorySnapshot, MemoryVolume } from "../../brick/backup/testing/backup-scene.ts";
+import {
+  BackupScene,
+  createRepository,
+  type MemorySnapshot,
+  MemoryVolume,
+} from "../../brick/backup/testing/backup-scene.ts";
 import { memoryKv } from "../../brick/backup/testing/memory-kv.ts";
 import type { Clock } from "../../brick/host/host.ts";
 import { pauseFor } from "../../brick/host/pause.ts";
@@ -28,6 +33,7 @@ const contents = 3;
 const places = 3;
 /** The volume is large enough for a backup to save a checkpoint before it finishes. */
 const volumeBytes = 400 * MiB;
+const { seal } = new BackupScene();
 
 export interface BackupHistoryResult {
   /** Describes the data that a backup failed to restore. Null if nothing was lost. */
@@ -69,10 +75,9 @@ class BackupHistory {
   }
 
   async run(): Promise<BackupHistoryResult> {
-    const about = { id: "1".repeat(32), madeMs: 0 };
     let isOver = false;
     const all = (async () => {
-      await Repository.create(this.#store, "", about, new Map());
+      await createRepository(this.#store, seal);
       const actors = [this.#cluster(1), this.#cluster(2), this.#pruner(), this.#pruner()];
       await Promise.all(actors);
       await this.#checkAll();
@@ -93,7 +98,7 @@ class BackupHistory {
     const prng = this.#prng.fork();
     const clusterId = String(number).repeat(32);
     const volume = new MemoryVolume(number, volumeBytes);
-    const known = new KnownBlocks(memoryKv());
+    const known = new KnownBlocks(memoryKv(), Buffer.alloc(32));
     let last: MemorySnapshot | null = null;
     let lastId = "";
     for (let count = 1; this.#clock.nowMs < this.#endMs; count += 1) {
@@ -109,9 +114,10 @@ class BackupHistory {
         clusterId,
         snapshot: taken,
         isScheduled: true,
+        sequence: count,
       };
       await this.#untilDone(prng, async (store) => {
-        const repository = await Repository.open(store, "");
+        const repository = await Repository.open(store, seal);
         const backups = await listBackups(repository);
         const base = backups.find(({ record }) => record.snapshot.id === lastId) ?? null;
         const deps = {
@@ -137,7 +143,7 @@ class BackupHistory {
     while (this.#clock.nowMs < this.#endMs) {
       await pauseFor(this.#host, prng.between(1, 30) * hour);
       await this.#untilDone(prng, async (store) => {
-        const repository = await Repository.open(store, "");
+        const repository = await Repository.open(store, seal);
         const random = (bytes: number) => prng.fill(Buffer.alloc(bytes));
         const { freedBytes } = await prune({ repository, random });
         this.#freedBytes += freedBytes;
@@ -169,7 +175,7 @@ class BackupHistory {
   }
 
   async #checkAll(): Promise<void> {
-    const repository = await Repository.open(this.#store, "");
+    const repository = await Repository.open(this.#store, seal);
     for (const { name, record } of await listBackups(repository)) {
       const fault = await faultOf(repository, name, this.#snapshots.get(record.snapshot.id)!);
       if (fault !== null) this.#loss ??= `${name}: ${fault}`;
@@ -211,7 +217,7 @@ function change(volume: MemoryVolume, prng: Prng): void {
 }
 
 async function deleteSome(store: BackupStore, prng: Prng): Promise<void> {
-  const repository = await Repository.open(store, "");
+  const repository = await Repository.open(store, seal);
   const backups = await listBackups(repository);
   for (const { name } of backups) if (prng.chance(0.5)) await removeBackup(repository, name);
 }

@@ -29,7 +29,7 @@ test("backups are listed newest first and in pages, even if their digests are eq
   const { store, order } = await begin();
   await order("POST /v1/repositories", usb);
   const same = { digest: "60".repeat(32), volume: "old", sizeBytes: 1, uuid: "6".repeat(32) };
-  const rest = { clusterId: "", lockedUntilMs: 0, content: new Map() };
+  const rest = { clusterId: "", snapshot: "", lockedUntilMs: 0, content: new Map() };
   for (const [at, hour] of [3, 9, 6, 6].entries()) {
     const backup = { backup: `${at}`, takenMs: hour * 3_600_000, ...same, ...rest };
     store.repositories.backups.get(usb.address)!.push(backup);
@@ -61,7 +61,7 @@ test("a value out of range is refused with the field's name and the allowed valu
     ["POST /v1/repositories", { ...usb, address: "backup" }, /address "backup" is not/],
     ["POST /v1/repositories", { ...usb, address: "s3://x" }, /write a folder such as \/srv/],
     ["POST /v1/repositories", { ...usb, endpoint: "s3.example" }, /as in https:\/\/s3/],
-    ["POST /v1/backups/{backup}/delete", { digest: "60c", repository: "usb" }, /first 6 digits/],
+    ["POST /v1/backups/{backup}/delete", { backup: "60c", repository: "usb" }, /first 6 digits/],
     ["POST /v1/backup-schedules", { ...schedule, everySeconds: 299 }, /299 must be from 300, five/],
     ["POST /v1/backup-schedules", { ...schedule, everySeconds: 2_678_401 }, /to 2678400, 31 days/],
     ["POST /v1/snapshots", { id: "x", name: "s", volumes }, /id "x" is not 32 lower-case hex/],

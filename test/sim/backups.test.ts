@@ -231,10 +231,10 @@ test("a volume restored from a backup has the backup's data", async () => {
   const { digest } = cluster.backups[0]!;
   cluster.stepMsMax = 2 * second;
   await cluster.ask((api) =>
-    api("POST /v1/backups/{backup}/restore", { repository: "offsite", digest, as: "old" }),
+    api("POST /v1/backups/{backup}/restore", { repository: "offsite", backup: digest, as: "old" }),
   );
   const early = await cluster.asked((api) =>
-    api("POST /v1/backups/{backup}/delete", { repository: "offsite", digest }),
+    api("POST /v1/backups/{backup}/delete", { repository: "offsite", backup: digest }),
   );
   assert.match(early.ok ? "" : early.fault.message, /volume old is being restored from it/);
   cluster.stepMsMax = 20;
@@ -334,7 +334,7 @@ test("8000 backups are listed completely, and a verify job survives its brick's 
   await cluster.create();
   await cluster.addRepository();
   const about = { digest: "5c".repeat(32), volume: "old", sizeBytes: 1, uuid: "6".repeat(32) };
-  const more = { clusterId: "7".repeat(32), lockedUntilMs: 0, content: new Map() };
+  const more = { clusterId: "7".repeat(32), snapshot: "", lockedUntilMs: 0, content: new Map() };
   for (let takenMs = 1; takenMs <= 8000; takenMs += 1) {
     cluster.backups.push({ backup: `${takenMs}`, takenMs, ...about, ...more });
   }
@@ -380,13 +380,13 @@ test("backups can be listed, locked and deleted; a wrong recovery key is rejecte
   const lock = (ms: number) => (api: Api) =>
     api("POST /v1/backups/{backup}/lock", {
       repository: "offsite",
-      digest: start,
+      backup: start,
       until: timeOf(ms),
     });
   await cluster.ask(lock(untilMs));
   const shorter = untilMs - 60 * second;
   const remove = (api: Api) =>
-    api("POST /v1/backups/{backup}/delete", { repository: "offsite", digest: start });
+    api("POST /v1/backups/{backup}/delete", { repository: "offsite", backup: start });
   assert.equal(await faultOf(lock(shorter)), "conflict");
   assert.equal(await faultOf(remove), "conflict");
   cluster.backups[0]!.lockedUntilMs = 0;

@@ -107,7 +107,7 @@ test("a repository at the address of another one is refused before its store is 
   const { operator, order, refusal } = await beginOperating(1, "another brick");
   const request = operator.newRepository();
   await order("POST /v1/repositories", request);
-  const made = t.mock.method(MemoryWorker.prototype, "make");
+  const made = t.mock.method(MemoryWorker.prototype, "examine");
   assert.match(await refusal("POST /v1/repositories", { ...request, name: "twin" }), /already/);
   assert.equal(made.mock.callCount(), 0);
 });
@@ -147,7 +147,7 @@ test("a repeated restore request returns the same volume, unless the backup diff
   const request = { ...backup, as: "old", uuid: operator.id() };
   store.pauseMs = 5000;
   const { wwn, source } = await order(restore, request);
-  assert.deepEqual(source, { backup: backup.digest });
+  assert.deepEqual(source, { backup: backup.backup });
   assert.equal((await order(restore, request)).wwn, wwn);
   assert.match(await refusal(restore, { ...request, ...other }), /^exists: .*began as/);
   assert.match(await refusal(restore, { ...request, uuid: operator.id() }), /^exists: /);
@@ -163,8 +163,9 @@ test("repeating repository create returns the recovery file until the key is con
   const first = await order(create, request);
   assert.match(first.recoveryFile, new RegExp(memoryIdentity));
   assert.deepEqual(await order(create, request), first);
+  // The command line draws a new id each time it is run.
+  assert.deepEqual(await order(create, { ...request, id: operator.id() }), first);
   const differences = [
-    { id: operator.id() },
     { secretAccessKey: "guess" },
     { address: "/srv/b" },
     { encrypt: false },

@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
   readlinkSync,
   rmSync,
+  symlinkSync,
   utimesSync,
   writeFileSync,
 } from "node:fs";
@@ -85,6 +87,45 @@ describe("a repository in a folder", () => {
     });
   });
 
+  test("no symbolic link below the repository's folder is followed", async () => {
+    await withFolder(async (folder) => {
+      const [inside, outside] = [join(folder, "repository"), join(folder, "brick")];
+      for (const path of [inside, join(inside, "pages"), outside]) mkdirSync(path);
+      writeFileSync(join(outside, "secret"), "kept");
+      const store = new FolderStore(inside);
+      await store.put("repository.json", some);
+      symlinkSync(outside, join(inside, "removals"));
+      symlinkSync(outside, join(inside, "pages/deeper"));
+      symlinkSync(join(outside, "secret"), join(inside, "pages/1"));
+      await rejectsWith("wrong", () => namesIn(store, "removals/"));
+      await rejectsWith("wrong", () => store.remove(["removals/secret"]));
+      await rejectsWith("wrong", () => store.put("removals/secret", some));
+      await rejectsWith("wrong", () => store.lock("removals/secret", Date.now() + 1000));
+      await rejectsWith("wrong", () => store.get("pages/deeper/secret"));
+      await rejectsWith("wrong", () => store.get("pages/1"));
+      assert.deepEqual(await namesIn(store, ""), ["repository.json"]);
+      await store.put("pages/1", some);
+      assert.deepEqual(readdirSync(outside), ["secret"]);
+      assert.equal(await fs.readFile(join(outside, "secret"), "utf8"), "kept");
+    });
+  });
+
+  test("a FIFO in the place of an object is refused instead of waited for", async () => {
+    await withFolder(async (folder, store) => {
+      execFileSync("mkfifo", [join(folder, "repository.json")]);
+      await assert.rejects(store.get("repository.json"), /is a special file/);
+    });
+  });
+
+  test("a folder counts as empty only if it has nothing but a file system's own entries", async () => {
+    await withFolder(async (folder, store) => {
+      for (const name of ["lost+found", "System Volume Information"]) mkdirSync(join(folder, name));
+      assert.equal(await store.anyContent(), null);
+      mkdirSync(join(folder, "my photos"));
+      assert.equal(await store.anyContent(), "my photos");
+    });
+  });
+
   test("temporary files left by a crash are never listed, and are deleted after a day", async () => {
     await withFolder(async (folder, store) => {
       await store.put("repository.json", some);
@@ -137,7 +178,7 @@ describe("a repository in a folder", () => {
       const { rename } = fs;
       t.mock.method(fs, "rename", async (from: string, to: string) => {
         await rename(from, to);
-        if (to.startsWith(folder)) steps.push("rename");
+        steps.push("rename");
       });
       syncBuiltinESMExports();
       try {

@@ -54,11 +54,29 @@ describe("an S3-compatible store", () => {
     const cut = "<ListBucketResult><IsTruncated>true</IsTruncated>";
     try {
       for (answer of ["<html>Please log in</html>", cut, `${cut}</ListBucketResult>`]) {
-        await rejectsWith("unreachable", () => namesIn(store, "archives/"));
+        await rejectsWith("unreachable", () => namesIn(store, "backups/"));
       }
     } finally {
       server.close();
     }
+  });
+
+  test("a listing without an end, a huge answer and control codes in a message are stopped", async (t) => {
+    let answer = { status: 200, text: "" };
+    const server = createServer((_request, response) =>
+      response.writeHead(answer.status).end(answer.text),
+    );
+    t.after(() => server.close().closeAllConnections());
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const { port } = server.address() as AddressInfo;
+    const store = storeIn(`http://127.0.0.1:${port}`, { accessKeyId: "a", secretAccessKey: "b" });
+    const more = "<IsTruncated>true</IsTruncated><NextContinuationToken>1</NextContinuationToken>";
+    answer.text = `<ListBucketResult>${more}</ListBucketResult>`;
+    await assert.rejects(namesIn(store, "backups/"), /a list that never ends/);
+    answer.text = "x".repeat(5 * MiB);
+    await assert.rejects(namesIn(store, "backups/"), /too large/);
+    answer = { status: 400, text: "<Code>constructor</Code><Message>a&#27;[2Jb</Message>" };
+    await assert.rejects(store.get("a"), /\(400 constructor a \[2Jb\)/);
   });
 
   test("a wrong key, bucket, clock or host name each gives an error that names the cause", async () => {
@@ -179,19 +197,25 @@ describe("an S3-compatible store", () => {
   test("a malformed address or endpoint is refused", async () => {
     const placeOf = (address: string, endpoint = "") => s3Place({ address, endpoint, region: "" });
     assert.deepEqual(placeOf("s3://backup/some/end/"), {
-      origin: "https://s3.us-east-1.amazonaws.com",
+      origin: "https://backup.s3.us-east-1.amazonaws.com",
+      bucketPath: "",
       region: "us-east-1",
       bucket: "backup",
       prefix: "some/end/",
     });
-    assert.equal(
-      placeOf("s3://backup", "https://s3.example.org/").origin,
-      "https://s3.example.org",
-    );
+    for (const [address, endpoint, expected] of [
+      ["s3://my.backup", "", "https://s3.us-east-1.amazonaws.com/my.backup"],
+      ["s3://backup", "https://s3.example.org/", "https://s3.example.org/backup"],
+      ["s3://backup", "https://example.org/s3/", "https://example.org/s3/backup"],
+      ["s3://backup", "https://{bucket}.example.org", "https://backup.example.org"],
+    ] as const) {
+      const { origin, bucketPath } = placeOf(address, endpoint);
+      assert.equal(origin + bucketPath, expected);
+    }
     for (const address of ["s3://", "s3:/backup", "s3://Backup", "s3://backup/a b", "/srv/x"]) {
       await rejectsWith("wrong", async () => placeOf(address));
     }
-    for (const endpoint of ["s3.example.org", "ftp://a", "https://a/b", "https://u:p@a"]) {
+    for (const endpoint of ["s3.example.org", "ftp://a", "https://a?b", "https://u:p@a"]) {
       await rejectsWith("wrong", async () => placeOf("s3://backup", endpoint));
     }
   });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { ChildProcess } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { subscribe } from "node:diagnostics_channel";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,6 +10,7 @@ import { grainBytes } from "../../sizes.ts";
 import { grainState, type SnapshotSource } from "../backup-data.ts";
 import { StoreError } from "../store/backup-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
+import { newIdentity } from "../store/repository-key.ts";
 import { WorkerProcess } from "./worker-process-io.ts";
 
 const children: ChildProcess[] = [];
@@ -28,13 +30,17 @@ function setUp(t: TestContext): { worker: WorkerProcess; access: RepositoryAcces
     await worker.close();
     rmSync(folder, { recursive: true, maxRetries: 5 });
   });
-  const none = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "", identity: "" };
-  return { worker, access: { address: mkdtempSync(join(folder, "repository-")), ...none } };
+  const none = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "", ca: "" };
+  const keys = { identity: newIdentity(randomBytes), isEncrypted: false };
+  return {
+    worker,
+    access: { address: mkdtempSync(join(folder, "repository-")), ...none, ...keys },
+  };
 }
 
 test("a backup made through the worker process reads back as Buffers", async (t) => {
   const { worker, access } = setUp(t);
-  await worker.make(access, false);
+  await worker.initialize(access);
   const id = "ab".repeat(16);
   const { backups } = await worker.run(access, {
     clusterId: id,
@@ -74,4 +80,16 @@ test("closing the worker rejects the calls in flight and all later ones", async 
   const read = () => new Promise<never>(() => worker.close());
   await assert.rejects(worker.digest({ ...source, read }), /was stopped/);
   await assert.rejects(worker.digest(source), /is stopping/);
+});
+
+test("a repository whose process stands still does not hold up another", async (t) => {
+  const { worker, access } = setUp(t);
+  await worker.initialize(access);
+  children.at(-1)!.kill("SIGSTOP");
+  const stuck = worker.list(access);
+  const other = { ...access, address: mkdtempSync(`${access.address}-`) };
+  await worker.initialize(other);
+  assert.deepEqual(await worker.list(other), []);
+  await worker.close();
+  await assert.rejects(stuck, /was stopped/);
 });

@@ -66,6 +66,7 @@ export const sampleBackupSchedules: readonly BackupSchedule[] = [
 export const sampleBackups: readonly Backup[] = [52, 112, 172, 1500, 2940].map(
   (minutes, at): Backup => ({
     repository: "offsite",
+    id: digestOf(at + 11).slice(0, 32),
     digest: digestOf(at + 1),
     volume: "postgres-main",
     sizeBytes: 2048 * gib,

@@ -9,7 +9,6 @@ import type { VerbScene } from "./verb-scene.ts";
 /** Commands about repositories and backups. */
 
 const name = "offsite";
-/** Not encrypted, so that there is no recovery key to confirm. */
 const repository = { name, address: "/srv/backup", encrypt: false };
 const schedule = {
   volumes: [volumeName],

@@ -71,7 +71,7 @@ test("a request that needs a brick which is down is refused at once, naming the 
   cluster.crash(absent);
   await world.runFor(5000);
   const name = repository;
-  const backup = { repository, digest: "abcdef" };
+  const backup = { repository, backup: "abcdef" };
   const requests: [RouteName, object][] = [
     ["POST /v1/repositories", { ...operator.newRepository(), brick: absent }],
     ["POST /v1/repositories/{name}/test", { name }],

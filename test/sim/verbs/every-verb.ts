@@ -121,6 +121,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "GET /v1/backup-status": none,
   "GET /v1/backups": async (has) => ({ repository: await has.repository() }),
   "POST /v1/backups": newBackup,
+  "POST /v1/backups/cancel": newBackup,
   "POST /v1/backups/{backup}/restore": async (has) => ({
     ...(await has.backup()),
     as: has.name(),

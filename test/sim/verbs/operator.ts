@@ -137,13 +137,13 @@ export class Operator {
     return repository.name;
   }
 
-  async backup(): Promise<{ repository: string; digest: string }> {
+  async backup(): Promise<{ repository: string; backup: string }> {
     const [volume, repository] = [await this.volume(), await this.repository()];
     await this.order("POST /v1/backups", { volumes: [volume], repository });
     const { uuid } = this.#node.control.state().volumes[volume]!;
     const made = () => this.#node.control.state().backedUp.find((backup) => backup.uuid === uuid);
     await this.#until(() => made() !== undefined);
-    return { repository, digest: made()!.digest };
+    return { repository, backup: made()!.digest };
   }
 
   async loginCode(): Promise<string> {

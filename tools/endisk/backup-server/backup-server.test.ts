@@ -42,7 +42,9 @@ function storeIn(accessTokens: readonly string[]) {
     region: "",
     accessKeyId: "",
     secretAccessKey: accessTokens.join("\n"),
-    identity: "",
+    ca: "",
+    identity: "any text",
+    isEncrypted: true,
   });
 }
 
@@ -87,7 +89,13 @@ test("connecting to a server that never completes the handshake times out", asyn
   server.listen(port, "127.0.0.1");
   await once(server, "listening");
   const agent = new PinnedAgent("0".repeat(64), 200);
-  const place = { origin: `https://127.0.0.1:${port}`, region: "", bucket: "lab2", prefix: "" };
+  const place = {
+    origin: `https://127.0.0.1:${port}`,
+    bucketPath: "/lab2",
+    region: "",
+    bucket: "lab2",
+    prefix: "",
+  };
   const credentials = { accessKeyId: "a", secretAccessKey: "b" };
   const store = new S3Store(new S3Client(place, credentials, { agent, attemptsMax: 1 }));
   await assert.rejects(() => store.get("a"), /no connection within 200 ms/);

@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { KnownBlocks } from "../../../brick/backup/known-blocks.ts";
 import { openStore } from "../../../brick/backup/store/open-store-io.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
 import { startServer } from "../../../brick/backup/store/testing/server-rig.ts";
@@ -26,14 +25,16 @@ const nowhere: RepositoryAccess = {
   region: "",
   accessKeyId: "",
   secretAccessKey: "",
+  ca: "",
   identity: "",
+  isEncrypted: true,
 };
 
 function makeWorker(): LocalWorker {
-  const known = new KnownBlocks(memoryKv());
-  const openKnown = async () => known;
+  const cache = memoryKv();
+  const openCache = async () => cache;
   const guide = new Map([["README.txt", Buffer.from("how to read this\n")]]);
-  return new LocalWorker({ clock: realClock, random: randomBytes, openStore, openKnown, guide });
+  return new LocalWorker({ clock: realClock, random: randomBytes, openStore, openCache, guide });
 }
 
 function makeFolder(t: TestContext): string {
@@ -49,7 +50,8 @@ async function backUpAndRestore(
   beforeRestore = async () => {},
 ): Promise<void> {
   const worker = makeWorker();
-  const access = await worker.make({ ...nowhere, ...place }, true);
+  const access = await worker.examine({ ...nowhere, ...place });
+  await worker.initialize(access);
   const volume = new MemoryVolume(1, 20 * MiB);
   for (let grain = 0; grain < volume.grainCount; grain += 3) volume.write(grain, grain);
   for (let grain = 1; grain < 30; grain += 3) volume.writeRandom(grain);
@@ -65,9 +67,16 @@ async function backUpAndRestore(
     confirm: async () => true,
     signal: new AbortController().signal,
   });
-  assert.deepEqual(await worker.prune(access), { freedBytes: 0, laterBytes: 0 });
+  assert.deepEqual(await worker.prune(access, false), { freedBytes: 0, laterBytes: 0 });
   await beforeRestore();
   const path = join(makeFolder(t), "disk.img");
+  await restoreToFile(access, backups[0]!.digest.slice(0, 8), path, () => {});
+  assert.ok(readFileSync(path).equals(snapshot.bytes()));
+  // Data where the volume has none must go, also from a file with holes.
+  const file = openSync(path, "r+");
+  writeSync(file, "stale", 19 * MiB + 2 * 65_536 + 7);
+  writeSync(file, "stale", 2 * 65_536);
+  closeSync(file);
   await restoreToFile(access, backups[0]!.digest.slice(0, 8), path, () => {});
   assert.ok(readFileSync(path).equals(snapshot.bytes()));
 }
@@ -103,7 +112,9 @@ test("a volume backed up to four backup servers is restored with two of them dow
   t.after(() => Promise.all(others.map((server) => server.close())));
   const secretAccessKey = servers.map(({ accessToken }) => accessToken).join("\n");
   const place = { address: "servers:offsite", secretAccessKey };
-  await rejectsWith("wrong", () => makeWorker().make({ ...nowhere, ...place }, false));
+  await rejectsWith("wrong", () =>
+    makeWorker().examine({ ...nowhere, ...place, isEncrypted: false }),
+  );
   await backUpAndRestore(t, place, async () => {
     await Promise.all([first!.close(), second!.close()]);
   });

@@ -40,7 +40,7 @@ test("backup status shows each backup's age, the progress of running ones, and e
   ]);
 });
 
-test("digests are abbreviated, but stay long enough to tell the backups apart", () => {
+test("ids are abbreviated, but stay long enough to tell the backups apart", () => {
   const backup = {
     repository: "offsite",
     volume: "disk0",
@@ -48,10 +48,8 @@ test("digests are abbreviated, but stay long enough to tell the backups apart", 
     takenAt: timeOf(wallMs),
     clusterId: "",
   };
-  const digests = [`${"a".repeat(10)}b`, `${"a".repeat(10)}c`, "d"].map((one) =>
-    one.padEnd(64, "0"),
-  );
-  const text = backupsText(digests.map((digest) => ({ ...backup, digest })));
+  const ids = [`${"a".repeat(10)}b`, `${"a".repeat(10)}c`, "d"].map((one) => one.padEnd(64, "0"));
+  const text = backupsText(ids.map((id) => ({ ...backup, id, digest: id })));
   const shown = text.split("\n").map((line) => line.split(" ")[0]);
-  assert.deepEqual(shown, ["digest", "aaaaaaaaaab", "aaaaaaaaaac", "d0000000000"]);
+  assert.deepEqual(shown, ["id", "aaaaaaaaaab", "aaaaaaaaaac", "d0000000000"]);
 });

@@ -1,0 +1,93 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
+import { Prng } from "../../host/prng.ts";
+import { KiB } from "../../sizes.ts";
+import { FakeTime } from "../../volume/testing/fake-time.ts";
+import { DamagedObjectError } from "./backup-store.ts";
+import { newIdentity } from "./repository-key.ts";
+import { SealedStore } from "./sealed-store.ts";
+import { clockOf } from "./testing/fake-clock.ts";
+import { MemoryStore } from "./testing/memory-store.ts";
+import { namesIn } from "./testing/store-suite.ts";
+
+const prng = new Prng(1);
+const random = (bytes: number) => prng.fill(Buffer.alloc(bytes));
+const identity = newIdentity(random);
+
+function begin(isEncrypted: boolean) {
+  const store = new MemoryStore(clockOf(new FakeTime()));
+  const sealed = new SealedStore(store, { identity, isEncrypted, random });
+  return { store, sealed, stored: (name: string) => store.objects.get(sealed.storedName(name))! };
+}
+
+test("an encrypted object is an age file that another implementation opens", async () => {
+  const { sealed, stored } = begin(true);
+  const decrypter = new Decrypter();
+  decrypter.addIdentity(identity);
+  for (const sizeBytes of [0, 1, 64 * KiB, 130 * KiB]) {
+    const bytes = random(sizeBytes);
+    await sealed.put("a", [bytes]);
+    assert.ok(bytes.equals(await decrypter.decrypt(stored("a").bytes)), `${sizeBytes} bytes`);
+  }
+});
+
+test("an age file that somebody made with the public key is not accepted", async () => {
+  const { sealed, stored } = begin(true);
+  await sealed.put("a", [Buffer.from("true")]);
+  const encrypter = new Encrypter();
+  encrypter.addRecipient(await identityToRecipient(identity));
+  stored("a").bytes = Buffer.from(await encrypter.encrypt("forged"));
+  await assert.rejects(sealed.get("a"), DamagedObjectError);
+});
+
+for (const isEncrypted of [true, false]) {
+  const kind = isEncrypted ? "an encrypted" : "an unencrypted";
+
+  test(`any range of ${kind} object reads back`, async () => {
+    const { sealed } = begin(isEncrypted);
+    const bytes = random(200 * KiB);
+    await sealed.put("a", [bytes.subarray(0, 5), bytes.subarray(5)]);
+    for (let count = 0; count < 30; count += 1) {
+      const [fromBytes, lengthBytes] = [prng.between(0, 210 * KiB), prng.between(0, 140 * KiB)];
+      const expected = bytes.subarray(fromBytes, fromBytes + lengthBytes);
+      assert.ok((await sealed.get("a", { fromBytes, lengthBytes }))!.bytes.equals(expected));
+    }
+    assert.ok((await sealed.get("a", { lastBytes: 9 }))!.bytes.equals(bytes.subarray(-9)));
+  });
+
+  test(`${kind} object that was changed, cut short, spliced or swapped is damaged`, async () => {
+    const { sealed, stored } = begin(isEncrypted);
+    await sealed.put("a", [random(128 * KiB)]);
+    const older = stored("a").bytes;
+    for (const name of ["a", "b"]) await sealed.put(name, [random(128 * KiB)]);
+    const sound = stored("a").bytes;
+    const secondAt = sound.length - 64 * KiB - 16;
+    const flipped = (at: number) => Buffer.from(sound).fill(sound[at]! ^ 1, at, at + 1);
+    for (const bytes of [
+      ...[0, 25, 170, 300, sound.length - 1].map(flipped),
+      sound.subarray(0, secondAt),
+      sound.subarray(0, secondAt - 64 * KiB - 16),
+      Buffer.concat([sound.subarray(0, secondAt), older.subarray(secondAt)]),
+      stored("b").bytes,
+      Buffer.from("{}"),
+    ]) {
+      stored("a").bytes = bytes;
+      await assert.rejects(sealed.get("a"), DamagedObjectError);
+    }
+  });
+}
+
+test("names that were not made with the repository's key are not listed", async () => {
+  const { store, sealed } = begin(true);
+  await sealed.put("locks/1", []);
+  const other = new SealedStore(store, {
+    identity: newIdentity(random),
+    isEncrypted: true,
+    random,
+  });
+  await other.put("locks/2", []);
+  await store.put("locks/3", []);
+  await store.put(sealed.storedName("locks/1").replace("1.", "4."), []);
+  assert.deepEqual(await namesIn(sealed, "locks/"), ["locks/1"]);
+});

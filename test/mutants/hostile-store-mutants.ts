@@ -1,0 +1,111 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+/** Each mutant makes END trust a store or a backup server. */
+export const hostileStoreMutants: readonly Mutant[] = [
+  ...inFile("brick/backup/store/sealed-store.test.ts", [
+    {
+      name: "any age file for the repository's public key is accepted",
+      file: "brick/backup/store/seals.ts",
+      text: "if (!isSameMac(nonce, macOf(this.#key, name, text))) return null;",
+      instead: "",
+      scenario: "an age file that somebody made with the public key is not accepted",
+    },
+    {
+      name: "the tags of unencrypted objects are not checked",
+      file: "brick/backup/store/seals.ts",
+      text: "isSameMac(tag, tagOf(nonce, body)) ? body : null",
+      instead: "body",
+      scenario: "an unencrypted object that was changed, cut short, spliced or swapped is damaged",
+    },
+    {
+      name: "unencrypted objects are not bound to their names",
+      file: "brick/backup/store/seals.ts",
+      text: "macOf(this.#key, name, kept,",
+      instead: "macOf(this.#key, \"\", kept,",
+      scenario: "an unencrypted object that was changed, cut short, spliced or swapped is damaged",
+    },
+    {
+      name: "an object may end after any of its pieces",
+      file: "brick/backup/store/sealed-store.ts",
+      text: "piece === count - 1 ? 1 : 0",
+      instead: "0",
+      scenario: "an encrypted object that was changed, cut short, spliced or swapped is damaged",
+    },
+    {
+      name: "every name in a store counts as END's own",
+      file: "brick/backup/store/sealed-store.ts",
+      text: "isOwn && name",
+      instead: "name",
+      scenario: "names that were not made with the repository's key are not listed",
+    },
+  ]),
+  ...inFile("brick/backup/store/folder-store.test.ts", [
+    {
+      name: "a link in the place of a folder is followed",
+      file: "brick/backup/store/safe-folder-io.ts",
+      text: "O_DIRECTORY | O_NOFOLLOW",
+      instead: "O_DIRECTORY",
+      scenario: "no symbolic link below the repository's folder is followed",
+    },
+    {
+      name: "a link in the place of an object is followed",
+      file: "brick/backup/store/safe-folder-io.ts",
+      text: "O_NOFOLLOW | O_NONBLOCK",
+      instead: "O_NONBLOCK",
+      scenario: "no symbolic link below the repository's folder is followed",
+    },
+  ]),
+  ...inFile("brick/backup/repository.slow.test.ts", [
+    {
+      name: "a changed repository.json is believed",
+      file: "brick/backup/repository-file.ts",
+      text: "file === null || !isSameMac(Buffer.from(file.mac, \"hex\"), macOfFacts(identity, file))",
+      instead: "file === null",
+      scenario: "a store cannot switch encryption off, or stop a restore, through repository.json",
+    },
+    {
+      name: "a lock leaves its own object unprotected",
+      file: "brick/backup/retention.ts",
+      text: "[name, ...locks, ",
+      instead: "[name, ",
+      scenario: "a lock keeps all that a restore needs from somebody with the store's credentials",
+    },
+    {
+      name: "retention goes by the clock",
+      file: "brick/backup/retention.ts",
+      text: "b.record.sequence - a.record.sequence",
+      instead: "0 * (b.record.sequence - a.record.sequence)",
+      scenario: "backups from a time when the clock was ahead expire like any others",
+    },
+  ]),
+  ...inFile("test/sim/hostile-stores.test.ts", [
+    {
+      name: "a fragment passes for one of any object",
+      file: "brick/backup/store/fragment.ts",
+      text: "!isSameMac(mac, macOf(key, name, bytes.subarray(0, macAt)))",
+      instead: "mac.length < macBytes",
+      scenario: "seed 1: one hostile backup server of four stops nothing, and is named",
+    },
+    {
+      name: "a repository is created among other people's files",
+      file: "brick/backup/worker/local-worker.ts",
+      text: "if (found === null) return made;",
+      instead: "if (found !== \"\") return made;",
+      scenario: "a repository is created only in an empty place, and a refusal leaves nothing behind",
+    },
+    {
+      name: "a store that hangs is never reported",
+      file: "brick/backup/store/watched-store.ts",
+      text: "() => this.#setHanging(true)",
+      instead: "() => {}",
+      scenario: "stores that hang are reported within a minute, and delay no other repository",
+    },
+    {
+      name: "a dropped backup stays the last good one",
+      file: "control/backup/missing-backups.ts",
+      text: "before.has(start) && !isListed",
+      instead: "false",
+      scenario: "a backup that its store has dropped is reported, and is no longer the last good one",
+    },
+  ]),
+];
