@@ -130,6 +130,7 @@ const layers = [
   "tools/bench/floor",
   "tools/bench/start-up",
   "tools/bench/snapshots",
+  "tools/bench/backup",
   "tools/bench/peerstripe",
   "tools/bench/film",
   "tools/bench",

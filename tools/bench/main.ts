@@ -1,6 +1,7 @@
 import { Command } from "commander";
 import { exitCode } from "../endisk/command-line/exit-codes.ts";
 import { UsageError } from "../endisk/command-line/options.ts";
+import { addBackup } from "./backup/backup.ts";
 import { addFloor } from "./floor/floor.ts";
 import { addNetwork } from "./floor/network.ts";
 import { addJobs } from "./jobs/jobs-command.ts";
@@ -17,6 +18,7 @@ addNetwork(bench);
 addStartUp(bench);
 addColdStart(bench);
 addSnapshots(bench);
+addBackup(bench);
 bench.addHelpText("after", "\n`npm run bench -- jobs --help` lists the options of jobs.");
 
 try {
