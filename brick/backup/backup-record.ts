@@ -19,7 +19,9 @@ const backupSchema = z.object({
   clusterId: hex(16),
   /** True if a schedule made the backup, so that retention may delete it. */
   isScheduled: z.boolean(),
-  /** Counts the volume's backups. Retention goes by this order, since a clock may have been wrong. */
+  /**
+   * Counts the volume's backups. Retention goes by this order, since a clock may have been wrong.
+   */
   sequence: count,
   snapshot: z.object({
     id: hex(16),

@@ -25,7 +25,9 @@ export class KnownBlocks {
   readonly #kv: Kv;
   readonly #secret: Buffer;
 
-  /** Hashes are keyed with `secret`, or a thief of the disk could test guesses of a volume's data. */
+  /**
+   * Hashes are keyed with `secret`, or a thief of the disk could test guesses of a volume's data.
+   */
   constructor(kv: Kv, secret: Buffer) {
     this.#kv = kv;
     this.#secret = secret;

@@ -31,12 +31,17 @@ export class PackReader {
 
   /** Reads the bytes at each location, without checking hashes. Null if damaged or missing. */
   async read(places: readonly Buffer[]): Promise<(Buffer | null)[]> {
-    const found = await this.#read(places);
+    const found = await this.#read(places, requestBytesMax);
     const missing = [...found.keys()].filter((index) => found[index] === null);
     if (missing.length === 0) return found;
     // A prune may have compacted the pack file, so drop its cached seek table and retry.
     for (const index of missing) this.#tables.delete(decodePlace(places[index]!).pack);
-    const again = await this.#read(missing.map((index) => places[index]!));
+    // Damage fails a whole request, so fetch each frame alone, unless parity can repair it below.
+    const bytesMax = this.#objects.isInFragments ? requestBytesMax : 0;
+    const again = await this.#read(
+      missing.map((index) => places[index]!),
+      bytesMax,
+    );
     for (const [at, index] of missing.entries()) found[index] = again[at]!;
     if (found.includes(null)) await this.#readFromWhole(places, found);
     return found;
@@ -66,7 +71,8 @@ export class PackReader {
     return frames && { bytes: whole.bytes, frames };
   }
 
-  async #read(places: readonly Buffer[]): Promise<(Buffer | null)[]> {
+  /** Neighbouring frames share a request while it stays within `bytesMax`. */
+  async #read(places: readonly Buffer[], bytesMax: number): Promise<(Buffer | null)[]> {
     const byPack = new Map<string, { index: number; slot: number }[]>();
     for (const [index, encoded] of places.entries()) {
       const { pack, slot } = decodePlace(encoded);
@@ -78,7 +84,7 @@ export class PackReader {
     const fetches: Fetch[] = [];
     await inParallel([...byPack], async ([pack, wanted]) => {
       const frames = await this.frames(pack);
-      if (frames !== null) fetches.push(...planFetches(pack, frames, wanted));
+      if (frames !== null) fetches.push(...planFetches(pack, frames, wanted, bytesMax));
     });
     await inParallel(fetches, async (fetch) => {
       const { pack, fromBytes, endBytes, wanted } = fetch;
@@ -123,6 +129,7 @@ function planFetches(
   pack: string,
   frames: readonly Frame[],
   wanted: readonly { index: number; slot: number }[],
+  bytesMax: number,
 ): Fetch[] {
   const fetches: Fetch[] = [];
   for (const { index, slot } of wanted.toSorted((a, b) => a.slot - b.slot)) {
@@ -133,7 +140,7 @@ function planFetches(
     const isNear =
       last !== undefined &&
       frame.fromBytes - last.endBytes <= gapBytesMax &&
-      endBytes - last.fromBytes <= requestBytesMax;
+      endBytes - last.fromBytes <= bytesMax;
     if (isNear) {
       last.endBytes = Math.max(last.endBytes, endBytes);
       last.wanted.push({ index, frame });

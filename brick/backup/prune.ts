@@ -57,9 +57,9 @@ export interface Pruned {
 }
 
 /**
- * Frees at once all that no complete backup uses. No backup may be running, in any cluster: its data
- * would be deleted. It first deletes whole packs, which needs no space. Dedup caches learn of that
- * when they miss those packs (backup-run.ts).
+ * Frees at once all that no complete backup uses. No backup may be running, in any cluster: its
+ * data would be deleted. It first deletes whole packs, which needs no space. Dedup caches learn of
+ * that when they miss those packs (backup-run.ts).
  */
 export async function pruneNow(deps: PruneDeps): Promise<Pruned> {
   const { repository } = deps;
@@ -143,8 +143,8 @@ async function dropAbandoned(repository: Repository, nowMs: number): Promise<voi
 // Step 1: list the unused locations.
 
 /**
- * Writes a list of the unused locations in packs that were stored by `storedByMs`. Returns the list,
- * if there are any, and how many bytes it schedules for removal.
+ * Writes a list of the unused locations in packs that were stored by `storedByMs`. Returns the
+ * list, if there are any, and how many bytes it schedules for removal.
  */
 async function listUnused(
   { repository, random }: PruneDeps,

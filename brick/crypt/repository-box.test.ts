@@ -36,10 +36,16 @@ test("encrypted secrets contain no plaintext, and fail to decrypt once altered",
 });
 
 test("sealed secrets match the golden bytes in docs/formats.md", () => {
-  const known = { accessKeyId: "me", secretAccessKey: "secret", ca: "", identity: "", isEncrypted: true };
+  const known = {
+    accessKeyId: "me",
+    secretAccessKey: "secret",
+    ca: "",
+    identity: "",
+    isEncrypted: true,
+  };
   assert.equal(
     sealRepository(key, owner, known, nonce),
     "AQEBAQEBAQEBAQEBVe5Qh8IRKLmjpx0BHZbUjtXqy2yAuPpwiQJQupygilSOVNUndMIUvhTPiweN" +
-"ScW26h+Yx2x5/MJlcWjIwaN8UhlAoIsa0Dsl2S5C8VaylDLirOw6vrJckD2Sg3yWHs6i9cotBvGt14E=",
+      "ScW26h+Yx2x5/MJlcWjIwaN8UhlAoIsa0Dsl2S5C8VaylDLirOw6vrJckD2Sg3yWHs6i9cotBvGt14E=",
   );
 });

@@ -21,7 +21,7 @@ export const hostileStoreMutants: readonly Mutant[] = [
       name: "unencrypted objects are not bound to their names",
       file: "brick/backup/store/seals.ts",
       text: "macOf(this.#key, name, kept,",
-      instead: "macOf(this.#key, \"\", kept,",
+      instead: 'macOf(this.#key, "", kept,',
       scenario: "an unencrypted object that was changed, cut short, spliced or swapped is damaged",
     },
     {
@@ -59,7 +59,7 @@ export const hostileStoreMutants: readonly Mutant[] = [
     {
       name: "a changed repository.json is believed",
       file: "brick/backup/repository-file.ts",
-      text: "file === null || !isSameMac(Buffer.from(file.mac, \"hex\"), macOfFacts(identity, file))",
+      text: 'file === null || !isSameMac(Buffer.from(file.mac, "hex"), macOfFacts(identity, file))',
       instead: "file === null",
       scenario: "a store cannot switch encryption off, or stop a restore, through repository.json",
     },
@@ -90,8 +90,9 @@ export const hostileStoreMutants: readonly Mutant[] = [
       name: "a repository is created among other people's files",
       file: "brick/backup/worker/local-worker.ts",
       text: "if (found === null) return made;",
-      instead: "if (found !== \"\") return made;",
-      scenario: "a repository is created only in an empty place, and a refusal leaves nothing behind",
+      instead: 'if (found !== "") return made;',
+      scenario:
+        "a repository is created only in an empty place, and a refusal leaves nothing behind",
     },
     {
       name: "a store that hangs is never reported",
@@ -105,7 +106,8 @@ export const hostileStoreMutants: readonly Mutant[] = [
       file: "control/backup/missing-backups.ts",
       text: "before.has(start) && !isListed",
       instead: "false",
-      scenario: "a backup that its store has dropped is reported, and is no longer the last good one",
+      scenario:
+        "a backup that its store has dropped is reported, and is no longer the last good one",
     },
   ]),
 ];

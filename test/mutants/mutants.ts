@@ -1,9 +1,9 @@
-import { hostileStoreMutants } from "./hostile-store-mutants.ts";
 import { backupMutants } from "./backup-mutants.ts";
 import { backupStateMutants } from "./backup-state-mutants.ts";
 import { commandMutants } from "./command-mutants.ts";
 import { cutMutants } from "./cut-mutants.ts";
 import { deletionMutants } from "./deletion-mutants.ts";
+import { hostileStoreMutants } from "./hostile-store-mutants.ts";
 import { machineMutants } from "./machine-mutants.ts";
 import { moduleMutants } from "./module-mutants.ts";
 import type { Mutant } from "./mutant.ts";

@@ -64,9 +64,9 @@ export class PlainSeal implements Seal {
 /**
  * An age file with one X25519 recipient (age-encryption.org/v1), which the program `age` can open.
  *
- * age hides data, but anybody who knows the public key can make a valid file. So the header's nonce,
- * which age draws at random, is here a MAC of the object's name and the rest of the header. That
- * header holds the file key, and only the file key makes valid tags.
+ * age hides data, but anybody who knows the public key can make a valid file. So the header's
+ * nonce, which age draws at random, is here a MAC of the object's name and the rest of the header.
+ * That header holds the file key, and only the file key makes valid tags.
  */
 export class AgeSeal implements Seal {
   readonly magic = Buffer.from("age-encryption.org/v1\n");

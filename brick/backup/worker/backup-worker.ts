@@ -8,9 +8,9 @@ import type { StoreCheck } from "../store/test-store.ts";
 import { StoreTroubles } from "./store-troubles.ts";
 
 /**
- * The interface for all repository operations. They run in a child process for each repository,
- * so that they can neither slow down a brick or each other, nor take its memory. The brick that serves a repository is the caller
- * (brick/cluster/worker-brick.ts).
+ * The interface for all repository operations. They run in a child process for each repository, so
+ * that they can neither slow down a brick or each other, nor take its memory. The brick that serves
+ * a repository is the caller (brick/cluster/worker-brick.ts).
  *
  * Any call may reject with a StoreError, whose message explains the problem to the user. Any other
  * rejection means that the child process exited, and a retry may succeed. Calls may overlap, even

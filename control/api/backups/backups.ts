@@ -75,7 +75,9 @@ async function untilSnapshotTaken(admin: Admin, id: string, snapshot = id): Prom
   while (clock.nowMs() < untilMs && isPending(admin.state)) await pauseFor(clock, pollEveryMs);
 }
 
-/** Ends the runs to a repository that include any of these volumes, or all runs if none is named. */
+/**
+ * Ends the runs to a repository that include any of these volumes, or all runs if none is named.
+ */
 export async function cancelBackups(admin: Admin, name: string, volumes: readonly string[] = []) {
   const { id: repository } = await freshRepository(admin, name);
   const uuids = volumes.map((volume) => admin.volume(volume).uuid);

@@ -26,9 +26,18 @@ export function addBackup(bench: Command): void {
     .action(async ({ files }: { files: string }) => {
       for (const tool of ["borg", "restic"]) await run(tool, ["help"]);
       const sizeMiB = Math.ceil((1.5 * (await usedBytes(files))) / MiB) + 64;
-      const cluster = new RealCluster({ volumes: [`disk0:${sizeMiB}MiB`, "thin:1TiB"], capacity: `${sizeMiB + 1024}MiB` });
+      const cluster = new RealCluster({
+        volumes: [`disk0:${sizeMiB}MiB`, "thin:1TiB"],
+        capacity: `${sizeMiB + 1024}MiB`,
+      });
       try {
-        await run("mkfs.ext4", ["-q", "-d", files, join(cluster.folder, "disk.img"), `${sizeMiB}M`]);
+        await run("mkfs.ext4", [
+          "-q",
+          "-d",
+          files,
+          join(cluster.folder, "disk.img"),
+          `${sizeMiB}M`,
+        ]);
         await measure(cluster);
       } finally {
         await cluster.dispose();
@@ -47,8 +56,13 @@ async function measure(cluster: RealCluster): Promise<void> {
     const stored = repository === undefined ? "" : sizeText(await usedBytes(at(repository)));
     rows.push([what, ...seconds.map((value) => value.toFixed(1)), stored]);
   };
-  const env = { BORG_PASSPHRASE: "bench", BORG_BASE_DIR: at("borg-home"), RESTIC_PASSWORD: "bench" };
-  const restic = (...args: string[]) => run("restic", ["--repo", at("restic"), "--cache-dir", at("restic-cache"), ...args], env);
+  const env = {
+    BORG_PASSPHRASE: "bench",
+    BORG_BASE_DIR: at("borg-home"),
+    RESTIC_PASSWORD: "bench",
+  };
+  const restic = (...args: string[]) =>
+    run("restic", ["--repo", at("restic"), "--cache-dir", at("restic-cache"), ...args], env);
   for (const name of ["end", "borg-out"]) mkdirSync(at(name));
   await run("borg", ["init", "--encryption=repokey", at("borg")], env);
   const create = ["create", "--sparse", "--compression", "zstd,3", `${at("borg")}::first`, image];
@@ -60,11 +74,24 @@ async function measure(cluster: RealCluster): Promise<void> {
   await time("restic: restore", () => restic("restore", "latest", "--target", at("restic-out")));
 
   await cluster.start();
-  await run("qemu-img", ["convert", "-n", "--target-is-zero", "-f", "raw", "-O", "raw", image, cluster.url(1)]);
+  await run("qemu-img", [
+    "convert",
+    "-n",
+    "--target-is-zero",
+    "-f",
+    "raw",
+    "-O",
+    "raw",
+    image,
+    cluster.url(1),
+  ]);
   await run("qemu-io", ["-f", "raw", "-c", "write -P 7 1G 1M", cluster.url(1, "thin")]);
   const recoveryFile = ["--recovery-file", at("recovery.txt")];
   await cluster.endisk("repository", "create", "end", "--at", at("end"), ...recoveryFile);
-  for (const [volume, what] of [["disk0", "END"], ["thin", "END, 1 MiB in 1 TiB"]] as const) {
+  for (const [volume, what] of [
+    ["disk0", "END"],
+    ["thin", "END, 1 MiB in 1 TiB"],
+  ] as const) {
     const backUp = () => run(endisk, ["backup", "create", volume, "--data", cluster.data]);
     await time(`${what}: backup`, backUp, volume === "disk0" ? "end" : undefined);
     const [made] = (await cluster.callApi("GET /v1/backups", { repository: "end", volume })).items;
@@ -80,7 +107,10 @@ async function measure(cluster: RealCluster): Promise<void> {
 function spentSeconds(cluster: RealCluster): number {
   const pids = bricks.flatMap((number) => cluster.pidOrNull(number) ?? []);
   const workers = pids.flatMap((pid) =>
-    readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean).map(Number),
+    readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8")
+      .split(" ")
+      .filter(Boolean)
+      .map(Number),
   );
   // The fields cutime and cstime of proc_pid_stat(5), in hundredths of a second.
   const fields = readFileSync("/proc/self/stat", "utf8").split(") ")[1]!.split(" ");

@@ -44,7 +44,9 @@ async function withRepository<Result>(
   }
 }
 
-/** Whether the path is standard output ("-"), or something else that can only be written in order. */
+/**
+ * Whether the path is standard output ("-"), or something else that can only be written in order.
+ */
 export function isStream(path: string): boolean {
   const found = path === "-" ? undefined : statSync(path, { throwIfNoEntry: false });
   return (
@@ -57,8 +59,8 @@ export function isStandardOutput(path: string): boolean {
 }
 
 /**
- * Writes a backup, chosen by a prefix of its id or digest, to a file, a disk or a stream. Data that a
- * file or disk already has is not fetched, so an interrupted restore resumes. Rejects with a
+ * Writes a backup, chosen by a prefix of its id or digest, to a file, a disk or a stream. Data that
+ * a file or disk already has is not fetched, so an interrupted restore resumes. Rejects with a
  * CommandError, a StoreError, a DamagedBackupError or a file system error.
  */
 export function restoreToFile(
