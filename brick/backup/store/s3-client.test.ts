@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import { generateKeyPairSync } from "node:crypto";
+import { once } from "node:events";
+import { createServer as createProxy } from "node:http";
+import { createServer } from "node:https";
+import { type AddressInfo, connect, type Server } from "node:net";
+import { test } from "node:test";
+import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
+import { s3Place } from "./s3-address.ts";
+import { S3Client } from "./s3-client-io.ts";
+
+async function portOf(server: Server): Promise<number> {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return (server.address() as AddressInfo).port;
+}
+
+test("a store with a private CA is reached through HTTPS_PROXY, with the bucket in its name", async (t) => {
+  const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
+  const about = { names: ["backup.store.invalid"], serial: Buffer.alloc(16, 1) };
+  const cert = selfSignedCertificate({ keys, ...about, fromMs: 0, untilMs: Date.now() + 1e7 });
+  const key = keys.privateKey.export({ type: "pkcs8", format: "pem" });
+  const store = createServer({ cert, key }, ({ headers, url }, reply) =>
+    reply.end(headers.host! + url),
+  );
+  const storePort = await portOf(store);
+  const proxy = createProxy().on("connect", (_request, socket) => {
+    const onward = connect(storePort, "127.0.0.1", () => socket.write("HTTP/1.1 200 OK\r\n\r\n"));
+    for (const side of [socket, onward]) side.on("error", () => {});
+    socket.pipe(onward).pipe(socket);
+  });
+  const HTTPS_PROXY = `http://127.0.0.1:${await portOf(proxy)}`;
+  t.mock.property(process, "env", { HTTPS_PROXY });
+  t.after(() => [store, proxy].map((server) => server.close().closeAllConnections()));
+
+  const place = s3Place({
+    address: "s3://backup/end",
+    endpoint: "https://{bucket}.store.invalid/s3",
+    region: "",
+  });
+  const get = async (ca: string) => {
+    const client = new S3Client(
+      place,
+      { accessKeyId: "a", secretAccessKey: "b" },
+      { ca, attemptsMax: 1 },
+    );
+    return client.call({ method: "GET", key: "clock" }).finally(() => client.close());
+  };
+  await assert.rejects(get(""), /give the CA as --ca-file/);
+  assert.equal(String((await get(cert)).body), "backup.store.invalid/s3/end/clock");
+});
