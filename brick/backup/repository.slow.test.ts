@@ -249,14 +249,16 @@ test("a prune keeps blocks that a backup shares with a damaged unfinished backup
   volume.write(2 * fanOut, 2);
   const about = scene.about(volume);
   const begun = await backUpVolume(deps, about, volume.snapshot().since(first), backup);
-  const { objects } = scene.store;
   await repository.objects.put(unfinishedName(about.snapshot.id, volume.uuid), [
     encodeBackup(begun.record),
   ]);
   await repository.objects.remove([begun.name]);
   // Damage the last hash tree leaf of the unfinished backup. Its other leaves are shared.
-  const pages = [...objects.keys()].filter((name) => name.startsWith("pages/"));
-  objects.get(pages.at(-1)!)!.bytes[50]! ^= 1;
+  // The damage is made inside the seal, or it would take the root page along.
+  const pack = `pages/${begun.record.top.place.slice(0, 24)}`;
+  const { bytes } = (await repository.objects.get(pack))!;
+  bytes[50]! ^= 1;
+  await repository.objects.put(pack, [bytes]);
   for (let days = 0; days < 3; days += 1) {
     scene.wallMs += 2 * day;
     await prune({ repository, random: scene.random });

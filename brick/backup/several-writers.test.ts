@@ -66,7 +66,7 @@ test("a new backup stays intact if its base backup is deleted during a prune", a
 test("a damaged backup that commits late does not evict an intact one of the same snapshot", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const about = scene.about(volume);
-  const first = await backUpVolume(deps, about, snapshot.since(null), null);
+  const first = await backUpVolume(deps, { ...about, sequence: 9 }, snapshot.since(null), null);
   const record = scene.store.objects.get(scene.stored(first.name))!;
   await removeBackup(repository, first.name);
   await scene.prunes(repository, 2);

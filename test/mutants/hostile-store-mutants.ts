@@ -15,21 +15,21 @@ export const hostileStoreMutants: readonly Mutant[] = [
       file: "brick/backup/store/seals.ts",
       text: "isSameMac(tag, tagOf(nonce, body)) ? body : null",
       instead: "body",
-      scenario: "an unencrypted object that was changed, cut short, spliced or swapped is damaged",
+      scenario: "an object that was changed, cut short, spliced or swapped is damaged",
     },
     {
       name: "unencrypted objects are not bound to their names",
       file: "brick/backup/store/seals.ts",
       text: "macOf(this.#key, name, kept,",
       instead: 'macOf(this.#key, "", kept,',
-      scenario: "an unencrypted object that was changed, cut short, spliced or swapped is damaged",
+      scenario: "an object that was changed, cut short, spliced or swapped is damaged",
     },
     {
       name: "an object may end after any of its pieces",
       file: "brick/backup/store/sealed-store.ts",
       text: "piece === count - 1 ? 1 : 0",
       instead: "0",
-      scenario: "an encrypted object that was changed, cut short, spliced or swapped is damaged",
+      scenario: "an object that was changed, cut short, spliced or swapped is damaged",
     },
     {
       name: "every name in a store counts as END's own",
@@ -78,14 +78,16 @@ export const hostileStoreMutants: readonly Mutant[] = [
       scenario: "backups from a time when the clock was ahead expire like any others",
     },
   ]),
-  ...inFile("test/sim/hostile-stores.test.ts", [
+  ...inFile("brick/backup/store/servers-store.test.ts", [
     {
       name: "a fragment passes for one of any object",
       file: "brick/backup/store/fragment.ts",
       text: "!isSameMac(mac, macOf(key, name, bytes.subarray(0, macAt)))",
       instead: "mac.length < macBytes",
-      scenario: "seed 1: one hostile backup server of four stops nothing, and is named",
+      scenario: "a server that forges or swaps fragments counts as missing, and is named",
     },
+  ]),
+  ...inFile("test/sim/hostile-stores.test.ts", [
     {
       name: "a repository is created among other people's files",
       file: "brick/backup/worker/local-worker.ts",

@@ -55,8 +55,10 @@ for (const isEncrypted of [true, false]) {
     }
     assert.ok((await sealed.get("a", { lastBytes: 9 }))!.bytes.equals(bytes.subarray(-9)));
   });
+}
 
-  test(`${kind} object that was changed, cut short, spliced or swapped is damaged`, async () => {
+test("an object that was changed, cut short, spliced or swapped is damaged", async () => {
+  for (const isEncrypted of [true, false]) {
     const { sealed, stored } = begin(isEncrypted);
     await sealed.put("a", [random(128 * KiB)]);
     const older = stored("a").bytes;
@@ -75,8 +77,8 @@ for (const isEncrypted of [true, false]) {
       stored("a").bytes = bytes;
       await assert.rejects(sealed.get("a"), DamagedObjectError);
     }
-  });
-}
+  }
+});
 
 test("names that were not made with the repository's key are not listed", async () => {
   const { store, sealed } = begin(true);

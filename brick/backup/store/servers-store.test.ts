@@ -329,3 +329,30 @@ describe("backup servers and codes", () => {
     );
   });
 });
+
+test("a server that forges or swaps fragments counts as missing, and is named", async () => {
+  const group = new MemoryServers({ dataCount: 2, parityCount: 2 });
+  const [a, b] = [Buffer.alloc(1000, 1), Buffer.alloc(1000, 2)];
+  await group.store.put("a", [a]);
+  await group.store.put("b", [b]);
+  await group.sleep(1000);
+  const { objects } = group.servers[0]!;
+  const sound = objects.get("a")!.bytes;
+  const otherCode = Buffer.from(sound).fill(3, 6, 7);
+  const otherMember = Buffer.concat([
+    sound.subarray(0, 64),
+    objects
+      .get("b")!
+      .bytes.subarray(64)
+      .map((byte) => ~byte),
+  ]);
+  for (const bytes of [objects.get("b")!.bytes, otherCode, otherMember]) {
+    objects.get("a")!.bytes = bytes;
+    const store = group.open();
+    // With the second server down, the first is asked whichever two are tried first.
+    group.servers[1]!.faults.isAway = true;
+    assert.ok((await group.time.until(store.get("a")))!.bytes.equals(a));
+    const named = store.links.filter((link) => link.takeDamage() !== "").map(({ name }) => name);
+    assert.deepEqual(named, ["backup server 1"]);
+  }
+});
