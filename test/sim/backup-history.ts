@@ -165,7 +165,13 @@ class BackupHistory {
         // Some processes only seemed dead, and later resume alongside their replacement.
         wake: prng.chance(0.4) ? pause : null,
       });
-      const ended = work(killable).then(() => "done" as const);
+      const ended = work(killable).then(
+        () => "done" as const,
+        (error: Error) => {
+          // A run that is suspended too often gives up, and its brick starts it again.
+          if (!/keeps losing or pruning/.test(error.message)) throw error;
+        },
+      );
       // A process that resumes late may fail on changes that others made meanwhile.
       if (isKilled) ended.catch(() => {});
       if ((await Promise.race([ended, killable.killed])) === "done") return;
