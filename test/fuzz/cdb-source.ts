@@ -81,7 +81,8 @@ function placeRange(
 ): void {
   if (withoutRange.test(row.name)) return;
   const sizeBlocks = unit.volume.info.sizeBytes / blockBytes;
-  const lba = prng.between(0, Math.max(0, sizeBlocks - blocks));
+  // The fields below hold 32 bits, and a volume may have more blocks.
+  const lba = prng.between(0, Math.min(2 ** 32 - 1, Math.max(0, sizeBlocks - blocks)));
   switch (row.opcode >>> 5) {
     case 0:
       cdb.writeUIntBE(lba & 0x1f_ffff, 1, 3);
