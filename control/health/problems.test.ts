@@ -132,7 +132,7 @@ const cases: readonly Case[] = [
       withState(well, { repositories: { offsite: { ...offsite, damagedCount: 2 } } }),
     healed: (broken) => withState(broken, { repositories: { offsite } }),
     agoMs: hourMs,
-    what: /^2 backups in repository offsite cannot be read completely$/,
+    what: /^2 backups in repository offsite cannot be read completely, or are gone$/,
     doing: /^the other backups/,
     advice: /`endisk repository verify offsite` names them/,
   },
@@ -142,7 +142,7 @@ const cases: readonly Case[] = [
       withState(well, { repositories: { offsite: { ...offsite, isConfirmed: false } } }),
     healed: (broken) => withState(broken, { repositories: { offsite } }),
     what: /^nobody has confirmed that the recovery key of repository offsite is saved$/,
-    doing: /nobody can read them without that key$/,
+    doing: /END cannot restore them without that key$/,
     advice: /`endisk repository confirm offsite`$/,
   },
   {
