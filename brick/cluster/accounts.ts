@@ -20,14 +20,40 @@ export interface CertificateRecord {
   readonly sealedKey: string;
 }
 
-/** A viewer can see everything but secrets. An admin can do all that the command line can. */
-export const roles = ["viewer", "admin"] as const;
+/**
+ * Each role may do all that the roles before it may. A viewer reads everything but secrets and the
+ * data in volumes. An operator manages volumes, snapshots, hosts and backups. An admin manages the
+ * cluster, and alone can reach its secret and the bricks' files.
+ */
+export const roles = ["viewer", "operator", "admin"] as const;
 export type Role = (typeof roles)[number];
+
+export function includesRole(held: Role, needed: Role): boolean {
+  return roles.indexOf(held) >= roles.indexOf(needed);
+}
+
+/** A user or an API token. */
+export interface Account {
+  readonly kind: "user" | "token";
+  readonly name: string;
+}
+
+/** A record that gives access, and ends with the account that made it (credential-commands.ts). */
+export interface Made {
+  /** Absent if a holder of the cluster secret made it. */
+  readonly maker?: Account;
+}
+
+export function accountText({ kind, name }: Account): string {
+  return `${kind === "user" ? "user" : "API token"} ${name}`;
+}
 
 export interface UserRecord {
   readonly role: Role;
   readonly password: PasswordHash;
   readonly madeMs: number;
+  /** The maker of the user's login link. A user does not end with it. */
+  readonly invitedBy?: Account;
 }
 
 /** A password hashed with scrypt (RFC 7914). */
@@ -39,11 +65,14 @@ export interface PasswordHash {
 
 export interface SessionRecord {
   readonly user: string;
+  /** The address from which the user signed in, and when. */
+  readonly from: string;
+  readonly madeMs: number;
   /** When the session was last used. It is recorded only at intervals, so it may lag. */
   readonly usedMs: number;
 }
 
-export interface ApiTokenRecord {
+export interface ApiTokenRecord extends Made {
   /** A unique name, by which the token is revoked. */
   readonly name: string;
   readonly role: Role;
@@ -52,21 +81,43 @@ export interface ApiTokenRecord {
   readonly endsMs: number;
 }
 
-export interface LoginLinkRecord {
+export interface LoginLinkRecord extends Made {
   /** The role of the user who is created through the link. */
   readonly role: Role;
+  /** If set, the link creates no user: it gives this user a new password, and keeps the role. */
+  readonly user?: string;
   readonly endsMs: number;
+}
+
+export interface JoinTokenRecord extends Made {
+  /** The SHA-256 of the token's secret. */
+  readonly hash: string;
+  /** In cluster time. */
+  readonly endsMs: number;
+  /** The uuid of the brick that used the token. That brick may retry while it is `joining`. */
+  readonly usedBy?: string;
 }
 
 export const noAccounts: Accounts = { users: {}, sessions: {}, tokens: {}, links: {} };
 
 /** A session expires after this much idle time. */
 export const sessionIdleMsMax = 12 * 3_600_000;
+/** A session expires this long after its sign-in, so that use cannot keep a stolen one alive. */
+export const sessionMsMax = 7 * 24 * 3_600_000;
+
+/** The last instant at which the session is valid, unless it is used again. */
+export function sessionEndMs({ madeMs, usedMs }: SessionRecord): number {
+  return Math.min(usedMs + sessionIdleMsMax, madeMs + sessionMsMax);
+}
+
+export function isSessionLive(session: SessionRecord, nowMs: number): boolean {
+  return nowMs <= sessionEndMs(session);
+}
 
 /** The session's user, or null if the session has expired or the user was deleted. */
 export function userOfSession(accounts: Accounts, hash: string, nowMs: number): string | null {
   const session = own(accounts.sessions, hash);
-  if (session === undefined || nowMs - session.usedMs > sessionIdleMsMax) return null;
+  if (session === undefined || !isSessionLive(session, nowMs)) return null;
   return own(accounts.users, session.user) === undefined ? null : session.user;
 }
 
@@ -74,6 +125,10 @@ export function userOfSession(accounts: Accounts, hash: string, nowMs: number): 
 export function tokenOf(accounts: Accounts, hash: string, nowMs: number): ApiTokenRecord | null {
   const token = own(accounts.tokens, hash);
   return token === undefined || hasEnded(token, nowMs) ? null : token;
+}
+
+export function tokenNamed({ tokens }: Accounts, name: string): ApiTokenRecord | undefined {
+  return Object.values(tokens).find((token) => token.name === name);
 }
 
 export function linkOf(accounts: Accounts, hash: string, nowMs: number): LoginLinkRecord | null {

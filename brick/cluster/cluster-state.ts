@@ -1,6 +1,6 @@
 import type { UnitRecord } from "../logical-unit/unit-record.ts";
 import type { BrickNumber } from "../sizes.ts";
-import type { Accounts, CertificateRecord } from "./accounts.ts";
+import type { Accounts, CertificateRecord, JoinTokenRecord } from "./accounts.ts";
 import type {
   BackedUpRecord,
   BackupRunRecord,
@@ -93,15 +93,8 @@ export interface ClusterState {
   readonly accounts: Accounts;
   /** The TLS certificate. If null, browsers can connect only from a brick's own machine. */
   readonly certificate: CertificateRecord | null;
-  /** One-time join tokens by id: the token's SHA-256 hash and its expiry in cluster time. */
-  readonly joinTokens: {
-    /** `usedBy` is the uuid of the brick that used the token. Only that brick may use it again. */
-    readonly [id: string]: {
-      readonly hash: string;
-      readonly endsMs: number;
-      readonly usedBy?: string;
-    };
-  };
+  /** One-time join tokens by id. */
+  readonly joinTokens: { readonly [id: string]: JoinTokenRecord };
 }
 
 /**

@@ -50,6 +50,10 @@ export const messageType = {
   mapPast: 25,
   mapChanges: 26,
 
+  /** control/audit: lists the files of the audit log that a brick has; sends one of them. */
+  auditOffer: 30,
+  auditPut: 31,
+
   /** chunk: store, fetch, ask whether chunks are present. */
   chunkPut: 32,
   chunkGet: 33,

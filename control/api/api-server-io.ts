@@ -18,7 +18,9 @@ export interface Joining {
   /** Returns the hash of a join token, if the token is still valid. */
   tokenHash(tokenId: string): Promise<AdminReply<string>>;
   /** Commits the new brick and uses up the token, in one step. */
-  join(tokenId: string, details: JoinDetails): Promise<AdminReply<Omit<JoinGrant, "secret">>>;
+  join(tokenId: string, details: JoinDetails, from: string): Promise<AdminReply<Omit<JoinGrant, "secret">>>;
+  /** Records a request without a valid token in the audit log. */
+  noteRefusal(from: string): void;
 }
 
 interface ApiServerOptions extends Omit<ApiFrontOptions, "tls" | "http"> {
@@ -62,7 +64,8 @@ class Joins {
       return;
     }
     this.#inFlight += 1;
-    this.#join(request)
+    const from = (request.socket.remoteAddress ?? "").replace(/^::ffff:/i, "");
+    this.#join(request, from)
       .catch((error: unknown): AdminReply<never> => {
         if (error === request.errored) return refused;
         const why = error instanceof Error ? error.stack : String(error);
@@ -71,6 +74,7 @@ class Joins {
         return { ok: false, fault: { code: "failed", message } };
       })
       .then((answer) => {
+        if (answer === refused) this.#options.joining.noteRefusal(from);
         const bytes = Buffer.from(JSON.stringify(answer));
         reply.writeHead(200, {
           "content-type": "application/json",
@@ -85,7 +89,7 @@ class Joins {
   }
 
   /** Checks the token before the brick's details, so that an outsider gets no validation errors. */
-  async #join(request: IncomingMessage): Promise<AdminReply<string>> {
+  async #join(request: IncomingMessage, from: string): Promise<AdminReply<string>> {
     const asked = joinRequest.safeParse(jsonIn(await readBody(request, requestBytesMax)));
     if (!asked.success) return refused;
     const { tokenId, details: text, proof } = asked.data;
@@ -101,7 +105,7 @@ class Joins {
       const message = wrongValuesText(details.error, jsonIn(text), new Set());
       return faultReply("invalid", message);
     }
-    const joined = await joining.join(tokenId, details.data);
+    const joined = await joining.join(tokenId, details.data, from);
     if (!joined.ok) return joined;
     const grant = { ...joined.value, secret: this.#options.secret.toString("hex") };
     const sealed = sealGrant(

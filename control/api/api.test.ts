@@ -243,6 +243,21 @@ test("a join token admits one brick, and is refused afterwards", async () => {
   });
 });
 
+test("the audit log has each time that the secret is handed out, and each refused join", async () => {
+  await withServer(async (address, { cluster, audited }) => {
+    const made = await clientOf(address)("POST /v1/join-tokens");
+    assert.ok(made.ok);
+    const token = parseJoinToken(made.value.token)!;
+    for (const _ of ["first", "retry"]) assert.ok((await joinCluster(address, token, details)).ok);
+    cluster.ok({ type: "removeBrick", number: 4, drained: false, force: true });
+    assert.equal((await joinCluster(address, token, details)).ok, false);
+    const call = { from: "127.0.0.1", action: "POST /join" };
+    const fields = { number: 4, peerAddress: details.peerAddress };
+    const granted = { ...call, who: `join token ${token.id}`, role: "admin", fields, outcome: "ok" };
+    assert.deepEqual(audited.slice(1), [granted, granted, { ...call, outcome: "refused" }]);
+  });
+});
+
 test("a join token with a wrong secret is refused, and the real token stays usable", async () => {
   await withServer(async (address, { cluster }) => {
     const made = await clientOf(address)("POST /v1/join-tokens");

@@ -32,6 +32,7 @@ import type { VolumeOptions } from "../../brick/volume/options.ts";
 import { Volumes } from "../../brick/volume/portal/volumes.ts";
 import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts";
 import { noHooks, type VolumeHooks } from "../../brick/volume/stats.ts";
+import { AuditLog } from "../audit/audit-log.ts";
 import { Backups } from "../backup/backups.ts";
 import { type Bootstrap, Control } from "../control.ts";
 import { refuseIfExpelled } from "../membership/expulsion.ts";
@@ -307,9 +308,11 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   });
   backups.onState(state());
   const jobs = new StartedJobs(host.clock);
+  const auditLog = new AuditLog({ ...deps, boot: store.superblock.boot });
+  auditLog.onState(state());
   // Services see each new state in this order, and close in the reverse order. Garbage collection
   // and healing are not among them, because they close after the control plane.
-  const services = { keys, volumes, splitter, defrag, audit, pins, repair, backups, jobs };
+  const services = { keys, volumes, splitter, defrag, audit, pins, repair, backups, jobs, auditLog };
   return { gc, heal, services: services satisfies Record<string, Service> };
 }
 

@@ -1,7 +1,7 @@
 import type { Clock } from "../../brick/host/host.ts";
 import type { Job } from "../api/resources/cluster-resources.ts";
 
-/** Jobs of each kind that a brick keeps. So a viewer's digests cannot displace an admin's jobs. */
+/** Jobs of each kind that a brick keeps. So digests cannot displace the result of a verify. */
 export const startedJobsMax = 8;
 /** How long the result of a job can be fetched, unless newer jobs displace it. */
 const retentionMs = 3_600_000;

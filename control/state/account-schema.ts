@@ -18,3 +18,10 @@ export const apiTokenName = z
     /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/,
     "is not a name for a token: 1 to 63 letters, digits, '.', '_' and '-', beginning and ending with a letter or digit",
   );
+
+/** The account that asks for a token or a link. It is absent for a holder of the cluster secret. */
+export const maker = z.object({ kind: z.enum(["user", "token"]), name: apiTokenName }).optional();
+
+export const credentialId = z
+  .string()
+  .regex(/^[0-9a-f]{16}$/, "is not an id of 16 hex digits, as `endisk credential list` shows them");

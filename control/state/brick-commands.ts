@@ -177,7 +177,7 @@ export function newBrick(number: BrickNumber, report: NewBrickReport): BrickReco
   };
 }
 
-/** A token works once. A brick that retries with the same token gets the same number. */
+/** A token works once. A brick that retries before its first start gets the same number. */
 function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">): Applied {
   const { tokenId, tokenHash, uuid } = command;
   const token = state.joinTokens[tokenId];

@@ -5,11 +5,13 @@ import type { ClusterState, ShardRecord } from "../../brick/cluster/cluster-stat
 import { machineAtStart } from "../../brick/cluster/machines.ts";
 import { accessCommands } from "./access-commands.ts";
 import { accountCommands } from "./account-commands.ts";
+import { maker } from "./account-schema.ts";
 import { backupCommands } from "./backup-commands.ts";
 import { brickCommands, brickFacts, newBrick } from "./brick-commands.ts";
 import { cloneCommands } from "./clone-commands.ts";
 import { type Applied, type CommandResult, done, refuse } from "./command-result.ts";
 import { addingCommand, type CommandIn, counter, id128, leaderCommand } from "./command-row.ts";
+import { credentialCommands, makerRefusal, withoutUsedJoinTokens } from "./credential-commands.ts";
 import { deletionCommands, withoutStaleOrphans } from "./deletion-commands.ts";
 import { forceCommands } from "./force-commands.ts";
 import { gcCommands } from "./gc-commands.ts";
@@ -89,6 +91,7 @@ const clusterCommands = {
     id: z.string().min(1).max(64),
     hash: z.string().regex(/^[0-9a-f]{64}$/, "64 lower-case hex digits (SHA-256)"),
     lifeMs: counter.max(365 * 24 * 3600 * 1000),
+    maker,
   }),
 };
 type CommandOf<Type> = CommandIn<typeof clusterCommands, Type>;
@@ -101,6 +104,7 @@ export const commandTable = {
   ...brickCommands,
   ...cloneCommands,
   ...clusterCommands,
+  ...credentialCommands,
   ...deletionCommands,
   ...forceCommands,
   ...gcCommands,
@@ -164,7 +168,7 @@ function finish(before: ClusterState, applied: Applied): Applied {
     return applied;
   }
   if (state === before) return applied;
-  const after = afterPowerLoss(withShortage(state));
+  const after = withoutUsedJoinTokens(afterPowerLoss(withShortage(state)));
   return { state: { ...after, version: before.version + 1 }, result };
 }
 
@@ -214,7 +218,9 @@ function initCluster(state: ClusterState, command: CommandOf<"initCluster">): Ap
 }
 
 function addJoinToken(state: ClusterState, command: CommandOf<"addJoinToken">): Applied {
-  const { id, hash, lifeMs } = command;
+  const { id, hash, lifeMs, maker } = command;
+  const refusal = makerRefusal(state, maker);
+  if (refusal !== null) return refusal;
   if (state.joinTokens[id] !== undefined) {
     return refuse(state, "taken", `cannot add join token ${id}: it exists; make a new one`);
   }
@@ -222,6 +228,6 @@ function addJoinToken(state: ClusterState, command: CommandOf<"addJoinToken">): 
     const message = `cannot add join token ${id}: there are ${joinTokensMax} already; wait until some have expired`;
     return refuse(state, "limit", message);
   }
-  const token = { hash, endsMs: state.clusterTimeMs + lifeMs };
+  const token = { hash, endsMs: state.clusterTimeMs + lifeMs, ...(maker && { maker }) };
   return done({ ...state, joinTokens: { ...state.joinTokens, [id]: token } });
 }

@@ -1,10 +1,14 @@
 import { own } from "../../brick/cluster/accounts.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import type { Command } from "./commands.ts";
+import { revokedBetween } from "./credential-commands.ts";
 import type { EventKind } from "./event-kinds.ts";
 import type { EventDraft } from "./events.ts";
 
-/** Events about users, API tokens and the certificate. No event holds a secret. */
+/**
+ * Events about users, API tokens and the certificate. No event holds a secret. What a viewer can
+ * repeat, such as signing in, makes no event: it would push the others out. The audit log has it.
+ */
 export function accountEvents(
   before: ClusterState,
   after: ClusterState,
@@ -14,34 +18,42 @@ export function accountEvents(
     const text = "a new TLS certificate is installed for browsers";
     return [{ severity: "info", kind: "certificate_set", subject: "cluster", text }];
   }
-  if (before.accounts === after.accounts) return [];
+  if (before.accounts === after.accounts && before.joinTokens === after.joinTokens) return [];
   const event = eventOf(before, command);
-  return event === null ? [] : [event];
+  return [...(event === null ? [] : [event]), ...revocationEvents(before, after, command)];
+}
+
+function revocationEvents(before: ClusterState, after: ClusterState, command: Command) {
+  const causes = ["removeUser", "setUserRole", "removeApiToken", "revokeCredential"];
+  if (!causes.includes(command.type)) return [];
+  const named = command.type === "removeApiToken" ? `API token ${command.name}` : "";
+  const revoked = revokedBetween(before, after).filter((name) => name !== named);
+  if (revoked.length === 0) return [];
+  const text = `access was revoked: ${revoked.join(", ")}`;
+  return [{ severity: "info", kind: "access_revoked", subject: "cluster", text } as const];
 }
 
 function eventOf({ accounts }: ClusterState, command: Command): EventDraft | null {
   switch (command.type) {
     case "addLoginLink": {
-      const text = `a one-time login link was created, with role ${command.role}`;
+      const { user, role } = command;
+      const purpose = user === undefined ? `with role ${role}` : `for user ${user}`;
+      const text = `a one-time login link was created, ${purpose}`;
       return { severity: "info", kind: "login_link_made", subject: "cluster", text };
     }
     case "useLoginLink": {
       const { user } = command;
-      const { role } = own(accounts.links, command.hash)!;
-      const isKnown = own(accounts.users, user) !== undefined;
-      const text = isKnown ? `user ${user} has a new password` : `user ${user} was added`;
-      return onUser(
-        user,
-        isKnown ? "password_changed" : "user_added",
-        `${text}, with role ${role}`,
-      );
+      const link = own(accounts.links, command.hash)!;
+      return link.user === undefined
+        ? onUser(user, "user_added", `user ${user} was added, with role ${link.role}`)
+        : onUser(user, "password_changed", `user ${user} has a new password`);
     }
-    case "setPassword":
-      return onUser(command.user, "password_changed", `user ${command.user} has a new password`);
+    case "setUserRole": {
+      const { user, role } = command;
+      return onUser(user, "role_changed", `user ${user} now has role ${role}`);
+    }
     case "removeUser":
       return onUser(command.user, "user_removed", `user ${command.user} was removed`);
-    case "addSession":
-      return onUser(command.user, "signed_in", `user ${command.user} signed in`);
     case "addApiToken": {
       const { name, role } = command;
       return onToken(name, "api_token_added", `API token ${name} created, with role ${role}`);

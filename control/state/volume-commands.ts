@@ -58,7 +58,12 @@ export const volumeCommands = {
     uuid: id128.optional(),
   }),
   /** Changes how many bricks keep a copy of the volume's data. */
-  protectVolume: plainCommand(protectVolume, { name: volumeName, copies: z.number().int() }),
+  protectVolume: plainCommand(protectVolume, {
+    name: volumeName,
+    copies: z.number().int(),
+    /** Allows fewer copies even if a snapshot of the volume is locked. Only admins may set it. */
+    despiteLocks: z.boolean().optional(),
+  }),
   /** Records that all of the volume's data now has this many copies. */
   copiesMade: leaderCommand(copiesMade, { uuid: id128, copies: counter }),
   /** Attaches the volume to a brick, if its attachment epoch is `expectEpoch` (0 if detached). */
@@ -153,7 +158,8 @@ function resizeVolume(state: ClusterState, command: CommandOf<"resizeVolume">): 
   return done(withVolume(state, { ...volume, sizeBytes }));
 }
 
-function protectVolume(state: ClusterState, { name, copies }: CommandOf<"protectVolume">): Applied {
+function protectVolume(state: ClusterState, command: CommandOf<"protectVolume">): Applied {
+  const { name, copies, despiteLocks = false } = command;
   const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "change", name);
   const wrong = wrongCopies(copies);
@@ -164,6 +170,14 @@ function protectVolume(state: ClusterState, { name, copies }: CommandOf<"protect
       "no_change",
       `volume ${name} has copies on ${counted(copies, "brick")} already`,
     );
+  }
+  // Snapshots have as many copies as their volume, so fewer would weaken what a lock protects.
+  const locked = state.snapshots.find(
+    ({ volumes, lockedUntilMs }) => volume.uuid in volumes && lockedUntilMs > state.clusterTimeMs,
+  );
+  if (locked !== undefined && copies < volume.copies && !despiteLocks) {
+    const message = `cannot lower the copies of volume ${name} from ${volume.copies} to ${copies}: its snapshot ${locked.name} is locked, so only an admin may`;
+    return refuse(state, "not_now", message);
   }
   const { copiesMade: made = volume.copies, ...rest } = volume;
   const changed = { ...rest, copies, ...(made < copies && { copiesMade: made }) };

@@ -36,6 +36,7 @@ const places = [
   "/backups",
   "/events",
   "/access",
+  "/audit",
   "/nowhere",
 ] as const;
 

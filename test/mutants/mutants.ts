@@ -1,3 +1,4 @@
+import { accessMutants } from "./access-mutants.ts";
 import { backupMutants } from "./backup-mutants.ts";
 import { backupStateMutants } from "./backup-state-mutants.ts";
 import { commandMutants } from "./command-mutants.ts";
@@ -59,6 +60,7 @@ export const mutants: readonly Mutant[] = [
   ...spaceMutants,
   ...statusMutants,
   ...operatorMutants,
+  ...accessMutants,
   ...scaleMutants,
   ...backupStateMutants,
   {

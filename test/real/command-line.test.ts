@@ -290,7 +290,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
   await cluster.callApi("POST /v1/hosts", { name: host, chap: {} });
   await cluster.callApi("POST /v1/certificate/make");
   const { id } = await cluster.callApi("POST /v1/snapshots/{name}/digests", { name: "noon" });
-  const { token } = await cluster.callApi("POST /v1/api-tokens", { name: "reader" });
+  const { token } = await cluster.callApi("POST /v1/api-tokens", { name: "reader", role: "admin" });
   const code = (await cluster.callApi("POST /v1/login-links")).links[0]!.split("#")[1]!;
   await cluster.callApi("POST /v1/session/first", { code, name: "ada", password: "correct horse" });
 
@@ -317,6 +317,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     [`host show ${host}`, "GET /v1/hosts/{name}", `/v1/hosts/${host}`],
     ["user list", "GET /v1/users"],
     ["api-token list", "GET /v1/api-tokens"],
+    ["credential list", "GET /v1/credentials"],
     ["certificate show", "GET /v1/certificate"],
   ];
   const headers = { authorization: `Bearer ${token}` };
@@ -331,7 +332,14 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     await t.waitFor(compare, { timeout: 60_000 });
   }
 
-  // 3. Check that the list above covers every GET route that has a command.
+  // 3. The audit log is printed as one line for each entry, and grows when it is read.
+  const exported = (await cluster.endisk("audit", "--json", "--since", "1h")).trim().split("\n");
+  const { items } = await cluster.callApi("GET /v1/audit");
+  assert.deepEqual(exported.map((line) => JSON.parse(line)), items.slice(0, exported.length));
+  assert.match(await cluster.endisk("audit"), /ok +user ada from 127\.0\.0\.1 +POST \/v1\/session\/first/);
+  listings.push(["audit", "GET /v1/audit"]);
+
+  // 4. Check that the list above covers every GET route that has a command.
   const withCommand = Object.entries(routes)
     .filter(([name, { commands }]) => name.startsWith("GET ") && commands !== undefined)
     .map(([name]) => name);

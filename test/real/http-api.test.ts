@@ -160,12 +160,16 @@ const calls: readonly (readonly [
   ["POST /v1/api-tokens", { name: "nightly", role: "admin", days: 1 }],
   ["GET /v1/api-tokens", {}],
   ["POST /v1/api-tokens/{name}/remove", { name: "nightly" }],
+  ["GET /v1/credentials", {}],
+  ["POST /v1/credentials/{id}/revoke", (made) => ({ id: made.get("POST /v1/join-tokens")!.body.token.split("-")[1] })],
+  ["GET /v1/audit", { limit: 100 }],
   ["POST /v1/login-links", {}],
   ["POST /v1/session/first", (made) => ({ name: "ada", password, code: codeIn(made) })],
   ["POST /v1/session", { name: "ada", password }],
   ["POST /v1/session/password", { password, newPassword: `${password}s` }],
   ["POST /v1/session/end", {}],
   ["POST /v1/session", { name: "ada", password: `${password}s` }],
+  ["POST /v1/users/{name}/set", { name: "ada", role: "admin" }],
   ["POST /v1/users/{name}/remove", { name: "ada" }],
 ];
 

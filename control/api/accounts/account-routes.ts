@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { hasEnded, own, roles } from "../../../brick/cluster/accounts.ts";
+import { accountText, hasEnded, own, roles } from "../../../brick/cluster/accounts.ts";
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { isLoopback } from "../../state/access.ts";
@@ -9,9 +9,11 @@ import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
-import { apiToken, session, user } from "../resources/cluster-resources.ts";
+import { apiToken, revocation, session, user } from "../resources/cluster-resources.ts";
 import { knownTime, listOf, timeOf } from "../resources/fields.ts";
 import { brickHosts, currentCertificate, makeCertificate } from "./certificates.ts";
+import { isCommonPassword } from "./common-passwords.ts";
+import { makerText, revoke } from "./credential-routes.ts";
 import {
   hashPassword,
   isNobodysPassword,
@@ -27,12 +29,16 @@ const dayMs = 24 * 3_600_000;
 const apiTokenDaysMax = 3650;
 
 const role = z.enum(roles).meta({
-  description: "viewer: sees everything except secrets; admin: can also change everything",
+  description: "viewer: reads; operator: manages volumes, snapshots, hosts and backups; admin: manages the cluster",
 });
 const newPassword = z
   .string()
   .min(passwordCharactersMin, `is too short: use ${passwordCharactersMin} characters at least`)
-  .max(passwordCharactersMax, `is too long: use ${passwordCharactersMax} characters at most`);
+  .max(passwordCharactersMax, `is too long: use ${passwordCharactersMax} characters at most`)
+  .refine(
+    (text) => !isCommonPassword(text.slice(0, passwordCharactersMax)),
+    "is too easy to guess: use several unrelated words, or random characters",
+  );
 /** A password given at sign-in may be any text. Its length is limited to bound hashing time. */
 const password = z.string().max(passwordCharactersMax);
 
@@ -50,11 +56,14 @@ const sessionRoutes = {
     input: z.object({ name: z.string().max(64), password }),
     reply: session,
     act: async (admin, { name, password }) => {
+      const salt = own(admin.accounts.users, name)?.password.salt ?? "";
       await checkPassword(admin, name, password);
       return beginSession(admin, name, (hash, nowMs) => ({
         type: "addSession",
         hash,
         user: name,
+        salt,
+        from: admin.requester.from,
         nowMs,
       }));
     },
@@ -79,6 +88,7 @@ const sessionRoutes = {
         hash,
         ...user,
         session,
+        from: admin.requester.from,
         nowMs,
       }));
     },
@@ -116,25 +126,42 @@ const userRoutes = {
     input: z.object(pageInput),
     reply: listOf(user),
     act: async ({ accounts }, input) => {
-      const users = Object.entries(accounts.users).map(([name, { role, madeMs }]) => {
-        return { name, role, createdAt: timeOf(madeMs) };
+      const users = Object.entries(accounts.users).map(([name, { role, madeMs, invitedBy }]) => {
+        const invited = invitedBy && { invitedBy: accountText(invitedBy) };
+        return { name, role, createdAt: timeOf(madeMs), ...invited };
       });
       return pageOf(users, ({ name }) => name, input);
     },
   }),
+  "POST /v1/users/{name}/set": route({
+    summary: "Change a user's role; the tokens and links of a former admin end",
+    role: "admin",
+    commands: ["user set"],
+    input: z.object({ name: userName, role }),
+    reply: revocation,
+    act: (admin, { name, role }) => {
+      const maker = admin.requester.caller!.account ?? undefined;
+      return revoke(admin, { type: "setUserRole", user: name, role, maker });
+    },
+  }),
   "POST /v1/users/{name}/remove": route({
-    summary: "Remove a user, whose sessions end",
+    summary: "Remove a user, whose sessions, tokens and links end",
     role: "admin",
     commands: ["user remove"],
     input: z.object({ name: userName }),
-    reply: z.object({}),
-    act: (admin, { name }) => admin.change({ type: "removeUser", user: name }),
+    reply: revocation,
+    act: (admin, { name }) => revoke(admin, { type: "removeUser", user: name }),
   }),
   "POST /v1/login-links": route({
-    summary: "Make a link with which one person can choose a name and a password",
+    summary: "Make a link with which a new user, or one named user, can choose a password",
     role: "admin",
     commands: ["login"],
-    input: z.object({ role: role.default("admin") }),
+    input: z.object({
+      role: role.default("admin"),
+      user: userName
+        .optional()
+        .meta({ description: "an existing user, who keeps the present role; absent: a new user" }),
+    }),
     reply: z.object({
       links: z
         .array(z.string())
@@ -144,11 +171,11 @@ const userRoutes = {
         description: "the fingerprint of a self-signed certificate, to compare with the browser's",
       }),
     }),
-    act: async (admin, { role }) => {
+    act: async (admin, { role, user }) => {
       const code = makeSecretText(admin.deps.random);
       const nowMs = admin.wallMs();
-      const endsMs = nowMs + linkMinutes * 60_000;
-      await admin.change({ type: "addLoginLink", hash: secretHash(code), role, endsMs, nowMs });
+      const link = { role, user, ...admin.madeByCaller(nowMs + linkMinutes * 60_000) };
+      await admin.change({ type: "addLoginLink", hash: secretHash(code), ...link, nowMs });
       const links = Object.values(admin.state.bricks)
         .filter(isReachable)
         .map(({ apiAddress }) => {
@@ -171,8 +198,9 @@ const apiTokenRoutes = {
     input: z.object(pageInput),
     reply: listOf(apiToken),
     act: async ({ accounts }, input) => {
-      const tokens = Object.values(accounts.tokens).map(({ name, role, madeMs, endsMs }) => {
-        return { name, role, createdAt: timeOf(madeMs), validUntil: knownTime(endsMs) };
+      const tokens = Object.values(accounts.tokens).map((token) => {
+        const times = { createdAt: timeOf(token.madeMs), validUntil: knownTime(token.endsMs) };
+        return { name: token.name, role: token.role, madeBy: makerText(token), ...times };
       });
       return pageOf(tokens, ({ name }) => name, input);
     },
@@ -197,25 +225,20 @@ const apiTokenRoutes = {
     act: async (admin, { name, role, days }) => {
       const token = makeSecretText(admin.deps.random);
       const nowMs = admin.wallMs();
-      const endsMs = days === undefined ? 0 : nowMs + days * dayMs;
-      await admin.change({
-        type: "addApiToken",
-        hash: secretHash(token),
-        name,
-        role,
-        endsMs,
-        nowMs,
-      });
-      return { name, role, createdAt: timeOf(nowMs), validUntil: knownTime(endsMs), token };
+      const made = admin.madeByCaller(days === undefined ? 0 : nowMs + days * dayMs);
+      const hash = secretHash(token);
+      await admin.change({ type: "addApiToken", hash, name, role, ...made, nowMs });
+      const times = { createdAt: timeOf(nowMs), validUntil: knownTime(made.endsMs) };
+      return { name, role, madeBy: makerText(made), ...times, token };
     },
   }),
   "POST /v1/api-tokens/{name}/remove": route({
-    summary: "Revoke a token at once",
+    summary: "Revoke a token at once, with the tokens and links that it made",
     role: "admin",
     commands: ["api-token remove"],
     input: z.object({ name: apiTokenName }),
-    reply: z.object({}),
-    act: (admin, { name }) => admin.change({ type: "removeApiToken", name }),
+    reply: revocation,
+    act: (admin, { name }) => revoke(admin, { type: "removeApiToken", name }),
   }),
 };
 

@@ -1,4 +1,4 @@
-import type { Accounts, Role } from "../../../brick/cluster/accounts.ts";
+import { type Account, type Accounts, type Role, tokenNamed } from "../../../brick/cluster/accounts.ts";
 import {
   type ClusterState,
   type VolumeRecord,
@@ -28,6 +28,8 @@ export interface Caller {
   readonly role: Role;
   /** The caller's name for the event log, for example "ada from 10.0.0.5". */
   readonly by: string;
+  /** The user or API token; null for a holder of the cluster secret. */
+  readonly account: Account | null;
   /** The user and the session's hash; null unless the caller has signed in with a password. */
   readonly session: { readonly user: string; readonly hash: string } | null;
 }
@@ -68,6 +70,18 @@ export class Admin {
 
   wallMs(): number {
     return this.node.host.clock.wallMs();
+  }
+
+  /**
+   * The maker and the expiry of a credential that the caller makes; 0 means never. What an API
+   * token makes expires with that token at the latest.
+   */
+  madeByCaller(wantedEndsMs: number): { maker?: Account; endsMs: number } {
+    const maker = this.requester.caller!.account;
+    if (maker === null) return { endsMs: wantedEndsMs };
+    const token = maker.kind === "token" ? tokenNamed(this.accounts, maker.name) : undefined;
+    const ends = [wantedEndsMs, token?.endsMs ?? 0].filter((endsMs) => endsMs !== 0);
+    return { maker, endsMs: ends.length === 0 ? 0 : Math.min(...ends) };
   }
 
   /** 32 random hex digits. */

@@ -79,7 +79,7 @@ export const repositoryRoutes = {
   }),
   "POST /v1/repositories/{name}/test": route({
     summary: "Test how the store of a repository behaves",
-    role: "admin",
+    role: "operator",
     commands: ["repository test"],
     input: named,
     reply: listOf(storeCheck),
@@ -101,7 +101,7 @@ export const repositoryRoutes = {
   }),
   "POST /v1/repositories/{name}/prune": route({
     summary: "Start a job that frees the space which no backup uses any more",
-    role: "admin",
+    role: "operator",
     commands: ["repository prune"],
     input: named.extend({ id: jobIdField }),
     reply: job,
@@ -114,7 +114,7 @@ export const repositoryRoutes = {
   }),
   "POST /v1/repositories/{name}/verify": route({
     summary: "Start a job that reads a repository, and names the backups that are damaged",
-    role: "admin",
+    role: "operator",
     commands: ["repository verify"],
     input: named.extend({
       share: about(z.number().gt(0).max(1).default(1), "how much of it to read, as in 0.05"),
@@ -159,7 +159,7 @@ export const backupRoutes = {
   }),
   "POST /v1/backups": route({
     summary: "Start a crash-consistent backup of volumes as they are now",
-    role: "admin",
+    role: "operator",
     commands: ["backup create"],
     input: z.object({ volumes: volumesField, repository: repositoryName, id: idField }),
     reply: listOf(backupStatus),
@@ -167,7 +167,7 @@ export const backupRoutes = {
   }),
   "POST /v1/backups/{digest}/restore": route({
     summary: "Make a new volume from a backup; it can be used while it is being restored",
-    role: "admin",
+    role: "operator",
     commands: ["backup restore"],
     input: chosen.extend({ as: about(volumeName, "the name of the new volume"), uuid: uuidField }),
     reply: volume,
@@ -175,7 +175,7 @@ export const backupRoutes = {
   }),
   "POST /v1/backups/{digest}/lock": route({
     summary: "Protect a backup from deletion until a given time; a lock is never shortened",
-    role: "admin",
+    role: "operator",
     commands: ["backup lock"],
     input: chosen.extend({ until: timeField }),
     reply: backup,
@@ -183,7 +183,7 @@ export const backupRoutes = {
   }),
   "POST /v1/backups/{digest}/delete": route({
     summary: "Delete a backup; other backups are not affected",
-    role: "admin",
+    role: "operator",
     commands: ["backup delete"],
     input: chosen,
     reply: backup,
@@ -199,7 +199,7 @@ export const backupRoutes = {
   }),
   "POST /v1/backup-schedules": route({
     summary: "Back up volumes on a schedule, and expire old backups",
-    role: "admin",
+    role: "operator",
     commands: ["backup schedule"],
     input: z.object({
       volumes: volumesField,

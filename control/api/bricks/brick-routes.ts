@@ -109,9 +109,12 @@ export const brickRoutes = {
     reply: z.object({ token: z.string(), minutes: z.int() }),
     act: async (admin, { minutes }) => {
       const [id, secret] = [admin.deps.random(8), admin.deps.random(32)];
-      const token = { id: id.toString("hex"), hash: tokenHash(secret), lifeMs: minutes * 60_000 };
+      const nowMs = admin.wallMs();
+      const { maker, endsMs } = admin.madeByCaller(nowMs + minutes * 60_000);
+      const lifeMs = Math.max(0, Math.round(endsMs - nowMs));
+      const token = { id: id.toString("hex"), hash: tokenHash(secret), lifeMs, maker };
       await admin.submit({ type: "addJoinToken", ...token });
-      return { token: joinTokenText(id, secret), minutes };
+      return { token: joinTokenText(id, secret), minutes: Math.floor(lifeMs / 60_000) };
     },
   }),
 };

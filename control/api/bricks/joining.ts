@@ -2,6 +2,8 @@ import type { BrickNode } from "../../node/brick-node.ts";
 import { Refusal, refresh, refusalOf, replyOf } from "../admin/refusal.ts";
 import type { Joining } from "../api-server-io.ts";
 
+const action = "POST /join";
+
 /** Admits new bricks. They have no credentials yet, so POST /join is outside the API's routes. */
 export function joiningAt(node: BrickNode): Joining {
   const hashOf = async (tokenId: string) => {
@@ -11,12 +13,21 @@ export function joiningAt(node: BrickNode): Joining {
     return token.hash;
   };
   return {
+    noteRefusal: (from) => void node.auditLog.record({ from, action, outcome: "refused" }),
     tokenHash: (tokenId) => replyOf(() => hashOf(tokenId)),
-    join: (tokenId, details) =>
+    join: (tokenId, details, from) =>
       replyOf(async () => {
         const token = { tokenId, tokenHash: await hashOf(tokenId) };
         const result = await node.control.submit({ type: "joinBrick", ...token, ...details });
-        if (!result.ok) throw refusalOf(result.fault);
+        const call = { who: `join token ${tokenId}`, from, action };
+        if (!result.ok) {
+          const refusal = refusalOf(result.fault);
+          void node.auditLog.record({ ...call, outcome: refusal.code });
+          throw refusal;
+        }
+        // The caller gets the cluster secret next. So does a retry, which makes no event.
+        const fields = { number: result.value, peerAddress: details.peerAddress };
+        await node.auditLog.record({ ...call, role: "admin", fields, outcome: "ok" });
         const { clusterId, bricks } = node.control.state();
         const peers = Object.values(bricks)
           .filter((brick) => brick.number !== result.value && brick.status !== "removed")

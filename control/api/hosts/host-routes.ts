@@ -64,7 +64,7 @@ export const hostRoutes = {
   }),
   "POST /v1/hosts": route({
     summary: "Add a host by its iSCSI name, with its CHAP credentials",
-    role: "admin",
+    role: "operator",
     commands: ["host add"],
     input: z.object({
       name,
@@ -84,7 +84,7 @@ export const hostRoutes = {
   }),
   "POST /v1/hosts/{name}/remove": route({
     summary: "Remove a host that has access to no volume",
-    role: "admin",
+    role: "operator",
     commands: ["host remove"],
     input: z.object({ name }),
     reply: z.object({}),
@@ -92,7 +92,7 @@ export const hostRoutes = {
   }),
   "POST /v1/discovery-chap": route({
     summary: "Set the credentials that every discovery session needs",
-    role: "admin",
+    role: "operator",
     commands: ["discovery chap set"],
     input: chap,
     reply: z.object({ user: z.string(), weakest: z.enum(chapAlgorithms), secret: madeSecret }),
@@ -104,7 +104,7 @@ export const hostRoutes = {
   }),
   "POST /v1/discovery-chap/clear": route({
     summary: "Let hosts use their own credentials for discovery again",
-    role: "admin",
+    role: "operator",
     commands: ["discovery chap clear"],
     input: z.object({}),
     reply: z.object({}),

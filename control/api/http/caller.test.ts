@@ -9,9 +9,9 @@ const nowMs = 1_790_000_000_000;
 const accounts: Accounts = {
   users: { ada: { role: "admin", password: { salt: "", hash: "" }, madeMs: 1 } },
   sessions: {
-    [secretHash("fresh")]: { user: "ada", usedMs: nowMs - sessionIdleMsMax },
-    [secretHash("old")]: { user: "ada", usedMs: nowMs - sessionIdleMsMax - 1 },
-    [secretHash("widowed")]: { user: "bob", usedMs: nowMs },
+    [secretHash("fresh")]: { user: "ada", from: "::1", madeMs: nowMs, usedMs: nowMs - sessionIdleMsMax },
+    [secretHash("old")]: { user: "ada", from: "::1", madeMs: nowMs, usedMs: nowMs - sessionIdleMsMax - 1 },
+    [secretHash("widowed")]: { user: "bob", from: "::1", madeMs: nowMs, usedMs: nowMs },
   },
   tokens: {
     [secretHash("lasting")]: { name: "backup", role: "viewer", madeMs: 1, endsMs: 0 },
@@ -112,8 +112,8 @@ test("before any user exists, only the brick owner's local browser needs no pass
 test("each route requires its role, and anonymous callers reach only open routes", () => {
   const status = (role: "viewer" | "admin" | null, caller: Parameters<typeof mayCall>[1]) =>
     mayCall({ role }, caller)?.status ?? 200;
-  const viewer = { role: "viewer", by: "", session: null } as const;
-  const admin = { role: "admin", by: "", session: null } as const;
+  const viewer = { role: "viewer", by: "", account: null, session: null } as const;
+  const admin = { role: "admin", by: "", account: null, session: null } as const;
   const foreign = { code: "forbidden", message: "" } as const;
   const oldToken = { code: "sign_in", message: "" } as const;
   const callers = [null, viewer, admin, foreign, oldToken];

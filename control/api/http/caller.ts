@@ -44,12 +44,13 @@ export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | Caller
   const { accounts, nowMs } = deps;
   const from = `from ${plainAddress(facts.remote)}`;
   const member = facts.memberName();
-  if (member !== null) return { role: "admin", by: member, session: null };
+  if (member !== null) return { role: "admin", by: member, account: null, session: null };
   const token = bearerToken(facts);
   if (token !== null) {
     const record = tokenOf(accounts, secretHash(token), nowMs);
     if (record !== null) {
-      return { role: record.role, by: `API token ${record.name} ${from}`, session: null };
+      const account = { kind: "token", name: record.name } as const;
+      return { role: record.role, by: `API token ${record.name} ${from}`, account, session: null };
     }
     return { code: "sign_in", message: "this API token is wrong, was removed, or has expired" };
   }
@@ -61,11 +62,12 @@ export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | Caller
     const user = userOfSession(accounts, hash, nowMs);
     if (user !== null) {
       const { role } = accounts.users[user]!;
-      return { role, by: `${user} ${from}`, session: { user, hash } };
+      const account = { kind: "user", name: user } as const;
+      return { role, by: `${user} ${from}`, account, session: { user, hash } };
     }
   }
   const isOpen = Object.keys(accounts.users).length === 0 && isOnThisMachine(facts);
-  if (isOpen && facts.isFromOwner()) return { role: "admin", by: "this machine", session: null };
+  if (isOpen && facts.isFromOwner()) return { role: "admin", by: "this machine", account: null, session: null };
   return null;
 }
 

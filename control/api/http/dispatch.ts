@@ -1,4 +1,5 @@
 import type { z } from "zod";
+import { includesRole } from "../../../brick/cluster/accounts.ts";
 import { wrongValuesText } from "../../state/wrong-values.ts";
 import type { Admin, Caller } from "../admin/admin.ts";
 import { Refusal, replyOf } from "../admin/refusal.ts";
@@ -50,8 +51,8 @@ export function mayCall(
       "sign in first; `endisk login`, run beside a brick, prints a link for those who have no password";
     return faultAnswer("sign_in", message);
   }
-  if (role === "viewer" || caller.role === "admin") return null;
-  return faultAnswer("forbidden", "a viewer may not do this: it needs the role admin");
+  if (includesRole(caller.role, role)) return null;
+  return faultAnswer("forbidden", `this needs the role ${role}, and yours is ${caller.role}`);
 }
 
 interface Found {
@@ -106,13 +107,16 @@ export async function carryOut(
   found: Found,
   request: HttpRequest,
   admin: Admin,
+  onInput: (input: object) => void = () => {},
 ): Promise<HttpAnswer> {
   const { name, route } = found;
   let hasBegun = false;
   const reply = await replyOf(async () => {
     const input = checkedInput(found, request);
+    onInput(input);
     // Without a lease, check for a leader before any change, so that the client can fail over.
-    if (isChange(name) && route.role === "admin" && !hasLease(admin)) await admin.fresh();
+    const isManaging = includesRole(route.role ?? "viewer", "operator");
+    if (isChange(name) && isManaging && !hasLease(admin)) await admin.fresh();
     hasBegun = isChange(name);
     return route.act(admin, input);
   });
@@ -171,6 +175,7 @@ function jsonIn(body: Buffer): object {
 const hiddenFields: ReadonlySet<unknown> = new Set([
   "secret",
   "password",
+  "newPassword",
   "code",
   "key",
   "secretAccessKey",

@@ -6,6 +6,7 @@ import { isLoopback } from "../../state/access.ts";
 import { Admin, type AdminDeps, type Caller, type Requester } from "../admin/admin.ts";
 import { Attempts } from "../admin/attempts.ts";
 import { ClusterWatch } from "../admin/cluster-watch.ts";
+import { audited } from "../audit/audited.ts";
 import { requestBytesMax } from "../call-limits.ts";
 import { byHeader, proofHeader } from "../member-key.ts";
 import { readBody } from "../read-body-io.ts";
@@ -106,17 +107,21 @@ class HttpApi {
     const found = findRoute(routes, { method, path });
     if ("status" in found) return write(request, reply, found);
     const refusal = mayCall(found.route, caller);
-    if (refusal !== null) return write(request, reply, refusal);
+    const known = caller !== null && "role" in caller ? caller : null;
+    const admin = new Admin(this.#deps, this.#requesterOf(facts, reply, known));
+    if (refusal !== null) {
+      return write(request, reply, await audited(admin, found, async () => refusal));
+    }
     if (found.route.isStream) return this.#watch(request, reply, facts);
     const body = await readBody(request, requestBytesMax);
     if (body === null) {
       const message = `the body is larger than ${requestBytesMax} bytes`;
-      return write(request, reply, faultAnswer("too_large", message));
+      const tooLarge = async () => faultAnswer("too_large", message);
+      return write(request, reply, await audited(admin, found, tooLarge));
     }
-    const known = caller !== null && "role" in caller ? caller : null;
-    const admin = new Admin(this.#deps, this.#requesterOf(facts, reply, known));
     const asked = { method, path, query: queryOf(request), body };
-    return write(request, reply, await carryOut(found, asked, admin));
+    const answer = await audited(admin, found, (onInput) => carryOut(found, asked, admin, onInput));
+    return write(request, reply, answer);
   }
 
   #callerOf(facts: RequestFacts): ReturnType<typeof callerOf> {

@@ -71,7 +71,7 @@ test("the cookie is HttpOnly and SameSite, and wrong passwords are throttled", a
 
 test("a session is renewed occasionally, not by every request, and expires when idle", async () => {
   const usedMs = 1_790_000_000_000;
-  const sessions = { [secretHash("secret")]: { user: "ada", usedMs } };
+  const sessions = { [secretHash("secret")]: { user: "ada", from: "::1", madeMs: usedMs, usedMs } };
   await withApi({ ...noAccounts, users, sessions }, async ({ ask, stub }) => {
     const look = async () =>
       (await ask("/v1/session", { headers: { cookie: "endisk-01234567=secret" } })).status;
@@ -110,12 +110,12 @@ test("a caller that hangs up in the middle of a request leaves nothing in the lo
   });
 });
 
-test("an admin gets a snapshot's data as raw bytes, and a viewer is refused", async () => {
+test("an operator gets a snapshot's data as raw bytes, and a viewer is refused", async () => {
   const data = Buffer.from([...new Array(3000).keys()]);
   const reader = { sizeBytes: 2 ** 20, read: async () => [data], confirm: async () => true };
   const snapshots = [{ id: "1", name: "monday", volumes: { a: {} } }] as never;
   const stub = new StubNode({ snapshots }, { volumes: { openSnapshot: () => reader } });
-  const roles = ["viewer", "admin"] as const;
+  const roles = ["viewer", "operator"] as const;
   const tokens = Object.fromEntries(
     roles.map((role) => [secretHash(role), { name: role, role, madeMs: 1, endsMs: 2e12 }]),
   );
@@ -126,7 +126,7 @@ test("an admin gets a snapshot's data as raw bytes, and a viewer is refused", as
       const by = (secret: string) =>
         api.ask(ask, { headers: { authorization: `Bearer ${secret}` } });
       assert.equal((await by("viewer")).status, 403);
-      const reply = await by("admin");
+      const reply = await by("operator");
       assert.equal(reply.headers.get("content-type"), "application/octet-stream");
       assert.deepEqual(Buffer.from(await reply.arrayBuffer()), data);
     },

@@ -1,5 +1,7 @@
 import { accountRoutes } from "../accounts/account-routes.ts";
 import { certificateRoutes } from "../accounts/certificate-routes.ts";
+import { credentialRoutes } from "../accounts/credential-routes.ts";
+import { auditRoutes } from "../audit/audit-routes.ts";
 import { backupRoutes, repositoryRoutes } from "../backups/backup-routes.ts";
 import { brickRoutes } from "../bricks/brick-routes.ts";
 import { clusterRoutes } from "../cluster/cluster-routes.ts";
@@ -22,5 +24,7 @@ export const routes = {
   ...brickRoutes,
   ...hostRoutes,
   ...accountRoutes,
+  ...credentialRoutes,
+  ...auditRoutes,
   ...certificateRoutes,
 };

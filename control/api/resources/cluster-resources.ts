@@ -312,7 +312,12 @@ export const live = z
 export type Live = z.infer<typeof live>;
 
 export const user = z
-  .object({ name: z.string(), role: z.enum(roles), createdAt: time })
+  .object({
+    name: z.string(),
+    role: z.enum(roles),
+    createdAt: time,
+    invitedBy: about(z.string().optional(), "who made the login link; absent: the command line"),
+  })
   .meta({ id: "User" });
 export type User = z.infer<typeof user>;
 
@@ -324,8 +329,33 @@ export const session = z
   .meta({ id: "Session" });
 export type Session = z.infer<typeof session>;
 
+const madeBy = about(z.string().optional(), "it ends with this account; absent: the command line");
+
+export const credential = z
+  .object({
+    id: z.string(),
+    kind: z.enum(["API token", "login link", "join token", "session"]),
+    name: about(z.string().optional(), "the API token's name, or the user that it is for"),
+    role: about(z.enum(roles), "what its holder can do"),
+    madeBy,
+    from: about(z.string().optional(), "the address from which a session's user signed in"),
+    validUntil: time.optional(),
+  })
+  .meta({ id: "Credential" });
+export type Credential = z.infer<typeof credential>;
+
+export const revocation = z.object({
+  revoked: about(z.array(z.string()), "the API tokens, login links and join tokens that ended"),
+});
+
 export const apiToken = z
-  .object({ name: z.string(), role: z.enum(roles), createdAt: time, validUntil: time.optional() })
+  .object({
+    name: z.string(),
+    role: z.enum(roles),
+    createdAt: time,
+    madeBy,
+    validUntil: time.optional(),
+  })
   .meta({ id: "ApiToken" });
 export type ApiToken = z.infer<typeof apiToken>;
 

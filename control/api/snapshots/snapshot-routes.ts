@@ -73,7 +73,7 @@ export const snapshotRoutes = {
   }),
   "POST /v1/snapshots": route({
     summary: "Take a crash-consistent snapshot of one or more volumes",
-    role: "admin",
+    role: "operator",
     commands: ["snapshot create"],
     input: z.object({ name: snapshotName, volumes: volumesField, id: idField }),
     reply: snapshot,
@@ -92,7 +92,7 @@ export const snapshotRoutes = {
   }),
   "POST /v1/snapshots/{name}/digests": route({
     summary: "Start a job that reads a snapshot, and computes the digests that its backups have",
-    role: "viewer",
+    role: "operator",
     commands: ["snapshot show"],
     input: choice.extend({ id: jobIdField }),
     reply: job,
@@ -105,7 +105,7 @@ export const snapshotRoutes = {
   }),
   "POST /v1/snapshots/{name}/delete": route({
     summary: "Delete a snapshot; clones of it stay as they are",
-    role: "admin",
+    role: "operator",
     commands: ["snapshot delete"],
     input: choice,
     reply: snapshot,
@@ -118,7 +118,7 @@ export const snapshotRoutes = {
   }),
   "POST /v1/snapshots/{name}/lock": route({
     summary: "Protect a snapshot from deletion until a given time; a lock is never shortened",
-    role: "admin",
+    role: "operator",
     commands: ["snapshot lock"],
     input: choice.extend({ until: timeField }),
     reply: snapshot,
@@ -140,7 +140,7 @@ export const snapshotRoutes = {
   }),
   "POST /v1/schedules": route({
     summary: "Take snapshots of volumes on a schedule, and expire old ones",
-    role: "admin",
+    role: "operator",
     commands: ["snapshot schedule"],
     input: z.object({
       volumes: volumesField,
@@ -164,7 +164,7 @@ export const snapshotRoutes = {
   }),
   "POST /v1/volumes/{name}/journal": route({
     summary: "Keep recovery points of a volume, for point-in-time recovery",
-    role: "admin",
+    role: "operator",
     commands: ["volume journal"],
     input: z.object({
       name: volumeName,
@@ -188,7 +188,7 @@ export const snapshotRoutes = {
   }),
   "POST /v1/volumes/{name}/clone": route({
     summary: "Clone a volume from a snapshot or recovery point; no data is copied",
-    role: "admin",
+    role: "operator",
     commands: ["volume clone"],
     input: z.object({
       ...point,
@@ -201,7 +201,7 @@ export const snapshotRoutes = {
   }),
   "POST /v1/volumes/{name}/rollback": route({
     summary: "Roll a volume back to an earlier state; this can be undone",
-    role: "admin",
+    role: "operator",
     commands: ["volume rollback"],
     input: z.object({ ...point, force: forceField, id: idField }),
     reply: z.object({

@@ -1,4 +1,5 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import type { AuditDraft } from "../../audit/audit-repeats.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import type { Command } from "../../state/commands.ts";
 import { emptyEventLog } from "../../state/events.ts";
@@ -8,6 +9,7 @@ import { TestCluster } from "../../state/testing/test-cluster.ts";
 export class StubNode {
   readonly cluster = new TestCluster(3);
   readonly submitted: { command: Command; by: string | undefined }[] = [];
+  readonly audited: AuditDraft[] = [];
   wallMs = 1_790_000_000_000;
   hasQuorum = true;
   /** Runs before each command is applied. */
@@ -37,6 +39,7 @@ export class StubNode {
     };
     const host = { clock: { nowMs: () => 0, wallMs: () => this.wallMs }, log: () => {} };
     const store = { superblock: { clusterId: "0123456789abcdef".repeat(2) } };
-    this.node = { number: 1, control, calls, host, store, ...parts } as unknown as BrickNode;
+    const auditLog = { record: async (draft: AuditDraft) => void this.audited.push(draft) };
+    this.node = { number: 1, control, calls, host, store, auditLog, ...parts } as unknown as BrickNode;
   }
 }

@@ -34,7 +34,7 @@ export const volumeRoutes = {
   }),
   "POST /v1/volumes": route({
     summary: "Create a thin volume",
-    role: "admin",
+    role: "operator",
     commands: ["volume create"],
     input: z.object({
       name,
@@ -64,7 +64,7 @@ export const volumeRoutes = {
   }),
   "POST /v1/volumes/{name}/resize": route({
     summary: "Change the size of a volume",
-    role: "admin",
+    role: "operator",
     commands: ["volume resize"],
     input: z.object({
       name,
@@ -80,7 +80,7 @@ export const volumeRoutes = {
   }),
   "POST /v1/volumes/{name}/rename": route({
     summary: "Give a volume and its iSCSI target another name; its WWN and all else stay",
-    role: "admin",
+    role: "operator",
     commands: ["volume rename"],
     input: z.object({ name, to: about(name, "the new name"), force: forceField }),
     reply: volume,
@@ -88,15 +88,18 @@ export const volumeRoutes = {
   }),
   "POST /v1/volumes/{name}/set": route({
     summary: "Change how many bricks keep a copy of a volume's data",
-    role: "admin",
+    role: "operator",
     commands: ["volume set"],
     input: z.object({ name, copies }),
     reply: volume,
-    act: (admin, { name, copies }) => admin.changeVolume({ type: "protectVolume", name, copies }),
+    act: (admin, { name, copies }) => {
+      const despiteLocks = admin.requester.caller!.role === "admin";
+      return admin.changeVolume({ type: "protectVolume", name, copies, despiteLocks });
+    },
   }),
   "POST /v1/volumes/{name}/pin": route({
     summary: "Keep a full copy of a volume on one brick",
-    role: "admin",
+    role: "operator",
     commands: ["volume pin"],
     input: z.object({ name, brick: about(brickNumber.optional(), "absent: unpin the volume") }),
     reply: volume,
@@ -104,7 +107,7 @@ export const volumeRoutes = {
   }),
   "POST /v1/volumes/{name}/delete": route({
     summary: "Delete a volume; it can be restored for a day",
-    role: "admin",
+    role: "operator",
     commands: ["volume delete"],
     input: z.object({
       name,
@@ -135,7 +138,7 @@ export const volumeRoutes = {
   }),
   "POST /v1/deleted-volumes/{volume}/restore": route({
     summary: "Restore a deleted volume by its name or UUID",
-    role: "admin",
+    role: "operator",
     commands: ["volume undelete"],
     input: z.object({
       volume: name,
@@ -146,7 +149,7 @@ export const volumeRoutes = {
   }),
   "POST /v1/volumes/{name}/allow": route({
     summary: "Allow a host, or everyone, to use a volume",
-    role: "admin",
+    role: "operator",
     commands: ["volume allow"],
     input: z.object({
       name,
@@ -168,7 +171,7 @@ export const volumeRoutes = {
   }),
   "POST /v1/volumes/{name}/deny": route({
     summary: "Revoke the access of a host, or of everyone, to a volume",
-    role: "admin",
+    role: "operator",
     commands: ["volume deny"],
     input: z.object({
       name,

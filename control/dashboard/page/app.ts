@@ -2,6 +2,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { AdminReply } from "../../api/api.ts";
 import type { Session } from "../../api/resources/cluster-resources.ts";
 import { AccessPage } from "./access/access-page.ts";
+import { AuditPage } from "./access/audit-page.ts";
 import { BackupsPage } from "./backups/backups-page.ts";
 import { BricksPage } from "./bricks/bricks-page.ts";
 import { api } from "./cluster/api.ts";
@@ -67,8 +68,8 @@ function Dashboard({ session, onRefused, onSignOut }: DashboardProps) {
   }, [said]);
   if (live === null && !isFresh) return noDashboard("This brick does not answer.");
   if (live === null) return html`<main class="first">${loadingRows(5)}</main>`;
-  const mayChange = session.role === "admin";
-  const page: PageContext = { live, session, now: new Date(live.at), mayChange, go, say };
+  const may = { mayChange: session.role !== "viewer", isAdmin: session.role === "admin" };
+  const page: PageContext = { live, session, now: new Date(live.at), ...may, go, say };
   return html`<${Page.Provider} value=${page}>
     <${Frame} live=${live} session=${session} place=${place} go=${go} onSignOut=${onSignOut} say=${say}>
       ${lostBanner(live, isFresh)}
@@ -100,6 +101,8 @@ function shown(place: Place, { newHost }: Carried) {
       return html`<${EventsPage} />`;
     case "access":
       return html`<${AccessPage} />`;
+    case "audit":
+      return html`<${AuditPage} />`;
     case "unknown":
       return html`<div class="page"><header class="title"><h1>There is no such page</h1></header>
         ${emptyPanel("Nothing is here", "The address may have been cut off or mistyped.")}</div>`;

@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { pageFile } from "../page-files-io.ts";
+import { sampleAuditEntries, sampleCredentials } from "./sample-access.ts";
 import {
   sampleBackupSchedules,
   sampleBackupStatuses,
@@ -82,6 +83,8 @@ async function answer(
     "/v1/backups": () => ({ items: sampleBackups }),
     "/v1/users": () => ({ items: sampleUsers }),
     "/v1/api-tokens": () => ({ items: sampleTokens }),
+    "/v1/credentials": () => ({ items: sampleCredentials }),
+    "/v1/audit": () => ({ items: sampleAuditEntries }),
   };
   const resource =
     volume === undefined

@@ -21,7 +21,7 @@ interface SimApiOptions {
 }
 
 const anyAdmin: Requester = {
-  caller: { role: "admin", by: "ada", session: null },
+  caller: { role: "admin", by: "ada", account: null, session: null },
   from: "10.0.0.9",
   cookie: { set: () => {}, clear: () => {} },
 };

@@ -155,11 +155,15 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/session/password": async () => ({ password, newPassword: password }),
   "POST /v1/session/end": none,
   "GET /v1/users": none,
+  "POST /v1/users/{name}/set": async () => ({ name: "eve", role: "operator" }),
   "POST /v1/users/{name}/remove": async () => ({ name: "eve" }),
   "POST /v1/login-links": none,
   "GET /v1/api-tokens": none,
   "POST /v1/api-tokens": async (has) => ({ name: has.name() }),
   "POST /v1/api-tokens/{name}/remove": async (has) => ({ name: await has.apiToken() }),
+  "GET /v1/credentials": none,
+  "POST /v1/credentials/{id}/revoke": async (has) => ({ id: await has.credential() }),
+  "GET /v1/audit": async () => ({ since: "2026-01-01T00:00:00Z", limit: 10, newestFirst: true }),
   "GET /v1/certificate": async (has) => {
     await has.order("POST /v1/certificate/make", {});
     return {};
@@ -194,6 +198,7 @@ export const signInRoutes: readonly RouteName[] = [
   "POST /v1/session",
   "POST /v1/session/password",
   "POST /v1/session/end",
+  "POST /v1/users/{name}/set",
   "POST /v1/users/{name}/remove",
 ];
 

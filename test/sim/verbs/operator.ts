@@ -49,7 +49,7 @@ export class Operator {
       this.#session = { user: "eve", hash: secretHash(secret) };
     };
     const requester: Requester = {
-      caller: { role: "admin", by: "ada", session: this.#session },
+      caller: { role: "admin", by: "ada", account: null, session: this.#session },
       from: "10.0.0.9",
       cookie: { set, clear: () => {} },
     };
@@ -149,6 +149,11 @@ export class Operator {
   async loginCode(): Promise<string> {
     const { links } = await this.order("POST /v1/login-links");
     return links[0]!.split("#")[1]!;
+  }
+
+  /** Makes a join token, and returns its id. */
+  async credential(): Promise<string> {
+    return (await this.order("POST /v1/join-tokens")).token.split("-")[1]!;
   }
 
   async apiToken(): Promise<string> {

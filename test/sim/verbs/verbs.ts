@@ -289,10 +289,8 @@ function joins(name: string, spare: boolean): Verb {
     },
     // Like `endisk brick --join`: the new brick runs once it has its number.
     ask: async ({ subject, cluster, asked }) => {
-      const told = await joiningAt(cluster.nodes.get(asked)!).join(tokenId, {
-        ...cluster.factsOf(subject),
-        spare,
-      });
+      const details = { ...cluster.factsOf(subject), spare };
+      const told = await joiningAt(cluster.nodes.get(asked)!).join(tokenId, details, "10.0.0.9");
       if (told.ok && told.value.number !== subject) throw new Error("the brick has two numbers");
       if (told.ok && !cluster.bricks.includes(subject)) cluster.admit(subject);
       return told;

@@ -1,8 +1,9 @@
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { z } from "zod";
 import { roles } from "../../../brick/cluster/accounts.ts";
 import type { ReplyOf } from "../../../control/api/client/api-call.ts";
-import { parseOption } from "../command-line/options.ts";
+import { userName } from "../../../control/state/account-schema.ts";
+import { parseOption, parseOptional } from "../command-line/options.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 
 export function addLogin(endisk: Command): void {
@@ -11,10 +12,14 @@ export function addLogin(endisk: Command): void {
       .command("login")
       .description("Print a link to the dashboard with which one person can choose a password"),
   )
-    .option("--role <ROLE>", "what that person may do: viewer or admin", "admin")
-    .action(async (options: AdminOptions & { role: string }) => {
+    .option("--role <ROLE>", "the new user's role: viewer, operator or admin", "admin")
+    .addOption(
+      new Option("--user <NAME>", "let this existing user choose a new password").conflicts("role"),
+    )
+    .action(async (options: AdminOptions & { role: string; user?: string }) => {
       const role = parseOption("--role", options.role, z.enum(roles));
-      await askAndPrint(options, "POST /v1/login-links", { role }, linkText);
+      const user = parseOptional("--user", options.user, userName) ?? undefined;
+      await askAndPrint(options, "POST /v1/login-links", { role, user }, linkText);
     });
 }
 

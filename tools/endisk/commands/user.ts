@@ -6,6 +6,7 @@ import { timeText } from "../command-line/health-text.ts";
 import { parseOption, parseOptional, wholeNumberSchema } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
+import { commandLine, withRevoked } from "./credential.ts";
 
 /** Commands that manage the users and tokens of the dashboard and the HTTP API. */
 
@@ -19,20 +20,33 @@ export function addUser(endisk: Command): void {
   ).action((options: AdminOptions) =>
     askAndPrint(options, "GET /v1/users", {}, ({ items }) => {
       if (items.length === 0) return "no users: `endisk login` prints a link for the first one";
-      const rows = items.map(({ name, role, createdAt }) => [name, role, timeText(createdAt)]);
-      return table(["user", "role", "since"], rows);
+      const rows = items.map(({ name, role, createdAt, invitedBy = commandLine }) => [name, role, timeText(createdAt), invitedBy]);
+      return table(["user", "role", "since", "invited by"], rows);
     }),
   );
 
   withClusterOptions(
-    user.command("remove <NAME>").description("Remove a user and end its sessions"),
+    user
+      .command("set <NAME>")
+      .description("Change a user's role; the tokens and links of a former admin end")
+      .requiredOption("--role <ROLE>", "viewer, operator or admin"),
+  ).action(async (given: string, options: AdminOptions & { role: string }) => {
+    const name = parseOption("NAME", given, userName);
+    const role = parseOption("--role", options.role, z.enum(roles));
+    await askAndPrint(options, "POST /v1/users/{name}/set", { name, role }, ({ revoked }) =>
+      withRevoked(`user ${name} has the role ${role}`, revoked),
+    );
+  });
+
+  withClusterOptions(
+    user.command("remove <NAME>").description("Remove a user, with its sessions, tokens and links"),
   ).action(async (given: string, options: AdminOptions) => {
     const name = parseOption("NAME", given, userName);
     await askAndPrint(
       options,
       "POST /v1/users/{name}/remove",
       { name },
-      () => `user ${name} is removed`,
+      ({ revoked }) => withRevoked(`user ${name} is removed`, revoked),
     );
   });
 }
@@ -43,7 +57,7 @@ export function addApiToken(endisk: Command): void {
     .description("Manage the tokens with which programs use the HTTP API");
 
   withClusterOptions(token.command("add <NAME>").description("Make a token and print it once"))
-    .option("--role <ROLE>", "what the program may do: viewer or admin", "viewer")
+    .option("--role <ROLE>", "what the program may do: viewer, operator or admin", "viewer")
     .option("--days <N>", "days until the token expires (default: never)")
     .action(async (given: string, options: AdminOptions & { role: string; days?: string }) => {
       const name = parseOption("NAME", given, apiTokenName);
@@ -56,13 +70,14 @@ export function addApiToken(endisk: Command): void {
     (options: AdminOptions) =>
       askAndPrint(options, "GET /v1/api-tokens", {}, ({ items }) => {
         if (items.length === 0) return "no API tokens";
-        const rows = items.map(({ name, role, createdAt, validUntil }) => [
+        const rows = items.map(({ name, role, createdAt, madeBy = commandLine, validUntil }) => [
           name,
           role,
           timeText(createdAt),
+          madeBy,
           timeText(validUntil),
         ]);
-        return table(["token", "role", "made", "expires"], rows);
+        return table(["token", "role", "made", "by", "expires"], rows);
       }),
   );
 
@@ -73,7 +88,10 @@ export function addApiToken(endisk: Command): void {
         options,
         "POST /v1/api-tokens/{name}/remove",
         { name },
-        () => `API token ${name} is removed`,
+        ({ revoked }) => {
+          const token = `API token ${name}`;
+          return withRevoked(`${token} is removed`, revoked.filter((other) => other !== token));
+        },
       );
     },
   );

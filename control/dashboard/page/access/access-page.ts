@@ -5,11 +5,12 @@ import { useTitle } from "../frame/title.ts";
 import { loadingRows } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { ApiTokens } from "./api-tokens.ts";
+import { Credentials } from "./credentials.ts";
 import { Users } from "./users.ts";
 
 /** Lists the users and API tokens. */
 export function AccessPage() {
-  const { live } = usePage();
+  const { live, isAdmin } = usePage();
   const [changes, setChanges] = useState(0);
   const version = `${live.overview.events[0]?.sequence} ${changes}`;
   const users = useList("GET /v1/users", {}, version);
@@ -24,7 +25,8 @@ export function AccessPage() {
       users === null || tokens === null
         ? loadingRows()
         : html`<${Users} users=${users} onChange=${onChange} />
-            <${ApiTokens} tokens=${tokens} onChange=${onChange} />`
+            <${ApiTokens} tokens=${tokens} onChange=${onChange} />
+            ${isAdmin && html`<${Credentials} version=${version} onChange=${onChange} />`}`
     }
   </div>`;
 }

@@ -7,22 +7,29 @@ import { html } from "../parts/html.ts";
 import { notice, refusalNotice } from "../parts/notice.ts";
 import { type Role, roleChoice } from "./role-choice.ts";
 
+interface AddUserProps {
+  readonly isFirst?: boolean;
+  /** An existing user, who gets a link for a new password. */
+  readonly user?: string;
+  readonly onClose: () => void;
+}
+
 /** Creates a login link, with which the new user chooses a name and a password. */
-export function AddUser({ isFirst, onClose }: { isFirst: boolean; onClose: () => void }) {
+export function AddUser({ isFirst, user, onClose }: AddUserProps) {
   // Once a user exists everybody must sign in, so the first user should be an admin.
   const [role, setRole] = useState<Role>(isFirst ? "admin" : "viewer");
   const [made, setMade] = useState<ReplyOf<"POST /v1/login-links"> | null>(null);
   const { isBusy, refusal, carryOut } = useChange();
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    setMade(await carryOut(api("POST /v1/login-links", { role })));
+    setMade(await carryOut(api("POST /v1/login-links", { role, user })));
   };
   if (made !== null) {
     // There is one login link per brick. Prefer the one for the brick that serves this page.
     const link = made.links.find((url) => url.startsWith(location.origin)) ?? made.links[0]!;
-    return html`<${Dialog} title="Send this link to the new user" onClose=${onClose}>
+    return html`<${Dialog} title=${`Send this link to ${user ?? "the new user"}`} onClose=${onClose}>
       <div class="stack">
-        <${CodeBlock} text=${link} label="Link for the new user" />
+        <${CodeBlock} text=${link} label=${`Link for ${user ?? "the new user"}`} />
         ${notice("warning", `It works once, within ${made.minutes} minutes, for anybody who has it. It is shown only now.`)}
         ${
           made.fingerprint !== undefined &&
@@ -33,10 +40,10 @@ export function AddUser({ isFirst, onClose }: { isFirst: boolean; onClose: () =>
       </div>
     <//>`;
   }
-  return html`<${Dialog} title="Add a user" onClose=${onClose}>
+  return html`<${Dialog} title=${user === undefined ? "Add a user" : `Reset the password of ${user}`} onClose=${onClose}>
     <form class="stack" onSubmit=${onSubmit}>
-      ${roleChoice(role, setRole)}
-      <p class="soft">You get a link. With it, the new user chooses a name and a password.</p>
+      ${user === undefined && roleChoice(role, setRole)}
+      <p class="soft">You get a link. With it, ${user === undefined ? "the new user chooses a name and a" : `${user} chooses a new`} password.</p>
       ${refusalNotice(refusal)}
       <div class="actions">
         <button type="button" class="button" onClick=${onClose}>Cancel</button>

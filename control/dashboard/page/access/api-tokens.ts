@@ -18,7 +18,7 @@ interface ApiTokensProps {
 }
 
 export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
-  const { now, mayChange, say } = usePage();
+  const { now, isAdmin, say } = usePage();
   const [isAdding, setAdding] = useState(false);
   const [removed, remove] = useState<string | null>(null);
   const onAdded = () => {
@@ -34,11 +34,11 @@ export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
     const items = [{ text: "Remove", isDanger: true, act: () => remove(name) }];
     const end = validUntil === undefined ? "Never" : dayText(new Date(validUntil), now);
     return html`<tr key=${name}><th scope="row">${name}</th><td>${roleText(role)}</td><td>${end}</td>
-      <td>${mayChange && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td></tr>`;
+      <td>${isAdmin && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td></tr>`;
   };
   return html`<section class="panel">
     <header><h2>API tokens</h2>
-      ${mayChange && html`<button class="button small" onClick=${() => setAdding(true)}>${icon("plus")}Add token</button>`}
+      ${isAdmin && html`<button class="button small" onClick=${() => setAdding(true)}>${icon("plus")}Add token</button>`}
     </header>
     ${whenLoaded(tokens, (list) =>
       list.length === 0
@@ -52,7 +52,7 @@ export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
       removed !== null &&
       html`<${Confirm} title=${`Remove ${removed}?`} verb="Remove" onDone=${onRemoved}
         act=${() => api("POST /v1/api-tokens/{name}/remove", { name: removed })} onClose=${() => remove(null)}>
-        <p>Programs that use this token are refused at once.</p><//>`
+        <p>Programs that use this token are refused at once. The tokens and links made with it end, too.</p><//>`
     }
   </section>`;
 }

@@ -10,7 +10,7 @@ import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
 import { dateTimeText } from "../text/date-time.ts";
 import { AddUser } from "./add-user.ts";
-import { roleText } from "./role-choice.ts";
+import { type Role, roleChoice, roleText } from "./role-choice.ts";
 
 interface UsersProps {
   readonly users: AdminReply<User[]>;
@@ -18,23 +18,33 @@ interface UsersProps {
 }
 
 export function Users({ users, onChange }: UsersProps) {
-  const { now, mayChange, say } = usePage();
+  const { now, isAdmin, say } = usePage();
   const [isAdding, setAdding] = useState(false);
   const [removed, remove] = useState<string | null>(null);
+  const [changed, change] = useState<{ name: string; role: Role } | null>(null);
+  const [forgetful, setForgetful] = useState<string | null>(null);
+  const onChanged = () => {
+    change(null);
+    onChange();
+  };
   const onDone = () => {
     say(`${removed} is removed`);
     remove(null);
     onChange();
   };
   const row = ({ name, role, createdAt }: User) => {
-    const items = [{ text: "Remove", isDanger: true, act: () => remove(name) }];
+    const items = [
+      { text: "Change role", act: () => change({ name, role }) },
+      { text: "Reset password", act: () => setForgetful(name) },
+      { text: "Remove", isDanger: true, act: () => remove(name) },
+    ];
     return html`<tr key=${name}><th scope="row">${name}</th><td>${roleText(role)}</td>
       <td>${dateTimeText(new Date(createdAt), now)}</td>
-      <td>${mayChange && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td></tr>`;
+      <td>${isAdmin && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td></tr>`;
   };
   return html`<section class="panel">
     <header><h2>Users</h2>
-      ${mayChange && html`<button class="button small" onClick=${() => setAdding(true)}>${icon("plus")}Add user</button>`}
+      ${isAdmin && html`<button class="button small" onClick=${() => setAdding(true)}>${icon("plus")}Add user</button>`}
     </header>
     ${whenLoaded(users, (list) =>
       list.length === 0
@@ -44,11 +54,19 @@ export function Users({ users, onChange }: UsersProps) {
             <tbody>${list.map(row)}</tbody></table>`,
     )}
     ${isAdding && html`<${AddUser} isFirst=${users.ok && users.value.length === 0} onClose=${() => setAdding(false)} />`}
+    ${forgetful !== null && html`<${AddUser} user=${forgetful} onClose=${() => setForgetful(null)} />`}
+    ${
+      changed !== null &&
+      html`<${Confirm} title=${`Role of ${changed.name}`} verb="Change role" isDanger=${false} onDone=${onChanged}
+        act=${() => api("POST /v1/users/{name}/set", changed)} onClose=${() => change(null)}>
+        ${roleChoice(changed.role, (role) => change({ ...changed, role }))}
+        <p class="soft">The tokens and links that an admin has made end with that role.</p><//>`
+    }
     ${
       removed !== null &&
       html`<${Confirm} title=${`Remove ${removed}?`} verb="Remove" onDone=${onDone}
         act=${() => api("POST /v1/users/{name}/remove", { name: removed })} onClose=${() => remove(null)}>
-        <p>${removed} is signed out everywhere at once.</p><//>`
+        <p>${removed} is signed out everywhere at once. The tokens and links that ${removed} has made end, too.</p><//>`
     }
   </section>`;
 }

@@ -32,7 +32,7 @@ type Asked =
 
 /** Shows the age of each volume's backup and the repositories, and offers restores. */
 export function BackupsPage() {
-  const { live, now, mayChange } = usePage();
+  const { live, now, mayChange, isAdmin } = usePage();
   const [asked, ask] = useState<Asked>(null);
   const [changes, setChanges] = useState(0);
   /** Recovery files of new repositories. The API returns each of them only once. */
@@ -75,7 +75,7 @@ export function BackupsPage() {
     return html`<div class="page">${head()}${emptyPanel(
       "No backups yet",
       "Your bricks keep several copies, but a fire or a thief can take them all. Add a repository elsewhere: a folder, an S3 store or backup servers.",
-      mayChange && add,
+      isAdmin && add,
     )}${dialogs}</div>`;
   }
   const schedule = html`<div class="actions"><button class="button main" onClick=${() => ask("schedule")}>
@@ -91,7 +91,7 @@ export function BackupsPage() {
     ${repositoriesPanel(
       known,
       mayChange ? (verb, repository) => ask({ verb, repository }) : null,
-      () => ask("add"),
+      isAdmin ? () => ask("add") : null,
     )}
     ${dialogs}</div>`;
 }

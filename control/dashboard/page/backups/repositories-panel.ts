@@ -11,14 +11,16 @@ export function repositoriesPanel(
   repositories: readonly Repository[],
   /** Starts an action on a repository. Null if the user has the read-only viewer role. */
   ask: ((verb: RepositoryVerb, repository: Repository) => void) | null,
-  onAdd: () => void,
+  /** Null unless the user is an admin, who alone adds, confirms and forgets repositories. */
+  onAdd: (() => void) | null,
 ) {
+  const isAdmin = onAdd !== null;
   const row = (repository: Repository) => {
     const { name, address, encrypted, confirmed, brick, bytesPerSecondMax } = repository;
     const items = [
       { text: "Restore from it", act: () => ask!("restore", repository) },
       { text: "Test it", act: () => ask!("test", repository) },
-      { text: "Forget it", isDanger: true, act: () => ask!("forget", repository) },
+      ...(isAdmin ? [{ text: "Forget it", isDanger: true, act: () => ask!("forget", repository) }] : []),
     ];
     const limits = [
       brick !== undefined && `only brick ${brick} reaches it`,
@@ -31,14 +33,14 @@ export function repositoriesPanel(
         ${!confirmed && tag("warning", "Key not confirmed", "key")}
         ${
           !confirmed &&
-          ask !== null &&
-          html`<button class="button small" onClick=${() => ask("confirm", repository)}>Confirm key</button>`
+          isAdmin &&
+          html`<button class="button small" onClick=${() => ask!("confirm", repository)}>Confirm key</button>`
         }</span></td>
       <td>${ask !== null && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td>
     </tr>`;
   };
   return html`<section class="panel"><header><h2>Repositories</h2>
-      ${ask !== null && html`<button class="button small" onClick=${onAdd}>${icon("plus")}Add repository</button>`}
+      ${isAdmin && html`<button class="button small" onClick=${onAdd}>${icon("plus")}Add repository</button>`}
     </header>
     <table class="table repositories">
       <thead><tr><th scope="col">Repository</th><th scope="col">State</th><td></td></tr></thead>

@@ -13,7 +13,7 @@ const namesMax = 4;
 export function brickRow(
   brick: Brick,
   volumes: readonly Volume[],
-  mayChange: boolean,
+  isAdmin: boolean,
   ask: (verb: BrickVerb) => void,
 ) {
   const { number, memoryBytes, memoryBytesMax, job, machine, domain } = brick;
@@ -24,7 +24,7 @@ export function brickRow(
     memoryBytes !== undefined && memoryBytesMax !== undefined
       ? partText(memoryBytes, memoryBytesMax)
       : "–";
-  const items = mayChange ? itemsFor(brick, ask) : [];
+  const items = isAdmin ? itemsFor(brick, ask) : [];
   return html`<tr key=${number} id=${`brick-${number}`}>
     <th scope="row">Brick ${number}
       <small>${place.join(", ")}</small></th>

@@ -14,12 +14,12 @@ import { Rebalance } from "./rebalance.ts";
 const addHash = "#add";
 
 export function BricksPage() {
-  const { live, mayChange } = usePage();
+  const { live, isAdmin } = usePage();
   const [isAdding, setAdding] = useState(false);
   const [asked, ask] = useState<{ brick: Brick; verb: BrickVerb } | null>(null);
   useTitle("Bricks");
   useEffect(() => {
-    if (location.hash === addHash && mayChange) setAdding(true);
+    if (location.hash === addHash && isAdmin) setAdding(true);
   }, []);
   const stopAdding = () => {
     setAdding(false);
@@ -33,7 +33,7 @@ export function BricksPage() {
       <div><h1>Bricks</h1>
         <p>${partText(space.freeBytes, space.capacityBytes)} free. ${buildsText(bricks)}</p></div>
       ${
-        mayChange &&
+        isAdmin &&
         html`<div class="actions"><button class="button main" onClick=${() => setAdding(true)}
           >${icon("plus")}Add brick</button></div>`
       }
@@ -43,7 +43,7 @@ export function BricksPage() {
         <thead><tr><th scope="col">Brick</th><th scope="col">Space</th><th scope="col">State</th>
           <th scope="col">Serves</th><th scope="col">Memory</th><td></td></tr></thead>
         <tbody>${bricks.map((brick) =>
-          brickRow(brick, volumes, mayChange, (verb) => ask({ brick, verb })),
+          brickRow(brick, volumes, isAdmin, (verb) => ask({ brick, verb })),
         )}</tbody>
       </table>
     </section>

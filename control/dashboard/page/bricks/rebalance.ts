@@ -15,7 +15,7 @@ const modes: readonly (readonly [Mode, string])[] = [
 
 /** Sets when rebalancing moves existing data to new bricks. */
 export function Rebalance({ mode }: { mode: Mode }) {
-  const { mayChange } = usePage();
+  const { isAdmin } = usePage();
   const { isBusy, refusal, carryOut } = useChange();
   return html`<section class="panel setting">
     <div><h2 id="rebalance">Rebalancing</h2><p class="soft">When to move existing data to new bricks</p></div>
@@ -24,7 +24,7 @@ export function Rebalance({ mode }: { mode: Mode }) {
         ([
           value,
           text,
-        ]) => html`<button aria-pressed=${value === mode} disabled=${isBusy || !mayChange}
+        ]) => html`<button aria-pressed=${value === mode} disabled=${isBusy || !isAdmin}
           onClick=${() => carryOut(api("POST /v1/rebalance", { mode: value }))}>${text}</button>`,
       )}
     </div>

@@ -33,6 +33,7 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
     { text: "Keyboard shortcuts", act: () => show("help") },
     { text: "Users and tokens", act: () => go("/access") },
   ];
+  if (session.role === "admin") items.push({ text: "Audit log", act: () => go("/audit") });
   if (user !== undefined) {
     items.push({ text: "Change password", act: () => show("password") });
     items.push({ text: "Sign out", act: onSignOut });
@@ -44,7 +45,7 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
   const menu = html`<${Menu} label="Settings" picture="person" items=${items} />`;
   const brand = html`<a class="brand" href="/">${logo()}
     <span><b>END</b><small>${location.hostname}</small></span></a>`;
-  const mayChange = session.role === "admin";
+  const mayChange = session.role !== "viewer";
   return html`
     <a class="skip" href="#main">Skip to content</a>
     <div class="shell">

@@ -10,6 +10,8 @@ export interface PageContext {
   readonly now: Date;
   /** False if the user has the read-only viewer role. */
   readonly mayChange: boolean;
+  /** True for an admin, who alone manages bricks, repositories, users and tokens. */
+  readonly isAdmin: boolean;
   /** Navigates to a path. `carried` hands new secrets to the next page, in memory only. */
   readonly go: (path: string, carried?: Carried) => void;
   /** Shows a short confirmation message. */

@@ -12,7 +12,8 @@ export type Place =
         | "hosts"
         | "backups"
         | "events"
-        | "access";
+        | "access"
+        | "audit";
     }
   | { readonly at: "volume" | "attach"; readonly volume: string }
   | { readonly at: "unknown" };
@@ -35,6 +36,7 @@ export function placeOf(path: string): Place {
     "backups",
     "events",
     "access",
+    "audit",
   ] as const;
   const found = known.find((name) => name === first);
   return found === undefined ? { at: "unknown" } : { at: found };

@@ -10,11 +10,11 @@ const cardsMax = 12;
 export function brickCards(
   bricks: readonly Brick[],
   volumes: readonly Volume[],
-  mayChange: boolean,
+  isAdmin: boolean,
 ) {
   return html`<section class="panel">
     <header><h2>Bricks</h2>
-      ${mayChange && html`<a class="button small" href="/bricks#add">${icon("plus")}Add brick</a>`}</header>
+      ${isAdmin && html`<a class="button small" href="/bricks#add">${icon("plus")}Add brick</a>`}</header>
     <div class="brick-cards">${bricks.slice(0, cardsMax).map((brick) => card(brick, volumes))}</div>
     ${
       bricks.length > cardsMax &&

@@ -13,7 +13,7 @@ import { useIncidents } from "./use-incidents.ts";
 const volumesShown = 10;
 
 export function OverviewPage() {
-  const { live, now, mayChange } = usePage();
+  const { live, now, mayChange, isAdmin } = usePage();
   const { overview, bricks } = live;
   const volumes = Object.values(live.volumes);
   useTitle("Overview");
@@ -22,7 +22,7 @@ export function OverviewPage() {
     ${healthLine(overview.health, action)}
     ${incidents.map((incident) => incidentPanel(incident, now, isOver))}
     <${Numbers} overview=${overview} at=${live.at} />
-    ${brickCards(Object.values(bricks), volumes, mayChange)}
+    ${brickCards(Object.values(bricks), volumes, isAdmin)}
     <div class="columns">
       <section class="panel">
         <header><h2>${volumes.length > volumesShown ? "Largest volumes" : "Volumes"}</h2>

@@ -1,0 +1,85 @@
+import { z } from "zod";
+import {
+  accountText,
+  hasEnded,
+  isSessionLive,
+  type Made,
+  own,
+  sessionEndMs,
+} from "../../../brick/cluster/accounts.ts";
+import { credentialId } from "../../state/account-schema.ts";
+import type { Command } from "../../state/commands.ts";
+import { credentialIdOf, revokedBetween } from "../../state/credential-commands.ts";
+import type { Admin } from "../admin/admin.ts";
+import { pageInput, pageOf } from "../admin/lists.ts";
+import { route } from "../admin/route.ts";
+import { type Credential, credential, revocation } from "../resources/cluster-resources.ts";
+import { knownTime, listOf, timeOf } from "../resources/fields.ts";
+
+/** One list of everything that lets its holder in without a password, and one way to revoke it. */
+export const credentialRoutes = {
+  "GET /v1/credentials": route({
+    summary: "List the API tokens, login links, join tokens and sessions that are valid",
+    role: "admin",
+    commands: ["credential list"],
+    input: z.object(pageInput),
+    reply: listOf(credential),
+    act: async (admin, input) => {
+      await admin.fresh();
+      return pageOf(credentialsOf(admin), ({ kind, name, id }) => `${kind} ${name} ${id}`, input);
+    },
+  }),
+  "POST /v1/credentials/{id}/revoke": route({
+    summary: "Revoke an API token, a login link, a join token or a session at once",
+    role: "admin",
+    commands: ["credential revoke"],
+    input: z.object({ id: credentialId }),
+    reply: revocation,
+    act: (admin, { id }) => revoke(admin, { type: "revokeCredential", id }),
+  }),
+};
+
+/** Commits a command that takes access back, and names the credentials that ended. */
+export async function revoke(admin: Admin, command: Command): Promise<{ revoked: string[] }> {
+  const before = await admin.fresh();
+  await admin.change(command);
+  return { revoked: revokedBetween(before, admin.state) };
+}
+
+export function makerText({ maker }: Made): string | undefined {
+  return maker && accountText(maker);
+}
+
+function credentialsOf(admin: Admin): Credential[] {
+  const { accounts, joinTokens, clusterTimeMs, wallTimeMs } = admin.state;
+  const nowMs = admin.wallMs();
+  const roleOf = (user: string | undefined) => own(accounts.users, user ?? "")?.role;
+  const view = (key: string, made: Made, endsMs: number) => {
+    return { id: credentialIdOf(key), madeBy: makerText(made), validUntil: knownTime(endsMs) };
+  };
+  const tokens = Object.entries(accounts.tokens)
+    .filter(([, token]) => !hasEnded(token, nowMs))
+    .map(([key, token]): Credential => {
+      const { name, role, endsMs } = token;
+      return { ...view(key, token, endsMs), kind: "API token", name, role };
+    });
+  const links = Object.entries(accounts.links)
+    .filter(([, link]) => !hasEnded(link, nowMs))
+    .map(([key, link]): Credential => {
+      const role = roleOf(link.user) ?? link.role;
+      return { ...view(key, link, link.endsMs), kind: "login link", name: link.user, role };
+    });
+  // A join token leads to the cluster secret, so it is worth as much as the role admin.
+  const joins = Object.entries(joinTokens).map(([key, token]): Credential => {
+    const endsMs = (wallTimeMs || nowMs) + token.endsMs - clusterTimeMs;
+    return { ...view(key, token, endsMs), kind: "join token", role: "admin" };
+  });
+  const sessions = Object.entries(accounts.sessions)
+    .filter(([, session]) => isSessionLive(session, nowMs))
+    .map(([key, session]): Credential => {
+      const { user: name, from } = session;
+      const shown = { name, role: roleOf(name)!, from, validUntil: timeOf(sessionEndMs(session)) };
+      return { id: credentialIdOf(key), kind: "session", madeBy: `user ${name}`, ...shown };
+    });
+  return [...tokens, ...links, ...joins, ...sessions];
+}

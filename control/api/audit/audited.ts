@@ -1,0 +1,113 @@
+import { accountText, includesRole, own } from "../../../brick/cluster/accounts.ts";
+import type { AuditDraft } from "../../audit/audit-repeats.ts";
+import type { Admin } from "../admin/admin.ts";
+import type { Route } from "../admin/route.ts";
+import type { AdminFault } from "../api.ts";
+import type { Session } from "../resources/cluster-resources.ts";
+import { timeOf } from "../resources/fields.ts";
+
+/**
+ * Decides what the audit log says about a request. The rule follows from the table of routes, so a
+ * new route is covered: every POST, every GET that a viewer may not call, and every request that
+ * is refused for want of a sign-in or a role.
+ */
+
+interface Call {
+  readonly name: string;
+  readonly route: Pick<Route, "role">;
+}
+
+interface Answer {
+  readonly status: number;
+  readonly body: object;
+}
+
+/** Text is recorded only from these fields, so a new field with a secret is safe by default. */
+const recordedTexts: ReadonlySet<string> = new Set([
+  "address",
+  "as",
+  "digest",
+  "id",
+  "mode",
+  "name",
+  "repository",
+  "role",
+  "since",
+  "snapshot",
+  "to",
+  "user",
+  "volume",
+  "volumes",
+]);
+
+/** Runs `work`, and returns its answer once the entry is stored. `work` reports valid input. */
+export async function audited<Given extends Answer>(
+  admin: Admin,
+  call: Call,
+  work: (onInput: (input: object) => void) => Promise<Given>,
+): Promise<Given> {
+  let input = {};
+  let answer: Given | null = null;
+  try {
+    answer = await work((valid) => {
+      input = valid;
+    });
+    return answer;
+  } finally {
+    const draft = draftOf(admin, call, input, answer);
+    const stored = draft && admin.node.auditLog.record(draft);
+    // Only an answer that gives something away has to wait for its entry.
+    if (answer?.status === 200) await stored;
+  }
+}
+
+/** `answer` is null if the route threw. Returns null if the request is not recorded. */
+function draftOf(admin: Admin, call: Call, input: object, answer: Answer | null) {
+  const { name: action, route } = call;
+  const outcome = outcomeOf(answer);
+  const isChange = action.startsWith("POST ");
+  const isGuarded = includesRole(route.role ?? "viewer", "operator");
+  // The dashboard asks who its user is, to find out whether it has to show the sign-in form.
+  const isRefused =
+    outcome === "forbidden" || (outcome === "sign_in" && action !== "GET /v1/session");
+  if (!isChange && !isGuarded && !isRefused) return null;
+  const isSignIn = route.role === null;
+  const caller = isSignIn ? signedIn(outcome, answer) : callerOf(admin);
+  // A name that does not exist may be a password or a token that was typed in the wrong place.
+  const name = "name" in input ? String(input.name) : "";
+  const isUnknown = isSignIn ? !own(admin.accounts.users, name) : outcome === "not_found";
+  const fields = isUnknown ? {} : recordedFields(input, isChange);
+  const shown = Object.keys(fields).length > 0 && { fields };
+  return { ...caller, from: admin.requester.from, action, ...shown, outcome } satisfies AuditDraft;
+}
+
+function outcomeOf(answer: Answer | null): string {
+  if (answer === null) return "failed";
+  return answer.status === 200 ? "ok" : (answer.body as { error: AdminFault }).error.code;
+}
+
+function signedIn(outcome: string, answer: Answer | null): Pick<AuditDraft, "who" | "role"> {
+  if (outcome !== "ok") return {};
+  const { user, role } = answer!.body as Session;
+  return { who: `user ${user}`, role };
+}
+
+/** The command line proves only the cluster secret. The person's name is its own claim. */
+function callerOf({ requester: { caller } }: Admin): Pick<AuditDraft, "who" | "role"> {
+  if (caller === null) return {};
+  const { account, by, role } = caller;
+  return { who: account === null ? `cluster secret (${by})` : accountText(account), role };
+}
+
+/** The numbers of a read, such as its offset, are left out, so that its repeats are gathered. */
+function recordedFields(input: object, isChange: boolean): Record<string, unknown> {
+  const isPlain = (value: unknown): boolean =>
+    typeof value === "object" && value !== null
+      ? Object.values(value).every(isPlain)
+      : typeof value === "number" || typeof value === "boolean";
+  const fields = Object.entries(input).flatMap(([field, value]) => {
+    if (typeof value?.ms === "number") return isChange ? [[field, timeOf(value.ms)]] : [];
+    return recordedTexts.has(field) || (isChange && isPlain(value)) ? [[field, value]] : [];
+  });
+  return Object.fromEntries(fields.filter(([, value]) => value !== undefined));
+}

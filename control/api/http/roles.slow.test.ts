@@ -1,0 +1,175 @@
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { type TestContext, test } from "node:test";
+import { type Role, roles } from "../../../brick/cluster/accounts.ts";
+import { red, SnapshotScene } from "../../state/testing/snapshot-scene.ts";
+import { secretHash } from "../accounts/secrets.ts";
+import { type Api, apiOver, type RouteName, replyIn } from "../client/api-call.ts";
+import { StubNode } from "../testing/stub-node.ts";
+import { httpApi } from "./http-api-io.ts";
+import { routes } from "./routes.ts";
+
+/** What each role can do over HTTP, and what the audit log then says. */
+
+const password = "correct horse";
+
+/** Serves a stub brick. Each role has an API token whose name and secret are that role. */
+async function serve(t: TestContext, stub = new StubNode()) {
+  for (const role of roles) {
+    const token = { hash: secretHash(role), name: role, role, endsMs: 0, nowMs: 1 };
+    stub.cluster.ok({ type: "addApiToken", ...token });
+  }
+  const options = { clusterSecret: Buffer.alloc(32), random: randomBytes, isOurName: () => false };
+  const server = createServer(httpApi({ node: stub.node, ...options }));
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  t.after(() => server.close().closeAllConnections());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const send = (token: string, method: string, path: string, body: string) => {
+    const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
+    return fetch(`${url}${path}`, { method, headers, ...(method === "POST" && { body }) });
+  };
+  const as = (token: string): Api =>
+    apiOver(async ({ method, path, body }) => {
+      const reply = await send(token, method, path, body);
+      return replyIn(reply.status, await reply.text());
+    });
+  return { stub, send, as };
+}
+
+async function must<Value>(asked: Promise<{ ok: true; value: Value } | { ok: false }>) {
+  const reply = await asked;
+  assert.ok(reply.ok, JSON.stringify(reply));
+  return reply.value;
+}
+
+/** The policy, stated apart from the table of routes. The first match counts. */
+const policy: readonly (readonly [RegExp, Role | null])[] = [
+  [/^POST \/v1\/session(?:\/first)?$/, null],
+  [/^POST \/v1\/session\/(?:password|end)$/, "viewer"],
+  [/^GET \/v1\/(?:audit|credentials)$/, "admin"],
+  [/^GET \/v1\/snapshots\/\{name\}\/(?:data|changes)$/, "operator"],
+  [/^GET /, "viewer"],
+  [/^POST \/v1\/(?:volumes|deleted-volumes|snapshots|schedules|hosts|discovery-chap)\b/, "operator"],
+  [/^POST \/v1\/(?:backups|backup-schedules)\b/, "operator"],
+  [/^POST \/v1\/repositories\/\{name\}\/(?:test|prune|verify)$/, "operator"],
+  [/^POST /, "admin"],
+];
+
+test("every route admits exactly the roles that the policy names, and audits the others", async (t) => {
+  const { stub, send } = await serve(t);
+  const callers = ["stranger", "viewer", "operator", "admin"];
+  for (const name of Object.keys(routes) as RouteName[]) {
+    const needed = policy.find(([pattern]) => pattern.test(name))![1] ?? "stranger";
+    const [method, path] = name.split(" ") as [string, string];
+    for (const [rank, caller] of callers.entries()) {
+      const isAllowed = rank >= callers.indexOf(needed);
+      if (isAllowed && routes[name].isStream) continue;
+      stub.audited.length = 0;
+      // The unknown field stops an admitted request before it has any effect.
+      const { status } = await send(caller, method, `${path}?unknown=1`, "{}");
+      assert.equal(status, isAllowed ? 400 : rank === 0 ? 401 : 403, `${caller}: ${name}`);
+      const isPlainRead = method === "GET" && needed === "viewer" && isAllowed;
+      const actions = stub.audited.map(({ action }) => action);
+      assert.deepEqual(actions, isPlainRead || name === "GET /v1/session" ? [] : [name]);
+    }
+  }
+  assert.deepEqual(stub.submitted, []);
+});
+
+test("an operator can neither end a lock nor lower the copies that it protects", async (t) => {
+  const scene = new SnapshotScene();
+  const id = scene.take("monday", [red]);
+  scene.ok({ type: "lockSnapshot", id, untilMs: scene.state.wallTimeMs + 86_400_000 });
+  const { stub, as } = await serve(t, new StubNode(scene.state));
+  const operator = as("operator");
+  const until = new Date(scene.state.wallTimeMs + 1000).toISOString();
+  const attempts = [
+    await operator("POST /v1/volumes/{name}/set", { name: "red", copies: 1 }),
+    await operator("POST /v1/volumes/{name}/delete", { name: "red", force: true, now: true }),
+    await operator("POST /v1/volumes/{name}/delete", { name: "red", force: true }),
+    await operator("POST /v1/snapshots/{name}/delete", { name: "monday" }),
+    await operator("POST /v1/snapshots/{name}/lock", { name: "monday", until }),
+  ];
+  for (const reply of attempts) assert.match(reply.ok ? "" : reply.fault.message, /is locked/);
+  await must(operator("POST /v1/volumes/{name}/set", { name: "red", copies: 3 }));
+  await must(operator("POST /v1/volumes/{name}/set", { name: "green", copies: 1 }));
+  await must(as("admin")("POST /v1/volumes/{name}/set", { name: "red", copies: 2 }));
+  stub.cluster.wait(86_400_000);
+  await must(operator("POST /v1/volumes/{name}/set", { name: "red", copies: 1 }));
+});
+
+test("what a token makes is listed with its maker, expires with it, and ends with it", async (t) => {
+  const { stub, as } = await serve(t);
+  const admin = as("admin");
+  const parent = await must(admin("POST /v1/api-tokens", { name: "ci", role: "admin", days: 1 }));
+  stub.wallMs += 86_400_000 - 120_000;
+  const child = await must(as(parent.token)("POST /v1/api-tokens", { name: "child" }));
+  await must(as(parent.token)("POST /v1/login-links"));
+  await must(as(parent.token)("POST /v1/join-tokens"));
+  const { items } = await must(admin("GET /v1/credentials"));
+  const made = items.filter(({ madeBy }) => madeBy === "API token ci");
+  assert.deepEqual(
+    made.map(({ kind, validUntil }) => [kind, validUntil]),
+    ["API token", "join token", "login link"].map((kind) => [kind, parent.validUntil]),
+  );
+  await must(as(child.token)("GET /v1/users"));
+  const { id } = items.find(({ name }) => name === "ci")!;
+  const { revoked } = await must(admin("POST /v1/credentials/{id}/revoke", { id }));
+  const others = [`login link ${made[2]!.id}`, `join token ${made[1]!.id}`];
+  assert.deepEqual(revoked, ["API token ci", "API token child", ...others]);
+  assert.equal((await as(child.token)("GET /v1/users")).ok, false);
+});
+
+test("the audit log says who did what, and neither it nor a refusal shows a secret", async (t) => {
+  const { stub, as } = await serve(t);
+  const [stranger, admin] = [as("stranger"), as("admin")];
+  const { links } = await must(admin("POST /v1/login-links", { role: "operator" }));
+  const code = links[0]!.split("#")[1]!;
+  const weak = await stranger("POST /v1/session/first", { code, name: "ada", password: "aaaaaaaaaa" });
+  assert.match(weak.ok ? "" : weak.fault.message, /too easy to guess/);
+  const change = await admin("POST /v1/session/password", { password, newPassword: "hunter2" });
+  assert.doesNotMatch(JSON.stringify(change), /hunter2/);
+  await must(stranger("POST /v1/session/first", { code, name: "ada", password }));
+  await stranger("POST /v1/session", { name: "ada", password: "wrong horse" });
+  await stranger("POST /v1/session", { name: password, password: "ada" });
+  await admin("POST /v1/api-tokens/{name}/remove", { name: "a-pasted-secret" });
+  const host = "iqn.2026-12.example:db";
+  const mutual = { user: "disks", secret: "the target's secret" };
+  const chap = { secret: "the host's secret", mutual };
+  await must(as("operator")("POST /v1/hosts", { name: host, chap }));
+  await admin("POST /v1/certificate", { chain: "PEM", key: "a private key" });
+  const byAdmin = { who: "API token admin", role: "admin" };
+  const byOperator = { who: "API token operator", role: "operator" };
+  const ada = { name: "ada" };
+  const expected = [
+    { ...byAdmin, action: "POST /v1/login-links", fields: { role: "operator" }, outcome: "ok" },
+    { action: "POST /v1/session/first", outcome: "invalid" },
+    { ...byAdmin, action: "POST /v1/session/password", outcome: "invalid" },
+    { who: "user ada", role: "operator", action: "POST /v1/session/first", fields: ada, outcome: "ok" },
+    { action: "POST /v1/session", fields: ada, outcome: "sign_in" },
+    { action: "POST /v1/session", outcome: "sign_in" },
+    { ...byAdmin, action: "POST /v1/api-tokens/{name}/remove", outcome: "not_found" },
+    { ...byOperator, action: "POST /v1/hosts", fields: { name: host, replace: false }, outcome: "ok" },
+    { ...byAdmin, action: "POST /v1/certificate", outcome: "invalid" },
+  ];
+  assert.deepEqual(
+    stub.audited,
+    expected.map((entry) => ({ ...entry, from: "127.0.0.1" })),
+  );
+});
+
+test("reads of one snapshot are audited alike, whatever part they read", async (t) => {
+  const data = Buffer.alloc(65_536);
+  const reader = { sizeBytes: 2 ** 20, read: async () => [data], confirm: async () => true };
+  const snapshots = [{ id: "1", name: "monday", volumes: { a: {} } }] as never;
+  const parts = { volumes: { openSnapshot: () => reader } };
+  const { stub, send } = await serve(t, new StubNode({ snapshots }, parts));
+  for (const offset of [0, 512]) {
+    await send("operator", "GET", `/v1/snapshots/monday/data?offset=${offset}&length=512`, "");
+  }
+  const read = { action: "GET /v1/snapshots/{name}/data", fields: { name: "monday" } };
+  const by = { who: "API token operator", role: "operator", from: "127.0.0.1" };
+  assert.deepEqual(stub.audited, Array(2).fill({ ...by, ...read, outcome: "ok" }));
+});

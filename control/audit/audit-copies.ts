@@ -1,0 +1,153 @@
+import { z } from "zod";
+import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
+import type { Host, TimerHandle } from "../../brick/host/host.ts";
+import type { Calls } from "../../brick/rpc/calls.ts";
+import { messageType } from "../../brick/rpc/message-types.ts";
+import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
+import { type AuditFile, type AuditFiles, fileBytesMax } from "./audit-files.ts";
+import { fileNameForm, isIntact } from "./audit-format.ts";
+
+/**
+ * Keeps the whole audit log on every brick. A brick sends each file that it has changed to all
+ * others. After a peer has missed one, or a brick has come or gone, it offers its list of files,
+ * and sends those that the peer lacks. A cluster in which nothing happens sends nothing.
+ */
+
+const offeredFilesMax = 512;
+/** A request waits no longer than this for a brick to store its entry. */
+export const copyMsMax = 1000;
+const retryMs = 2000;
+
+const fileName = z.string().regex(fileNameForm);
+const offerCall = {
+  type: messageType.auditOffer,
+  request: jsonCodec(z.array(z.tuple([fileName, z.int()])).max(offeredFilesMax)),
+  /** The names of the files that the peer wants. */
+  reply: jsonCodec(z.array(fileName).max(offeredFilesMax)),
+  timeoutMs: 5000,
+};
+const putCall = {
+  type: messageType.auditPut,
+  request: jsonCodec(z.object({ name: fileName, text: z.string().max(fileBytesMax) })),
+  reply: jsonCodec(z.object({ isDurable: z.boolean() })),
+  timeoutMs: copyMsMax,
+};
+
+export interface AuditCopiesDeps {
+  readonly host: Host;
+  readonly calls: Calls;
+  readonly self: BrickNumber;
+}
+
+interface Peer {
+  readonly boot: number;
+  /** The peer may lack files that this brick has. */
+  isBehind: boolean;
+  /** The peer missed a file, so requests do not wait for it until it has caught up. */
+  isSlow: boolean;
+}
+
+export class AuditCopies {
+  readonly #deps: AuditCopiesDeps;
+  readonly #files: AuditFiles;
+  #peers = new Map<BrickNumber, Peer>();
+  #bricks: ClusterState["bricks"] | null = null;
+  /** Set while a round of offers is due or runs. */
+  #timer: TimerHandle | null = null;
+  #isClosed = false;
+
+  constructor(deps: AuditCopiesDeps, files: AuditFiles) {
+    this.#deps = deps;
+    this.#files = files;
+    const { calls, host } = deps;
+    serveRequests(calls, offerCall, (offered, reply) => {
+      Promise.all(offered.map(([name, sizeBytes]) => files.wants(name, sizeBytes)))
+        .then((wants) => reply(offered.filter((_, at) => wants[at]).map(([name]) => name)))
+        .catch((error) => host.crash(error));
+    });
+    serveRequests(calls, putCall, ({ name, text }, reply) => {
+      const bytes = Buffer.from(text);
+      if (bytes.length > fileBytesMax || !isIntact(bytes)) return;
+      files
+        .put(name, bytes)
+        .then((isDurable) => reply({ isDurable }))
+        .catch((error) => host.crash(error));
+    });
+  }
+
+  onState({ bricks }: ClusterState): void {
+    if (bricks === this.#bricks || this.#isClosed) return;
+    this.#bricks = bricks;
+    const before = this.#peers;
+    this.#peers = new Map();
+    for (const brick of Object.values(bricks)) {
+      if (brick.number === this.#deps.self || !isReachable(brick)) continue;
+      const known = before.get(brick.number);
+      const fresh = { boot: brick.boot, isBehind: true, isSlow: false };
+      this.#peers.set(brick.number, known?.boot === brick.boot ? known : fresh);
+    }
+    // A brick that has gone may have sent its last files to only some of the others.
+    if ([...before].some(([number, peer]) => this.#peers.get(number) !== peer)) {
+      for (const peer of this.#peers.values()) peer.isBehind = true;
+    }
+    this.#scheduleOffers();
+  }
+
+  /** Sends a changed file to every peer. Resolves when each has stored it, or has failed to. */
+  async send(name: string, bytes: Buffer): Promise<void> {
+    const sent = [...this.#peers].map(async ([number, peer]) => {
+      if (!peer.isSlow && (await this.#put(number, name, bytes))) return;
+      peer.isSlow = true;
+      peer.isBehind = true;
+      this.#scheduleOffers();
+    });
+    await Promise.all(sent);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    this.#peers = new Map();
+  }
+
+  #scheduleOffers(): void {
+    if (this.#timer !== null || ![...this.#peers.values()].some(({ isBehind }) => isBehind)) return;
+    const { host } = this.#deps;
+    this.#timer = host.clock.after(retryMs, () => {
+      this.#offerToAll().catch((error) => host.crash(error));
+    });
+  }
+
+  async #offerToAll(): Promise<void> {
+    for (const [number, peer] of this.#peers) {
+      if (!peer.isBehind || this.#peers.get(number) !== peer) continue;
+      peer.isBehind = false;
+      if (await this.#offer(number, await this.#files.list())) peer.isSlow = false;
+      else peer.isBehind = true;
+    }
+    this.#timer = null;
+    this.#scheduleOffers();
+  }
+
+  /** Resolves to whether the peer now has all of the files. */
+  async #offer(to: BrickNumber, files: readonly AuditFile[]): Promise<boolean> {
+    for (let at = 0; at < files.length; at += offeredFilesMax) {
+      const offered = files
+        .slice(at, at + offeredFilesMax)
+        .map(({ name, sizeBytes }): [string, number] => [name, sizeBytes]);
+      const wanted = await sendRequest(this.#deps.calls, offerCall, to, offered);
+      if (wanted === null) return false;
+      for (const name of wanted) {
+        const bytes = await this.#files.read(name);
+        if (bytes !== null && !(await this.#put(to, name, bytes))) return false;
+      }
+    }
+    return true;
+  }
+
+  async #put(to: BrickNumber, name: string, bytes: Buffer): Promise<boolean> {
+    const reply = await sendRequest(this.#deps.calls, putCall, to, { name, text: String(bytes) });
+    return reply?.isDurable === true;
+  }
+}

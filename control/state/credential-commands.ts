@@ -1,0 +1,110 @@
+import {
+  type Account,
+  type Accounts,
+  accountText,
+  type Made,
+  own,
+} from "../../brick/cluster/accounts.ts";
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { credentialId } from "./account-schema.ts";
+import { type Applied, done, refuse } from "./command-result.ts";
+import { type CommandIn, plainCommand } from "./command-row.ts";
+
+/**
+ * Removing an account must end its access, including all that it has handed out. Only admins make
+ * API tokens, login links and join tokens, and each records its maker. Every command that removes
+ * or demotes an account passes its result through `withoutOrphanedCredentials`, so the state never
+ * holds a credential whose maker is no admin.
+ */
+
+export const credentialCommands = {
+  /** Revokes an API token, a login link, a join token or a session. */
+  revokeCredential: plainCommand(revokeCredential, { id: credentialId }),
+};
+type CommandOf<Type> = CommandIn<typeof credentialCommands, Type>;
+
+/** A credential's id is the start of its key: of its secret's hash, or a join token's own id. */
+export function credentialIdOf(key: string): string {
+  return key.slice(0, 16);
+}
+
+function revokeCredential(state: ClusterState, { id }: CommandOf<"revokeCredential">): Applied {
+  const after = withCredentials(state, (_record, key) => credentialIdOf(key) !== id);
+  if (after !== state) return done(withoutOrphanedCredentials(after));
+  return refuse(state, "unknown", `there is no credential ${id}: it was revoked, used or expired`);
+}
+
+/** Refuses a request that was under way when its caller was removed or demoted. */
+export function makerRefusal(state: ClusterState, maker: Account | undefined): Applied | null {
+  if (maker === undefined || adminsOf(state.accounts).has(accountText(maker))) return null;
+  return refuse(state, "token_refused", `${accountText(maker)} is no longer an admin`);
+}
+
+/** Drops the credentials whose maker is no admin, or whose user is gone, and all that they made. */
+export function withoutOrphanedCredentials(state: ClusterState): ClusterState {
+  // A token is always added after its maker, so one pass in that order follows every chain.
+  const admins = adminsOf({ ...state.accounts, tokens: {} });
+  const hasMaker = ({ maker }: Made) => maker === undefined || admins.has(accountText(maker));
+  for (const token of Object.values(state.accounts.tokens)) {
+    if (token.role === "admin" && hasMaker(token)) {
+      admins.add(accountText({ kind: "token", name: token.name }));
+    }
+  }
+  const hasUser = ({ user }: Credential) =>
+    user === undefined || own(state.accounts.users, user) !== undefined;
+  return withCredentials(state, (record) => hasMaker(record) && hasUser(record));
+}
+
+/** A used join token serves only its brick's retries. It ends when that brick starts or leaves. */
+export function withoutUsedJoinTokens(state: ClusterState): ClusterState {
+  const isJoining = (uuid: string) =>
+    Object.values(state.bricks).some((brick) => brick.uuid === uuid && brick.status === "joining");
+  const joinTokens = kept(state.joinTokens, ({ usedBy }) => !usedBy || isJoining(usedBy));
+  return joinTokens === state.joinTokens ? state : { ...state, joinTokens };
+}
+
+/** Names the API tokens, login links and join tokens that `after` lacks, as "API token nightly". */
+export function revokedBetween(before: ClusterState, after: ClusterState): string[] {
+  const gone = (tableOf: (state: ClusterState) => object) =>
+    Object.keys(tableOf(before)).filter((key) => !Object.hasOwn(tableOf(after), key));
+  const { tokens } = before.accounts;
+  return [
+    ...gone(({ accounts }) => accounts.tokens).map((key) => `API token ${tokens[key]!.name}`),
+    ...gone(({ accounts }) => accounts.links).map((key) => `login link ${credentialIdOf(key)}`),
+    ...gone(({ joinTokens }) => joinTokens).map((key) => `join token ${key}`),
+  ];
+}
+
+function adminsOf({ users, tokens }: Accounts): Set<string> {
+  const accounts = [
+    ...Object.entries(users).map(([name, { role }]) => ({ kind: "user", name, role }) as const),
+    ...Object.values(tokens).map(({ name, role }) => ({ kind: "token", name, role }) as const),
+  ];
+  return new Set(accounts.filter(({ role }) => role === "admin").map(accountText));
+}
+
+type Credential = Made & { readonly user?: string };
+type Table<Value> = { readonly [key: string]: Value };
+
+/** Keeps the credentials that pass the test. Returns the same state if all of them do. */
+function withCredentials(
+  state: ClusterState,
+  isKept: (record: Credential, key: string) => boolean,
+): ClusterState {
+  const old = state.accounts;
+  const tokens = kept(old.tokens, isKept);
+  const links = kept(old.links, isKept);
+  const sessions = kept(old.sessions, isKept);
+  const joinTokens = kept(state.joinTokens, isKept);
+  const isSame = tokens === old.tokens && links === old.links && sessions === old.sessions;
+  if (isSame && joinTokens === state.joinTokens) return state;
+  return { ...state, accounts: { ...old, tokens, links, sessions }, joinTokens };
+}
+
+function kept<Value>(
+  table: Table<Value>,
+  isKept: (record: NoInfer<Value>, key: string) => boolean,
+): Table<Value> {
+  const left = Object.entries(table).filter(([key, record]) => isKept(record, key));
+  return left.length === Object.keys(table).length ? table : Object.fromEntries(left);
+}
