@@ -18,7 +18,11 @@ export interface Joining {
   /** Returns the hash of a join token, if the token is still valid. */
   tokenHash(tokenId: string): Promise<AdminReply<string>>;
   /** Commits the new brick and uses up the token, in one step. */
-  join(tokenId: string, details: JoinDetails, from: string): Promise<AdminReply<Omit<JoinGrant, "secret">>>;
+  join(
+    tokenId: string,
+    details: JoinDetails,
+    from: string,
+  ): Promise<AdminReply<Omit<JoinGrant, "secret">>>;
   /** Records a request without a valid token in the audit log. */
   noteRefusal(from: string): void;
 }

@@ -253,7 +253,13 @@ test("the audit log has each time that the secret is handed out, and each refuse
     assert.equal((await joinCluster(address, token, details)).ok, false);
     const call = { from: "127.0.0.1", action: "POST /join" };
     const fields = { number: 4, peerAddress: details.peerAddress };
-    const granted = { ...call, who: `join token ${token.id}`, role: "admin", fields, outcome: "ok" };
+    const granted = {
+      ...call,
+      who: `join token ${token.id}`,
+      role: "admin",
+      fields,
+      outcome: "ok",
+    };
     assert.deepEqual(audited.slice(1), [granted, granted, { ...call, outcome: "refused" }]);
   });
 });

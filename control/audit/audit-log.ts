@@ -4,13 +4,7 @@ import type { AuditEntry } from "../api/resources/audit-resources.ts";
 import { timeOf } from "../api/resources/fields.ts";
 import { AuditCopies, type AuditCopiesDeps, copyMsMax } from "./audit-copies.ts";
 import { type AuditFile, AuditFiles, fileBytesMax } from "./audit-files.ts";
-import {
-  encodeAuditFile,
-  fileNameText,
-  headerBytes,
-  linesOf,
-  type Share,
-} from "./audit-format.ts";
+import { encodeAuditFile, fileNameText, headerBytes, linesOf, type Share } from "./audit-format.ts";
 import { type AuditDraft, AuditRepeats, gatherMs } from "./audit-repeats.ts";
 
 /**
@@ -118,7 +112,9 @@ export class AuditLog {
     if (drafts.length === 0) return;
     const { host } = this.#deps;
     for (const draft of drafts) this.#append(draft);
-    this.#stored = this.#stored.then(() => this.#storeChanged()).catch((error) => host.crash(error));
+    this.#stored = this.#stored
+      .then(() => this.#storeChanged())
+      .catch((error) => host.crash(error));
     const waited = Promise.withResolvers<void>();
     const timer = host.clock.after(2 * copyMsMax, waited.resolve);
     await Promise.race([this.#stored, waited.promise]);

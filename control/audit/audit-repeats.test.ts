@@ -22,7 +22,10 @@ test("the first of equal requests gets an entry, and one more entry counts the o
   const read = { ...signIn, role: "operator", action: "GET /v1/snapshots/{name}/data" } as const;
   for (const draft of [refused, signIn, read]) {
     const repeats = new AuditRepeats();
-    assert.equal(admitted(repeats, () => draft), 1);
+    assert.equal(
+      admitted(repeats, () => draft),
+      1,
+    );
     assert.deepEqual(repeats.takeCounts(), [{ ...draft, count: 999, firstAt }]);
     assert.deepEqual(repeats.takeCounts(), []);
     assert.equal(repeats.admit(draft, nowMs), true);
@@ -33,7 +36,10 @@ test("a caller that varies its requests uses up only its own allowance, for one 
   const repeats = new AuditRepeats();
   const varied = (at: number) => ({ ...signIn, from: `10.0.0.${at}` });
   assert.equal(admitted(repeats, varied), entriesPerCallerMax);
-  assert.equal(admitted(repeats, (at) => ({ ...refused, action: `GET /${at}` })), entriesPerCallerMax);
+  assert.equal(
+    admitted(repeats, (at) => ({ ...refused, action: `GET /${at}` })),
+    entriesPerCallerMax,
+  );
   assert.equal(repeats.admit({ ...signIn, who: "user bob" }, nowMs), true);
   assert.equal(repeats.admit({ ...refused, from: "10.0.0.6" }, nowMs), true);
   const others = { action: "other requests", outcome: "various", count: 900, firstAt };
@@ -52,7 +58,10 @@ test("an operator cannot hide a change or a read behind a flood of refusals", ()
   const change = { ...signIn, role: "operator", action: "POST /v1/volumes" } as const;
   const numbered = (more: object) => (at: number) => ({ ...change, fields: { at }, ...more });
   assert.equal(admitted(repeats, numbered({ outcome: "invalid" })), entriesPerCallerMax);
-  assert.equal(admitted(repeats, () => change), 1000);
+  assert.equal(
+    admitted(repeats, () => change),
+    1000,
+  );
   assert.equal(admitted(repeats, numbered({ outcome: "unavailable" })), 1000);
   assert.equal(admitted(repeats, numbered({ action: "GET /v1/snapshots/{name}/data" })), 1000);
 });

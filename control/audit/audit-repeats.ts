@@ -47,7 +47,10 @@ export class AuditRepeats {
       if (this.#repeats.size < watchedMax) this.#repeats.set(key, { draft, count: 0, firstMs: 0 });
       return true;
     } else {
-      this.#count({ ...(role && { who, role }), action: otherRequests, outcome: "various" }, wallMs);
+      this.#count(
+        { ...(role && { who, role }), action: otherRequests, outcome: "various" },
+        wallMs,
+      );
     }
     return false;
   }

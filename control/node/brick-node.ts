@@ -312,7 +312,18 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   auditLog.onState(state());
   // Services see each new state in this order, and close in the reverse order. Garbage collection
   // and healing are not among them, because they close after the control plane.
-  const services = { keys, volumes, splitter, defrag, audit, pins, repair, backups, jobs, auditLog };
+  const services = {
+    keys,
+    volumes,
+    splitter,
+    defrag,
+    audit,
+    pins,
+    repair,
+    backups,
+    jobs,
+    auditLog,
+  };
   return { gc, heal, services: services satisfies Record<string, Service> };
 }
 

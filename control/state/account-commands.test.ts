@@ -59,7 +59,10 @@ class People extends TestCluster {
   /** The first digits of the API tokens, login links and join tokens, as "12 12 12". */
   handedOut(): string {
     const { accounts, joinTokens } = this.state;
-    const digitsOf = (table: object) => Object.keys(table).map((key) => key[0]).join("");
+    const digitsOf = (table: object) =>
+      Object.keys(table)
+        .map((key) => key[0])
+        .join("");
     return [accounts.tokens, accounts.links, joinTokens].map(digitsOf).join(" ");
   }
 
@@ -122,8 +125,8 @@ test("a session expires when idle, and a user's sign-ins evict only that user's 
   people.ok({ type: "noteSession", hash: hashOf("1"), nowMs: later });
   assert.equal(people.userOf("1", later + sessionIdleMsMax), "ada");
   assert.equal(people.userOf("1", later + sessionIdleMsMax + 1), null);
-  people.link("b", "admin");
-  people.ok(people.use("b", "bob", "2", later));
+  people.add("bob", "admin", "2");
+  people.ok({ type: "noteSession", hash: hashOf("2"), nowMs: later });
   for (let at = 0; at < 1100; at += 1) {
     people.ok(people.signIn("ada", at.toString(16).padStart(64, "0"), later + 1 + at));
   }

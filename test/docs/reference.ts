@@ -43,7 +43,11 @@ function table(headings: string[], rows: string[][]): string {
 const subjects = [
   ["volumes", "volumes and snapshots", /^(?:volume|deleted-volume|snapshot|schedule|journal)/],
   ["backups", "backups", /^(?:backup|repositor)/],
-  ["access", "hosts, users and tokens", /^(?:host|discovery|login|session|user|api-token|credential|audit|certif)/],
+  [
+    "access",
+    "hosts, users and tokens",
+    /^(?:host|discovery|login|session|user|api-token|credential|audit|certif)/,
+  ],
   ["cluster", "the cluster and its bricks", /^/],
 ] as const;
 

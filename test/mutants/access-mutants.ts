@@ -7,14 +7,14 @@ export const accessMutants: readonly Mutant[] = [
       name: "access: an operator counts as an admin",
       file: "brick/cluster/accounts.ts",
       text: "roles.indexOf(held) >= roles.indexOf(needed)",
-      instead: "held !== \"viewer\" || needed === \"viewer\"",
+      instead: 'held !== "viewer" || needed === "viewer"',
       scenario: "every route admits exactly the roles that the policy names, and audits the others",
     },
     {
       name: "access: an operator lowers the copies of a locked snapshot",
       file: "control/api/volumes/volume-routes.ts",
-      text: "caller!.role === \"admin\"",
-      instead: "caller!.role !== \"viewer\"",
+      text: 'caller!.role === "admin"',
+      instead: 'caller!.role !== "viewer"',
       scenario: "an operator can neither end a lock nor lower the copies that it protects",
     },
     {
@@ -36,8 +36,8 @@ export const accessMutants: readonly Mutant[] = [
     {
       name: "access: the tokens of a revoked token live on",
       file: "control/state/credential-commands.ts",
-      text: "token.role === \"admin\" && hasMaker(token)",
-      instead: "token.role === \"admin\"",
+      text: 'token.role === "admin" && hasMaker(token)',
+      instead: 'token.role === "admin"',
       scenario: "tokens and links end with their maker, and so does all that was made with them",
     },
     {
@@ -57,7 +57,7 @@ export const accessMutants: readonly Mutant[] = [
     {
       name: "access: a used join token lives on",
       file: "control/state/credential-commands.ts",
-      text: "brick.uuid === uuid && brick.status === \"joining\"",
+      text: 'brick.uuid === uuid && brick.status === "joining"',
       instead: "brick.uuid === uuid",
       scenario: "a used join token serves retries only until its brick starts, or is removed",
     },
@@ -65,7 +65,7 @@ export const accessMutants: readonly Mutant[] = [
       name: "access: a link takes over an existing user",
       file: "control/state/account-commands.ts",
       text: "link.user === undefined && known !== undefined",
-      instead: "known?.role === \"admin\"",
+      instead: 'known?.role === "admin"',
       scenario: "a link is for a new user, or for the one user that it names, whose role stays",
     },
     {
@@ -73,7 +73,8 @@ export const accessMutants: readonly Mutant[] = [
       file: "control/state/account-commands.ts",
       text: "own(users, user)?.password.salt !== salt",
       instead: "own(users, user) === undefined",
-      scenario: "a password that is reset while it is being checked opens no session, and sets no password",
+      scenario:
+        "a password that is reset while it is being checked opens no session, and sets no password",
     },
   ]),
   ...inFile("test/sim/audit-log.test.ts", [
@@ -101,8 +102,8 @@ export const accessMutants: readonly Mutant[] = [
     {
       name: "access: a viewer pushes audit entries out",
       file: "control/audit/audit-files.ts",
-      text: "share === \"operator\" || share === \"admin\"",
-      instead: "share !== \"stranger\"",
+      text: 'share === "operator" || share === "admin"',
+      instead: 'share !== "stranger"',
       scenario: "viewers push no entry out, and operators only those of operators",
     },
   ]),

@@ -335,8 +335,14 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
   // 3. The audit log is printed as one line for each entry, and grows when it is read.
   const exported = (await cluster.endisk("audit", "--json", "--since", "1h")).trim().split("\n");
   const { items } = await cluster.callApi("GET /v1/audit");
-  assert.deepEqual(exported.map((line) => JSON.parse(line)), items.slice(0, exported.length));
-  assert.match(await cluster.endisk("audit"), /ok +user ada from 127\.0\.0\.1 +POST \/v1\/session\/first/);
+  assert.deepEqual(
+    exported.map((line) => JSON.parse(line)),
+    items.slice(0, exported.length),
+  );
+  assert.match(
+    await cluster.endisk("audit"),
+    /ok +user ada from 127\.0\.0\.1 +POST \/v1\/session\/first/,
+  );
   listings.push(["audit", "GET /v1/audit"]);
 
   // 4. Check that the list above covers every GET route that has a command.

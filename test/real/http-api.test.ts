@@ -161,7 +161,10 @@ const calls: readonly (readonly [
   ["GET /v1/api-tokens", {}],
   ["POST /v1/api-tokens/{name}/remove", { name: "nightly" }],
   ["GET /v1/credentials", {}],
-  ["POST /v1/credentials/{id}/revoke", (made) => ({ id: made.get("POST /v1/join-tokens")!.body.token.split("-")[1] })],
+  [
+    "POST /v1/credentials/{id}/revoke",
+    (made) => ({ id: made.get("POST /v1/join-tokens")!.body.token.split("-")[1] }),
+  ],
   ["GET /v1/audit", { limit: 100 }],
   ["POST /v1/login-links", {}],
   ["POST /v1/session/first", (made) => ({ name: "ada", password, code: codeIn(made) })],

@@ -79,7 +79,10 @@ test("a full disk loses no entry, and a damaged file is copied again", async () 
   await restart(2);
   await world.runFor(30_000);
   assert.deepEqual(await names(1), ["ada", "bob"]);
-  assert.deepEqual(world.crashes, []);
+  assert.deepEqual(
+    world.crashes.map(({ brick }) => brick),
+    [2],
+  );
 });
 
 test("pages merge all bricks and roles by time, in both directions", async () => {

@@ -29,7 +29,8 @@ const dayMs = 24 * 3_600_000;
 const apiTokenDaysMax = 3650;
 
 const role = z.enum(roles).meta({
-  description: "viewer: reads; operator: manages volumes, snapshots, hosts and backups; admin: manages the cluster",
+  description:
+    "viewer: reads; operator: manages volumes, snapshots, hosts and backups; admin: manages the cluster",
 });
 const newPassword = z
   .string()

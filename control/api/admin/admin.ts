@@ -1,4 +1,9 @@
-import { type Account, type Accounts, type Role, tokenNamed } from "../../../brick/cluster/accounts.ts";
+import {
+  type Account,
+  type Accounts,
+  type Role,
+  tokenNamed,
+} from "../../../brick/cluster/accounts.ts";
 import {
   type ClusterState,
   type VolumeRecord,

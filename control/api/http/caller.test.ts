@@ -9,8 +9,18 @@ const nowMs = 1_790_000_000_000;
 const accounts: Accounts = {
   users: { ada: { role: "admin", password: { salt: "", hash: "" }, madeMs: 1 } },
   sessions: {
-    [secretHash("fresh")]: { user: "ada", from: "::1", madeMs: nowMs, usedMs: nowMs - sessionIdleMsMax },
-    [secretHash("old")]: { user: "ada", from: "::1", madeMs: nowMs, usedMs: nowMs - sessionIdleMsMax - 1 },
+    [secretHash("fresh")]: {
+      user: "ada",
+      from: "::1",
+      madeMs: nowMs,
+      usedMs: nowMs - sessionIdleMsMax,
+    },
+    [secretHash("old")]: {
+      user: "ada",
+      from: "::1",
+      madeMs: nowMs,
+      usedMs: nowMs - sessionIdleMsMax - 1,
+    },
     [secretHash("widowed")]: { user: "bob", from: "::1", madeMs: nowMs, usedMs: nowMs },
   },
   tokens: {

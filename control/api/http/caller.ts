@@ -67,7 +67,8 @@ export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | Caller
     }
   }
   const isOpen = Object.keys(accounts.users).length === 0 && isOnThisMachine(facts);
-  if (isOpen && facts.isFromOwner()) return { role: "admin", by: "this machine", account: null, session: null };
+  if (isOpen && facts.isFromOwner())
+    return { role: "admin", by: "this machine", account: null, session: null };
   return null;
 }
 

@@ -51,7 +51,10 @@ const policy: readonly (readonly [RegExp, Role | null])[] = [
   [/^GET \/v1\/(?:audit|credentials)$/, "admin"],
   [/^GET \/v1\/snapshots\/\{name\}\/(?:data|changes)$/, "operator"],
   [/^GET /, "viewer"],
-  [/^POST \/v1\/(?:volumes|deleted-volumes|snapshots|schedules|hosts|discovery-chap)\b/, "operator"],
+  [
+    /^POST \/v1\/(?:volumes|deleted-volumes|snapshots|schedules|hosts|discovery-chap)\b/,
+    "operator",
+  ],
   [/^POST \/v1\/(?:backups|backup-schedules)\b/, "operator"],
   [/^POST \/v1\/repositories\/\{name\}\/(?:test|prune|verify)$/, "operator"],
   [/^POST /, "admin"],
@@ -127,7 +130,11 @@ test("the audit log says who did what, and neither it nor a refusal shows a secr
   const [stranger, admin] = [as("stranger"), as("admin")];
   const { links } = await must(admin("POST /v1/login-links", { role: "operator" }));
   const code = links[0]!.split("#")[1]!;
-  const weak = await stranger("POST /v1/session/first", { code, name: "ada", password: "aaaaaaaaaa" });
+  const weak = await stranger("POST /v1/session/first", {
+    code,
+    name: "ada",
+    password: "aaaaaaaaaa",
+  });
   assert.match(weak.ok ? "" : weak.fault.message, /too easy to guess/);
   const change = await admin("POST /v1/session/password", { password, newPassword: "hunter2" });
   assert.doesNotMatch(JSON.stringify(change), /hunter2/);
@@ -147,11 +154,22 @@ test("the audit log says who did what, and neither it nor a refusal shows a secr
     { ...byAdmin, action: "POST /v1/login-links", fields: { role: "operator" }, outcome: "ok" },
     { action: "POST /v1/session/first", outcome: "invalid" },
     { ...byAdmin, action: "POST /v1/session/password", outcome: "invalid" },
-    { who: "user ada", role: "operator", action: "POST /v1/session/first", fields: ada, outcome: "ok" },
+    {
+      who: "user ada",
+      role: "operator",
+      action: "POST /v1/session/first",
+      fields: ada,
+      outcome: "ok",
+    },
     { action: "POST /v1/session", fields: ada, outcome: "sign_in" },
     { action: "POST /v1/session", outcome: "sign_in" },
     { ...byAdmin, action: "POST /v1/api-tokens/{name}/remove", outcome: "not_found" },
-    { ...byOperator, action: "POST /v1/hosts", fields: { name: host, replace: false }, outcome: "ok" },
+    {
+      ...byOperator,
+      action: "POST /v1/hosts",
+      fields: { name: host, replace: false },
+      outcome: "ok",
+    },
     { ...byAdmin, action: "POST /v1/certificate", outcome: "invalid" },
   ];
   assert.deepEqual(

@@ -40,6 +40,14 @@ export class StubNode {
     const host = { clock: { nowMs: () => 0, wallMs: () => this.wallMs }, log: () => {} };
     const store = { superblock: { clusterId: "0123456789abcdef".repeat(2) } };
     const auditLog = { record: async (draft: AuditDraft) => void this.audited.push(draft) };
-    this.node = { number: 1, control, calls, host, store, auditLog, ...parts } as unknown as BrickNode;
+    this.node = {
+      number: 1,
+      control,
+      calls,
+      host,
+      store,
+      auditLog,
+      ...parts,
+    } as unknown as BrickNode;
   }
 }

@@ -31,7 +31,8 @@ const tib = 1024 * gib;
 export const sampleNowMs = Date.UTC(2026, 11, 24, 10, 47);
 
 const inTib = (count: number) => Math.round(count * tib);
-export const timeBefore = (minutes: number) => new Date(sampleNowMs - minutes * 60_000).toISOString();
+export const timeBefore = (minutes: number) =>
+  new Date(sampleNowMs - minutes * 60_000).toISOString();
 
 function trafficOf(reading: number, writing: number, responseMs: number): Traffic {
   return {

@@ -20,7 +20,12 @@ export function addUser(endisk: Command): void {
   ).action((options: AdminOptions) =>
     askAndPrint(options, "GET /v1/users", {}, ({ items }) => {
       if (items.length === 0) return "no users: `endisk login` prints a link for the first one";
-      const rows = items.map(({ name, role, createdAt, invitedBy = commandLine }) => [name, role, timeText(createdAt), invitedBy]);
+      const rows = items.map(({ name, role, createdAt, invitedBy = commandLine }) => [
+        name,
+        role,
+        timeText(createdAt),
+        invitedBy,
+      ]);
       return table(["user", "role", "since", "invited by"], rows);
     }),
   );
@@ -42,11 +47,8 @@ export function addUser(endisk: Command): void {
     user.command("remove <NAME>").description("Remove a user, with its sessions, tokens and links"),
   ).action(async (given: string, options: AdminOptions) => {
     const name = parseOption("NAME", given, userName);
-    await askAndPrint(
-      options,
-      "POST /v1/users/{name}/remove",
-      { name },
-      ({ revoked }) => withRevoked(`user ${name} is removed`, revoked),
+    await askAndPrint(options, "POST /v1/users/{name}/remove", { name }, ({ revoked }) =>
+      withRevoked(`user ${name} is removed`, revoked),
     );
   });
 }
@@ -84,15 +86,13 @@ export function addApiToken(endisk: Command): void {
   withClusterOptions(token.command("remove <NAME>").description("Revoke a token at once")).action(
     async (given: string, options: AdminOptions) => {
       const name = parseOption("NAME", given, apiTokenName);
-      await askAndPrint(
-        options,
-        "POST /v1/api-tokens/{name}/remove",
-        { name },
-        ({ revoked }) => {
-          const token = `API token ${name}`;
-          return withRevoked(`${token} is removed`, revoked.filter((other) => other !== token));
-        },
-      );
+      await askAndPrint(options, "POST /v1/api-tokens/{name}/remove", { name }, ({ revoked }) => {
+        const token = `API token ${name}`;
+        return withRevoked(
+          `${token} is removed`,
+          revoked.filter((other) => other !== token),
+        );
+      });
     },
   );
 }

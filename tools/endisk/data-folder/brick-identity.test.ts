@@ -98,6 +98,7 @@ async function joining(
   const folder = mkdtempSync(join(tmpdir(), "end-identity-"));
   const [tokenId, tokenSecret] = [Buffer.alloc(8, 1), Buffer.alloc(32, 2)];
   const joining: JoinServer = {
+    noteRefusal: () => {},
     tokenHash: async () => ({ ok: true, value: tokenHash(tokenSecret) }),
     join: async (_, { uuid }) => answer(asked.push(uuid)),
   };

@@ -20,7 +20,9 @@ export function repositoriesPanel(
     const items = [
       { text: "Restore from it", act: () => ask!("restore", repository) },
       { text: "Test it", act: () => ask!("test", repository) },
-      ...(isAdmin ? [{ text: "Forget it", isDanger: true, act: () => ask!("forget", repository) }] : []),
+      ...(isAdmin
+        ? [{ text: "Forget it", isDanger: true, act: () => ask!("forget", repository) }]
+        : []),
     ];
     const limits = [
       brick !== undefined && `only brick ${brick} reaches it`,

@@ -7,11 +7,7 @@ import { firstOf } from "../text/words.ts";
 const cardsMax = 12;
 
 /** Shows the used space of each brick. */
-export function brickCards(
-  bricks: readonly Brick[],
-  volumes: readonly Volume[],
-  isAdmin: boolean,
-) {
+export function brickCards(bricks: readonly Brick[], volumes: readonly Volume[], isAdmin: boolean) {
   return html`<section class="panel">
     <header><h2>Bricks</h2>
       ${isAdmin && html`<a class="button small" href="/bricks#add">${icon("plus")}Add brick</a>`}</header>
