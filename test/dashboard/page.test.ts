@@ -110,6 +110,31 @@ test("incidents, empty lists, the sign-in form and dialogs are accessible", asyn
   await context.close();
 });
 
+test("only an admin is offered bricks, repositories, users and the audit log", async () => {
+  const { page, context, faults } = await visit(browser, desk);
+  const buttons = [
+    ["/bricks", "Add brick", "Rebalancing"],
+    ["/backups", "Add repository", "Schedule backups"],
+    ["/access", "Add user", "terraform"],
+  ] as const;
+  for (const role of ["operator", "admin"] as const) {
+    server.show({ ...sampleCluster(), session: { user: "ada", role } });
+    for (const [place, name, shownToBoth] of buttons) {
+      await page.goto(`${server.url}${place}`);
+      await page.getByText(shownToBoth, { exact: true }).first().waitFor();
+      assert.equal(await page.getByRole("button", { name }).count(), Number(role === "admin"));
+    }
+    await page.getByRole("button", { name: "Settings" }).first().click();
+    await page.getByText("Sign out").first().waitFor();
+    assert.equal(await page.getByText("Audit log").count(), Number(role === "admin"));
+  }
+  await page.getByText("Session of anna").waitFor();
+  await page.getByText("Audit log").click();
+  await page.getByText("from 10.0.0.77").waitFor();
+  assert.deepEqual(faults.texts, []);
+  await context.close();
+});
+
 test("each brick is shown with the name of its machine", async () => {
   const { page, context } = await visit(browser, desk);
   await page.goto(server.url);

@@ -287,6 +287,8 @@ function joins(name: string, spare: boolean): Verb {
       });
       scene.subject = scene.cluster.bricks.length + 1;
     },
+    // The token ends when its brick has started.
+    refusedWhenDone: "not_found",
     // Like `endisk brick --join`: the new brick runs once it has its number.
     ask: async ({ subject, cluster, asked }) => {
       const details = { ...cluster.factsOf(subject), spare };
