@@ -12,7 +12,7 @@ import { crc32 } from "../../brick/crc32.ts";
 
 /** Each role has its own share of the log, so that none can push out the entries of another. */
 export type Share = Role | "stranger";
-export const shares: readonly Share[] = ["stranger", ...roles];
+const shares: readonly Share[] = ["stranger", ...roles];
 
 export interface AuditFileName {
   /** The wall clock and the cluster time when the file began. No entry is older. */
