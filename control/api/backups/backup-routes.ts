@@ -186,7 +186,7 @@ export const backupRoutes = {
   }),
   "POST /v1/backups/cancel": route({
     summary: "Cancel running backups; schedules stay",
-    role: "admin",
+    role: "operator",
     commands: ["backup cancel"],
     input: z.object({
       volumes: about(volumesField.optional(), "absent: all backups to this repository"),
