@@ -3,6 +3,7 @@ import type { Host, TimerHandle } from "../brick/host/host.ts";
 import { pauseFor } from "../brick/host/pause.ts";
 import type { LevelRange } from "../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../brick/sizes.ts";
+import { ClusterClock } from "./membership/cluster-clock.ts";
 import type { Keepalive, KeepaliveAnswer } from "./membership/keepalive.ts";
 import {
   arrivalCommand,
@@ -87,8 +88,8 @@ export class Leadership {
   readonly #deps: LeaderDeps;
   readonly #tracker: BrickTracker;
   readonly #snapshots: SnapshotKeeper;
-  /** The base for computing cluster time: it was `atMs` when the local clock was `fromMs`. */
-  #clusterTime: { atMs: number; fromMs: number } | null = null;
+  /** Null until this leader has applied all earlier commits. */
+  #clusterTime: ClusterClock | null = null;
   #pending: PendingKeepalive[] = [];
   #answering = false;
   /** Bricks for which a command to record a restart, or to mark them up, is in flight. */
@@ -130,8 +131,9 @@ export class Leadership {
     if (this.#deps.state().version === 0) await this.#deps.decide(this.#deps.foundingCommand());
     await this.#removeExpelled();
     if (this.#ended) return;
-    const atMs = this.#deps.state().clusterTimeMs;
-    this.#clusterTime = { atMs, fromMs: this.#nowMs() };
+    const { self, raft, state } = this.#deps;
+    const begun = { atMs: state().clusterTimeMs, nowMs: this.#nowMs() };
+    this.#clusterTime = new ClusterClock(self.brick, () => raft().members().voters, begun);
     // Commit one command, so that the state records the new leader even if nothing else changes.
     this.#deps.decide({ type: "advanceTime", toMs: this.timeMs() });
     this.#checkBricks();
@@ -156,11 +158,10 @@ export class Leadership {
     this.#pending = [];
   }
 
-  /** The current cluster time, extrapolated with this leader's clock; 0 while unknown. */
+  /** The current cluster time, by the clocks of this leader and the voters; 0 while unknown. */
   timeMs(): number {
     if (this.#clusterTime === null || this.#ended) return 0;
-    const { atMs, fromMs } = this.#clusterTime;
-    return Math.floor(atMs + this.#nowMs() - fromMs);
+    return this.#clusterTime.timeMs(this.#nowMs());
   }
 
   #nowMs(): number {
@@ -193,6 +194,7 @@ export class Leadership {
     }
     const { reportsVersion } = this.#tracker;
     if (!recordKeepalive(this.#tracker, from, keepalive, this.#nowMs())) return;
+    this.#clusterTime.witness(from, keepalive, this.#nowMs());
     const arrival = arrivalCommand(this.#tracker, this.#deps.state(), from, keepalive);
     if (arrival !== null) {
       const fault = await this.#admitBrick(from, arrival);

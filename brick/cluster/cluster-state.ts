@@ -14,6 +14,7 @@ import type { AuditRecord } from "./loss-records.ts";
 import type { MachineRecord } from "./machine-record.ts";
 import type { OrphanedSession } from "./orphans.ts";
 import type { RestoreRecord } from "./restore.ts";
+import type { SecretRecord } from "./secret-record.ts";
 
 /**
  * Bricks must agree on which bricks, volumes and shards exist, and which brick is responsible for
@@ -89,6 +90,7 @@ export interface ClusterState {
   readonly journalSpaceFreed?: SpaceFreedRecord;
   /** When data is rebalanced onto newly added bricks. */
   readonly rebalance: RebalanceMode;
+  readonly secret?: SecretRecord;
   /** Who may administer the cluster by its HTTP API. */
   readonly accounts: Accounts;
   /** The TLS certificate. If null, browsers can connect only from a brick's own machine. */

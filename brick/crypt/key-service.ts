@@ -47,7 +47,7 @@ export interface KeyServiceDeps {
   readonly self: BrickNumber;
   readonly keyring: Keyring;
   /** The secret that encrypts keys in transit between bricks. */
-  readonly clusterSecret: Buffer;
+  clusterSecret(): Buffer;
   random(bytes: number): Buffer;
   state(): ClusterState;
   submit(command: KeyCommand): Promise<Submitted>;
@@ -274,7 +274,7 @@ export class KeyService implements CipherSource {
       });
       if (body === null) continue;
       const address = { clusterId: state().clusterId, domain: wanted.domain, to: self };
-      const key = decodeKey(clusterSecret, address, body);
+      const key = decodeKey(clusterSecret(), address, body);
       if (key !== null && (await this.#keep(wanted.domain, key))) return;
     }
   }
@@ -365,7 +365,7 @@ export class KeyService implements CipherSource {
     const { self, state, clusterSecret, random } = this.#deps;
     if (to === self) return this.#keep(domain, key);
     const address = { clusterId: state().clusterId, domain, to };
-    const body = encodeKey(clusterSecret, address, key, random(nonceBytes));
+    const body = encodeKey(clusterSecret(), address, key, random(nonceBytes));
     return this.#ask(to, messageType.keyPut, body);
   }
 
@@ -391,7 +391,7 @@ export class KeyService implements CipherSource {
     // This brick's cluster state does not have the key's number yet. The sender will retry.
     if (domain === null || domain >= state().keyDomainNext) return false;
     const address = { clusterId: state().clusterId, domain, to: self };
-    const key = decodeKey(clusterSecret, address, body);
+    const key = decodeKey(clusterSecret(), address, body);
     return key !== null && this.#keep(domain, key);
   }
 
@@ -401,7 +401,7 @@ export class KeyService implements CipherSource {
     const keeps = keepers(state()).some(({ number }) => number === to);
     if (key === null || !keeps || wantedKey(state(), domain) === null) return encodeDomain(domain);
     const address = { clusterId: state().clusterId, domain, to };
-    return encodeKey(clusterSecret, address, key, random(nonceBytes));
+    return encodeKey(clusterSecret(), address, key, random(nonceBytes));
   }
 
   #newKey(): Buffer {

@@ -56,6 +56,8 @@ export class Connection {
   peer: BrickNumber;
   readonly dialed: boolean;
   authenticated = false;
+  /** The cluster secret that the peer has proved; null until then. */
+  secret: Buffer | null = null;
   encrypted = false;
   /** True if this is a one-off connection for a single request (`Inquiries` in host.ts). */
   isInquiry = false;
@@ -254,6 +256,7 @@ export class Connection {
     this.peer = peer;
     this.#reader.version = frameVersion;
     this.authenticated = true;
+    this.secret = this.#handshake!.secret;
     this.#handshake = null;
     this.#events.authenticated(this);
   }

@@ -211,6 +211,23 @@ test("bricks with different secrets refuse each other, and both log the reason",
   }
 });
 
+test("a connection ends with the secret that it has proved, and returns with the new one", async (t) => {
+  const { dialer, accepter, arrived, log, send } = await open(t);
+  const [secret, nextSecret] = [Buffer.alloc(32, "s"), Buffer.alloc(32, "n")];
+  await until(() => accepter.stats.connections === 1);
+  accepter.useSecrets({ secret, nextSecret });
+  assert.equal(accepter.stats.connections, 1);
+  accepter.useSecrets({ secret: nextSecret, nextSecret: null });
+  assert.equal(accepter.stats.connections, 0);
+  await until(() => log.some((line) => /^brick 2: .*another cluster secret/.test(line)));
+  dialer.useSecrets({ secret, nextSecret });
+  await until(() => dialer.stats.connections === 1);
+  dialer.useSecrets({ secret: nextSecret, nextSecret: null });
+  assert.equal(dialer.stats.connections, 1, "it has proved the new secret already");
+  send("hello");
+  await until(() => arrived.length === 1);
+});
+
 test("an impostor with a TLS certificate but without the secret is refused", async (t) => {
   const { dialer, log } = await open(t);
   const identity = { self: 2, clusterId: "cluster", secret: Buffer.alloc(32, "x"), encrypt: true };

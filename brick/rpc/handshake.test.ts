@@ -50,6 +50,22 @@ test("two bricks of a cluster accept each other", () => {
   assert.deepEqual(shake({}), { accepter: "peer 1", dialer: "peer 2" });
 });
 
+test("during a rotation, two bricks accept each other if they have any secret in common", () => {
+  const [a, b, c] = ["a", "b", "c"].map((fill) => Buffer.alloc(32, fill));
+  const holdings = [[a], [b], [a, b], [a, c], [b, c], [b, b]];
+  const held = ([secret, nextSecret]: (Buffer | undefined)[]) => ({
+    secret: secret!,
+    nextSecret: nextSecret ?? null,
+  });
+  for (const dials of holdings) {
+    for (const accepts of holdings) {
+      const isShared = dials.some((secret) => accepts.includes(secret));
+      const { dialer } = shake({ dialer: held(dials), accepter: held(accepts) });
+      assert.equal(dialer, isShared ? "peer 2" : "refused proof", `${dials} ${accepts}`);
+    }
+  }
+});
+
 const keyOf = (end: string | undefined) => end?.split(" ")[2];
 
 test("a connection is encrypted if either brick wants it", () => {

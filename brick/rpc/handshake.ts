@@ -20,6 +20,9 @@ import type { BrickNumber } from "../sizes.ts";
  * A brick that wants encryption never goes on without it. So nobody in the middle can talk two
  * bricks out of it, and the option can be changed on one brick after the other.
  *
+ * During a rotation a brick holds two secrets. The hello has a tag for each secret of the dialer,
+ * and the accepter chooses the newest that it holds too.
+ *
  * Each step is one record, version 1, big-endian, 96 bytes:
  *
  *     offset  bytes  field
@@ -31,13 +34,15 @@ import type { BrickNumber } from "../sizes.ts";
  *         10      1  reason of a refusal; else zero
  *         11      1  in hello and challenge 1 if the sender wants encryption; else zero
  *         12      1  in a hello 1 if the connection is for one inquiry only; else zero
- *         13      1  zero
+ *         13      1  in a challenge 1 if the dialer must use its next secret; else zero
  *         14      2  in hello and challenge the oldest and the newest frame version of the
  *                    sender; else zero
  *         16     16  first half of the SHA-256 of the cluster id; zero in a refusal
  *         32     32  nonce: random in hello and challenge, zero in the others
  *         64     32  proof: HMAC-SHA256(secret, label || hello record || challenge record) in proof
- *                    (label "END dialer 1") and welcome (label "END accepter 1"); else zero
+ *                    (label "END dialer 1") and welcome (label "END accepter 1"); zero in a
+ *                    challenge. In a hello the tags of the current and the next secret (or zeros):
+ *                    the first half of HMAC-SHA256(secret, "END secret 1" || nonce)
  *
  * The key of TLS is HMAC-SHA256(secret, "END encryption 1" || hello record || challenge record).
  *
@@ -52,6 +57,7 @@ const secretBytesMin = 16;
 const handshakeMagic = 0x454e4468;
 const handshakeVersion = 1;
 const clusterBytes = 16;
+const tagBytes = 16;
 const step = { hello: 1, challenge: 2, proof: 3, welcome: 4, refusal: 5 };
 
 /** In place of a brick number: accept whichever brick listens at the dialed address. */
@@ -87,6 +93,8 @@ export interface HandshakeIdentity {
   self: BrickNumber;
   clusterId: string;
   secret: Buffer;
+  /** The secret that a rotation is about to bring into force. It is accepted as well. */
+  nextSecret?: Buffer | null;
   /** Whether this brick requires encryption. A connection is also encrypted if the peer does. */
   encrypt: boolean;
   /** True for a one-off, single-request connection, which must not replace the regular one. */
@@ -117,6 +125,8 @@ export class Handshake {
   readonly #cluster: Buffer;
   readonly #nonce: Buffer;
   readonly #dialed: boolean;
+  /** The secret that both sides prove. It is settled by the challenge. */
+  secret: Buffer;
   #peer: BrickNumber;
   #awaited: number;
   #hello: Buffer | null = null;
@@ -133,6 +143,7 @@ export class Handshake {
     assert(identity.secret.length >= secretBytesMin, "the cluster secret is too short");
     assert(nonce.length === nonceBytes);
     this.#identity = identity;
+    this.secret = identity.secret;
     this.#frames = identity.frames ?? ownFrameVersions;
     this.#nonce = nonce;
     this.#dialed = peer !== null;
@@ -158,6 +169,9 @@ export class Handshake {
   hello(): Buffer {
     assert(this.#dialed && this.#hello === null);
     this.#hello = this.#encode(step.hello, this.#nonce, null);
+    const { secret, nextSecret } = this.#identity;
+    tagOf(secret, this.#nonce).copy(this.#hello, 64);
+    if (nextSecret) tagOf(nextSecret, this.#nonce).copy(this.#hello, 64 + tagBytes);
     return this.#hello;
   }
 
@@ -172,6 +186,7 @@ export class Handshake {
         // The caller's buffer may be reused before the proof arrives.
         this.#hello = Buffer.from(record);
         this.#challenge = this.#encode(step.challenge, this.#nonce, null);
+        this.#challenge[13] = this.#chooseSecret(record);
         if (this.#encrypts(record)) return this.#encrypt(this.#challenge);
         this.#awaited = step.proof;
         return { type: "send", record: this.#challenge };
@@ -179,6 +194,7 @@ export class Handshake {
       case step.challenge: {
         this.#peer = record.readUInt16BE(6);
         this.#challenge = Buffer.from(record);
+        if (record[13] === 1) this.secret = this.#identity.nextSecret ?? this.secret;
         if (this.#encrypts(record)) return this.#encrypt(null);
         this.#awaited = step.welcome;
         return { type: "send", record: this.#encode(step.proof, null, this.#proof("dialer")) };
@@ -198,6 +214,23 @@ export class Handshake {
       default:
         return this.refuse("malformed");
     }
+  }
+
+  /**
+   * Adopts the newest secret that the dialer holds too, and returns its place in the hello. Without
+   * one, the handshake goes on and fails at the proof.
+   */
+  #chooseSecret(hello: Buffer): number {
+    const { secret, nextSecret } = this.#identity;
+    for (const place of [1, 0]) {
+      const tag = hello.subarray(64 + place * tagBytes, 64 + (place + 1) * tagBytes);
+      for (const own of [secret, nextSecret]) {
+        if (!own || !timingSafeEqual(tag, tagOf(own, hello.subarray(32, 64)))) continue;
+        this.secret = own;
+        return place;
+      }
+    }
+    return 0;
   }
 
   #done() {
@@ -226,11 +259,12 @@ export class Handshake {
     if (this.#dialed && record[5] === step.refusal) return reasonOf(record[10]!);
     if (record[5] !== this.#awaited) return "malformed";
     const isProof = this.#awaited === step.proof || this.#awaited === step.welcome;
-    if (record[10] !== 0 || record[11]! > 1 || record[13] !== 0) return "malformed";
+    if (record[10] !== 0 || record[11]! > 1) return "malformed";
+    if (record[13]! > (this.#awaited === step.challenge ? 1 : 0)) return "malformed";
     if (record[12]! > (this.#awaited === step.hello ? 1 : 0)) return "malformed";
     if (isProof && (record[11] !== 0 || record.readUInt16BE(14) !== 0)) return "malformed";
     const zeros = isProof ? record.subarray(32, 64) : record.subarray(64, 96);
-    if (zeros.some((byte) => byte !== 0)) return "malformed";
+    if (this.#awaited !== step.hello && zeros.some((byte) => byte !== 0)) return "malformed";
     if (!record.subarray(16, 16 + clusterBytes).equals(this.#cluster)) return "cluster";
     if (!isProof && !this.#settle(record)) return "version";
     const from = record.readUInt16BE(6);
@@ -250,7 +284,7 @@ export class Handshake {
 
   #proof(use: "dialer" | "accepter" | "encryption"): Buffer {
     assert(this.#hello !== null && this.#challenge !== null);
-    return createHmac("sha256", this.#identity.secret)
+    return createHmac("sha256", this.secret)
       .update(`END ${use} 1`)
       .update(this.#hello)
       .update(this.#challenge)
@@ -280,6 +314,11 @@ export class Handshake {
     assert(at === handshakeRecordBytes);
     return record;
   }
+}
+
+function tagOf(secret: Buffer, nonce: Buffer): Buffer {
+  const digest = createHmac("sha256", secret).update("END secret 1").update(nonce).digest();
+  return digest.subarray(0, tagBytes);
 }
 
 export function encodeRefusal(self: BrickNumber, reason: RefusalReason): Buffer {

@@ -71,6 +71,8 @@ export const messageType = {
   keyPut: 40,
   keyGet: 41,
   keyGone: 42,
+  /** control: the leader hands a new cluster secret to a brick. */
+  secretHandover: 43,
 
   /** volume: host commands that a portal forwards to the gateway that serves the volume. */
   volumeRead: 48,

@@ -72,10 +72,14 @@ export interface NetworkStats {
   encryptedConnections: number;
 }
 
+type Secrets = Required<Pick<HandshakeIdentity, "secret" | "nextSecret">>;
+
 export interface RealNetwork extends Network, Inquiries {
   /** Where this brick listens, with the actual port. */
   readonly address: string;
   readonly stats: Readonly<NetworkStats>;
+  /** Accepts only these secrets from now on, and closes the connections that proved another. */
+  useSecrets(secrets: Secrets): void;
   close(): Promise<void>;
 }
 
@@ -115,7 +119,7 @@ class TcpNetwork implements RealNetwork {
     connections: 0,
     encryptedConnections: 0,
   };
-  readonly #options: NetworkOptions;
+  #options: NetworkOptions;
   readonly #peers = new Map<BrickNumber, Peer>();
   readonly #strangers = new Set<Connection>();
   readonly #server: net.Server;
@@ -231,6 +235,21 @@ class TcpNetwork implements RealNetwork {
       parseAddress(address);
       const peer = this.#findOrAddPeer(number);
       if (peer.address !== address) this.#changeAddress(peer, address);
+    }
+  }
+
+  useSecrets(secrets: Secrets): void {
+    this.#options = { ...this.#options, ...secrets };
+    const ofPeers = [...this.#peers.values()].flatMap((peer) => [
+      peer.dialing,
+      ...peer.connections,
+    ]);
+    for (const connection of [...this.#strangers, ...ofPeers]) {
+      // A handshake in progress is closed too, because it would still accept the old secrets.
+      const proved = connection?.secret;
+      if (proved?.equals(secrets.secret) || (proved && secrets.nextSecret?.equals(proved)))
+        continue;
+      connection?.close({ code: "closed", detail: "the cluster secret has changed" });
     }
   }
 

@@ -8,18 +8,20 @@ import {
   unlinkSync,
   writeSync,
 } from "node:fs";
+import { open, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { ClusterSecrets, clusterSecretBytes } from "../../brick/crypt/cluster-secrets.ts";
 
-const secretBytes = 32;
 /** The file with the cluster secret: 64 hex digits that only its owner can read. */
 export const secretFileName = "cluster.secret";
+const fileNames = { secret: secretFileName, nextSecret: `${secretFileName}.next` };
 
 export class SecretFileError extends Error {
   override readonly name = "SecretFileError";
 }
 
 export function makeSecret(): Buffer {
-  return randomBytes(secretBytes);
+  return randomBytes(clusterSecretBytes);
 }
 
 /** Writes the cluster secret into the folder. It fails if the file already exists. */
@@ -44,12 +46,30 @@ export function writePrivateFile(path: string, text: string): void {
   }
 }
 
+/** The secrets of the brick in this folder. `secret` is the one that its file has now. */
+export function openSecrets(folder: string, secret: Buffer): ClusterSecrets {
+  const held = { secret, nextSecret: readSecret(folder, fileNames.nextSecret) };
+  return new ClusterSecrets(held, async (which, changed) => {
+    const path = join(folder, fileNames[which]);
+    const draft = join(folder, `${secretFileName}.new`);
+    await rm(draft, { force: true });
+    if (changed === null) await rm(path, { force: true });
+    else {
+      const text = `${changed.toString("hex")}\n`;
+      await writeFile(draft, text, { flag: "wx", mode: 0o600, flush: true });
+      await rename(draft, path);
+    }
+    const handle = await open(folder, "r");
+    await handle.sync().finally(() => handle.close());
+  });
+}
+
 /** Returns null if the folder has no secret file. */
-export function readSecret(folder: string): Buffer | null {
-  const text = readPrivateFile(join(folder, secretFileName));
+export function readSecret(folder: string, name = secretFileName): Buffer | null {
+  const text = readPrivateFile(join(folder, name));
   if (text === null) return null;
   if (!/^[0-9a-f]{64}\s*$/.test(text)) {
-    throw new SecretFileError(`${join(folder, secretFileName)} does not hold 64 hex digits`);
+    throw new SecretFileError(`${join(folder, name)} does not hold 64 hex digits`);
   }
   return Buffer.from(text.trim(), "hex");
 }

@@ -6,7 +6,7 @@ import { wrongValuesText } from "../state/wrong-values.ts";
 import { type AdminReply, faultReply, type JoinDetails, type JoinGrant } from "./api.ts";
 import { type ApiFront, type ApiFrontOptions, listenApiFront } from "./api-front-io.ts";
 import { requestBytesMax } from "./call-limits.ts";
-import { joinProof, proofEquals, sealGrant } from "./join-token.ts";
+import { joinProof, proofEquals, sealGrant, tokenHash, tokenSecret } from "./join-token.ts";
 import { readBody } from "./read-body-io.ts";
 
 /** Opens the API port, and admits new bricks there. All other requests are passed on. */
@@ -23,8 +23,8 @@ export interface Joining {
 
 interface ApiServerOptions extends Omit<ApiFrontOptions, "tls" | "http"> {
   joining: Joining;
-  /** The cluster's secret: 32 bytes. */
-  secret: Buffer;
+  /** The cluster's current secret: 32 bytes. */
+  secret(): Buffer;
   /** The certificate for browsers. Without it, they can use only plain HTTP. */
   certificate?: ApiFrontOptions["tls"]["certificate"];
   /** Handles all other requests. Without it, they get 404. */
@@ -94,7 +94,10 @@ class Joins {
     const hash = await joining.tokenHash(tokenId);
     // Reveal no fault except a missing leader, which tells the caller to retry.
     if (!hash.ok) return hash.fault.code === "unavailable" ? hash : refused;
-    const expected = joinProof(hash.value, tokenId, nonce, text);
+    const secret = this.#options.secret();
+    const key = tokenSecret(secret, tokenId);
+    if (tokenHash(key) !== hash.value) return refused;
+    const expected = joinProof(key, tokenId, nonce, text);
     if (!proofEquals(Buffer.from(proof, "hex"), expected)) return refused;
     const details = joinDetails.safeParse(jsonIn(text));
     if (!details.success) {
@@ -103,13 +106,8 @@ class Joins {
     }
     const joined = await joining.join(tokenId, details.data);
     if (!joined.ok) return joined;
-    const grant = { ...joined.value, secret: this.#options.secret.toString("hex") };
-    const sealed = sealGrant(
-      hash.value,
-      nonce,
-      randomBytes(12),
-      Buffer.from(JSON.stringify(grant)),
-    );
+    const grant = { ...joined.value, secret: secret.toString("hex") };
+    const sealed = sealGrant(key, nonce, randomBytes(12), Buffer.from(JSON.stringify(grant)));
     return { ok: true, value: sealed.toString("hex") };
   }
 }

@@ -43,8 +43,8 @@ function serverOptions({ node }: StubNode): Parameters<typeof startApiServer>[0]
     host: "127.0.0.1",
     port: 0,
     joining: joiningAt(node),
-    http: httpApi({ node, clusterSecret: secret, random: randomBytes, isOurName: () => false }),
-    secret,
+    http: httpApi({ node, random: randomBytes, isOurName: () => false }),
+    secret: () => node.secrets.current,
     metrics: async () => "endisk_up 1\n",
     health: () => ({ ready: true, facts: { brick: 1 } }),
     log: () => {},
@@ -248,10 +248,41 @@ test("a join token with a wrong secret is refused, and the real token stays usab
     const made = await clientOf(address)("POST /v1/join-tokens");
     assert.ok(made.ok);
     const token = parseJoinToken(made.value.token)!;
-    const forged = await joinCluster(address, { id: token.id, hash: "00".repeat(32) }, details);
+    const forged = await joinCluster(address, { id: token.id, secret: Buffer.alloc(32) }, details);
     assert.equal(!forged.ok && forged.fault.code, "refused");
     assert.ok(token.id in cluster.state.joinTokens);
     assert.equal((await joinCluster(address, token, details)).ok, true);
+  });
+});
+
+test("a listener who has seen the cluster state cannot join with what it says of a token", async () => {
+  await withServer(async (address, { cluster }) => {
+    assert.ok((await clientOf(address)("POST /v1/join-tokens")).ok);
+    const [id, { hash }] = Object.entries(cluster.state.joinTokens)[0]!;
+    const forged = await joinCluster(address, { id, secret: Buffer.from(hash, "hex") }, details);
+    assert.equal(!forged.ok && forged.fault.code, "refused");
+    assert.equal(cluster.state.bricks[4], undefined);
+  });
+});
+
+test("once a brick has dropped the old secret, neither that nor its join tokens work", async () => {
+  await withServer(async (address, { node }) => {
+    const made = await clientOf(address)("POST /v1/join-tokens");
+    assert.ok(made.ok);
+    const next = Buffer.alloc(32, 8);
+    await node.secrets.setNext(next);
+    await node.secrets.promote();
+    const old = await clientOf(address)("GET /v1/secret");
+    assert.match(old.ok ? "" : old.fault.message, /refuses the secret.* has been rotated/);
+    const joined = await joinCluster(address, parseJoinToken(made.value.token)!, details);
+    assert.equal(!joined.ok && joined.fault.code, "refused");
+    assert.ok((await clientOf(address, next)("GET /v1/secret")).ok);
+    const both = apiClient({ addresses: [address], secret, otherSecrets: [next] });
+    assert.ok((await both("GET /v1/secret")).ok);
+    await withServer(async (leftOut) => {
+      const api = apiClient({ addresses: [leftOut, address], secret: next });
+      assert.ok((await api("GET /v1/secret")).ok, "a brick with the old secret is passed over");
+    });
   });
 });
 
@@ -304,16 +335,16 @@ test("the reply size limit allows a list of the maximum of volumes with 64 hosts
 });
 
 test("an encrypted join reply decrypts only if token, nonce and bytes are unchanged", () => {
-  const hash = "11".repeat(32);
+  const key = Buffer.alloc(32, 0x11);
   const nonce = Buffer.alloc(32, 1);
-  const sealed = sealGrant(hash, nonce, Buffer.alloc(12, 2), Buffer.from("grant"));
-  assert.equal(openGrant(hash, nonce, sealed)?.toString(), "grant");
-  assert.equal(openGrant("12".repeat(32), nonce, sealed), null);
-  assert.equal(openGrant(hash, Buffer.alloc(32, 3), sealed), null);
+  const sealed = sealGrant(key, nonce, Buffer.alloc(12, 2), Buffer.from("grant"));
+  assert.equal(openGrant(key, nonce, sealed)?.toString(), "grant");
+  assert.equal(openGrant(Buffer.alloc(32, 0x12), nonce, sealed), null);
+  assert.equal(openGrant(key, Buffer.alloc(32, 3), sealed), null);
   for (let at = 0; at < sealed.length; at += 1) {
     const bent = Buffer.from(sealed);
     bent[at]! ^= 1;
-    assert.equal(openGrant(hash, nonce, bent), null);
+    assert.equal(openGrant(key, nonce, bent), null);
   }
-  assert.equal(openGrant(hash, nonce, Buffer.alloc(5)), null);
+  assert.equal(openGrant(key, nonce, Buffer.alloc(5)), null);
 });

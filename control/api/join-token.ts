@@ -11,14 +11,22 @@ import {
  * A new brick proves that it may join, and receives the cluster secret, by a one-time token from an
  * operator. Both sides derive their keys from the token, which is never sent. These functions are
  * pure: random bytes are arguments.
+ *
+ * The cluster state has only a token's hash, which opens nothing: Raft's messages may travel
+ * unencrypted. A brick computes the token itself from the cluster secret.
  */
 
 /** A token of the form "endisk1-ID-SECRET". Only the id is ever sent over the network. */
 export interface JoinToken {
   /** 16 hex digits. */
   id: string;
-  /** SHA-256 of the secret part. The cluster stores it, and both sides derive keys from it. */
-  hash: string;
+  /** The secret part, from which both sides derive keys. */
+  secret: Buffer;
+}
+
+/** The secret part of the token with this id. */
+export function tokenSecret(clusterSecret: Buffer, id: string): Buffer {
+  return createHmac("sha256", clusterSecret).update(`endisk join secret 1 ${id}`).digest();
 }
 
 export function joinTokenText(id: Buffer, secret: Buffer): string {
@@ -29,7 +37,7 @@ export function joinTokenText(id: Buffer, secret: Buffer): string {
 export function parseJoinToken(text: string): JoinToken | null {
   const match = /^endisk1-([0-9a-f]{16})-([0-9a-f]{64})$/.exec(text.trim());
   if (match === null) return null;
-  return { id: match[1]!, hash: tokenHash(Buffer.from(match[2]!, "hex")) };
+  return { id: match[1]!, secret: Buffer.from(match[2]!, "hex") };
 }
 
 export function tokenHash(secret: Buffer): string {
@@ -37,9 +45,9 @@ export function tokenHash(secret: Buffer): string {
 }
 
 /** Computes the proof that the joining brick has the token, bound to the details that it sends. */
-export function joinProof(hash: string, id: string, nonce: Buffer, details: string): Buffer {
+export function joinProof(secret: Buffer, id: string, nonce: Buffer, details: string): Buffer {
   const detailsHash = createHash("sha256").update(details).digest("hex");
-  return createHmac("sha256", joinKey(hash, nonce, "endisk join proof 1"))
+  return createHmac("sha256", joinKey(secret, nonce, "endisk join proof 1"))
     .update(["endisk join 1", id, nonce.toString("hex"), detailsHash].join("\n"))
     .digest();
 }
@@ -53,15 +61,15 @@ const ivBytes = 12;
 const tagBytes = 16;
 
 /** Encrypts the reply to a join so that only the token decrypts it. `iv` is 12 random bytes. */
-export function sealGrant(hash: string, nonce: Buffer, iv: Buffer, grant: Buffer): Buffer {
-  const cipher = createCipheriv("aes-256-gcm", joinKey(hash, nonce, "endisk join seal 1"), iv);
+export function sealGrant(secret: Buffer, nonce: Buffer, iv: Buffer, grant: Buffer): Buffer {
+  const cipher = createCipheriv("aes-256-gcm", joinKey(secret, nonce, "endisk join seal 1"), iv);
   return Buffer.concat([iv, cipher.update(grant), cipher.final(), cipher.getAuthTag()]);
 }
 
 /** Decrypts the reply to a join. Returns null if it was encrypted for another token or nonce. */
-export function openGrant(hash: string, nonce: Buffer, sealed: Buffer): Buffer | null {
+export function openGrant(secret: Buffer, nonce: Buffer, sealed: Buffer): Buffer | null {
   if (sealed.length < ivBytes + tagBytes) return null;
-  const key = joinKey(hash, nonce, "endisk join seal 1");
+  const key = joinKey(secret, nonce, "endisk join seal 1");
   const decipher = createDecipheriv("aes-256-gcm", key, sealed.subarray(0, ivBytes), {
     authTagLength: tagBytes,
   });
@@ -74,6 +82,6 @@ export function openGrant(hash: string, nonce: Buffer, sealed: Buffer): Buffer |
   }
 }
 
-function joinKey(hash: string, nonce: Buffer, purpose: string): Buffer {
-  return Buffer.from(hkdfSync("sha256", Buffer.from(hash, "hex"), nonce, purpose, 32));
+function joinKey(secret: Buffer, nonce: Buffer, purpose: string): Buffer {
+  return Buffer.from(hkdfSync("sha256", secret, nonce, purpose, 32));
 }

@@ -47,6 +47,7 @@ test("fingerprints are equal only for the same secret in the same cluster", () =
 test("a known secret's ciphertext and fingerprint match docs/formats.md", () => {
   assert.deepEqual(sealSecret(cluster, owner, secret, iv), {
     sealed:
+      "a5ec482ebeb2ed8b" +
       "01010101010101010101010190a2639772c9680beaa96d80e326b58b06f929f6a98a5610593e6e065795e974",
     fingerprint: "2193fa388007ee7457e91efde38bd6ca",
   });

@@ -1,11 +1,21 @@
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:crypto";
 import type { CertificateRecord } from "../../brick/cluster/accounts.ts";
-import type { SealedSecret } from "../../brick/cluster/initiator-records.ts";
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import type { ChapRecord, SealedSecret } from "../../brick/cluster/initiator-records.ts";
+import { secretOf } from "../../brick/cluster/secret-record.ts";
+import {
+  type ClusterSecrets,
+  secretIdDigits,
+  secretIdOf,
+} from "../../brick/crypt/cluster-secrets.ts";
 
 /**
  * Encrypts ("seals") the secrets in the cluster state with AES-256-GCM, under a key derived from
  * the cluster secret, so that Raft's log, its snapshots and the API do not reveal them. Every brick
  * can decrypt them, because CHAP needs the plain secret on the target.
+ *
+ * A sealed text begins with the id of its cluster secret, so that a rotation can find what it has
+ * yet to seal anew.
  */
 
 export const sealIvBytes = 12;
@@ -29,7 +39,7 @@ export function sealSecret(
   secret: Buffer,
   iv: Buffer,
 ): SealedSecret {
-  const sealed = seal(keyFor(clusterSecret, "seal"), ownerBytes(owner), secret, iv);
+  const sealed = seal(clusterSecret, "seal", ownerBytes(owner), secret, iv);
   return { sealed, fingerprint: fingerprintOf(clusterSecret, secret) };
 }
 
@@ -39,7 +49,7 @@ export function openSecret(
   owner: SecretOwner,
   { sealed }: SealedSecret,
 ): Buffer | null {
-  return open(keyFor(clusterSecret, "seal"), ownerBytes(owner), sealed);
+  return open(clusterSecret, "seal", ownerBytes(owner), sealed);
 }
 
 /** Encrypts a certificate's private key (PEM), so that it decrypts only with the same chain. */
@@ -48,27 +58,97 @@ export function sealCertificateKey(
   { chain, key }: { chain: string; key: string },
   iv: Buffer,
 ): string {
-  return seal(keyFor(clusterSecret, "certificate"), Buffer.from(chain), Buffer.from(key), iv);
+  return seal(clusterSecret, "certificate", Buffer.from(chain), Buffer.from(key), iv);
 }
 
 export function openCertificateKey(
   clusterSecret: Buffer,
   { chain, sealedKey }: CertificateRecord,
 ): string | null {
-  const key = open(keyFor(clusterSecret, "certificate"), Buffer.from(chain), sealedKey);
+  const key = open(clusterSecret, "certificate", Buffer.from(chain), sealedKey);
   return key === null ? null : key.toString("utf8");
 }
 
-/** Encrypts the secret with `about` as associated data, and returns the result in hex. */
-function seal(key: Buffer, about: Buffer, secret: Buffer, iv: Buffer): string {
-  const cipher = createCipheriv("aes-256-gcm", key, iv);
-  cipher.setAAD(about);
-  const inner = Buffer.concat([cipher.update(secret), cipher.final()]);
-  return Buffer.concat([iv, inner, cipher.getAuthTag()]).toString("hex");
+/** Encrypts the previous cluster secret under the one that replaces it. */
+export function sealPrevious(clusterSecret: Buffer, previous: Buffer, iv: Buffer): string {
+  return seal(clusterSecret, "previous", Buffer.alloc(0), previous, iv);
 }
 
-function open(key: Buffer, about: Buffer, sealed: string): Buffer | null {
-  const bytes = Buffer.from(sealed, "hex");
+/** The cluster secret to seal with. This brick may not have made it its current one yet. */
+export function secretInForce(secrets: ClusterSecrets, state: ClusterState): Buffer {
+  return secrets.withId(secretOf(state).id);
+}
+
+/** The secret that the one in force has replaced, as long as the state keeps it. */
+export function previousSecret(secrets: ClusterSecrets, state: ClusterState): Buffer {
+  const inForce = secretInForce(secrets, state);
+  return open(inForce, "previous", Buffer.alloc(0), secretOf(state).previous ?? "") ?? inForce;
+}
+
+/** The cluster secret that opens a sealed text of this state. */
+export function secretFor(secrets: ClusterSecrets, state: ClusterState, sealed: string): Buffer {
+  const isNew = sealed.startsWith(secretOf(state).id);
+  return isNew ? secretInForce(secrets, state) : previousSecret(secrets, state);
+}
+
+/** The two secrets of a rotation, and a source of fresh random bytes. */
+export interface Resealing {
+  readonly from: Buffer;
+  readonly to: Buffer;
+  random(bytes: number): Buffer;
+}
+
+/** Seals the credentials of a host, or of discovery if `initiator` is null, anew. */
+export function resealChap(
+  { from, to, random }: Resealing,
+  initiator: string | null,
+  chap: ChapRecord,
+): ChapRecord {
+  const reseal = (prover: SecretOwner["prover"], side: NonNullable<ChapRecord["mutual"]>) => {
+    const owner = { initiator, prover, user: side.user };
+    const plain = openSecret(from, owner, side.secret);
+    if (plain === null) return { ...side.secret, sealed: relabelled(to, side.secret.sealed) };
+    return sealSecret(to, owner, plain, random(sealIvBytes));
+  };
+  const mutual = chap.mutual && { ...chap.mutual, secret: reseal("target", chap.mutual) };
+  return { ...chap, secret: reseal("initiator", chap), mutual };
+}
+
+export function resealCertificateKey(
+  { from, to, random }: Resealing,
+  certificate: CertificateRecord,
+): string {
+  const key = openCertificateKey(from, certificate);
+  if (key === null) return relabelled(to, certificate.sealedKey);
+  return sealCertificateKey(to, { chain: certificate.chain, key }, random(sealIvBytes));
+}
+
+/** A text that could not be opened stays unusable, but must not hold up the rotation. */
+function relabelled(clusterSecret: Buffer, sealed: string): string {
+  return secretIdOf(clusterSecret) + sealed.slice(secretIdDigits);
+}
+
+type Purpose = "seal" | "fingerprint" | "certificate" | "previous";
+
+/** Encrypts the secret with `about` as associated data, and returns the result in hex. */
+function seal(
+  clusterSecret: Buffer,
+  purpose: Purpose,
+  about: Buffer,
+  secret: Buffer,
+  iv: Buffer,
+): string {
+  const cipher = createCipheriv("aes-256-gcm", keyFor(clusterSecret, purpose), iv);
+  cipher.setAAD(about);
+  const inner = Buffer.concat([cipher.update(secret), cipher.final()]);
+  const sealed = Buffer.concat([iv, inner, cipher.getAuthTag()]);
+  return secretIdOf(clusterSecret) + sealed.toString("hex");
+}
+
+function open(clusterSecret: Buffer, purpose: Purpose, about: Buffer, sealed: string) {
+  if (!sealed.startsWith(secretIdOf(clusterSecret))) return null;
+  const key = keyFor(clusterSecret, purpose);
+  const bytes = Buffer.from(sealed.slice(secretIdDigits), "hex");
   if (bytes.length < sealIvBytes + tagBytes) return null;
   const iv = bytes.subarray(0, sealIvBytes);
   const decipher = createDecipheriv("aes-256-gcm", key, iv, { authTagLength: tagBytes });
@@ -88,7 +168,7 @@ function fingerprintOf(clusterSecret: Buffer, secret: Buffer): string {
   return hash.subarray(0, fingerprintBytes).toString("hex");
 }
 
-function keyFor(clusterSecret: Buffer, purpose: "seal" | "fingerprint" | "certificate"): Buffer {
+function keyFor(clusterSecret: Buffer, purpose: Purpose): Buffer {
   return Buffer.from(hkdfSync("sha256", clusterSecret, "", `endisk chap ${purpose} 1`, 32));
 }
 

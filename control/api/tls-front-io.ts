@@ -21,7 +21,7 @@ export interface Certificate {
 }
 
 export interface TlsFrontOptions {
-  readonly clusterSecret: Buffer;
+  clusterSecret(): Buffer;
   /** The current certificate. If it is null, only clients with the cluster secret can connect. */
   certificate(): Certificate | null;
   readonly handshakeMsMax: number;
@@ -52,12 +52,12 @@ export class TlsFront {
 
   #makeServer(): Server {
     const { clusterSecret, serve, handshakeMsMax } = this.#options;
-    const psk = memberKey(clusterSecret);
     const { createServer } = process.getBuiltinModule("node:tls");
     const server = createServer({
       ...contextOptions(null),
       handshakeTimeout: handshakeMsMax,
-      pskCallback: (_socket, identity) => (identity === memberIdentity ? psk : null),
+      pskCallback: (_socket, identity) =>
+        identity === memberIdentity ? memberKey(clusterSecret()) : null,
     });
     server.on("secureConnection", serve);
     // Failed handshakes are not worth logging.

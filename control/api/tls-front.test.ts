@@ -30,7 +30,7 @@ async function withFront(
     port: 0,
     metrics: async () => "",
     health: () => ({ ready: true, facts: {} }),
-    tls: { clusterSecret: secret, certificate },
+    tls: { clusterSecret: () => secret, certificate },
     http: ({ socket, headers }, reply) => {
       const proof = String(headers[proofHeader] ?? "");
       reply.end(isMember(socket, secret, proof) ? "member" : "stranger");

@@ -6,7 +6,7 @@
  */
 
 /** These POST routes can be repeated freely. */
-const repeatable = /\/(?:force-quorum|test|verify|digests)$/;
+const repeatable = /\/(?:force-quorum|rotate|test|verify|digests)$/;
 
 export function isChange(route: string): boolean {
   return route.startsWith("POST") && !repeatable.test(route);

@@ -13,6 +13,7 @@ import { doubtProblems, lossProblems } from "./loss-problems.ts";
 import { mapProblems } from "./map-problems.ts";
 import { problemSeverity } from "./problem-codes.ts";
 import { unreachableProblems } from "./safety.ts";
+import { secretProblems } from "./secret-problems.ts";
 import { serviceProblems } from "./service-problems.ts";
 import { skippedProblems } from "./skipped-problems.ts";
 import { snapshotProblems } from "./snapshot-problems.ts";
@@ -45,6 +46,7 @@ export function problemsOf(facts: HealthInput): Problem[] {
     ...serviceProblems(facts),
     ...snapshotProblems(facts),
     ...backupProblems(facts),
+    ...secretProblems(facts),
     ...certificateProblems(facts),
     ...skippedProblems(facts),
   ]);

@@ -3,6 +3,7 @@ import { releaseVersion } from "../../brick/build-version.ts";
 import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import type { MachineFacts } from "../../brick/cluster/machine-record.ts";
+import type { ClusterSecrets } from "../../brick/crypt/cluster-secrets.ts";
 import { KeyService } from "../../brick/crypt/key-service.ts";
 import { Keyring } from "../../brick/crypt/keyring.ts";
 import type { Host, Inquiries } from "../../brick/host/host.ts";
@@ -42,6 +43,7 @@ import { snapshotNotTaken } from "../snapshots.ts";
 import type { Command } from "../state/commands.ts";
 import { askStats, serveStats } from "./brick-stats.ts";
 import { serveForceQuorum } from "./force-quorum.ts";
+import { SecretRotation } from "./secret-rotation.ts";
 import { StartedJobs } from "./started-jobs.ts";
 import { serveVolumeUsers } from "./volume-users.ts";
 
@@ -62,8 +64,8 @@ export interface MemoryUse {
 export interface KeyOptions {
   /** 32 bytes; encrypts the keys on this brick's disk. */
   readonly masterKey: Buffer;
-  /** 32 bytes; encrypts keys that bricks send to each other. */
-  readonly clusterSecret: Buffer;
+  /** The cluster's secret, which encrypts keys that bricks send to each other. */
+  readonly secrets: ClusterSecrets;
   /** Returns secure random bytes; in the simulator they come from the seed. */
   random(bytes: number): Buffer;
 }
@@ -130,6 +132,7 @@ export interface BrickNode
   extends Readonly<Omit<Storage, "keyring" | "cut"> & Started["services"]> {
   readonly number: BrickNumber;
   readonly control: Control;
+  readonly secrets: ClusterSecrets;
   readonly loopDelay: LoopDelay;
   readonly gc: Gc;
   readonly heal: Heal;
@@ -202,6 +205,7 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
     ...started.services,
     ...{ control, loopDelay, gc, heal },
     number: store.superblock.brick,
+    secrets: options.keys.secrets,
     usersOf: () => null,
     close: async () => {
       for (const part of closeOrder) await part.close();
@@ -246,7 +250,8 @@ async function openStorage(machine: Host, options: NodeOptions, control: () => C
 /** Starts everything that needs the cluster state. */
 function startServices(storage: Omit<Storage, "cut">, control: Control, options: NodeOptions) {
   const { host, calls, map, store, keyring, memory } = storage;
-  const { clusterSecret, random } = options.keys;
+  const { secrets, random } = options.keys;
+  const clusterSecret = () => secrets.current;
   const state = () => control.state();
   const submit = (command: Command) => control.submit(command);
   const deps = { host, calls, self: options.self, map, store, state, submit };
@@ -307,9 +312,22 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   });
   backups.onState(state());
   const jobs = new StartedJobs(host.clock);
+  const rotation = new SecretRotation({ ...deps, control, secrets, random });
+  rotation.onState(state());
   // Services see each new state in this order, and close in the reverse order. Garbage collection
   // and healing are not among them, because they close after the control plane.
-  const services = { keys, volumes, splitter, defrag, audit, pins, repair, backups, jobs };
+  const services = {
+    keys,
+    volumes,
+    splitter,
+    defrag,
+    audit,
+    pins,
+    repair,
+    backups,
+    jobs,
+    rotation,
+  };
   return { gc, heal, services: services satisfies Record<string, Service> };
 }
 

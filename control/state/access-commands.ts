@@ -9,6 +9,7 @@ import { chap, initiatorName, lun } from "./access-schema.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { addingCommand, type CommandIn, logOnly, plainCommand } from "./command-row.ts";
 import { counted } from "./counted-text.ts";
+import { isSealedBefore, refuseOldSeal } from "./secret-commands.ts";
 import { volumeName } from "./values.ts";
 import { unknownVolume, withVolume } from "./volume-commands.ts";
 
@@ -60,6 +61,7 @@ function setInitiator(state: ClusterState, command: CommandOf<"setInitiator">): 
     const message = `cannot add host ${name}: the limit is ${initiatorsMax} hosts; remove one`;
     return refuse(state, "limit", message);
   }
+  if (isSealedBefore(state, chap?.secret.sealed)) return refuseOldSeal(state);
   const reused = chap === null ? null : reusedSecret(state, name, chap);
   if (reused !== null) return refuse(state, "bad_value", `cannot add host ${name}: ${reused}`);
   const record: InitiatorRecord = { name, chap };
@@ -154,6 +156,7 @@ function setDiscoveryChap(state: ClusterState, { chap }: CommandOf<"setDiscovery
     }
     return done({ ...state, discoveryChap: null });
   }
+  if (isSealedBefore(state, chap.secret.sealed)) return refuseOldSeal(state);
   const reused = reusedSecret(state, null, chap);
   if (reused !== null) {
     return refuse(state, "bad_value", `cannot set the credentials of discovery: ${reused}`);

@@ -6,8 +6,8 @@ import { chapUser } from "./values.ts";
 /** Schemas for host names, CHAP credentials and LUNs. */
 
 export const lunMax = 255;
-/** The longest encrypted secret in hex: a 12-byte IV, 128 bytes of secret and a 16-byte tag. */
-const sealedHexMax = 2 * (12 + 128 + 16);
+/** The longest encrypted secret in hex: an id, an IV, 128 bytes of secret and a tag. */
+const sealedHexMax = 2 * (8 + 12 + 128 + 16);
 
 export const initiatorName = z
   .string()

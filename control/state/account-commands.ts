@@ -8,9 +8,10 @@ import {
   sessionIdleMsMax,
 } from "../../brick/cluster/accounts.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import { apiTokenName, certificateCharactersMax, userName } from "./account-schema.ts";
+import { apiTokenName, certificateCharactersMax, sealedKey, userName } from "./account-schema.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { type CommandIn, plainCommand } from "./command-row.ts";
+import { isSealedBefore, refuseOldSeal } from "./secret-commands.ts";
 
 /** Commands for users, their sessions, API tokens, and one-time links for setting a password. */
 
@@ -55,10 +56,7 @@ export const accountCommands = {
   /** Sets the TLS certificate that every brick presents to browsers. */
   setCertificate: plainCommand(setCertificate, {
     chain: z.string().max(certificateCharactersMax),
-    sealedKey: z
-      .string()
-      .max(2 * certificateCharactersMax)
-      .regex(/^(?:[0-9a-f]{2})+$/, "lower-case hex digits"),
+    sealedKey,
   }),
 };
 type CommandOf<Type> = CommandIn<typeof accountCommands, Type>;
@@ -174,6 +172,7 @@ function setCertificate(
   state: ClusterState,
   { chain, sealedKey }: CommandOf<"setCertificate">,
 ): Applied {
+  if (isSealedBefore(state, sealedKey)) return refuseOldSeal(state);
   return done({ ...state, certificate: { chain, sealedKey } });
 }
 

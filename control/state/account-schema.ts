@@ -5,6 +5,11 @@ import { z } from "zod";
 /** The size limit of a certificate chain, and of a private key. */
 export const certificateCharactersMax = 32 * 1024;
 
+export const sealedKey = z
+  .string()
+  .max(2 * certificateCharactersMax)
+  .regex(/^(?:[0-9a-f]{2})+$/, "lower-case hex digits");
+
 export const userName = z
   .string()
   .regex(

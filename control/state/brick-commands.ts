@@ -29,6 +29,7 @@ import { counted } from "./counted-text.ts";
 import { withGrowth, withSubstitute } from "./growth.ts";
 import { withAuditDue } from "./loss-commands.ts";
 import { withoutPinsOn } from "./pin-commands.ts";
+import { withoutSecretHolder } from "./secret-commands.ts";
 import { holdsReplica, liveMembers, withDamaged, withInterruption } from "./shard-commands.ts";
 import { withoutPort } from "./unit-commands.ts";
 import { address, failureDomain, machineName, reachableAddress } from "./values.ts";
@@ -435,7 +436,7 @@ export function removeBrick(state: ClusterState, command: CommandOf<"removeBrick
   if (needed !== null) return refuse(state, "not_now", `cannot remove brick ${number}: ${needed}`);
   const gone = { reachable: false, downSinceMs: 0 } as const;
   const moving = command.force && leavesData(brick);
-  const unpinned = withoutPinsOn(state, number);
+  const unpinned = withoutPinsOn(withoutSecretHolder(state, number, command.force), number);
   const audited = moving ? withAuditDue(unpinned) : unpinned;
   const left = withBrick(audited, { ...brick, status: "removed", ...gone, moving });
   // Activate a spare, unless the brick had failed (and was replaced then) or was drained.

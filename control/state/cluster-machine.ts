@@ -22,6 +22,7 @@ import { withoutStaleKeys } from "./pending-keys.ts";
 import { pinCommands } from "./pin-commands.ts";
 import { restoreCommands } from "./restore-commands.ts";
 import { scheduleCommands } from "./schedule-commands.ts";
+import { secretCommands } from "./secret-commands.ts";
 import { shardCommands, withShortage } from "./shard-commands.ts";
 import { snapshotCommands } from "./snapshot-commands.ts";
 import { afterPowerLoss, unitCommands } from "./unit-commands.ts";
@@ -112,6 +113,7 @@ export const commandTable = {
   ...pinCommands,
   ...restoreCommands,
   ...scheduleCommands,
+  ...secretCommands,
   ...shardCommands,
   ...snapshotCommands,
   ...unitCommands,
@@ -145,7 +147,9 @@ export function apply(
  * the leader's wall clock; if it is 0 (unknown), wall time advances as much as cluster time.
  */
 export function advanceTime(state: ClusterState, toMs: number, wallMs = 0): ClusterState {
-  if (state.version === 0 || toMs <= state.clusterTimeMs) return state;
+  if (state.version === 0 || toMs < state.clusterTimeMs) return state;
+  // The date goes on while the cluster's time waits for the voters (membership/cluster-clock.ts).
+  if (toMs === state.clusterTimeMs && wallMs <= state.wallTimeMs) return state;
   const live = Object.entries(state.joinTokens).filter(([, token]) => token.endsMs > toMs);
   const joinTokens =
     live.length === Object.keys(state.joinTokens).length

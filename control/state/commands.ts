@@ -110,6 +110,7 @@ const hiddenFields: ReadonlySet<unknown> = new Set([
   "tokenHash",
   "sealed",
   "sealedKey",
+  "previous",
   "fingerprint",
 ]);
 

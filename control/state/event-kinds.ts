@@ -88,6 +88,7 @@ export const eventKinds = {
     "initiator_name_shared",
   ],
   keys: ["key_missing", "key_found", "key_retired", "key_destroyed"],
+  secret: ["rotation_begun", "secret_rotated", "secret_copied"],
   people: [
     "login_link_made",
     "user_added",

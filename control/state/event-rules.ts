@@ -15,6 +15,7 @@ import { accountEvents } from "./event-rules-accounts.ts";
 import { backupEvents } from "./event-rules-backups.ts";
 import { brickEvents } from "./event-rules-bricks.ts";
 import { lossEvents } from "./event-rules-losses.ts";
+import { secretEvents } from "./event-rules-secret.ts";
 import { shardEvents } from "./event-rules-shards.ts";
 import { snapshotEvents } from "./event-rules-snapshots.ts";
 import type { EventDraft, Severity } from "./events.ts";
@@ -36,6 +37,7 @@ export function eventsOf(
     ...shardEvents(before, after, command),
     ...lossEvents(before, after, command),
     ...levelEvents(before, after),
+    ...secretEvents(before, after, command),
     ...tokenEvents(before, after, command),
     ...accountEvents(before, after, command),
     ...volumeEvents(before, after, command),

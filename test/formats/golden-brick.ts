@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { memorySecrets } from "../../brick/crypt/testing/memory-secrets.ts";
 import type { Message, Network } from "../../brick/host/host.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { openRealHost } from "../../brick/machine/host-io.ts";
@@ -51,7 +52,7 @@ export async function openGolden(
     identity,
     addresses: { peer: "127.0.0.1:1", portal: "127.0.0.1:2", api: "127.0.0.1:3" },
     bootstrap: { shardCount: 2, shardSpan: 2 },
-    keys: { masterKey, clusterSecret: Buffer.alloc(32, 2), random: (bytes) => randomBytes(bytes) },
+    keys: { masterKey, secrets: memorySecrets(), random: (bytes) => randomBytes(bytes) },
     inquiries: { ask: () => Promise.resolve(null), onQuestion: () => {} },
     restart: () => host.crash("it has no peers, so it cannot be an older copy"),
     refuse: (why) => host.crash(why),

@@ -15,6 +15,7 @@ import { raftMutants } from "./raft-mutants.ts";
 import { restoreMutants } from "./restore-mutants.ts";
 import { ruleMutants } from "./rule-mutants.ts";
 import { scaleMutants } from "./scale-mutants.ts";
+import { secretMutants } from "./secret-mutants.ts";
 import { shardPlaceMutants } from "./shard-place-mutants.ts";
 import { snapshotMutants } from "./snapshot-mutants.ts";
 import { spaceMutants } from "./space-mutants.ts";
@@ -60,6 +61,7 @@ export const mutants: readonly Mutant[] = [
   ...statusMutants,
   ...operatorMutants,
   ...scaleMutants,
+  ...secretMutants,
   ...backupStateMutants,
   {
     name: "the log answers before it has flushed",

@@ -151,6 +151,8 @@ const calls: readonly (readonly [
   ["POST /v1/bricks/{number}/use", { number: 3 }],
   ["POST /v1/bricks/{number}/remove", { number: 3 }, 409],
   ["POST /v1/join-tokens", { minutes: 5 }],
+  ["GET /v1/secret", {}],
+  ["POST /v1/secret/rotate", { without: [2] }, 409],
   ["POST /v1/force-quorum", { lost: [2] }, 409],
   ["GET /v1/certificate", {}, 404],
   ["POST /v1/certificate", { chain: "PEM", key: "PEM" }, 400],

@@ -19,6 +19,7 @@ import type { Command, CommandOf } from "../../control/state/commands.ts";
 import type { DiskDials } from "./host/sim-disk.ts";
 import { SimWorld } from "./host/sim-host.ts";
 import { Machines } from "./machines.ts";
+import { SecretFiles } from "./secret-files.ts";
 
 const clusterId = "0123456789abcdef".repeat(2);
 export const volumeName = "disk0";
@@ -76,6 +77,7 @@ export class SimCluster {
   readonly world: SimWorld;
   readonly options: SimClusterOptions;
   readonly machines: Machines;
+  readonly secretFiles: SecretFiles;
   /** Running bricks that have completed their start. */
   readonly nodes = new Map<BrickNumber, BrickNode>();
   /** Running bricks, including those that are still starting. */
@@ -103,6 +105,7 @@ export class SimCluster {
     this.options = options;
     this.machines = new Machines(options.machines);
     this.world = new SimWorld(options.seed);
+    this.secretFiles = new SecretFiles(this.world);
     this.world.onCrash = ({ brick }) => {
       this.#copiedBefore += copiedBytesOf(this.nodes.get(brick));
       this.#fetchedBefore += this.nodes.get(brick)?.pins.copiedBytes ?? 0;
@@ -197,7 +200,7 @@ export class SimCluster {
   #keysOf(brick: BrickNumber, boot: number) {
     const prng = new Prng(this.options.seed + brick * 65_536 + boot);
     const random = (bytes: number) => prng.fill(Buffer.alloc(bytes));
-    return { masterKey: Buffer.alloc(32, brick), clusterSecret: Buffer.alloc(32, 7), random };
+    return { masterKey: Buffer.alloc(32, brick), random };
   }
 
   /** Adds a brick, as `endisk brick --join` does. */
@@ -252,6 +255,8 @@ export class SimCluster {
 
   admit(brick: BrickNumber): void {
     this.#seedPeers.set(brick, this.bricks);
+    const [member] = this.nodes.values();
+    if (member !== undefined) this.secretFiles.give(brick, member.secrets.current);
     this.#numbers.push(brick);
     this.start(brick);
   }
@@ -333,7 +338,7 @@ export class SimCluster {
         api: addresses.apiAddress,
       },
       seeds,
-      keys: this.#keysOf(brick, bootCount),
+      keys: { ...this.#keysOf(brick, bootCount), secrets: this.secretFiles.open(brick, host) },
       inquiries: host.network,
       restart: () => {
         this.world.machine(brick).kill();

@@ -18,6 +18,7 @@ import { addLogin } from "./commands/login.ts";
 import { addRebalance } from "./commands/rebalance.ts";
 import { addRepository } from "./commands/repository.ts";
 import { addRescue } from "./commands/rescue.ts";
+import { addSecret } from "./commands/secret.ts";
 import { addSnapshot } from "./commands/snapshot.ts";
 import { addStatus } from "./commands/status.ts";
 import { addUp } from "./commands/up.ts";
@@ -45,6 +46,7 @@ export function endiskCommands(): Command {
   addBrick(endisk);
   addJoinToken(endisk);
   addRebalance(endisk);
+  addSecret(endisk);
   endisk.commandsGroup("See how it is:");
   addStatus(endisk);
   addEvents(endisk);

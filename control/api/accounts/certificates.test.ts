@@ -1,15 +1,35 @@
 import assert from "node:assert/strict";
+import { generateKeyPairSync } from "node:crypto";
 import { test } from "node:test";
 import type { Admin } from "../admin/admin.ts";
-import { makeCertificate } from "./certificates.ts";
+import { selfSignedCertificate } from "../self-signed.ts";
+import { makeCertificate, useCertificate } from "./certificates.ts";
 
 test("a certificate is made for bricks that have only loopback addresses", async () => {
   const admin = {
     state: { bricks: { 1: { status: "up", apiAddress: "127.0.0.1:3280" } } },
     wallMs: () => Date.UTC(2027, 0),
-    deps: { random: (bytes: number) => Buffer.alloc(bytes, 1), clusterSecret: Buffer.alloc(32, 7) },
+    deps: { random: (bytes: number) => Buffer.alloc(bytes, 1) },
+    clusterSecret: Buffer.alloc(32, 7),
     change: async () => ({}),
   };
   const { names } = await makeCertificate(admin as unknown as Admin, []);
   assert.deepEqual(names, ["localhost"]);
+});
+
+test("a private key in the chain's file does not reach the cluster state unsealed", async () => {
+  const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
+  const about = { names: ["a.example"], serial: Buffer.alloc(16, 1), fromMs: 0, untilMs: 1e12 };
+  const chain = selfSignedCertificate({ keys, ...about });
+  const key = keys.privateKey.export({ type: "pkcs8", format: "pem" }).toString();
+  const stored: string[] = [];
+  const admin = {
+    deps: { random: (bytes: number) => Buffer.alloc(bytes, 1) },
+    clusterSecret: Buffer.alloc(32, 7),
+    change: async (command: { chain: string }) => stored.push(command.chain),
+  };
+  for (const both of [key + chain, chain + key]) {
+    await useCertificate(admin as unknown as Admin, { chain: both, key });
+  }
+  assert.deepEqual(stored, [chain, chain]);
 });

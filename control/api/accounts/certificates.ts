@@ -13,6 +13,7 @@ import { selfSignedCertificate } from "../self-signed.ts";
 const dayMs = 24 * 3_600_000;
 /** Safari rejects certificates that are valid for more than 825 days. */
 const validDays = 820;
+const privateKeyBlock = /-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:PRIVATE KEY-----\s*|$)/gs;
 
 export function currentCertificate({ node }: Admin): Certificate | null {
   return certificateView(node.control.loggedState().certificate?.chain ?? null);
@@ -60,10 +61,12 @@ export function makeCertificate(admin: Admin, more: readonly string[]): Promise<
 /** Installs a certificate for all bricks. */
 export async function useCertificate(
   admin: Admin,
-  { chain, key }: { chain: string; key: string },
+  { chain: given, key }: { chain: string; key: string },
 ): Promise<Certificate> {
-  const { clusterSecret, random } = admin.deps;
-  const sealedKey = sealCertificateKey(clusterSecret, { chain, key }, random(sealIvBytes));
+  // The chain is stored unsealed, and its file may hold the private key as well.
+  const chain = given.replaceAll(privateKeyBlock, "");
+  const iv = admin.deps.random(sealIvBytes);
+  const sealedKey = sealCertificateKey(admin.clusterSecret, { chain, key }, iv);
   await admin.change({ type: "setCertificate", chain, sealedKey });
   return certificateView(chain)!;
 }

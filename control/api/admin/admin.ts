@@ -8,6 +8,7 @@ import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllStats } from "../../node/brick-stats.ts";
 import type { Command } from "../../state/commands.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
+import { secretInForce } from "../secret-seal.ts";
 import type { Attempts } from "./attempts.ts";
 import type { ClusterWatch } from "./cluster-watch.ts";
 import { Refusal, refresh, refusalOf } from "./refusal.ts";
@@ -18,8 +19,6 @@ export interface AdminDeps {
   readonly node: BrickNode;
   readonly watch: ClusterWatch;
   readonly attempts: Attempts;
-  /** The secret with which CHAP secrets and the TLS private key are encrypted. */
-  readonly clusterSecret: Buffer;
   /** Returns unpredictable bytes; in the simulator they come from the seed. */
   random(bytes: number): Buffer;
 }
@@ -64,6 +63,11 @@ export class Admin {
   /** The accounts, including uncommitted log entries, so that sign-in works without a quorum. */
   get accounts(): Accounts {
     return this.node.control.loggedState().accounts;
+  }
+
+  /** The secret that seals CHAP secrets and the TLS key, and that join tokens come from. */
+  get clusterSecret(): Buffer {
+    return secretInForce(this.node.secrets, this.state);
   }
 
   wallMs(): number {

@@ -10,7 +10,7 @@ import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal, unwrap } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { brickView } from "../admin/views.ts";
-import { joinTokenText, tokenHash } from "../join-token.ts";
+import { joinTokenText, tokenHash, tokenSecret } from "../join-token.ts";
 import { type Brick, brick } from "../resources/cluster-resources.ts";
 import { about, listOf, brickNumber as number } from "../resources/fields.ts";
 import { drainBrick, removeBrick } from "./brick-removal.ts";
@@ -108,7 +108,8 @@ export const brickRoutes = {
     }),
     reply: z.object({ token: z.string(), minutes: z.int() }),
     act: async (admin, { minutes }) => {
-      const [id, secret] = [admin.deps.random(8), admin.deps.random(32)];
+      const id = admin.deps.random(8);
+      const secret = tokenSecret(admin.clusterSecret, id.toString("hex"));
       const token = { id: id.toString("hex"), hash: tokenHash(secret), lifeMs: minutes * 60_000 };
       await admin.submit({ type: "addJoinToken", ...token });
       return { token: joinTokenText(id, secret), minutes };

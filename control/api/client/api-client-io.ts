@@ -21,6 +21,8 @@ interface ApiClientOptions {
   secret: Buffer;
   /** The folder that the secret was read from, for error messages. */
   secretFolder?: string;
+  /** Secrets to try if a brick refuses the first. A rotation leaves old ones in some folders. */
+  otherSecrets?: readonly Buffer[];
   deadlineMs?: number;
   /** The caller's name, for the event log. */
   by?: string;
@@ -84,7 +86,14 @@ async function sendToBrick(
   } catch (error) {
     const secret = secretText(secretFolder);
     if (isOtherSecret(error)) {
-      return faultReply("refused", `the brick at ${address} refuses ${secret}`);
+      const [other, ...otherSecrets] = options.otherSecrets ?? [];
+      if (other !== undefined) {
+        const next = { ...options, secret: other, otherSecrets };
+        return sendToBrick(next, request, { address, isQuick });
+      }
+      // The brick may be one that a rotation has left out.
+      const message = `the brick at ${address} refuses ${secret}`;
+      return { ok: false, fault: { code: "refused", message, askAnother: true } };
     }
     if (error instanceof NotMemberError) {
       return faultReply("refused", `what answers at ${address} does not know ${secret}`);
@@ -102,8 +111,8 @@ function deadlineMsOf(route: string): number {
 
 /** Describes a rejected secret. It names the folder, which may be left from an older cluster. */
 function secretText(folder: string): string {
-  if (folder === "") return "the secret: it belongs to another cluster";
-  return `the cluster secret in ${folder}: name the folder of one of its own bricks with --data`;
+  if (folder === "") return "the secret: it belongs to another cluster, or has been rotated";
+  return `the cluster secret in ${folder}: name the folder of one of its own bricks with --data; after \`endisk secret rotate\`, copy cluster.secret from such a folder again`;
 }
 
 /** RFC 8446 §4.2.11: a wrong key ends the connection with the alert decrypt_error. */

@@ -18,7 +18,7 @@ export async function joinCluster(
 ): Promise<AdminReply<JoinGrant>> {
   const nonce = randomBytes(32);
   const details = JSON.stringify(joining);
-  const proof = joinProof(token.hash, token.id, nonce, details).toString("hex");
+  const proof = joinProof(token.secret, token.id, nonce, details).toString("hex");
   const request = { tokenId: token.id, nonce: nonce.toString("hex"), details, proof };
   let reply: AdminReply<string>;
   try {
@@ -29,10 +29,11 @@ export async function joinCluster(
   }
   if (!reply.ok) {
     if (reply.fault.code !== "refused") return reply;
-    const why = "it was used already, has expired, or is for another cluster";
+    const why =
+      "it was used already, has expired, was made before the secret was rotated, or is for another cluster";
     return faultReply("refused", `the brick at ${address} does not take this token: ${why}`);
   }
-  const grant = openGrant(token.hash, nonce, Buffer.from(reply.value, "hex"));
+  const grant = openGrant(token.secret, nonce, Buffer.from(reply.value, "hex"));
   if (grant === null)
     return faultReply("refused", `what answers at ${address} does not know the token`);
   const { secret, ...granted } = JSON.parse(grant.toString("utf8"));

@@ -129,14 +129,14 @@ function credentialsKey(chap: ChapRecord | null): string {
 }
 
 /** Returns the credentials as the cluster stores them, and the secret if one had to be made. */
-function sealed({ deps }: Admin, initiator: string | null, given: z.output<typeof chap>) {
-  const { clusterSecret, random } = deps;
+function sealed(admin: Admin, initiator: string | null, given: z.output<typeof chap>) {
+  const { random } = admin.deps;
   const user = given.user ?? initiator ?? "discovery";
   const secret = given.secret ?? makeChapSecret(random).toString("ascii");
   const mutual = given.mutual
     ? { ...given.mutual, secret: Buffer.from(given.mutual.secret) }
     : null;
   const credentials = { ...given, initiator, user, secret: Buffer.from(secret), mutual };
-  const record = sealedChap(clusterSecret, credentials, random);
+  const record = sealedChap(admin.clusterSecret, credentials, random);
   return { record, secret: given.secret === undefined ? secret : undefined };
 }

@@ -41,7 +41,7 @@ const headersOfAll = {
     "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
 } as const;
 
-export interface HttpApiOptions extends Pick<AdminDeps, "node" | "clusterSecret" | "random"> {
+export interface HttpApiOptions extends Pick<AdminDeps, "node" | "random"> {
   /** Whether `name`, in lower case, is a valid Host for this brick. */
   isOurName(name: string): boolean;
 }
@@ -80,7 +80,7 @@ class HttpApi {
   }
 
   async serve(request: IncomingMessage, reply: ServerResponse): Promise<void> {
-    const facts = factsOf(request, this.#options.clusterSecret);
+    const facts = factsOf(request, this.#options.node.secrets);
     const path = pathOf(request);
     const isPage = path !== "/v1" && !path.startsWith("/v1/");
     const { isOurName, node } = this.#options;
@@ -181,7 +181,7 @@ class HttpApi {
 
 function factsOf(
   { method, headers, socket }: IncomingMessage,
-  clusterSecret: Buffer,
+  secrets: { readonly current: Buffer },
 ): RequestFacts {
   return {
     method: method === "HEAD" ? "GET" : (method ?? "GET"),
@@ -191,7 +191,7 @@ function factsOf(
     isEncrypted: "encrypted" in socket,
     memberName: () => {
       const proof = headers[proofHeader];
-      if (typeof proof !== "string" || !isMember(socket, clusterSecret, proof)) return null;
+      if (typeof proof !== "string" || !isMember(socket, secrets.current, proof)) return null;
       return decodeURIComponent(String(headers[byHeader] ?? "")).slice(0, memberNameMax);
     },
     isFromOwner: () => isFromOwner(socket),

@@ -22,7 +22,6 @@ async function withApi(
   stub.cluster.state = { ...stub.cluster.state, accounts };
   const serve = httpApi({
     node: stub.node,
-    clusterSecret: Buffer.alloc(32),
     random: (bytes) => Buffer.alloc(bytes, 9),
     isOurName: () => false,
   });

@@ -2,6 +2,7 @@ import { accountRoutes } from "../accounts/account-routes.ts";
 import { certificateRoutes } from "../accounts/certificate-routes.ts";
 import { backupRoutes, repositoryRoutes } from "../backups/backup-routes.ts";
 import { brickRoutes } from "../bricks/brick-routes.ts";
+import { secretRoutes } from "../bricks/secret-routes.ts";
 import { clusterRoutes } from "../cluster/cluster-routes.ts";
 import { hostRoutes } from "../hosts/host-routes.ts";
 import { snapshotDataRoutes } from "../snapshots/snapshot-data-routes.ts";
@@ -20,6 +21,7 @@ export const routes = {
   ...repositoryRoutes,
   ...backupRoutes,
   ...brickRoutes,
+  ...secretRoutes,
   ...hostRoutes,
   ...accountRoutes,
   ...certificateRoutes,

@@ -1,4 +1,5 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { memorySecrets } from "../../../brick/crypt/testing/memory-secrets.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import type { Command } from "../../state/commands.ts";
 import { emptyEventLog } from "../../state/events.ts";
@@ -37,6 +38,15 @@ export class StubNode {
     };
     const host = { clock: { nowMs: () => 0, wallMs: () => this.wallMs }, log: () => {} };
     const store = { superblock: { clusterId: "0123456789abcdef".repeat(2) } };
-    this.node = { number: 1, control, calls, host, store, ...parts } as unknown as BrickNode;
+    const secrets = memorySecrets();
+    this.node = {
+      number: 1,
+      control,
+      calls,
+      host,
+      store,
+      secrets,
+      ...parts,
+    } as unknown as BrickNode;
   }
 }

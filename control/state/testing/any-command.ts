@@ -26,6 +26,7 @@ const host = "iqn.2026-11.example:host";
 const nexus = { initiatorPort: `${host},i,0x00023d000001`, targetPort: 1 };
 const by = { brick: 1, boot: 1 };
 const digest = "a".repeat(64);
+const secretId = "ab".repeat(8);
 const password = { salt: "d".repeat(32), hash: digest };
 const chap = {
   user: "host",
@@ -52,6 +53,11 @@ const examples: Examples = {
   joinBrick: [
     { type: "joinBrick", tokenId: "token", tokenHash: digest, ...facts(4, 0), spare: false },
   ],
+  beginRotation: [{ type: "beginRotation", without: [] }],
+  drawSecret: [{ type: "drawSecret", id: secretId, recipients: [1, 2, 3] }],
+  switchSecret: [{ type: "switchSecret", id: secretId, previous: "ab".repeat(68) }],
+  reseal: [{ type: "reseal", id: secretId, credentials: [{ name: host, chap }], sealedKey: "ab" }],
+  confirmSecret: [{ type: "confirmSecret", id: secretId, number: 1 }],
   useSpare: [{ type: "useSpare", number: 3 }],
   brickGrown: [{ type: "brickGrown", number: 3 }],
   dataMoved: [{ type: "dataMoved", number: 3 }],

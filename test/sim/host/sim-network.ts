@@ -77,6 +77,8 @@ interface Port {
   address: string | null;
   /** The processes that have sent to this one. It can reply to them even if `peers` lacks them. */
   callers: Map<BrickNumber, EventOwner>;
+  /** The ids of the cluster secrets that it accepts. Two processes need one in common. */
+  secretIds: readonly string[];
 }
 
 export interface SimPort extends Network, Inquiries {
@@ -85,6 +87,7 @@ export interface SimPort extends Network, Inquiries {
   listen(address: string): void;
   /** Makes this process claim to be `brick`, as a clone of that brick's machine would. */
   actAs(brick: BrickNumber): void;
+  useSecrets(ids: readonly string[]): void;
 }
 
 /** All simulated links. Messages sent between two bricks in one tick arrive in one event. */
@@ -185,6 +188,7 @@ export class SimNetwork {
       peers: new Map(),
       address: null,
       callers: new Map(),
+      secretIds: [],
     };
     this.#ports.set(owner.brick, port);
     for (const link of this.#links.values()) if (link.from === owner.brick) link.corked = [];
@@ -206,6 +210,9 @@ export class SimNetwork {
       },
       actAs: (brick) => {
         port.self = brick;
+      },
+      useSecrets: (ids) => {
+        port.secretIds = ids;
       },
       ask: (to, address, question, timeoutMs) => this.#ask(port, to, address, question, timeoutMs),
       onQuestion: (answer) => {
@@ -233,7 +240,10 @@ export class SimNetwork {
     if (isBlocked(there) || isBlocked(back)) return promise;
     this.#clock.schedule(this.#latencyMs(there.dials), there.wire, eventKind.message, 0, () => {
       const port = this.#ports.get(to);
-      const isThere = port?.owner.alive === true && (port.address ?? address) === address;
+      const isThere =
+        port?.owner.alive === true &&
+        (port.address ?? address) === address &&
+        shareSecret(asker, port);
       try {
         answerAfter(
           this.#latencyMs(back.dials),
@@ -356,7 +366,8 @@ export class SimNetwork {
     const port = this.#ports.get(link.to);
     // A brick's messages to itself are lost in a crash. Others may reach its next boot.
     const gone = link.from === link.to && port?.boot !== packet.message.boot;
-    if (port?.receiver == null || !port.owner.alive || link.dials.cut || gone) {
+    const isRefused = port !== undefined && !shareSecret(this.#ports.get(link.from)!, port);
+    if (port?.receiver == null || !port.owner.alive || link.dials.cut || gone || isRefused) {
       this.stats.dropped += 1;
       packet.message.release?.();
       return;
@@ -406,6 +417,11 @@ function received({ release, ...message }: Message, body: Buffer): Message {
   const lent = lend(body.length);
   body.copy(lent);
   return { ...message, body: [lent], release: () => giveBack(lent) };
+}
+
+/** Processes that were given no secrets talk to all others. */
+function shareSecret({ secretIds: ours }: Port, { secretIds: theirs }: Port): boolean {
+  return ours.length === 0 || theirs.length === 0 || ours.some((id) => theirs.includes(id));
 }
 
 function isMadeOf(body: Buffer, parts: readonly Uint8Array[]): boolean {

@@ -10,8 +10,6 @@ import { routes } from "../../../control/api/http/routes.ts";
 import type { Job } from "../../../control/api/resources/cluster-resources.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 
-const simClusterSecret = Buffer.alloc(32, 7);
-
 interface SimApiOptions {
   /** Generates ids and secrets. The default is seeded from the brick's clock and number. */
   readonly prng?: Prng;
@@ -38,7 +36,7 @@ export function apiAt(node: BrickNode, options: SimApiOptions = {}): Api {
   const idle = { traffic: new Map(), connected: new Map() };
   if (options.hasPortals !== true) Object.assign(watch, { activity: async () => idle });
   const random = (bytes: number) => prng.fill(Buffer.alloc(bytes));
-  const deps = { node, watch, attempts: new Attempts(), clusterSecret: simClusterSecret, random };
+  const deps = { node, watch, attempts: new Attempts(), random };
   return apiOver(async ({ method, path: target, body }) => {
     const [path = "", query] = target.split("?");
     const request = { method, path, query: new URLSearchParams(query), body: Buffer.from(body) };

@@ -143,6 +143,8 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/bricks/{number}/remove": ofBrick({ lost: true }),
   "POST /v1/force-quorum": async (has) => ({ lost: [has.absent], acceptLoss: true }),
   "POST /v1/join-tokens": async () => ({ minutes: 1 }),
+  "GET /v1/secret": none,
+  "POST /v1/secret/rotate": async (has) => ({ without: [has.absent] }),
   "GET /v1/hosts": none,
   "GET /v1/hosts/{name}": ofHost,
   "POST /v1/hosts": async (has) => ({ name: has.hostName(), chap: { user: "host" } }),
@@ -200,6 +202,7 @@ export const signInRoutes: readonly RouteName[] = [
 /** These must run in order, after all others: a drain or a removal changes the whole cluster. */
 export const orderedRoutes: readonly RouteName[] = [
   ...signInRoutes,
+  "POST /v1/secret/rotate",
   "POST /v1/bricks/{number}/drain",
   "POST /v1/bricks/{number}/remove",
 ];

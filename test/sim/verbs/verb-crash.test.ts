@@ -35,6 +35,7 @@ const delicate = [
   "brick remove",
   "brick --join",
   "brick --join --spare",
+  "secret rotate",
 ];
 /** All other commands. */
 const others = verbNames.filter((name) => !changes.includes(name) && !delicate.includes(name));
@@ -89,6 +90,10 @@ test("a brick is removed only once its data is elsewhere, despite power cuts", a
 test("a joining brick gets only one brick number, even if the reply is lost", async () => {
   await cut("brick --join", of("asked", 3, 24));
   await cut("brick --join --spare", some(2));
+});
+
+test("a rotation of the secret finishes after a power cut", async () => {
+  await cut("secret rotate", some(12));
 });
 
 test("all remaining commands complete or have no effect after a power cut", async () => {

@@ -9,6 +9,7 @@ import { pause } from "../scene.ts";
 import { slowCopies, volumeName } from "../sim-cluster.ts";
 import { backupVerbs } from "./backup-verbs.ts";
 import { restoreVerb } from "./restore-verb.ts";
+import { rotationVerb } from "./rotation-verb.ts";
 import { snapshotVerbs } from "./snapshot-verbs.ts";
 import {
   change,
@@ -494,7 +495,8 @@ function upgrade(): Verb {
 /** Builds the list anew for each run, because some commands keep state. */
 function verbs(): readonly Verb[] {
   const backups = [...backupVerbs(), restoreVerb()];
-  return [...access, joinToken(), ...volumes, ...snapshotVerbs, ...backups, ...bricks, upgrade()];
+  const ofCluster = [...bricks, rotationVerb, upgrade()];
+  return [...access, joinToken(), ...volumes, ...snapshotVerbs, ...backups, ...ofCluster];
 }
 
 export const verbNames: readonly string[] = verbs().map(({ name }) => name);

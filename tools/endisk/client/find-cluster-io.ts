@@ -24,6 +24,8 @@ export interface FoundCluster {
   secret: Buffer;
   /** The folder in which the cluster's secret was found. */
   secretFolder: string;
+  /** Differing secrets in the folders of the cluster's other bricks, if there are any. */
+  otherSecrets?: Buffer[];
   /** The known data folders of the cluster's bricks on this machine. */
   brickFolders: string[];
 }
@@ -43,7 +45,8 @@ export function findCluster(options: ClusterOptions): FoundCluster {
     const ours = folders.filter((brick) => hasApiAt(brick, addresses));
     // On a machine without bricks, the folder may contain only the cluster's secret.
     const found = secretIn([...ours, folder, ...folders]);
-    if (found !== null) return { addresses, brickFolders: ours, ...found };
+    if (found !== null)
+      return { addresses, brickFolders: ours, ...found, ...othersIn(ours, found) };
     throw new CommandError(
       exitCode.refused,
       `no cluster secret for ${given}: give the folder of one of its bricks with --data`,
@@ -63,7 +66,16 @@ export function findCluster(options: ClusterOptions): FoundCluster {
   for (const { number, apiAddress } of identities.flatMap(({ peers }) => peers)) {
     if (!addresses.has(number)) addresses.set(number, apiAddress);
   }
-  return { addresses: [...addresses.values()], brickFolders: bricks, ...found };
+  const secrets = { ...found, ...othersIn(bricks, found) };
+  return { addresses: [...addresses.values()], brickFolders: bricks, ...secrets };
+}
+
+/** The folder of a brick that was removed or left out keeps its old secret after a rotation. */
+function othersIn(folders: readonly string[], { secret }: { secret: Buffer }) {
+  const otherSecrets = folders
+    .flatMap((folder) => readSecret(folder) ?? [])
+    .filter((other) => !other.equals(secret));
+  return otherSecrets.length > 0 ? { otherSecrets } : {};
 }
 
 export function hasApiAt(brickFolder: string, addresses: readonly string[]): boolean {

@@ -5,14 +5,14 @@ import { type Command, Option } from "commander";
 import { memoryRuntime } from "../../../brick/memory/memory-budget.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { addressText, isWildcard } from "../../../brick/rpc/address.ts";
-import { readSecret, writePrivateFile } from "../../../control/api/api-secret-io.ts";
+import { writePrivateFile } from "../../../control/api/api-secret-io.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import type { Status } from "../../../control/api/resources/cluster-resources.ts";
 import { votersWanted } from "../../../control/planning/voters.ts";
 import { isLoopback } from "../../../control/state/access.ts";
 import { bricksText, counted } from "../../../control/state/counted-text.ts";
-import { dataFolderDefault } from "../client/find-cluster-io.ts";
+import { dataFolderDefault, findCluster } from "../client/find-cluster-io.ts";
 import { startingBricks } from "../client/starting-bricks-io.ts";
 import type { BrickOptions } from "../command-line/brick-options.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
@@ -195,12 +195,12 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
     if (joining.includes(number)) continue;
     supervisor.start(number, brickArgs(plan, number, plan.capacityBytes));
   }
-  const secret = readSecret(first)!;
+  const { secret, otherSecrets = [] } = findCluster({ data: plan.folder });
   const clientOf = (bricks: readonly number[]) => {
     const addresses = bricks.map((number) => apiOf(plan, number));
     const folders = bricks.map((number) => brickFolder(plan, number));
     const isStarting = startingBricks(folders, startMsMax, say);
-    return apiClient({ addresses, secret, isStarting });
+    return apiClient({ addresses, secret, otherSecrets, isStarting });
   };
   const anyBrick = clientOf(numbers);
   for (const number of joining) await startJoining(plan, supervisor, number, capacityBytes);

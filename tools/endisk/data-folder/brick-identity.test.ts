@@ -12,7 +12,7 @@ import {
   writeSecret,
 } from "../../../control/api/api-secret-io.ts";
 import { type Joining as JoinServer, startApiServer } from "../../../control/api/api-server-io.ts";
-import { joinTokenText, tokenHash } from "../../../control/api/join-token.ts";
+import { joinTokenText, tokenHash, tokenSecret } from "../../../control/api/join-token.ts";
 import { freePort } from "../../harness/free-port-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import {
@@ -96,16 +96,17 @@ async function joining(
 ): Promise<void> {
   const asked: string[] = [];
   const folder = mkdtempSync(join(tmpdir(), "end-identity-"));
-  const [tokenId, tokenSecret] = [Buffer.alloc(8, 1), Buffer.alloc(32, 2)];
+  const tokenId = Buffer.alloc(8, 1);
+  const key = tokenSecret(secret, tokenId.toString("hex"));
   const joining: JoinServer = {
-    tokenHash: async () => ({ ok: true, value: tokenHash(tokenSecret) }),
+    tokenHash: async () => ({ ok: true, value: tokenHash(key) }),
     join: async (_, { uuid }) => answer(asked.push(uuid)),
   };
   const server = await startApiServer({
     host: "127.0.0.1",
     port: 0,
     joining,
-    secret,
+    secret: () => secret,
     metrics: async () => "",
     health: () => ({ ready: true, facts: {} }),
     log: () => {},
@@ -113,7 +114,7 @@ async function joining(
   process.env.XDG_STATE_HOME = folder;
   try {
     const tokenFile = join(folder, "token");
-    writeFileSync(tokenFile, joinTokenText(tokenId, tokenSecret), { mode: 0o600 });
+    writeFileSync(tokenFile, joinTokenText(tokenId, key), { mode: 0o600 });
     const address = `127.0.0.1:${server.port}`;
     const [listen, portal, api] = await Promise.all([freePort(), freePort(), freePort()]);
     const at = (port: number) => `127.0.0.1:${port}`;

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ChapRecord } from "../../../brick/cluster/initiator-records.ts";
+import { memorySecrets } from "../../../brick/crypt/testing/memory-secrets.ts";
 import { sealIvBytes, sealSecret } from "../../../control/api/secret-seal.ts";
 import { TestCluster, uuid } from "../../../control/state/testing/test-cluster.ts";
 import { ClusterAuthority } from "./authority.ts";
@@ -46,7 +47,7 @@ function setUp(loopback: boolean) {
     state: () => cluster.state,
     refresh: async () => true,
     isStateKnown: () => true,
-    secret: clusterSecret,
+    secrets: memorySecrets(clusterSecret),
     loopback,
     log: (line) => logged.push(line),
   });

@@ -9,10 +9,11 @@ import {
   chapAlgorithms,
   type SealedSecret,
 } from "../../../brick/cluster/initiator-records.ts";
+import type { ClusterSecrets } from "../../../brick/crypt/cluster-secrets.ts";
 import { canonicalName } from "../../../brick/logical-unit/iscsi-name.ts";
 import { targetNameOf, volumeNameOf } from "../../../brick/logical-unit/target-name.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
-import { openSecret, type SecretOwner } from "../../../control/api/secret-seal.ts";
+import { openSecret, type SecretOwner, secretFor } from "../../../control/api/secret-seal.ts";
 import {
   accessRule,
   commonLuns,
@@ -33,7 +34,7 @@ interface AuthorityDeps {
   /** Waits for the cluster state to include all commits so far. False after `withinMs`. */
   refresh(withinMs: number): Promise<boolean>;
   /** The cluster secret, which encrypts the CHAP secrets. */
-  readonly secret: Buffer;
+  readonly secrets: ClusterSecrets;
   /** Whether this portal listens on a loopback address. */
   readonly loopback: boolean;
   readonly log: (line: string) => void;
@@ -179,7 +180,8 @@ export class ClusterAuthority implements Authority {
   }
 
   #open(owner: SecretOwner, sealed: SealedSecret): Buffer | null {
-    const secret = openSecret(this.#parts.secret, owner, sealed);
+    const { secrets, state } = this.#parts;
+    const secret = openSecret(secretFor(secrets, state(), sealed.sealed), owner, sealed);
     if (secret === null) {
       const whose = owner.initiator ?? "discovery";
       this.#parts.log(`access: the secret of ${whose} was not sealed by this cluster; set it anew`);

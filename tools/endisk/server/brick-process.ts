@@ -9,6 +9,7 @@ import { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts";
 import type { ApiFront } from "../../../control/api/api-front-io.ts";
+import { openSecrets } from "../../../control/api/api-secret-io.ts";
 import { startApiServer } from "../../../control/api/api-server-io.ts";
 import { joiningAt } from "../../../control/api/bricks/joining.ts";
 import { bootstrapDefault } from "../../../control/control.ts";
@@ -71,10 +72,10 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   const establish = () => establishIdentity(options);
   const established = await withStartSpace(dataFolder, log, establish);
   let { identity } = established;
-  const { secret } = established;
+  const secrets = openSecrets(dataFolder, established.secret);
   const { clusterId, number: self, uuid } = identity;
   const encrypt = encryptsTraffic(options, identity.listen);
-  const member = { self, clusterId, secret, encrypt };
+  const member = { self, clusterId, ...secrets.held, encrypt };
   const network = new LateNetwork();
   const host = await openRealHost({ dataFolder: storeFolder, network, log, memory: parts });
   if (identity.begun && (await host.disk.list("")).length === 0) {
@@ -103,7 +104,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     addresses: advertisedAddresses(identity),
     domain: identity.domain,
     machine: ownMachine(options.machine ?? ""),
-    keys: { masterKey: master.bytes, clusterSecret: secret, random: randomBytes },
+    keys: { masterKey: master.bytes, secrets, random: randomBytes },
     inquiries: network,
     restart: () => replaceProcess(),
     refuse: (why) => {
@@ -130,6 +131,8 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
         open: () => openNetwork(wireOptions),
         opened: (opened) => {
           wire = opened;
+          secrets.onChange = (held) => opened.useSecrets(held);
+          opened.useSecrets(secrets.held);
           network.attach(opened);
         },
         log,
@@ -156,7 +159,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     state: () => node.control.state(),
     isStateKnown: () => node.control.isStateKnown(),
     refresh: (withinMs) => node.control.refresh(withinMs),
-    secret,
+    secrets,
     // Treat the portal as local only if its announced address is too; else it may be proxied.
     loopback: [identity.portal, identity.announce].every((address) =>
       isLoopback(parseAddress(address).host),
@@ -184,7 +187,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   const metrics = metricsText(self, sources);
   const api = await LateListener.open({
     what: "--api",
-    open: () => openApi(identity, node, { secret, metrics, log, hasPortal: () => portal.isOpen }),
+    open: () => openApi(identity, node, { metrics, log, hasPortal: () => portal.isOpen }),
     log,
   });
   settleCompiler();
@@ -230,22 +233,21 @@ function openApi(
   identity: BrickIdentity,
   node: BrickNode,
   parts: {
-    secret: Buffer;
     metrics: () => Promise<string>;
     log: (line: string) => void;
     hasPortal: () => boolean;
   },
 ): Promise<ApiFront> {
-  const { secret, metrics, log, hasPortal } = parts;
+  const { metrics, log, hasPortal } = parts;
   const { host, port } = parseAddress(identity.api);
   return startApiServer({
     host,
     port,
     joining: joiningAt(node),
-    secret,
+    secret: () => node.secrets.current,
     metrics,
-    certificate: certificateOf(node, secret),
-    http: httpFront(node, secret, log),
+    certificate: certificateOf(node),
+    http: httpFront(node, log),
     health: () => {
       const { control, store } = node;
       const ready = hasPortal() && control.leaseValid(node.host.clock.nowMs());

@@ -4,7 +4,7 @@ import type { CertificateRecord } from "../../../brick/cluster/accounts.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import type { ApiFrontOptions } from "../../../control/api/api-front-io.ts";
 import { readCertificate } from "../../../control/api/certificate.ts";
-import { openCertificateKey } from "../../../control/api/secret-seal.ts";
+import { openCertificateKey, secretFor } from "../../../control/api/secret-seal.ts";
 import type { Certificate } from "../../../control/api/tls-front-io.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 
@@ -12,15 +12,11 @@ import type { BrickNode } from "../../../control/node/brick-node.ts";
  * The HTTP API and the dashboard of a brick. Their code is loaded with the first request, because
  * many bricks never get one, and it takes several MiB.
  */
-export function httpFront(
-  node: BrickNode,
-  clusterSecret: Buffer,
-  log: (line: string) => void,
-): ApiFrontOptions["http"] {
+export function httpFront(node: BrickNode, log: (line: string) => void): ApiFrontOptions["http"] {
   let loading: Promise<ApiFrontOptions["http"]> | null = null;
   const load = async () => {
     const { httpApi } = await import("../../../control/api/http/http-api-io.ts");
-    return httpApi({ node, clusterSecret, random: randomBytes, isOurName: isNameOf(node) });
+    return httpApi({ node, random: randomBytes, isOurName: isNameOf(node) });
   };
   return (request, reply) => {
     loading ??= load();
@@ -35,17 +31,17 @@ export function httpFront(
 }
 
 /** Provides the HTTPS certificate, and reloads it when the cluster's certificate changes. */
-export function certificateOf(
-  { control }: BrickNode,
-  clusterSecret: Buffer,
-): () => Certificate | null {
+export function certificateOf({ control, secrets }: BrickNode): () => Certificate | null {
   let opened: Certificate | null = null;
   let record: CertificateRecord | null = null;
   return () => {
-    const { certificate } = control.loggedState();
+    const state = control.loggedState();
+    const { certificate } = state;
     if (certificate !== record) {
       record = certificate;
-      const key = certificate === null ? null : openCertificateKey(clusterSecret, certificate);
+      const key =
+        certificate &&
+        openCertificateKey(secretFor(secrets, state, certificate.sealedKey), certificate);
       opened = key === null ? null : { cert: certificate!.chain, key };
     }
     return opened;

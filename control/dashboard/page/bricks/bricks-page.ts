@@ -9,6 +9,7 @@ import { counted, listed } from "../text/words.ts";
 import { AddBrick } from "./add-brick.ts";
 import { BrickQuestion, type BrickVerb } from "./brick-question.ts";
 import { brickRow } from "./brick-row.ts";
+import { ClusterSecret } from "./cluster-secret.ts";
 import { Rebalance } from "./rebalance.ts";
 
 const addHash = "#add";
@@ -48,6 +49,7 @@ export function BricksPage() {
       </table>
     </section>
     <${Rebalance} mode=${live.overview.rebalance} />
+    ${mayChange && html`<${ClusterSecret} />`}
     ${isAdding && html`<${AddBrick} onClose=${stopAdding} />`}
     ${asked && html`<${BrickQuestion} ...${asked} onClose=${() => ask(null)} />`}
   </div>`;

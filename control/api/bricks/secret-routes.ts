@@ -1,0 +1,46 @@
+import { z } from "zod";
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { secretOf } from "../../../brick/cluster/secret-record.ts";
+import { rotationProgress } from "../../health/secret-problems.ts";
+import { bricksMax } from "../../state/brick-commands.ts";
+import { route } from "../admin/route.ts";
+import { about, brickNumber, knownTime, time } from "../resources/fields.ts";
+
+const secret = z.object({
+  rotatedAt: about(time.optional(), "absent if the cluster still has its first secret"),
+  progress: about(z.string().optional(), "what a rotation is doing; absent once it is finished"),
+  leftOut: about(z.array(brickNumber), "the bricks that need a copy of the secret to return"),
+});
+
+export const secretRoutes = {
+  "GET /v1/secret": route({
+    summary: "Show when the cluster's secret was rotated, and how far a rotation is",
+    role: "viewer",
+    commands: ["secret rotate"],
+    input: z.object({}),
+    reply: secret,
+    act: async (admin) => secretView(await admin.fresh()),
+  }),
+  "POST /v1/secret/rotate": route({
+    summary: "Begin to replace the cluster's secret; the cluster finishes it",
+    role: "admin",
+    commands: ["secret rotate"],
+    input: z.object({
+      without: about(
+        z.array(brickNumber).max(bricksMax).default([]),
+        "bricks that are down, and do not get the new secret",
+      ),
+    }),
+    reply: secret,
+    act: async (admin, { without }) => {
+      await admin.change({ type: "beginRotation", without });
+      return secretView(admin.state);
+    },
+  }),
+};
+
+function secretView(state: ClusterState): z.infer<typeof secret> {
+  const { rotatedMs, leftOut } = secretOf(state);
+  const progress = rotationProgress(state) ?? undefined;
+  return { rotatedAt: knownTime(rotatedMs), progress, leftOut: [...leftOut] };
+}

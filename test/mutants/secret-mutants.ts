@@ -1,0 +1,107 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+/** Each mutant splits the cluster over its secret, lets an outsider in, or ends a lock early. */
+export const secretMutants: readonly Mutant[] = [
+  ...inFile("test/sim/verbs/rotation.test.ts", [
+    {
+      name: "a new secret comes into force before every brick has stored it",
+      file: "control/node/secret-rotation.ts",
+      text: "    if (lacking().length > 0) return;\n",
+      instead: "",
+      scenario: "a secret that reached a brick which is then removed never comes into force",
+    },
+    {
+      name: "a starting brick drops its next secret by an old state",
+      file: "control/node/secret-rotation.ts",
+      text: " && control.isStateKnown()) {",
+      instead: ") {",
+      scenario:
+        "a power cut of all bricks at each write of a secret's file leaves them a common secret",
+    },
+    {
+      name: "the next secret's file is removed before the current one's is replaced",
+      file: "brick/crypt/cluster-secrets.ts",
+      text: '    await this.#write("secret", nextSecret);\n',
+      instead:
+        '    await this.#write("nextSecret", null);\n    await this.#write("secret", nextSecret);\n',
+      scenario:
+        "a power cut of all bricks at each write of a secret's file leaves them a common secret",
+    },
+    {
+      name: "a brick takes part in the handover of an earlier draw",
+      file: "control/node/secret-rotation.ts",
+      text: " || secretOf(control.state()).rotation?.id !== id) return;",
+      instead: ") return;",
+      scenario:
+        "a late handover of an earlier draw does not replace the secret that comes into force",
+    },
+    {
+      name: "a brick confirms the new secret while it still accepts the old one",
+      file: "control/node/secret-rotation.ts",
+      text: " || secretIdOf(secrets.current) !== id || hasStray) return;",
+      instead: ") return;",
+      scenario: "a rotation is unfinished while a brick still accepts the old secret",
+    },
+    {
+      name: "the previous secret is dropped while the TLS key or a host still needs it",
+      file: "control/state/secret-commands.ts",
+      text: "credentialsToReseal(state).length > 0 || ",
+      instead: "",
+      scenario:
+        "sealed secrets open at every step of a rotation, and afterwards not with the old secret",
+    },
+  ]),
+  ...inFile("control/state/secret-commands.test.ts", [
+    {
+      name: "a secret that a removed brick knows comes into force",
+      file: "control/state/secret-commands.ts",
+      text: " || !isDrawCurrent(state)) {",
+      instead: ") {",
+      scenario:
+        "only the newest draw can come into force, and only for the bricks it was drawn for",
+    },
+    {
+      name: "a rotation shuts out the quorum",
+      file: "control/state/secret-commands.ts",
+      text: "2 * kept.length > voters.length",
+      instead: "kept.length > 0",
+      scenario: "a rotation leaves out neither a running brick nor the quorum",
+    },
+    {
+      name: "sealing anew overwrites a newer CHAP secret",
+      file: "control/state/secret-commands.ts",
+      text: "    if (!isSealedBefore(state, known?.secret.sealed)) continue;\n",
+      instead: "",
+      scenario: "sealing anew does not bring back a CHAP secret that was replaced meanwhile",
+    },
+  ]),
+  ...inFile("brick/rpc/encryption.slow.test.ts", [
+    {
+      name: "a connection outlives the secret that it has proved",
+      file: "brick/rpc/network-io.ts",
+      text: 'connection?.close({ code: "closed", detail: "the cluster secret has changed" });',
+      instead: "",
+      scenario:
+        "a connection ends with the secret that it has proved, and returns with the new one",
+    },
+  ]),
+  ...inFile("control/api/api.test.ts", [
+    {
+      name: "the hash of a join token in the cluster state is enough to join",
+      file: "control/api/api-server-io.ts",
+      text: "const expected = joinProof(key,",
+      instead: 'const expected = joinProof(Buffer.from(hash.value, "hex"),',
+      scenario:
+        "a listener who has seen the cluster state cannot join with what it says of a token",
+    },
+  ]),
+  ...inFile("test/sim/cluster-time.test.ts", [
+    {
+      name: "the cluster's time follows the leader's clock alone",
+      file: "control/membership/cluster-clock.ts",
+      text: "Math.min(ownMs, this.#confirmedMs + unconfirmedMsMax)",
+      instead: "ownMs",
+      scenario: "a leader whose clock jumps ahead does not end a snapshot lock",
+    },
+  ]),
+];

@@ -1,0 +1,72 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Command } from "commander";
+import type { ReplyOf } from "../../../control/api/client/api-call.ts";
+import { bricksText } from "../../../control/state/counted-text.ts";
+import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { brickNumberSchema, parseOption } from "../command-line/options.ts";
+import { showProgress } from "../command-line/screen-io.ts";
+import { type AdminOptions, ask, askPatiently, print, withClusterOptions } from "./admin.ts";
+import { noteOnInterrupt } from "./wait-for-job.ts";
+
+type Secret = ReplyOf<"GET /v1/secret">;
+
+const pollEveryMs = 250;
+/** A brick changes its file and its port a little apart, so one refusal says nothing. */
+const refusalsMax = 8;
+
+const help = `
+Rotate the secret after a brick was removed, or a disk or a copy of cluster.secret got into other
+hands. Hosts are served meanwhile. Unused join tokens end, and copies of cluster.secret on other
+machines must be made again.
+
+A brick that is left out returns once you copy cluster.secret from a running brick into its folder.`;
+
+const notTakenBack =
+  "An old folder still has its data, volume keys, CHAP secrets, TLS key and repository credentials. If one is in other hands, replace those too.";
+
+export function addSecret(endisk: Command): void {
+  const secret = endisk.command("secret").description("Manage the cluster's secret");
+  withClusterOptions(
+    secret
+      .command("rotate")
+      .description("Replace the cluster's secret, so that old copies of it open nothing")
+      .addHelpText("after", help),
+  )
+    .option("--without <NUMBER...>", "bricks that are down, and do not get the new secret")
+    .action(async (options: AdminOptions & { without?: string[] }) => {
+      const given = options.without ?? [];
+      const without = given.map((number) => parseOption("--without", number, brickNumberSchema));
+      const begun = await ask(options, "POST /v1/secret/rotate", { without });
+      const stopNoting = noteOnInterrupt("`endisk status` says if it is unfinished");
+      const ended = await waitForRotation(options, begun).finally(() => {
+        stopNoting();
+        showProgress(null);
+      });
+      print(options, ended, () => rotatedText(ended));
+    });
+}
+
+async function waitForRotation(options: AdminOptions, begun: Secret): Promise<Secret> {
+  let [last, refusals] = [begun, 0];
+  while (last.progress !== undefined) {
+    showProgress({ text: last.progress, step: last.progress });
+    await sleep(pollEveryMs);
+    try {
+      last = (await askPatiently(options, "GET /v1/secret")) ?? last;
+    } catch (error) {
+      if (!(error instanceof CommandError) || error.exit !== exitCode.refused) throw error;
+      refusals += 1;
+      if (refusals < refusalsMax) continue;
+      const message =
+        "the new secret is in force, and this machine has only the old one: copy cluster.secret from the folder of a brick again; `endisk status` then says if the rotation is unfinished";
+      throw new CommandError(exitCode.refused, message);
+    }
+  }
+  return last;
+}
+
+function rotatedText({ leftOut }: Secret): string {
+  const copy = `To let ${bricksText(leftOut)} return, copy cluster.secret there from the folder of a running brick.`;
+  const lines = ["the cluster has a new secret, and accepts the old one nowhere", notTakenBack];
+  return [...lines, ...(leftOut.length > 0 ? [copy] : [])].join("\n");
+}
