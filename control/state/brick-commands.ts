@@ -436,9 +436,10 @@ export function removeBrick(state: ClusterState, command: CommandOf<"removeBrick
   if (needed !== null) return refuse(state, "not_now", `cannot remove brick ${number}: ${needed}`);
   const gone = { reachable: false, downSinceMs: 0 } as const;
   const moving = command.force && leavesData(brick);
-  const unpinned = withoutPinsOn(withoutSecretHolder(state, number, command.force), number);
+  const unpinned = withoutPinsOn(state, number);
   const audited = moving ? withAuditDue(unpinned) : unpinned;
-  const left = withBrick(audited, { ...brick, status: "removed", ...gone, moving });
+  const noted = withoutSecretHolder(audited, number, command.force);
+  const left = withBrick(noted, { ...brick, status: "removed", ...gone, moving });
   // Activate a spare, unless the brick had failed (and was replaced then) or was drained.
   const isLost = brick.status === "up" || brick.status === "down";
   return done(isLost ? withSubstitute(left, brick) : left);

@@ -8,7 +8,7 @@ export const secretMutants: readonly Mutant[] = [
       file: "control/node/secret-rotation.ts",
       text: "    if (lacking().length > 0) return;\n",
       instead: "",
-      scenario: "a secret that reached a brick which is then removed never comes into force",
+      scenario: "a brick that joins during a rotation gets the new secret",
     },
     {
       name: "a starting brick drops its next secret by an old state",
