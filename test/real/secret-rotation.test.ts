@@ -31,7 +31,7 @@ const secretAt = (number: number) => readFileSync(secretPath(number), "utf8");
 test("the secret is rotated under load, and an old folder opens nothing afterwards", async (t) => {
   await cluster.start();
   const host = "iqn.2026-11.test:host";
-  const chap = { user: "user", secret: "secret-of-the-host" };
+  const chap = { user: "user", secret: "secret-of-the-host", weakest: "md5" } as const;
   await cluster.callApi("POST /v1/hosts", { name: host, chap });
   await cluster.endisk("volume", "allow", "disk1", host);
   const logIn = async (secret: string) => {
