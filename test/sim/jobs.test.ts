@@ -98,13 +98,13 @@ test("a removed brick stays in the status until its copies have been rebuilt", a
   assert.deepEqual(copiesIn(status), [1, 2]);
   assert.deepEqual(
     status.health.problems.map(({ code }) => code),
-    ["brick_removed"],
+    ["brick_removed", "secret_exposed"],
   );
   await cluster.world.runUntil(() => !scene.state.bricks[lost]!.moving, 600_000);
   assert.ok(scene.isInOrder());
   const after = await statusOf(scene);
   const { bricks, health, jobs } = after;
-  assert.deepEqual([health.problems, jobs], [[], []]);
+  assert.deepEqual([health.problems.map(({ code }) => code), jobs], [["secret_exposed"], []]);
   assert.deepEqual(copiesIn(after), [2, 2]);
   assert.ok(!bricks.some(({ number }) => number === lost));
 });
