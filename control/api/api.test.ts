@@ -257,8 +257,10 @@ test("a join token with a wrong secret is refused, and the real token stays usab
 
 test("a listener who has seen the cluster state cannot join with what it says of a token", async () => {
   await withServer(async (address, { cluster }) => {
-    assert.ok((await clientOf(address)("POST /v1/join-tokens")).ok);
-    const [id, { hash }] = Object.entries(cluster.state.joinTokens)[0]!;
+    const made = await clientOf(address)("POST /v1/join-tokens");
+    assert.ok(made.ok);
+    const { id } = parseJoinToken(made.value.token)!;
+    const { hash } = cluster.state.joinTokens[id]!;
     const forged = await joinCluster(address, { id, secret: Buffer.from(hash, "hex") }, details);
     assert.equal(!forged.ok && forged.fault.code, "refused");
     assert.equal(cluster.state.bricks[4], undefined);

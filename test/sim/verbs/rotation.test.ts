@@ -121,6 +121,7 @@ test("a brick that joins during a rotation gets the new secret", async () => {
   files.failing.add(scene.asked);
   await rotate();
   await scene.until(() => files.of(scene.gateway).nextSecret !== null);
+  await cluster.world.runFor(1000);
   await cluster.join();
   files.failing.clear();
   await finished();
