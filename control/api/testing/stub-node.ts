@@ -1,4 +1,5 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { memorySecrets } from "../../../brick/crypt/testing/memory-secrets.ts";
 import type { AuditDraft } from "../../audit/audit-repeats.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import type { Command } from "../../state/commands.ts";
@@ -40,6 +41,7 @@ export class StubNode {
     const host = { clock: { nowMs: () => 0, wallMs: () => this.wallMs }, log: () => {} };
     const store = { superblock: { clusterId: "0123456789abcdef".repeat(2) } };
     const auditLog = { record: async (draft: AuditDraft) => void this.audited.push(draft) };
+    const secrets = memorySecrets();
     this.node = {
       number: 1,
       control,
@@ -47,6 +49,7 @@ export class StubNode {
       host,
       store,
       auditLog,
+      secrets,
       ...parts,
     } as unknown as BrickNode;
   }
