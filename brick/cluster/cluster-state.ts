@@ -1,6 +1,6 @@
 import type { UnitRecord } from "../logical-unit/unit-record.ts";
 import type { BrickNumber } from "../sizes.ts";
-import type { Accounts, CertificateRecord } from "./accounts.ts";
+import type { Accounts, CertificateRecord, JoinTokenRecord } from "./accounts.ts";
 import type {
   BackedUpRecord,
   BackupRunRecord,
@@ -14,6 +14,7 @@ import type { AuditRecord } from "./loss-records.ts";
 import type { MachineRecord } from "./machine-record.ts";
 import type { OrphanedSession } from "./orphans.ts";
 import type { RestoreRecord } from "./restore.ts";
+import type { SecretRecord } from "./secret-record.ts";
 
 /**
  * Bricks must agree on which bricks, volumes and shards exist, and which brick is responsible for
@@ -89,19 +90,13 @@ export interface ClusterState {
   readonly journalSpaceFreed?: SpaceFreedRecord;
   /** When data is rebalanced onto newly added bricks. */
   readonly rebalance: RebalanceMode;
+  readonly secret?: SecretRecord;
   /** Who may administer the cluster by its HTTP API. */
   readonly accounts: Accounts;
   /** The TLS certificate. If null, browsers can connect only from a brick's own machine. */
   readonly certificate: CertificateRecord | null;
-  /** One-time join tokens by id: the token's SHA-256 hash and its expiry in cluster time. */
-  readonly joinTokens: {
-    /** `usedBy` is the uuid of the brick that used the token. Only that brick may use it again. */
-    readonly [id: string]: {
-      readonly hash: string;
-      readonly endsMs: number;
-      readonly usedBy?: string;
-    };
-  };
+  /** One-time join tokens by id. */
+  readonly joinTokens: { readonly [id: string]: JoinTokenRecord };
 }
 
 /**

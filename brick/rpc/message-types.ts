@@ -50,6 +50,10 @@ export const messageType = {
   mapPast: 25,
   mapChanges: 26,
 
+  /** control/audit: lists the files of the audit log that a brick has; sends one of them. */
+  auditOffer: 30,
+  auditPut: 31,
+
   /** chunk: store, fetch, ask whether chunks are present. */
   chunkPut: 32,
   chunkGet: 33,
@@ -71,6 +75,8 @@ export const messageType = {
   keyPut: 40,
   keyGet: 41,
   keyGone: 42,
+  /** control: the leader hands a new cluster secret to a brick. */
+  secretHandover: 43,
 
   /** volume: host commands that a portal forwards to the gateway that serves the volume. */
   volumeRead: 48,

@@ -18,7 +18,7 @@ async function openPort(t: TestContext, changed: Partial<Parameters<typeof start
     host: "127.0.0.1",
     port: 0,
     joining: {} as never,
-    secret: Buffer.alloc(32),
+    secret: () => Buffer.alloc(32),
     metrics: async () => "",
     health: () => ({ ready: true, facts: {} }),
     requestMsMax: 600_000,

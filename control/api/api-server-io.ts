@@ -6,7 +6,7 @@ import { address, failureDomain, reachableAddress } from "../state/values.ts";
 import { wrongValuesText } from "../state/wrong-values.ts";
 import { type AdminReply, faultReply, type JoinDetails, type JoinGrant } from "./api.ts";
 import { type ApiFront, type ApiFrontOptions, listenApiFront } from "./api-front-io.ts";
-import { joinProof, proofEquals, sealGrant } from "./join-token.ts";
+import { joinProof, proofEquals, sealGrant, tokenHash, tokenSecret } from "./join-token.ts";
 import { readBody } from "./read-body-io.ts";
 
 /** Opens the API port, and admits new bricks there. All other requests are passed on. */
@@ -20,13 +20,19 @@ export interface Joining {
   /** Returns the hash of a join token, if the token is still valid. */
   tokenHash(tokenId: string): Promise<AdminReply<string>>;
   /** Commits the new brick and uses up the token, in one step. */
-  join(tokenId: string, details: JoinDetails): Promise<AdminReply<Omit<JoinGrant, "secret">>>;
+  join(
+    tokenId: string,
+    details: JoinDetails,
+    from: string,
+  ): Promise<AdminReply<Omit<JoinGrant, "secret">>>;
+  /** Records a request without a valid token in the audit log. */
+  noteRefusal(from: string): void;
 }
 
 interface ApiServerOptions extends Omit<ApiFrontOptions, "tls" | "http"> {
   joining: Joining;
-  /** The cluster's secret: 32 bytes. */
-  secret: Buffer;
+  /** The cluster's current secret: 32 bytes. */
+  secret(): Buffer;
   /** The certificate for browsers. Without it, they can use only plain HTTP. */
   certificate?: ApiFrontOptions["tls"]["certificate"];
   /** Handles all other requests. Without it, they get 404. */
@@ -69,6 +75,7 @@ class Joins {
         return { ok: false, fault: { code: "failed", message } };
       })
       .then((answer) => {
+        if (answer === refused) this.#options.joining.noteRefusal(from);
         const bytes = Buffer.from(JSON.stringify(answer));
         reply.writeHead(200, {
           "content-type": "application/json",
@@ -107,22 +114,20 @@ class Joins {
     const hash = await this.#tokenHash(tokenId, from);
     // Reveal no fault except a missing leader, which tells the caller to retry.
     if (!hash.ok) return hash.fault.code === "unavailable" ? hash : refused;
-    const expected = joinProof(hash.value, tokenId, nonce, text);
+    const secret = this.#options.secret();
+    const key = tokenSecret(secret, tokenId);
+    if (tokenHash(key) !== hash.value) return refused;
+    const expected = joinProof(key, tokenId, nonce, text);
     if (!proofEquals(Buffer.from(proof, "hex"), expected)) return refused;
     const details = joinDetails.safeParse(jsonIn(text));
     if (!details.success) {
       const message = wrongValuesText(details.error, jsonIn(text), new Set());
       return faultReply("invalid", message);
     }
-    const joined = await joining.join(tokenId, details.data);
+    const joined = await joining.join(tokenId, details.data, from);
     if (!joined.ok) return joined;
-    const grant = { ...joined.value, secret: this.#options.secret.toString("hex") };
-    const sealed = sealGrant(
-      hash.value,
-      nonce,
-      randomBytes(12),
-      Buffer.from(JSON.stringify(grant)),
-    );
+    const grant = { ...joined.value, secret: secret.toString("hex") };
+    const sealed = sealGrant(key, nonce, randomBytes(12), Buffer.from(JSON.stringify(grant)));
     return { ok: true, value: sealed.toString("hex") };
   }
 }

@@ -22,7 +22,7 @@ export interface Certificate {
 }
 
 export interface TlsFrontOptions {
-  readonly clusterSecret: Buffer;
+  clusterSecret(): Buffer;
   /** The current certificate. If it is null, only clients with the cluster secret can connect. */
   certificate(): Certificate | null;
   log(line: string): void;
@@ -43,7 +43,7 @@ export class TlsFront {
     const { TLSSocket } = process.getBuiltinModule("node:tls");
     const { clusterSecret } = this.#options;
     const pskCallback = (_socket: TLSSocket, identity: string) =>
-      identity === memberIdentity ? memberKey(clusterSecret) : null;
+      identity === memberIdentity ? memberKey(clusterSecret()) : null;
     const options = { isServer: true, secureContext: this.#currentContext(), pskCallback };
     const socket = new TLSSocket(encrypted, options);
     socket.on("secure", () => socket._releaseControl());

@@ -5,6 +5,11 @@ import { z } from "zod";
 /** The size limit of a certificate chain, and of a private key. */
 export const certificateCharactersMax = 32 * 1024;
 
+export const sealedKey = z
+  .string()
+  .max(2 * certificateCharactersMax)
+  .regex(/^(?:[0-9a-f]{2})+$/, "lower-case hex digits");
+
 export const userName = z
   .string()
   .regex(
@@ -18,3 +23,10 @@ export const apiTokenName = z
     /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/,
     "is not a name for a token: 1 to 63 letters, digits, '.', '_' and '-', beginning and ending with a letter or digit",
   );
+
+/** The account that asks for a token or a link. It is absent for a holder of the cluster secret. */
+export const maker = z.object({ kind: z.enum(["user", "token"]), name: apiTokenName }).optional();
+
+export const credentialId = z
+  .string()
+  .regex(/^[0-9a-f]{16}$/, "is not an id of 16 hex digits, as `endisk credential list` shows them");

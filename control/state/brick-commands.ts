@@ -29,6 +29,7 @@ import { counted } from "./counted-text.ts";
 import { withGrowth, withSubstitute } from "./growth.ts";
 import { withAuditDue } from "./loss-commands.ts";
 import { withoutPinsOn } from "./pin-commands.ts";
+import { withoutSecretHolder } from "./secret-commands.ts";
 import { holdsReplica, liveMembers, withDamaged, withInterruption } from "./shard-commands.ts";
 import { withoutPort } from "./unit-commands.ts";
 import { address, failureDomain, machineName, reachableAddress } from "./values.ts";
@@ -177,7 +178,7 @@ export function newBrick(number: BrickNumber, report: NewBrickReport): BrickReco
   };
 }
 
-/** A token works once. A brick that retries with the same token gets the same number. */
+/** A token works once. A brick that retries before its first start gets the same number. */
 function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">): Applied {
   const { tokenId, tokenHash, uuid } = command;
   const token = state.joinTokens[tokenId];
@@ -437,7 +438,8 @@ export function removeBrick(state: ClusterState, command: CommandOf<"removeBrick
   const moving = command.force && leavesData(brick);
   const unpinned = withoutPinsOn(state, number);
   const audited = moving ? withAuditDue(unpinned) : unpinned;
-  const left = withBrick(audited, { ...brick, status: "removed", ...gone, moving });
+  const noted = withoutSecretHolder(audited, number, command.force);
+  const left = withBrick(noted, { ...brick, status: "removed", ...gone, moving });
   // Activate a spare, unless the brick had failed (and was replaced then) or was drained.
   const isLost = brick.status === "up" || brick.status === "down";
   return done(isLost ? withSubstitute(left, brick) : left);

@@ -1,8 +1,10 @@
+import { accessMutants } from "./access-mutants.ts";
 import { backupMutants } from "./backup-mutants.ts";
 import { backupStateMutants } from "./backup-state-mutants.ts";
 import { commandMutants } from "./command-mutants.ts";
 import { cutMutants } from "./cut-mutants.ts";
 import { deletionMutants } from "./deletion-mutants.ts";
+import { hostileStoreMutants } from "./hostile-store-mutants.ts";
 import { machineMutants } from "./machine-mutants.ts";
 import { moduleMutants } from "./module-mutants.ts";
 import type { Mutant } from "./mutant.ts";
@@ -16,6 +18,7 @@ import { raftMutants } from "./raft-mutants.ts";
 import { restoreMutants } from "./restore-mutants.ts";
 import { ruleMutants } from "./rule-mutants.ts";
 import { scaleMutants } from "./scale-mutants.ts";
+import { secretMutants } from "./secret-mutants.ts";
 import { shardPlaceMutants } from "./shard-place-mutants.ts";
 import { snapshotMutants } from "./snapshot-mutants.ts";
 import { spaceMutants } from "./space-mutants.ts";
@@ -57,11 +60,14 @@ export const mutants: readonly Mutant[] = [
   ...protectionMutants,
   ...cutMutants,
   ...backupMutants,
+  ...hostileStoreMutants,
   ...storeMutants,
   ...spaceMutants,
   ...statusMutants,
   ...operatorMutants,
+  ...accessMutants,
   ...scaleMutants,
+  ...secretMutants,
   ...backupStateMutants,
   {
     name: "the log answers before it has flushed",

@@ -66,7 +66,7 @@ const host = "iqn.2026-12.example:host1";
 const password = "correct horse";
 const inAnHour = new Date(Date.now() + 3_600_000).toISOString();
 const jobId = "7".repeat(32);
-const noBackup = { digest: "0badc0de", repository: "usb" };
+const noBackup = { backup: "0badc0de", repository: "usb" };
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
@@ -136,10 +136,11 @@ const calls: readonly (readonly [
   ["POST /v1/backup-schedules", { volumes: ["a"], repository: "usb" }],
   ["POST /v1/backups", { volumes: ["copy"], repository: "usb" }],
   ["GET /v1/backup-status", {}],
+  ["POST /v1/backups/cancel", { repository: "usb" }],
   ["GET /v1/backups", { repository: "usb" }],
-  ["POST /v1/backups/{digest}/restore", { ...noBackup, as: "old" }, 404],
-  ["POST /v1/backups/{digest}/lock", { ...noBackup, until: inAnHour }, 404],
-  ["POST /v1/backups/{digest}/delete", noBackup, 404],
+  ["POST /v1/backups/{backup}/restore", { ...noBackup, as: "old" }, 404],
+  ["POST /v1/backups/{backup}/lock", { ...noBackup, until: inAnHour }, 404],
+  ["POST /v1/backups/{backup}/delete", noBackup, 404],
   ["POST /v1/repositories/{name}/prune", { name: "usb" }],
   ["POST /v1/repositories/{name}/verify", { name: "usb" }],
   ["GET /v1/jobs", {}],
@@ -154,6 +155,8 @@ const calls: readonly (readonly [
   ["POST /v1/bricks/{number}/use", { number: 3 }],
   ["POST /v1/bricks/{number}/remove", { number: 3 }, 409],
   ["POST /v1/join-tokens", { minutes: 5 }],
+  ["GET /v1/secret", {}],
+  ["POST /v1/secret/rotate", { without: [2] }, 409],
   ["POST /v1/force-quorum", { lost: [2] }, 409],
   ["GET /v1/certificate", {}, 404],
   ["POST /v1/certificate", { chain: "PEM", key: "PEM" }, 400],
@@ -163,12 +166,19 @@ const calls: readonly (readonly [
   ["POST /v1/api-tokens", { name: "nightly", role: "admin", days: 1 }],
   ["GET /v1/api-tokens", {}],
   ["POST /v1/api-tokens/{name}/remove", { name: "nightly" }],
+  ["GET /v1/credentials", {}],
+  [
+    "POST /v1/credentials/{id}/revoke",
+    (made) => ({ id: made.get("POST /v1/join-tokens")!.body.token.split("-")[1] }),
+  ],
+  ["GET /v1/audit", { limit: 100 }],
   ["POST /v1/login-links", {}],
   ["POST /v1/session/first", (made) => ({ name: "ada", password, code: codeIn(made) })],
   ["POST /v1/session", { name: "ada", password }],
   ["POST /v1/session/password", { password, newPassword: `${password}s` }],
   ["POST /v1/session/end", {}],
   ["POST /v1/session", { name: "ada", password: `${password}s` }],
+  ["POST /v1/users/{name}/set", { name: "ada", role: "admin" }],
   ["POST /v1/users/{name}/remove", { name: "ada" }],
 ];
 

@@ -9,7 +9,8 @@ test("a certificate is made for bricks that have only loopback addresses", async
   const admin = {
     state: { bricks: { 1: { status: "up", apiAddress: "127.0.0.1:3280" } } },
     wallMs: () => Date.UTC(2027, 0),
-    deps: { random: (bytes: number) => Buffer.alloc(bytes, 1), clusterSecret: Buffer.alloc(32, 7) },
+    deps: { random: (bytes: number) => Buffer.alloc(bytes, 1) },
+    clusterSecret: Buffer.alloc(32, 7),
     change: async () => ({}),
   };
   const { names } = await makeCertificate(admin as unknown as Admin, []);
@@ -25,7 +26,8 @@ test("a private key in the chain's file does not reach the cluster state unseale
   assert.equal(wrongCertificate(chain, key, 1), null);
   const stored: string[] = [];
   const admin = {
-    deps: { random: (bytes: number) => Buffer.alloc(bytes, 1), clusterSecret: Buffer.alloc(32, 7) },
+    deps: { random: (bytes: number) => Buffer.alloc(bytes, 1) },
+    clusterSecret: Buffer.alloc(32, 7),
     change: async (command: { chain: string }) => stored.push(command.chain),
   };
   await useCertificate(admin as unknown as Admin, { chain, key });

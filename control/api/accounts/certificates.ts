@@ -63,11 +63,11 @@ export async function useCertificate(
   admin: Admin,
   given: { chain: string; key: string },
 ): Promise<Certificate> {
-  const { clusterSecret, random } = admin.deps;
+  const { random } = admin.deps;
   // The chain is stored unsealed, and many PEM files also hold the private key.
   const chain = `${(given.chain.match(pemCertificate) ?? []).join("\n")}\n`;
   const { key } = given;
-  const sealedKey = sealCertificateKey(clusterSecret, { chain, key }, random(sealIvBytes));
+  const sealedKey = sealCertificateKey(admin.clusterSecret, { chain, key }, random(sealIvBytes));
   await admin.change({ type: "setCertificate", chain, sealedKey });
   return certificateView(chain)!;
 }

@@ -1,4 +1,9 @@
-import type { Accounts, Role } from "../../../brick/cluster/accounts.ts";
+import {
+  type Account,
+  type Accounts,
+  type Role,
+  tokenNamed,
+} from "../../../brick/cluster/accounts.ts";
 import {
   type ClusterState,
   type VolumeRecord,
@@ -8,6 +13,7 @@ import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllStats } from "../../node/brick-stats.ts";
 import type { Command } from "../../state/commands.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
+import { secretInForce } from "../secret-seal.ts";
 import type { Attempts } from "./attempts.ts";
 import type { ClusterWatch } from "./cluster-watch.ts";
 import { Refusal, refresh, refusalOf } from "./refusal.ts";
@@ -18,8 +24,6 @@ export interface AdminDeps {
   readonly node: BrickNode;
   readonly watch: ClusterWatch;
   readonly attempts: Attempts;
-  /** The secret with which CHAP secrets and the TLS private key are encrypted. */
-  readonly clusterSecret: Buffer;
   /** Where browsers reach this brick through a reverse proxy. Its path ends in a slash. */
   readonly publicUrl?: URL | undefined;
   /** Returns unpredictable bytes; in the simulator they come from the seed. */
@@ -30,6 +34,8 @@ export interface Caller {
   readonly role: Role;
   /** The caller's name for the event log, for example "ada from 10.0.0.5". */
   readonly by: string;
+  /** The user or API token; null for a holder of the cluster secret. */
+  readonly account: Account | null;
   /** The user and the session's hash; null unless the caller has signed in with a password. */
   readonly session: { readonly user: string; readonly hash: string } | null;
 }
@@ -68,8 +74,25 @@ export class Admin {
     return this.node.control.loggedState().accounts;
   }
 
+  /** The secret that seals CHAP secrets and the TLS key, and that join tokens come from. */
+  get clusterSecret(): Buffer {
+    return secretInForce(this.node.secrets, this.state);
+  }
+
   wallMs(): number {
     return this.node.host.clock.wallMs();
+  }
+
+  /**
+   * The maker and the expiry of a credential that the caller makes; 0 means never. What an API
+   * token makes expires with that token at the latest.
+   */
+  madeByCaller(wantedEndsMs: number): { maker?: Account; endsMs: number } {
+    const maker = this.requester.caller!.account;
+    if (maker === null) return { endsMs: wantedEndsMs };
+    const token = maker.kind === "token" ? tokenNamed(this.accounts, maker.name) : undefined;
+    const ends = [wantedEndsMs, token?.endsMs ?? 0].filter((endsMs) => endsMs !== 0);
+    return { maker, endsMs: ends.length === 0 ? 0 : Math.min(...ends) };
   }
 
   /** 32 random hex digits. */

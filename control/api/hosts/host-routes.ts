@@ -64,7 +64,7 @@ export const hostRoutes = {
   }),
   "POST /v1/hosts": route({
     summary: "Add a host by its iSCSI name, with its CHAP credentials",
-    role: "admin",
+    role: "operator",
     commands: ["host add"],
     input: z.object({
       name,
@@ -84,7 +84,7 @@ export const hostRoutes = {
   }),
   "POST /v1/hosts/{name}/remove": route({
     summary: "Remove a host that has access to no volume",
-    role: "admin",
+    role: "operator",
     commands: ["host remove"],
     input: z.object({ name }),
     reply: z.object({}),
@@ -92,7 +92,7 @@ export const hostRoutes = {
   }),
   "POST /v1/discovery-chap": route({
     summary: "Set the credentials that every discovery session needs",
-    role: "admin",
+    role: "operator",
     commands: ["discovery chap set"],
     input: chap,
     reply: z.object({ user: z.string(), weakest: z.enum(chapAlgorithms), secret: madeSecret }),
@@ -104,7 +104,7 @@ export const hostRoutes = {
   }),
   "POST /v1/discovery-chap/clear": route({
     summary: "Let hosts use their own credentials for discovery again",
-    role: "admin",
+    role: "operator",
     commands: ["discovery chap clear"],
     input: z.object({}),
     reply: z.object({}),
@@ -129,14 +129,14 @@ function credentialsKey(chap: ChapRecord | null): string {
 }
 
 /** Returns the credentials as the cluster stores them, and the secret if one had to be made. */
-function sealed({ deps }: Admin, initiator: string | null, given: z.output<typeof chap>) {
-  const { clusterSecret, random } = deps;
+function sealed(admin: Admin, initiator: string | null, given: z.output<typeof chap>) {
+  const { random } = admin.deps;
   const user = given.user ?? initiator ?? "discovery";
   const secret = given.secret ?? makeChapSecret(random).toString("ascii");
   const mutual = given.mutual
     ? { ...given.mutual, secret: Buffer.from(given.mutual.secret) }
     : null;
   const credentials = { ...given, initiator, user, secret: Buffer.from(secret), mutual };
-  const record = sealedChap(clusterSecret, credentials, random);
+  const record = sealedChap(admin.clusterSecret, credentials, random);
   return { record, secret: given.secret === undefined ? secret : undefined };
 }

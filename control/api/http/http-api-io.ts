@@ -8,6 +8,7 @@ import { Attempts } from "../admin/attempts.ts";
 import { ClusterWatch } from "../admin/cluster-watch.ts";
 import type { Route } from "../admin/route.ts";
 import { type ApiFrontOptions, type Client, endWithMetrics } from "../api-front-io.ts";
+import { audited } from "../audit/audited.ts";
 import { requestBytesMax } from "../call-limits.ts";
 import { byHeader, proofHeader } from "../member-key.ts";
 import { readBody } from "../read-body-io.ts";
@@ -44,8 +45,7 @@ const headersOfAll = {
     "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
 } as const;
 
-export interface HttpApiOptions
-  extends Pick<AdminDeps, "node" | "clusterSecret" | "random" | "publicUrl"> {
+export interface HttpApiOptions extends Pick<AdminDeps, "node" | "random" | "publicUrl"> {
   /** Whether `name`, in lower case, is a valid Host for this brick. */
   isOurName(name: string): boolean;
   /** All metrics, including those that name volumes and repositories. */
@@ -123,18 +123,26 @@ class HttpApi {
     const found = findRoute(routes, { method, path });
     if ("status" in found) return write(request, reply, found);
     const refusal = mayCall(found.route, caller);
-    if (refusal !== null) return write(request, reply, refusal);
-    if (caller !== null && "role" in caller) client.account = accountOf(caller);
+    const known = caller !== null && "role" in caller ? caller : null;
+    const admin = new Admin(this.#deps, this.#requesterOf(facts, reply, known));
+    if (refusal !== null) {
+      return write(request, reply, await audited(admin, found, async () => refusal));
+    }
+    if (known !== null) client.account = accountOf(known);
     const body = await readBody(request, requestBytesMax);
     if (body === null) {
       const message = `the body is larger than ${requestBytesMax} bytes`;
-      return write(request, reply, faultAnswer("too_large", message));
+      const tooLarge = async () => faultAnswer("too_large", message);
+      return write(request, reply, await audited(admin, found, tooLarge));
     }
-    return this.#inShare(exchange, found.route, async (known) => {
-      if (found.route.isStream) return this.#watch(exchange, known!);
-      const admin = new Admin(this.#deps, this.#requesterOf(facts, reply, known));
+    return this.#inShare(exchange, found.route, async (current) => {
+      if (found.route.isStream) return this.#watch(exchange, current!);
+      const acting = new Admin(this.#deps, this.#requesterOf(facts, reply, current));
       const asked = { method, path, query: queryOf(request), body };
-      return write(request, reply, await carryOut(found, asked, admin));
+      const answer = await audited(acting, found, (onInput) =>
+        carryOut(found, asked, acting, onInput),
+      );
+      return write(request, reply, answer);
     });
   }
 
@@ -225,7 +233,7 @@ class HttpApi {
 function factsOf(
   { method, headers, socket }: IncomingMessage,
   client: Client,
-  { clusterSecret, publicUrl }: HttpApiOptions,
+  { node: { secrets }, publicUrl }: HttpApiOptions,
 ): RequestFacts {
   const isPublic = publicUrl !== undefined && headers.host?.toLowerCase() === publicUrl.host;
   return {
@@ -236,7 +244,7 @@ function factsOf(
     isEncrypted: "encrypted" in socket,
     memberName: () => {
       const proof = headers[proofHeader];
-      if (typeof proof !== "string" || !isMember(socket, clusterSecret, proof)) return null;
+      if (typeof proof !== "string" || !isMember(socket, secrets.current, proof)) return null;
       return decodeURIComponent(String(headers[byHeader] ?? "")).slice(0, memberNameMax);
     },
   };

@@ -1,7 +1,10 @@
 import { accountRoutes } from "../accounts/account-routes.ts";
 import { certificateRoutes } from "../accounts/certificate-routes.ts";
+import { credentialRoutes } from "../accounts/credential-routes.ts";
+import { auditRoutes } from "../audit/audit-routes.ts";
 import { backupRoutes, repositoryRoutes } from "../backups/backup-routes.ts";
 import { brickRoutes } from "../bricks/brick-routes.ts";
+import { secretRoutes } from "../bricks/secret-routes.ts";
 import { clusterRoutes } from "../cluster/cluster-routes.ts";
 import { hostRoutes } from "../hosts/host-routes.ts";
 import { snapshotDataRoutes } from "../snapshots/snapshot-data-routes.ts";
@@ -20,7 +23,10 @@ export const routes = {
   ...repositoryRoutes,
   ...backupRoutes,
   ...brickRoutes,
+  ...secretRoutes,
   ...hostRoutes,
   ...accountRoutes,
+  ...credentialRoutes,
+  ...auditRoutes,
   ...certificateRoutes,
 };

@@ -26,6 +26,7 @@ const host = "iqn.2026-11.example:host";
 const nexus = { initiatorPort: `${host},i,0x00023d000001`, targetPort: 1 };
 const by = { brick: 1, boot: 1 };
 const digest = "a".repeat(64);
+const secretId = "ab".repeat(8);
 const password = { salt: "d".repeat(32), hash: digest };
 const chap = {
   user: "host",
@@ -52,6 +53,11 @@ const examples: Examples = {
   joinBrick: [
     { type: "joinBrick", tokenId: "token", tokenHash: digest, ...facts(4, 0), spare: false },
   ],
+  beginRotation: [{ type: "beginRotation", without: [] }],
+  drawSecret: [{ type: "drawSecret", id: secretId, recipients: [1, 2, 3] }],
+  switchSecret: [{ type: "switchSecret", id: secretId, previous: "ab".repeat(68) }],
+  reseal: [{ type: "reseal", id: secretId, credentials: [{ name: host, chap }], sealedKey: "ab" }],
+  confirmSecret: [{ type: "confirmSecret", id: secretId, number: 1 }],
   useSpare: [{ type: "useSpare", number: 3 }],
   brickGrown: [{ type: "brickGrown", number: 3 }],
   dataMoved: [{ type: "dataMoved", number: 3 }],
@@ -185,6 +191,9 @@ const examples: Examples = {
       sealed: "bmV3",
     },
   ],
+  noteBackupGone: [
+    { type: "noteBackupGone", repository, uuid: repository, snapshot: repository, older: null },
+  ],
   noteRepository: [{ type: "noteRepository", id: repository, damagedCount: 1 }],
   setBackupSchedule: [
     {
@@ -286,16 +295,36 @@ const examples: Examples = {
       user: "ada",
       password,
       session: "b".repeat(64),
+      from: "::1",
       nowMs: 2,
     },
   ],
   setPassword: [{ type: "setPassword", user: "ada", password, session: "b".repeat(64) }],
-  addSession: [{ type: "addSession", hash: "c".repeat(64), user: "ada", nowMs: 3 }],
+  addSession: [
+    {
+      type: "addSession",
+      hash: "c".repeat(64),
+      user: "ada",
+      salt: password.salt,
+      from: "::1",
+      nowMs: 3,
+    },
+  ],
+  setUserRole: [{ type: "setUserRole", user: "ada", role: "admin" }],
   noteSession: [{ type: "noteSession", hash: "c".repeat(64), nowMs: 4 }],
   endSession: [{ type: "endSession", hash: "c".repeat(64) }],
   addApiToken: [
-    { type: "addApiToken", hash: digest, name: "backup", role: "viewer", endsMs: 0, nowMs: 5 },
+    {
+      type: "addApiToken",
+      hash: digest,
+      name: "backup",
+      role: "viewer",
+      maker: { kind: "user", name: "ada" },
+      endsMs: 0,
+      nowMs: 5,
+    },
   ],
+  revokeCredential: [{ type: "revokeCredential", id: "b".repeat(16) }],
   removeApiToken: [{ type: "removeApiToken", name: "backup" }],
   setCertificate: [{ type: "setCertificate", chain: "PEM", sealedKey: "ab" }],
   removeUser: [{ type: "removeUser", user: "ada" }],

@@ -71,16 +71,16 @@ test("a request that needs a brick which is down is refused at once, naming the 
   cluster.crash(absent);
   await world.runFor(5000);
   const name = repository;
-  const backup = { repository, digest: "abcdef" };
+  const backup = { repository, backup: "abcdef" };
   const requests: [RouteName, object][] = [
     ["POST /v1/repositories", { ...operator.newRepository(), brick: absent }],
     ["POST /v1/repositories/{name}/test", { name }],
     ["POST /v1/repositories/{name}/prune", { name }],
     ["POST /v1/repositories/{name}/verify", { name }],
     ["GET /v1/backups", { repository }],
-    ["POST /v1/backups/{digest}/delete", backup],
-    ["POST /v1/backups/{digest}/lock", { ...backup, until: "2100-01-01T00:00:00Z" }],
-    ["POST /v1/backups/{digest}/restore", { ...backup, as: "old" }],
+    ["POST /v1/backups/{backup}/delete", backup],
+    ["POST /v1/backups/{backup}/lock", { ...backup, until: "2100-01-01T00:00:00Z" }],
+    ["POST /v1/backups/{backup}/restore", { ...backup, as: "old" }],
     ["POST /v1/volumes", { name: "secret", sizeBytes: MiB, copies: 3, encrypt: true }],
   ];
   for (const [route, fields] of requests) {

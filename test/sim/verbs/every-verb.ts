@@ -121,15 +121,16 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "GET /v1/backup-status": none,
   "GET /v1/backups": async (has) => ({ repository: await has.repository() }),
   "POST /v1/backups": newBackup,
-  "POST /v1/backups/{digest}/restore": async (has) => ({
+  "POST /v1/backups/cancel": newBackup,
+  "POST /v1/backups/{backup}/restore": async (has) => ({
     ...(await has.backup()),
     as: has.name(),
   }),
-  "POST /v1/backups/{digest}/lock": async (has) => ({
+  "POST /v1/backups/{backup}/lock": async (has) => ({
     ...(await has.backup()),
     until: until(has),
   }),
-  "POST /v1/backups/{digest}/delete": ofBackup,
+  "POST /v1/backups/{backup}/delete": ofBackup,
   "GET /v1/backup-schedules": none,
   "POST /v1/backup-schedules": async (has) => ({
     ...(await newBackup(has)),
@@ -143,6 +144,8 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/bricks/{number}/remove": ofBrick({ lost: true }),
   "POST /v1/force-quorum": async (has) => ({ lost: [has.absent], acceptLoss: true }),
   "POST /v1/join-tokens": async () => ({ minutes: 1 }),
+  "GET /v1/secret": none,
+  "POST /v1/secret/rotate": async (has) => ({ without: [has.absent] }),
   "GET /v1/hosts": none,
   "GET /v1/hosts/{name}": ofHost,
   "POST /v1/hosts": async (has) => ({ name: has.hostName(), chap: { user: "host" } }),
@@ -155,11 +158,15 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/session/password": async () => ({ password, newPassword: password }),
   "POST /v1/session/end": none,
   "GET /v1/users": none,
+  "POST /v1/users/{name}/set": async () => ({ name: "eve", role: "operator" }),
   "POST /v1/users/{name}/remove": async () => ({ name: "eve" }),
   "POST /v1/login-links": none,
   "GET /v1/api-tokens": none,
   "POST /v1/api-tokens": async (has) => ({ name: has.name() }),
   "POST /v1/api-tokens/{name}/remove": async (has) => ({ name: await has.apiToken() }),
+  "GET /v1/credentials": none,
+  "POST /v1/credentials/{id}/revoke": async (has) => ({ id: await has.credential() }),
+  "GET /v1/audit": async () => ({ since: "2026-01-01T00:00:00Z", limit: 10, newestFirst: true }),
   "GET /v1/certificate": async (has) => {
     await has.order("POST /v1/certificate/make", {});
     return {};
@@ -194,12 +201,14 @@ export const signInRoutes: readonly RouteName[] = [
   "POST /v1/session",
   "POST /v1/session/password",
   "POST /v1/session/end",
+  "POST /v1/users/{name}/set",
   "POST /v1/users/{name}/remove",
 ];
 
 /** These must run in order, after all others: a drain or a removal changes the whole cluster. */
 export const orderedRoutes: readonly RouteName[] = [
   ...signInRoutes,
+  "POST /v1/secret/rotate",
   "POST /v1/bricks/{number}/drain",
   "POST /v1/bricks/{number}/remove",
 ];

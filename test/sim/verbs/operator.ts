@@ -49,7 +49,7 @@ export class Operator {
       this.#session = { user: "eve", hash: secretHash(secret) };
     };
     const requester: Requester = {
-      caller: { role: "admin", by: "ada", session: this.#session },
+      caller: { role: "admin", by: "ada", account: null, session: this.#session },
       from: "10.0.0.9",
       cookie: { set, clear: () => {} },
     };
@@ -137,18 +137,23 @@ export class Operator {
     return repository.name;
   }
 
-  async backup(): Promise<{ repository: string; digest: string }> {
+  async backup(): Promise<{ repository: string; backup: string }> {
     const [volume, repository] = [await this.volume(), await this.repository()];
     await this.order("POST /v1/backups", { volumes: [volume], repository });
     const { uuid } = this.#node.control.state().volumes[volume]!;
     const made = () => this.#node.control.state().backedUp.find((backup) => backup.uuid === uuid);
     await this.#until(() => made() !== undefined);
-    return { repository, digest: made()!.digest };
+    return { repository, backup: made()!.digest };
   }
 
   async loginCode(): Promise<string> {
     const { links } = await this.order("POST /v1/login-links");
     return links[0]!.split("#")[1]!;
+  }
+
+  /** Makes a join token, and returns its id. */
+  async credential(): Promise<string> {
+    return (await this.order("POST /v1/join-tokens")).token.split("-")[1]!;
   }
 
   async apiToken(): Promise<string> {

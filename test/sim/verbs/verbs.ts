@@ -9,6 +9,7 @@ import { pause } from "../scene.ts";
 import { slowCopies, volumeName } from "../sim-cluster.ts";
 import { backupVerbs } from "./backup-verbs.ts";
 import { restoreVerb } from "./restore-verb.ts";
+import { rotationVerb } from "./rotation-verb.ts";
 import { snapshotVerbs } from "./snapshot-verbs.ts";
 import {
   change,
@@ -287,12 +288,12 @@ function joins(name: string, spare: boolean): Verb {
       });
       scene.subject = scene.cluster.bricks.length + 1;
     },
+    // The token ends when its brick has started.
+    refusedWhenDone: "not_found",
     // Like `endisk brick --join`: the new brick runs once it has its number.
     ask: async ({ subject, cluster, asked }) => {
-      const told = await joiningAt(cluster.nodes.get(asked)!).join(tokenId, {
-        ...cluster.factsOf(subject),
-        spare,
-      });
+      const details = { ...cluster.factsOf(subject), spare };
+      const told = await joiningAt(cluster.nodes.get(asked)!).join(tokenId, details, "10.0.0.9");
       if (told.ok && told.value.number !== subject) throw new Error("the brick has two numbers");
       if (told.ok && !cluster.bricks.includes(subject)) cluster.admit(subject);
       return told;
@@ -494,7 +495,8 @@ function upgrade(): Verb {
 /** Builds the list anew for each run, because some commands keep state. */
 function verbs(): readonly Verb[] {
   const backups = [...backupVerbs(), restoreVerb()];
-  return [...access, joinToken(), ...volumes, ...snapshotVerbs, ...backups, ...bricks, upgrade()];
+  const ofCluster = [...bricks, rotationVerb, upgrade()];
+  return [...access, joinToken(), ...volumes, ...snapshotVerbs, ...backups, ...ofCluster];
 }
 
 export const verbNames: readonly string[] = verbs().map(({ name }) => name);

@@ -9,6 +9,7 @@ import { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts";
 import type { ApiFront } from "../../../control/api/api-front-io.ts";
+import { openSecrets } from "../../../control/api/api-secret-io.ts";
 import { startApiServer } from "../../../control/api/api-server-io.ts";
 import { joiningAt } from "../../../control/api/bricks/joining.ts";
 import { bootstrapDefault } from "../../../control/control.ts";
@@ -54,7 +55,7 @@ import { searchPeers } from "./peer-search-io.ts";
 import { storeFolderName, withStartSpace } from "./start-space-io.ts";
 
 /** The folder that caches which blocks each repository holds. It can be deleted at any time. */
-const backupCacheName = "archives";
+const backupCacheName = "backup-cache";
 
 /**
  * Starts a brick on a real machine: builds the node on the real disk and network, then opens the
@@ -71,10 +72,10 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   const establish = () => establishIdentity(options);
   const established = await withStartSpace(dataFolder, log, establish);
   let { identity } = established;
-  const { secret } = established;
+  const secrets = openSecrets(dataFolder, established.secret);
   const { clusterId, number: self, uuid } = identity;
   const encrypt = encryptsTraffic(options, identity.listen);
-  const member = { self, clusterId, secret, encrypt };
+  const member = { self, clusterId, ...secrets.held, encrypt };
   const network = new LateNetwork();
   const host = await openRealHost({ dataFolder: storeFolder, network, log, memory: parts });
   if (identity.begun && (await host.disk.list("")).length === 0) {
@@ -103,7 +104,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     addresses: advertisedAddresses(identity),
     domain: identity.domain,
     machine: ownMachine(options.machine ?? ""),
-    keys: { masterKey: master.bytes, clusterSecret: secret, random: randomBytes },
+    keys: { masterKey: master.bytes, secrets, random: randomBytes },
     inquiries: network,
     restart: () => replaceProcess(),
     refuse: (why) => {
@@ -130,6 +131,8 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
         open: () => openNetwork(wireOptions),
         opened: (opened) => {
           wire = opened;
+          secrets.onChange = (held) => opened.useSecrets(held);
+          opened.useSecrets(secrets.held);
           network.attach(opened);
         },
         log,
@@ -156,7 +159,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     state: () => node.control.state(),
     isStateKnown: () => node.control.isStateKnown(),
     refresh: (withinMs) => node.control.refresh(withinMs),
-    secret,
+    secrets,
     // Treat the portal as local only if its announced address is too; else it may be proxied.
     loopback: [identity.portal, identity.announce].every((address) =>
       isLoopback(parseAddress(address).host),
@@ -186,7 +189,6 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     what: "--api",
     open: () =>
       openApi(identity, node, {
-        secret,
         metrics,
         proxy: options.proxy,
         log,
@@ -237,28 +239,23 @@ function openApi(
   identity: BrickIdentity,
   node: BrickNode,
   parts: {
-    secret: Buffer;
     metrics: MetricsText;
     proxy: BrickOptions["proxy"];
     log: (line: string) => void;
     hasPortal: () => boolean;
   },
 ): Promise<ApiFront> {
-  const { secret, metrics, proxy, log, hasPortal } = parts;
+  const { metrics, proxy, log, hasPortal } = parts;
   const allMetrics = () => metrics({ withNames: true });
   const { host, port } = parseAddress(identity.api);
   return startApiServer({
     host,
     port,
     joining: joiningAt(node),
-    secret,
+    secret: () => node.secrets.current,
     metrics,
-    certificate: certificateOf(node, secret),
-    http: httpFront(
-      node,
-      { clusterSecret: secret, metrics: allMetrics, publicUrl: proxy?.publicUrl },
-      log,
-    ),
+    certificate: certificateOf(node),
+    http: httpFront(node, { metrics: allMetrics, publicUrl: proxy?.publicUrl }, log),
     trustedProxies: proxy?.trusted ?? [],
     health: () => {
       const { control, store } = node;

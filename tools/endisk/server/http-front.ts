@@ -5,7 +5,7 @@ import { parseAddress } from "../../../brick/rpc/address.ts";
 import type { ApiFrontOptions } from "../../../control/api/api-front-io.ts";
 import { readCertificate } from "../../../control/api/certificate.ts";
 import type { HttpApiOptions } from "../../../control/api/http/http-api-io.ts";
-import { openCertificateKey } from "../../../control/api/secret-seal.ts";
+import { openCertificateKey, secretFor } from "../../../control/api/secret-seal.ts";
 import type { Certificate } from "../../../control/api/tls-front-io.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 
@@ -15,7 +15,7 @@ import type { BrickNode } from "../../../control/node/brick-node.ts";
  */
 export function httpFront(
   node: BrickNode,
-  parts: Pick<HttpApiOptions, "clusterSecret" | "metrics" | "publicUrl">,
+  parts: Pick<HttpApiOptions, "metrics" | "publicUrl">,
   log: (line: string) => void,
 ): ApiFrontOptions["http"] {
   let loading: Promise<ApiFrontOptions["http"]> | null = null;
@@ -36,17 +36,17 @@ export function httpFront(
 }
 
 /** Provides the HTTPS certificate, and reloads it when the cluster's certificate changes. */
-export function certificateOf(
-  { control }: BrickNode,
-  clusterSecret: Buffer,
-): () => Certificate | null {
+export function certificateOf({ control, secrets }: BrickNode): () => Certificate | null {
   let opened: Certificate | null = null;
   let record: CertificateRecord | null = null;
   return () => {
-    const { certificate } = control.loggedState();
+    const state = control.loggedState();
+    const { certificate } = state;
     if (certificate !== record) {
       record = certificate;
-      const key = certificate === null ? null : openCertificateKey(clusterSecret, certificate);
+      const key =
+        certificate &&
+        openCertificateKey(secretFor(secrets, state, certificate.sealedKey), certificate);
       opened = key === null ? null : { cert: certificate!.chain, key };
     }
     return opened;

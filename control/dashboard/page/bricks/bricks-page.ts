@@ -9,17 +9,18 @@ import { counted, listed } from "../text/words.ts";
 import { AddBrick } from "./add-brick.ts";
 import { BrickQuestion, type BrickVerb } from "./brick-question.ts";
 import { brickRow } from "./brick-row.ts";
+import { ClusterSecret } from "./cluster-secret.ts";
 import { Rebalance } from "./rebalance.ts";
 
 const addHash = "#add";
 
 export function BricksPage() {
-  const { live, mayChange } = usePage();
+  const { live, isAdmin } = usePage();
   const [isAdding, setAdding] = useState(false);
   const [asked, ask] = useState<{ brick: Brick; verb: BrickVerb } | null>(null);
   useTitle("Bricks");
   useEffect(() => {
-    if (location.hash === addHash && mayChange) setAdding(true);
+    if (location.hash === addHash && isAdmin) setAdding(true);
   }, []);
   const stopAdding = () => {
     setAdding(false);
@@ -33,7 +34,7 @@ export function BricksPage() {
       <div><h1>Bricks</h1>
         <p>${partText(space.freeBytes, space.capacityBytes)} free. ${buildsText(bricks)}</p></div>
       ${
-        mayChange &&
+        isAdmin &&
         html`<div class="actions"><button class="button main" onClick=${() => setAdding(true)}
           >${icon("plus")}Add brick</button></div>`
       }
@@ -43,11 +44,12 @@ export function BricksPage() {
         <thead><tr><th scope="col">Brick</th><th scope="col">Space</th><th scope="col">State</th>
           <th scope="col">Serves</th><th scope="col">Memory</th><td></td></tr></thead>
         <tbody>${bricks.map((brick) =>
-          brickRow(brick, volumes, mayChange, (verb) => ask({ brick, verb })),
+          brickRow(brick, volumes, isAdmin, (verb) => ask({ brick, verb })),
         )}</tbody>
       </table>
     </section>
     <${Rebalance} mode=${live.overview.rebalance} />
+    ${isAdmin && html`<${ClusterSecret} />`}
     ${isAdding && html`<${AddBrick} onClose=${stopAdding} />`}
     ${asked && html`<${BrickQuestion} ...${asked} onClose=${() => ask(null)} />`}
   </div>`;

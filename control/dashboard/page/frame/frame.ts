@@ -35,6 +35,7 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
     { text: "Change password", act: () => show("password") },
     { text: "Sign out", act: onSignOut },
   ];
+  if (session.role === "admin") items.splice(3, 0, { text: "Audit log", act: () => go("/audit") });
   const onPassword = () => {
     say("Your password is changed");
     close();
@@ -42,7 +43,7 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
   const menu = html`<${Menu} label="Settings" picture="person" items=${items} />`;
   const brand = html`<a class="brand" href="/">${logo()}
     <span><b>END</b><small>${location.hostname}</small></span></a>`;
-  const mayChange = session.role === "admin";
+  const mayChange = session.role !== "viewer";
   return html`
     <a class="skip" href="#main">Skip to content</a>
     <div class="shell">

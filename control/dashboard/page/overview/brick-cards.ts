@@ -7,14 +7,10 @@ import { firstOf } from "../text/words.ts";
 const cardsMax = 12;
 
 /** Shows the used space of each brick. */
-export function brickCards(
-  bricks: readonly Brick[],
-  volumes: readonly Volume[],
-  mayChange: boolean,
-) {
+export function brickCards(bricks: readonly Brick[], volumes: readonly Volume[], isAdmin: boolean) {
   return html`<section class="panel">
     <header><h2>Bricks</h2>
-      ${mayChange && html`<a class="button small" href="/bricks#add">${icon("plus")}Add brick</a>`}</header>
+      ${isAdmin && html`<a class="button small" href="/bricks#add">${icon("plus")}Add brick</a>`}</header>
     <div class="brick-cards">${bricks.slice(0, cardsMax).map((brick) => card(brick, volumes))}</div>
     ${
       bricks.length > cardsMax &&
