@@ -139,7 +139,7 @@ test("requests to join that are unfinished or unproven keep no other brick out",
     await leaderAnswers;
     return faultReply("unavailable", "looked up");
   };
-  const dial = await openPort(t, { joining: { tokenHash } as never });
+  const dial = await openPort(t, { joining: { tokenHash, noteRefusal: () => {} } as never });
   const zeros = "0".repeat(64);
   const body = JSON.stringify({
     tokenId: zeros.slice(48),

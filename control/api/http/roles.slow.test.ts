@@ -157,7 +157,12 @@ test("the audit log says who did what, and neither it nor a refusal shows a secr
   const byOperator = { who: "API token operator", role: "operator" };
   const ada = { name: "ada" };
   const expected = [
-    { ...byAdmin, action: "POST /v1/login-links", fields: { role: "operator" }, outcome: "ok" },
+    {
+      ...byAdmin,
+      action: "POST /v1/login-links",
+      fields: { role: "operator", minutes: 10 },
+      outcome: "ok",
+    },
     { action: "POST /v1/session/first", outcome: "invalid" },
     { ...byAdmin, action: "POST /v1/session/password", outcome: "invalid" },
     {
