@@ -245,6 +245,10 @@ class BackupRun {
       const count = Math.min(grainsPerShardRun, grainCount - first);
       const states = await this.#source.look(first, count);
       if (Buffer.compare(states, noStates.subarray(0, count)) === 0) return;
+      if (this.#base !== null && allSame.equals(states)) {
+        this.#filled.fill(0xff, first / 8, (first + count) / 8);
+        return;
+      }
       for (const [at, state] of states.entries()) {
         if (state === grainState.empty) continue;
         setBit(this.#filled, first + at);
@@ -415,6 +419,7 @@ class BackupRun {
 
 const zeroPage = pageOf([]);
 const noStates = new Uint8Array(grainsPerShardRun).fill(grainState.empty);
+const allSame = Buffer.alloc(grainsPerShardRun, grainState.same);
 
 /** Whether every bit of `a` is set in `b`. */
 function isWithin(a: Buffer, b: Buffer): boolean {

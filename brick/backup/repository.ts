@@ -120,7 +120,10 @@ export class Repository {
     // A set, because a store may list a name more than once.
     const names = new Set<string>();
     for await (const { name } of this.objects.list(prefix)) names.add(name);
-    return [...names];
+    if (!prefix.startsWith(backupsFolder)) return [...names];
+    // END deletes all versions. So a backup that has any left was hidden by somebody else.
+    for await (const { name } of this.objects.listOriginals(prefix)) names.add(name);
+    return [...names].sort();
   }
 
   async #records(

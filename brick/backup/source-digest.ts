@@ -1,3 +1,4 @@
+import { grainsPerShardRun } from "../cluster/cluster-state.ts";
 import { grainBytes } from "../sizes.ts";
 import { grainState, type SnapshotSource } from "./backup-data.ts";
 import { blockHash, digestOf, fanOut, pageCounts } from "./digest.ts";
@@ -12,8 +13,16 @@ export async function digestOfSource(source: SnapshotSource): Promise<Buffer> {
   const { sizeBytes } = source;
   const leafCount = pageCounts(sizeBytes)[0]!;
   let level = new Entries(leafCount);
-  const leaves = Array.from({ length: leafCount }, (_, index) => index);
-  await inParallel(leaves, async (index) => level.set(index, await leafOf(source, index)));
+  const grainCount = sizeBytes / grainBytes;
+  const runs = Array.from({ length: Math.ceil(grainCount / grainsPerShardRun) }, (_, run) => run);
+  await inParallel(runs, async (run) => {
+    const first = run * grainsPerShardRun;
+    const states = await source.look(first, Math.min(grainsPerShardRun, grainCount - first));
+    for (let at = 0; at < states.length; at += fanOut) {
+      const leaf = await leafOf(source, first + at, states.subarray(at, at + fanOut));
+      level.set((first + at) / fanOut, leaf);
+    }
+  });
   while (level.count > 1) {
     const above = new Entries(Math.ceil(level.count / fanOut));
     for (let index = 0; index < above.count; index += 1) {
@@ -24,13 +33,9 @@ export async function digestOfSource(source: SnapshotSource): Promise<Buffer> {
   return digestOf(sizeBytes, level.at(0).hash);
 }
 
-async function leafOf(source: SnapshotSource, index: number): Promise<Entry> {
-  const first = index * fanOut;
-  const count = Math.min(fanOut, source.sizeBytes / grainBytes - first);
-  const states = await source.look(first, count);
-  const filled = Array.from({ length: count }, (_, at) => at).filter(
-    (at) => states[at] !== grainState.empty,
-  );
+async function leafOf(source: SnapshotSource, first: number, states: Uint8Array): Promise<Entry> {
+  if (states.every((state) => state === grainState.empty)) return zeroEntry;
+  const filled = [...states.keys()].filter((at) => states[at] !== grainState.empty);
   const page = new Entries(fanOut);
   for (let from = 0; from < filled.length; from += readGrainsMax) {
     const some = filled.slice(from, from + readGrainsMax);

@@ -60,7 +60,7 @@ export class MessageDispatch {
       reply(encodeLookupReply({ status, ...nothingFound }));
     });
     this.#servePast(messageType.mapPast, lookUpSnapshot, encodeLookupReply, nothingFound);
-    const noStates = { view: 0, states: new Uint8Array() };
+    const noStates = { view: 0, states: new Uint8Array(), repeatsToGrain: 0 };
     this.#servePast(messageType.mapChanges, findChanges, encodeChangesReply, noStates);
     calls.serve(messageType.mapFetch, (_from, body, reply) => {
       const request = decodeFetch(body);

@@ -57,6 +57,39 @@ test("a range of grains unchanged since the older snapshot is skipped without a 
   assert.equal(changes(cluster, pointsAt(4), 3), "-s------", "an unmap is a change");
 });
 
+test("a reply says how far an empty or unchanged stretch goes on", async () => {
+  const { cluster, expected } = await begin(8, 2);
+  const repeatsTo = (points: readonly Point[], since: number, firstGrain: number) => {
+    const request = { shard: 0, points, since, firstGrain, grainCount: 8 };
+    return findChanges(replicaOf(cluster, 1), request).repeatsToGrain;
+  };
+  const [near, far] = [5 * grainsPerShardRun + 3, 9 * grainsPerShardRun];
+  await writeAll(cluster, expected, near, near + 1, 2000);
+  await writeAll(cluster, expected, far, far + 1, 2000);
+  await cut(cluster, 2);
+  assert.equal(repeatsTo(pointsAt(2), 0, 0), near, "a record that is only in memory");
+  assert.equal(repeatsTo(pointsAt(2), 0, near - 7), 0, "the reply ends with data");
+  assert.equal(repeatsTo(pointsAt(2), 0, near), far);
+  assert.ok(repeatsTo(pointsAt(2), 0, far) > 100 * far);
+
+  await cluster.unmapRun(near, 1);
+  await cut(cluster, 3);
+  assert.equal(repeatsTo(pointsAt(3), 2, 0), near - 3, "unchanged up to the run of the unmap");
+  for (const { store } of cluster.nodes.values()) store.checkpoint();
+  await cluster.world.runFor(500);
+  for (const brick of [1, 2]) cluster.crash(brick);
+  for (const brick of [1, 2]) await cluster.start(brick);
+  cluster.view({ primary: 1, members: [1, 2] });
+  assert.equal((await cluster.fence(cluster.epoch + 1)).status, "ok");
+  assert.equal(repeatsTo(pointsAt(2), 0, 0), near, "a stored record that only the snapshot has");
+
+  clone(cluster, 2, 2);
+  cluster.branch = 2;
+  assert.equal((await cluster.fence(9, 3)).status, "ok");
+  const points = [{ branch: 2, generation: 3 }, ...pointsAt(2)];
+  assert.equal(repeatsTo(points, 0, near), far, "a record of the clone's origin");
+});
+
 test("after a restart, comparing snapshots scans all records until the next snapshot", async () => {
   const { cluster } = await begin(3, 2);
   await cut(cluster, 2);

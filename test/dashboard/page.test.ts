@@ -199,8 +199,24 @@ test("a backup is restored from a list, as a new volume", async () => {
   await page.getByRole("combobox", { name: "Backup" }).selectOption({ index: 3 });
   await page.getByRole("dialog").getByRole("button", { name: "Restore" }).click();
   await page.getByRole("heading", { name: "postgres-main-restored" }).waitFor();
-  const path = `/v1/backups/${"04".repeat(32)}/restore`;
+  const path = `/v1/backups/${"0e".repeat(16)}/restore`;
   assert.deepEqual(asked, [path, { repository: "offsite", as: "postgres-main-restored" }]);
+  await context.close();
+});
+
+test("a running backup is cancelled from its row", async () => {
+  const { page, context } = await visit(browser, desk);
+  let asked: unknown = null;
+  await page.route("**/v1/backups/cancel", (route) => {
+    asked = route.request().postDataJSON();
+    return route.fulfill({ json: { items: [] } });
+  });
+  await page.goto(`${server.url}/backups`);
+  await page.getByRole("button", { name: "More for postgres-main" }).click();
+  await page.getByRole("button", { name: "Cancel backup" }).click();
+  await page.getByRole("button", { name: "Stop backing up" }).click();
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  assert.deepEqual(asked, { volumes: ["postgres-main"], repository: "offsite" });
   await context.close();
 });
 

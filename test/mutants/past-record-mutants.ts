@@ -115,6 +115,20 @@ const reading = [
       scenario: "a snapshot is served only by an up-to-date primary that has committed its fence",
     },
     {
+      name: "an empty stretch passes over records that only snapshots have",
+      file: "brick/map/replica/snapshot-lookup.ts",
+      text: "[branch, pastBranch(branch)]",
+      instead: "[branch]",
+      scenario: "a reply says how far an empty or unchanged stretch goes on",
+    },
+    {
+      name: "an empty stretch passes over records that are not checkpointed yet",
+      file: "brick/map/table/map-table.ts",
+      text: "cached?.grain ?? endGrain",
+      instead: "endGrain",
+      scenario: "a reply says how far an empty or unchanged stretch goes on",
+    },
+    {
       name: "a change in the first generation after a snapshot counts as none",
       file: "brick/map/replica/snapshot-lookup.ts",
       text: "(changedIn.get(grain) ?? 0) < since",

@@ -27,6 +27,7 @@ import { runTool } from "../../tools/harness/run-tool-io.ts";
  */
 
 const cluster = new RealCluster({ volumes: ["disk0:64MiB"] });
+const endisk = new URL("../../tools/bin/endisk", import.meta.url).pathname;
 const at = (name: string) => join(cluster.folder, name);
 const servers: ChildProcess[] = [];
 const stores = new Map<string, RunningStore>();
@@ -116,6 +117,36 @@ for (const name of ["servers", "seaweed", "garage"]) {
     await run("qemu-img", ...compare, cluster.url(2, volume));
   });
 }
+
+test(
+  "a locked backup is restored after an intruder has hidden every object",
+  { skip },
+  async () => {
+    const seaweed = stores.get("seaweed")!;
+    const client = new S3Client(s3Place({ address: "s3://locked/end", ...seaweed }), storeKey);
+    const headers = { "x-amz-bucket-object-lock-enabled": "true" };
+    await client.call({ method: "PUT", key: "", headers });
+    const place = places.get("seaweed")!.map((word) => word.replace("//plain/", "//locked/"));
+    const recoveryFile = ["--recovery-file", at("locked.txt")];
+    await cluster.endisk("repository", "create", "locked", ...place, ...recoveryFile);
+    await cluster.endisk("backup", "create", "from-seaweed", "--to", "locked");
+    const digest = digests.get("seaweed")!;
+    const until = new Date(Date.now() + 3_600_000).toISOString();
+    await cluster.endisk("backup", "lock", digest, "--repository", "locked", "--until", until);
+
+    const names: string[] = [];
+    for await (const { name } of new S3Store(client).list("")) names.push(name);
+    for (const hiding of [
+      { method: "DELETE" },
+      { method: "PUT", body: [Buffer.from("pay")] },
+    ] as const) {
+      for (const name of names) await client.call({ ...hiding, key: name });
+      const image = at(`after-${hiding.method}.img`);
+      await run(endisk, "backup", "restore", digest, ...recoveryFile, "--to", image);
+      await run("cmp", at("written.img"), image);
+    }
+  },
+);
 
 test("restore.py restores a volume from a copy of the bucket, without END", { skip }, async () => {
   const store = new S3Store(clientOf("garage"));

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { grainState } from "../../brick/backup/backup-data.ts";
+import { grainsPerShardRun } from "../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../brick/host/prng.ts";
-import { grainBytes, MiB, sectorBytes } from "../../brick/sizes.ts";
+import { messageType } from "../../brick/rpc/message-types.ts";
+import { grainBytes, MiB, sectorBytes, TiB } from "../../brick/sizes.ts";
 import { ChunkReader } from "../../brick/volume/chunks/chunk-reader.ts";
 import type { SnapshotReader } from "../../brick/volume/snapshot/snapshot-reader.ts";
 import { keepDoing, patiently, pause, type Scene } from "./scene.ts";
@@ -28,8 +30,8 @@ interface Taken {
   readonly writtenIn: ReadonlyMap<number, number>;
 }
 
-async function create(seed: number): Promise<SimCluster> {
-  const sizes = { shardCount: 8, shardSpan: 2, volumeBytes, copies: 2 };
+async function create(seed: number, sizeBytes = volumeBytes): Promise<SimCluster> {
+  const sizes = { shardCount: 8, shardSpan: 2, volumeBytes: sizeBytes, copies: 2 };
   const cluster = new SimCluster({ seed, bricks: 3, ...sizes, encrypt: seed % 2 === 0 });
   await cluster.create();
   return cluster;
@@ -248,4 +250,43 @@ test("a snapshot read fails its final check if the snapshot was deleted meanwhil
   assert.equal(await world.complete(reader.confirm()), false);
   await assert.rejects(world.complete(reader.read([0])), { code: "deleted" });
   assert.equal(cluster.nodes.get(3)!.volumes.openSnapshot(choice), null);
+});
+
+test("the data and changes of a nearly empty 1 TiB volume are found with few requests", async () => {
+  const cluster = await create(7, TiB);
+  const { world } = cluster;
+  const grainCount = TiB / grainBytes;
+  const writeRound = async (round: number, written: readonly number[]) => {
+    for (const grain of written) {
+      const volume = cluster.volumeAt(1)!;
+      await world.complete(volume.write(grain * grainBytes, [Buffer.alloc(4096, round)]));
+    }
+    return takeSnapshot(cluster, round);
+  };
+  const rounds = [
+    [0, 127, 128, 1023, 1024, 3_000_000, 3_000_200, grainCount - 1],
+    [1023, 2 ** 20, 9_000_000],
+  ];
+  const ids = [await writeRound(1, rounds[0]!), await writeRound(2, rounds[1]!)];
+  let requestCount = 0;
+  world.network.filter = (_from, _to, { type, reply }) => {
+    if (type === messageType.mapChanges && !reply) requestCount += 1;
+    return true;
+  };
+  for (const [round, snapshot] of ids.entries()) {
+    const choice = { snapshot, volume: volumeUuid, older: ids[round - 1] ?? "" };
+    for (const { volumes } of cluster.nodes.values()) {
+      const reader = volumes.openSnapshot(choice)!;
+      const changed: number[] = [];
+      for (let first = 0; first < grainCount; first += grainsPerShardRun) {
+        const states = await world.complete(reader.look(first, grainsPerShardRun));
+        if (!states.includes(grainState.changed)) continue;
+        for (const [at, state] of states.entries()) {
+          if (state === grainState.changed) changed.push(first + at);
+        }
+      }
+      assert.deepEqual(changed, rounds[round]);
+    }
+  }
+  assert.ok(requestCount > 0 && requestCount < 500, `${requestCount} requests`);
 });

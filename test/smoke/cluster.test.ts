@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { buildVersion } from "../../brick/build-version-io.ts";
 import { MiB } from "../../brick/sizes.ts";
@@ -33,6 +35,17 @@ test("the command line and every brick report the same version and commit", asyn
   assert.equal((await cluster.endisk("--version")).trim(), buildVersion);
   const builds = (await cluster.status()).bricks.map(({ build }) => build);
   assert.deepEqual(builds, [buildVersion, buildVersion, buildVersion]);
+});
+
+test("other users cannot read any file of a brick", () => {
+  const folder = cluster.brickFolder(1);
+  const names = readdirSync(folder, { recursive: true, encoding: "utf8" });
+  const modeOf = (name: string) => statSync(join(folder, name), { throwIfNoEntry: false })?.mode;
+  assert.ok(names.length > 10);
+  assert.deepEqual(
+    names.filter((name) => ((modeOf(name) ?? 0) & 0o077) !== 0),
+    [],
+  );
 });
 
 test("every acknowledged write survives when all bricks are killed at once", async (t) => {

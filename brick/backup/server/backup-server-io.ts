@@ -6,6 +6,8 @@ import {
   type ServerResponse,
 } from "node:http";
 import { createServer as createHttps } from "node:https";
+import type { Socket } from "node:net";
+import { addressGroups, oldestOfBusiest } from "../../rpc/eviction.ts";
 import { type BackupServer, refusal, type ServerReply } from "./backup-server.ts";
 import { type Credentials, signatureFault } from "./signature.ts";
 
@@ -14,7 +16,9 @@ import { type Credentials, signatureFault } from "./signature.ts";
 const bodyBytesMax = 64 * 1024 ** 2;
 /** The limit on the total body size of all requests in flight. */
 const bodiesBytesMax = 4 * bodyBytesMax;
-const connectionsMax = 256;
+/** The most connections that have sent no signed request yet. A further one evicts one of them. */
+export const unprovenMax = 128;
+const connectionsMax = 512;
 
 export interface HttpsServerOptions {
   readonly backupServer: BackupServer;
@@ -28,10 +32,12 @@ export interface HttpsServerOptions {
 export function createHttpsServer(options: HttpsServerOptions): Server {
   const { credentials, nowMs = Date.now } = options;
   let bodiesBytes = 0;
+  const unproven = new Map<string, Socket>();
   const serve = async (request: IncomingMessage): Promise<ServerReply> => {
     const { method = "", url = "", headers } = request;
     const fault = signatureFault({ method, target: url, headers }, credentials, nowMs());
     if (fault !== null) return refusal(403, fault, "");
+    unproven.delete(peerOf(request.socket));
     const sizeBytes = Number(headers["content-length"] ?? 0);
     if (!(sizeBytes <= bodyBytesMax)) return refusal(400, "EntityTooLarge", "");
     if (bodiesBytes + sizeBytes > bodiesBytesMax) return refusal(503, "SlowDown", "");
@@ -69,7 +75,26 @@ export function createHttpsServer(options: HttpsServerOptions): Server {
       ? createHttp(answer)
       : createHttps({ ...certificate, minVersion: "TLSv1.3" }, answer);
   server.maxConnections = connectionsMax;
+  server.on("connection", (socket: Socket) => admit(unproven, socket));
   return server;
+}
+
+/** Adds a new connection to the unproven ones, so that strangers cannot keep the client out. */
+function admit(unproven: Map<string, Socket>, socket: Socket): void {
+  const peer = peerOf(socket);
+  unproven.set(peer, socket);
+  socket.once("close", () => unproven.get(peer) === socket && unproven.delete(peer));
+  if (unproven.size <= unprovenMax) return;
+  const [evictedPeer, evicted] = oldestOfBusiest(unproven, ([, { remoteAddress = "" }]) =>
+    addressGroups({ address: remoteAddress }),
+  )!;
+  unproven.delete(evictedPeer);
+  evicted.destroy();
+}
+
+/** Names a connection alike for its TCP socket and for the TLS socket on top of it. */
+function peerOf({ remoteAddress, remotePort }: Socket): string {
+  return `${remoteAddress} ${remotePort}`;
 }
 
 /** Returns null if the body's length differs from its Content-Length. */

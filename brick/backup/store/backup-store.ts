@@ -41,9 +41,16 @@ export interface BackupStore {
    * - Only a read of a whole object detects damaged fragments and uses others instead.
    */
   readonly isInFragments?: boolean;
+  /**
+   * For a store that may keep versions: the first version of each object, even if a later one or a
+   * delete marker hides it. Object Lock prevents neither. It is empty if there are no versions.
+   */
+  readonly originals?: StoreReader | undefined;
   /** The backup servers that make up this store, if any. */
   readonly links?: readonly StoreLink[];
 }
+
+export type StoreReader = Pick<BackupStore, "get" | "list">;
 
 /** One of the backup servers over which a store is spread. */
 export interface StoreLink {

@@ -1,6 +1,12 @@
 import type { Clock } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
-import type { BackupStore, FoundObject, ObjectRange, StoredObject } from "./backup-store.ts";
+import type {
+  BackupStore,
+  FoundObject,
+  ObjectRange,
+  StoredObject,
+  StoreReader,
+} from "./backup-store.ts";
 
 /** Throttles uploads to an average rate in bytes per second. Reads are not throttled. */
 export class PacedStore implements BackupStore {
@@ -22,6 +28,10 @@ export class PacedStore implements BackupStore {
 
   get isInFragments(): boolean {
     return this.#store.isInFragments ?? false;
+  }
+
+  get originals(): StoreReader | undefined {
+    return this.#store.originals;
   }
 
   async put(name: string, parts: readonly Buffer[]): Promise<void> {

@@ -1,11 +1,12 @@
 import { Agent, type RequestOptions } from "node:https";
 import type { Duplex } from "node:stream";
-import { type ConnectionOptions, connect } from "node:tls";
+import type { TLSSocket } from "node:tls";
 import { StoreError } from "./backup-store.ts";
 
 /**
  * An HTTPS agent with certificate pinning: it accepts exactly one certificate, whatever its issuer
- * and name. No request is sent before the fingerprint has been compared.
+ * and name. No request is sent before the fingerprint has been compared. It follows HTTPS_PROXY
+ * and NO_PROXY.
  */
 export class PinnedAgent extends Agent {
   readonly #fingerprint: string;
@@ -13,7 +14,9 @@ export class PinnedAgent extends Agent {
 
   /** `fingerprint`: SHA-256, 64 hex digits. */
   constructor(fingerprint: string, connectMsMax = 5000) {
-    super({ keepAlive: true });
+    // A resumed TLS session would show no certificate.
+    const tls = { rejectUnauthorized: false, maxCachedSessions: 0 };
+    super({ keepAlive: true, proxyEnv: process.env, ...tls });
     this.#fingerprint = fingerprint;
     this.#connectMsMax = connectMsMax;
   }
@@ -22,28 +25,31 @@ export class PinnedAgent extends Agent {
     options: RequestOptions,
     done?: (error: Error | null, socket: Duplex) => void,
   ): null {
-    const socket = connect({ ...(options as ConnectionOptions), rejectUnauthorized: false });
-    const fail = (error: Error) => {
-      clearTimeout(timer);
-      done?.(error, socket);
-    };
+    const { promise, resolve, reject } = Promise.withResolvers<TLSSocket>();
+    // Node calls back only for a tunnel through a proxy. `first` then leads to that proxy.
+    const first = super.createConnection(options, (error, tunnel) =>
+      error ? reject(error) : resolve(tunnel as TLSSocket),
+    ) as TLSSocket;
+    first.on("error", reject);
+    first.once("secureConnect", () => first.remotePort === Number(options.port) && resolve(first));
     // Home routers often silently drop packets for a machine that is switched off.
-    const timer = setTimeout(() => {
-      socket.destroy(new Error(`no connection within ${this.#connectMsMax} ms`));
-    }, this.#connectMsMax);
-    socket.once("error", fail);
-    socket.once("secureConnect", () => {
-      clearTimeout(timer);
-      socket.off("error", fail);
-      const shown = socket.getPeerCertificate().fingerprint256?.replaceAll(":", "").toLowerCase();
-      if (shown === this.#fingerprint) {
-        done?.(null, socket);
-        return;
-      }
-      socket.destroy();
-      const text = `${options.host}:${options.port} has a certificate that does not match its access token`;
-      fail(new StoreError("wrong", `${text}: ask its owner for a new token`));
-    });
+    const timeout = () => reject(new Error(`no connection within ${this.#connectMsMax} ms`));
+    const timer = setTimeout(timeout, this.#connectMsMax);
+    promise
+      .finally(() => clearTimeout(timer))
+      .then((socket) => this.#requirePinned(socket, options))
+      .then(
+        (socket) => done?.(null, socket),
+        (error) => done?.(error, first.destroy()),
+      );
     return null;
+  }
+
+  #requirePinned(socket: TLSSocket, { host, port }: RequestOptions): TLSSocket {
+    const shown = socket.getPeerCertificate().fingerprint256?.replaceAll(":", "").toLowerCase();
+    if (shown === this.#fingerprint) return socket;
+    socket.destroy();
+    const text = `${host}:${port} has a certificate that does not match its access token`;
+    throw new StoreError("wrong", `${text}: ask its owner for a new token`);
   }
 }

@@ -1,18 +1,13 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
-import { createServer as createProxy } from "node:http";
 import { createServer } from "node:https";
-import { type AddressInfo, connect, type Server } from "node:net";
+import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
 import { s3Place } from "./s3-address.ts";
 import { S3Client } from "./s3-client-io.ts";
-
-async function portOf(server: Server): Promise<number> {
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  return (server.address() as AddressInfo).port;
-}
+import { startProxy } from "./testing/proxy-rig.ts";
 
 test("a store with a private CA is reached through HTTPS_PROXY, with the bucket in its name", async (t) => {
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
@@ -22,15 +17,11 @@ test("a store with a private CA is reached through HTTPS_PROXY, with the bucket 
   const store = createServer({ cert, key }, ({ headers, url }, reply) =>
     reply.end(headers.host! + url),
   );
-  const storePort = await portOf(store);
-  const proxy = createProxy().on("connect", (_request, socket) => {
-    const onward = connect(storePort, "127.0.0.1", () => socket.write("HTTP/1.1 200 OK\r\n\r\n"));
-    for (const side of [socket, onward]) side.on("error", () => {});
-    socket.pipe(onward).pipe(socket);
-  });
-  const HTTPS_PROXY = `http://127.0.0.1:${await portOf(proxy)}`;
-  t.mock.property(process, "env", { HTTPS_PROXY });
-  t.after(() => [store, proxy].map((server) => server.close().closeAllConnections()));
+  await once(store.listen(0, "127.0.0.1"), "listening");
+  t.after(() => store.close().closeAllConnections());
+  const proxy = await startProxy(t, (store.address() as AddressInfo).port);
+  const env = { HTTPS_PROXY: proxy.url };
+  t.mock.property(process, "env", env);
 
   const place = s3Place({
     address: "s3://backup/end",
@@ -47,4 +38,10 @@ test("a store with a private CA is reached through HTTPS_PROXY, with the bucket 
   };
   await assert.rejects(get(""), /give the CA as --ca-file/);
   assert.equal(String((await get(cert)).body), "backup.store.invalid/s3/end/clock");
+
+  env.HTTPS_PROXY = proxy.url.replace("proxy-password", "mistyped");
+  await assert.rejects(
+    get(cert),
+    ({ message }) => /407/.test(message) && !/mistyped/.test(message),
+  );
 });

@@ -3,6 +3,7 @@ import {
   type ObjectRange,
   type StoredObject,
   StoreError,
+  type StoreReader,
 } from "./backup-store.ts";
 import { isObjectName, requireObjectName } from "./object-name.ts";
 import { rangeWithin } from "./object-range.ts";
@@ -15,7 +16,7 @@ import { element, elementsOf, escapeXml, textOf } from "./xml-text.ts";
  * A repository in an S3-compatible store. It needs no conditional writes, which some stores ignore.
  *
  * Locks are S3's Object Lock. They need a bucket that keeps versions. There, deleting an object
- * only hides it, so `remove` deletes all its versions.
+ * only hides it, so `remove` deletes all its versions, and `originals` reads what others hide.
  */
 
 /** The maximum number of keys in one batch deletion. */
@@ -43,6 +44,10 @@ export class S3Store implements ServerAccess {
   readonly #client: S3Client;
   readonly #pageNames: number;
   #keepsVersions: boolean | null = null;
+  readonly originals: StoreReader = {
+    get: (name, range) => this.#getOriginal(name, range),
+    list: (prefix) => this.#listOriginals(prefix),
+  };
 
   constructor(client: S3Client, pageNames = 1000) {
     const { bucket, prefix } = client.place;
@@ -89,6 +94,47 @@ export class S3Store implements ServerAccess {
     return { bytes: reply.body.subarray(from, to), sizeBytes, head };
   }
 
+  async #getOriginal(name: string, range?: ObjectRange): Promise<FoundObject | null> {
+    let oldest: Version | null = null;
+    for await (const version of this.#listOriginals(name)) {
+      if (version.name === name) oldest = version;
+    }
+    return oldest && this.#get(name, range, { versionId: oldest.id });
+  }
+
+  /** Lists all versions that hold data, each object's newest first. */
+  async *#listOriginals(prefix: string): AsyncIterable<StoredObject & Version> {
+    if (!(this.#keepsVersions ??= await this.#askForVersions())) return;
+    const ownPrefix = this.#client.place.prefix;
+    for await (const xml of this.#versionPages(prefix, ["AccessDenied"])) {
+      for (const found of elementsOf(xml, "Version")) {
+        const object = objectIn(found, ownPrefix);
+        if (isObjectName(object.name)) yield { ...object, id: textOf(found, "VersionId") };
+      }
+    }
+  }
+
+  /** The pages of a listing of versions. The errors in `expected` count as an empty listing. */
+  async *#versionPages(prefix: string, expected: readonly string[] = []): AsyncIterable<string> {
+    const asked = { versions: "", prefix: `${this.#client.place.prefix}${prefix}` };
+    for (let markers = {}, count = 0; count < pagesMax; count += 1) {
+      const query = { ...asked, ...markers };
+      const reply = await this.#client.call({ method: "GET", key: "", query, expected });
+      const xml = reply.body.toString("utf8");
+      yield xml;
+      if (textOf(xml, "IsTruncated") !== "true") return;
+      markers = {
+        "key-marker": textOf(xml, "NextKeyMarker"),
+        "version-id-marker": textOf(xml, "NextVersionIdMarker"),
+      };
+    }
+    throw this.#endlessList();
+  }
+
+  #endlessList(): StoreError {
+    return new StoreError("wrong", `${this.address}: the store sends a list that never ends`);
+  }
+
   list(prefix: string): AsyncIterable<StoredObject> {
     return this.#list(prefix, {});
   }
@@ -116,7 +162,7 @@ export class S3Store implements ServerAccess {
       if (next === token) break;
       token = next;
     }
-    throw new StoreError("wrong", `${this.address}: the store sends a list that never ends`);
+    throw this.#endlessList();
   }
 
   async anyContent(): Promise<string | null> {
@@ -152,9 +198,7 @@ export class S3Store implements ServerAccess {
       throw new StoreError("unreachable", `${this.address}: the store did not send a whole list`);
     }
     const objects = elementsOf(xml, "Contents").map((found) => ({
-      name: textOf(found, "Key").slice(ownPrefix.length),
-      sizeBytes: Math.max(0, Number(textOf(found, "Size")) || 0),
-      storedMs: Date.parse(textOf(found, "LastModified")),
+      ...objectIn(found, ownPrefix),
       head: Buffer.from(textOf(found, "Head"), "base64"),
     }));
     return {
@@ -235,13 +279,15 @@ export class S3Store implements ServerAccess {
 
   async #versionsOf(name: string): Promise<Version[]> {
     const key = `${this.#client.place.prefix}${name}`;
-    const query = { versions: "", prefix: key };
-    const reply = await this.#client.call({ method: "GET", key: "", query });
-    const xml = reply.body.toString("utf8");
-    return ["Version", "DeleteMarker"]
-      .flatMap((kind) => elementsOf(xml, kind))
-      .filter((found) => textOf(found, "Key") === key)
-      .map((found) => ({ name, id: textOf(found, "VersionId") }));
+    const versions: Version[] = [];
+    for await (const xml of this.#versionPages(name)) {
+      for (const found of ["Version", "DeleteMarker"].flatMap((kind) => elementsOf(xml, kind))) {
+        if (textOf(found, "Key") === key) versions.push({ name, id: textOf(found, "VersionId") });
+      }
+      // One request deletes no more. The next prune deletes the rest.
+      if (versions.length >= batchNamesMax) break;
+    }
+    return versions.slice(0, batchNamesMax);
   }
 
   async #removeVersions(versions: readonly Version[]): Promise<void> {
@@ -286,6 +332,15 @@ export class S3Store implements ServerAccess {
     const reply = await this.#client.call({ method: "HEAD", key: name });
     return Number(reply.headers["content-length"]);
   }
+}
+
+/** Reads one entry of a listing. */
+function objectIn(xml: string, ownPrefix: string): StoredObject {
+  return {
+    name: textOf(xml, "Key").slice(ownPrefix.length),
+    sizeBytes: Math.max(0, Number(textOf(xml, "Size")) || 0),
+    storedMs: Date.parse(textOf(xml, "LastModified")),
+  };
 }
 
 const asksForNothing = (range: ObjectRange | undefined): boolean =>

@@ -5,6 +5,7 @@ import {
   type FoundObject,
   type ObjectRange,
   type StoredObject,
+  type StoreReader,
 } from "./backup-store.ts";
 import { rangeWithin } from "./object-range.ts";
 import type { RepositoryAccess } from "./repository-access.ts";
@@ -35,6 +36,8 @@ interface Head {
   /** The size of the whole object, as the store claims it. The last piece's tag confirms it. */
   readonly sizeBytes: number;
 }
+
+type Found = FoundObject | null | "damaged";
 
 export interface SealDeps extends Pick<RepositoryAccess, "identity" | "isEncrypted"> {
   /** Returns cryptographically random bytes. */
@@ -87,11 +90,14 @@ export class SealedStore implements BackupStore {
   }
 
   async get(name: string, range?: ObjectRange): Promise<FoundObject | null> {
-    let found = await this.#get(name, range);
-    if (found === "damaged" && range !== undefined) {
-      // The object may have been replaced since its header was read.
-      this.#heads.delete(name);
-      found = await this.#get(name, range);
+    const { originals } = this.#store;
+    const found = await this.#getFresh(this.#store, name, range);
+    if (originals !== undefined && (found === null || found === "damaged")) {
+      const original = await this.#getFresh(originals, name, range);
+      if (original !== null && original !== "damaged") {
+        this.#deps.onDamage?.(`somebody has deleted or overwritten ${name} in ${this.address}`);
+        return original;
+      }
     }
     if (found !== "damaged") return found;
     const what = `${name} in ${this.address} is damaged, or was changed`;
@@ -101,8 +107,17 @@ export class SealedStore implements BackupStore {
     throw new DamagedObjectError(what);
   }
 
-  async *list(prefix: string): AsyncIterable<StoredObject> {
-    for await (const { name: stored, sizeBytes, storedMs } of this.#store.list(prefix)) {
+  list(prefix: string): AsyncIterable<StoredObject> {
+    return this.#list(this.#store, prefix);
+  }
+
+  /** Lists the objects of which the store keeps versions, including hidden ones. */
+  async *listOriginals(prefix: string): AsyncIterable<StoredObject> {
+    if (this.#store.originals !== undefined) yield* this.#list(this.#store.originals, prefix);
+  }
+
+  async *#list(from: StoreReader, prefix: string): AsyncIterable<StoredObject> {
+    for await (const { name: stored, sizeBytes, storedMs } of from.list(prefix)) {
       const name = stored.slice(0, -nameMacDigits - 1);
       const isOwn = isSameMac(Buffer.from(stored), Buffer.from(this.storedName(name)));
       if (isOwn && name.startsWith(prefix)) yield { name, sizeBytes, storedMs };
@@ -117,21 +132,29 @@ export class SealedStore implements BackupStore {
     return this.#store.lock(this.storedName(name), untilMs);
   }
 
-  async #get(name: string, range?: ObjectRange): Promise<FoundObject | null | "damaged"> {
+  async #getFresh(from: StoreReader, name: string, range?: ObjectRange): Promise<Found> {
+    const found = await this.#get(from, name, range);
+    if (found !== "damaged" || range === undefined) return found;
+    // The object may have been replaced since its header was read.
+    this.#heads.delete(name);
+    return this.#get(from, name, range);
+  }
+
+  async #get(store: StoreReader, name: string, range?: ObjectRange): Promise<Found> {
     if (range === undefined) {
-      const whole = await this.#store.get(this.storedName(name));
+      const whole = await store.get(this.storedName(name));
       if (whole === null) return null;
       const head = this.#headIn(name, whole.bytes, whole.bytes.length);
       const bytes = head && openPieces(head, 0, whole.bytes.subarray(head.bodyAt));
       return bytes === null ? "damaged" : { bytes, sizeBytes: bytes.length };
     }
-    const head = await this.#headOf(name);
+    const head = await this.#headOf(store, name);
     if (head === null || head === "damaged") return head;
     const sizeBytes = head.sizeBytes - head.bodyAt - pieceCountOf(head) * tagBytes;
     const { from, to } = rangeWithin(sizeBytes, range);
     if (to <= from) return { bytes: Buffer.alloc(0), sizeBytes };
     const first = Math.floor(from / pieceBytes);
-    const sealed = await this.#store.get(this.storedName(name), {
+    const sealed = await store.get(this.storedName(name), {
       fromBytes: head.bodyAt + first * sealedPieceBytes,
       lengthBytes: (Math.ceil(to / pieceBytes) - first) * sealedPieceBytes,
     });
@@ -142,11 +165,11 @@ export class SealedStore implements BackupStore {
     return { bytes: bytes.subarray(from - startBytes, to - startBytes), sizeBytes };
   }
 
-  async #headOf(name: string): Promise<Head | null | "damaged"> {
+  async #headOf(store: StoreReader, name: string): Promise<Head | null | "damaged"> {
     const known = this.#heads.get(name);
     if (known !== undefined) return known;
     const lengthBytes = Math.max(...this.#seals.map(({ headBytes }) => headBytes));
-    const start = await this.#store.get(this.storedName(name), { fromBytes: 0, lengthBytes });
+    const start = await store.get(this.storedName(name), { fromBytes: 0, lengthBytes });
     if (start === null) return null;
     const head = this.#headIn(name, start.bytes, start.sizeBytes);
     if (head === null) return "damaged";

@@ -5,6 +5,7 @@ import {
   type ObjectRange,
   type StoredObject,
   StoreError,
+  type StoreReader,
 } from "./backup-store.ts";
 
 /**
@@ -43,6 +44,16 @@ export class WatchedStore implements BackupStore {
     return this.#store.isInFragments ?? false;
   }
 
+  get originals(): StoreReader | undefined {
+    const { originals } = this.#store;
+    return (
+      originals && {
+        get: (name, range) => this.watch(originals.get(name, range)),
+        list: (prefix) => this.#watchList(originals.list(prefix)),
+      }
+    );
+  }
+
   put(name: string, parts: readonly Buffer[]): Promise<void> {
     return this.watch(this.#store.put(name, parts));
   }
@@ -51,8 +62,12 @@ export class WatchedStore implements BackupStore {
     return this.watch(this.#store.get(name, range));
   }
 
-  async *list(prefix: string): AsyncIterable<StoredObject> {
-    const objects = this.#store.list(prefix)[Symbol.asyncIterator]();
+  list(prefix: string): AsyncIterable<StoredObject> {
+    return this.#watchList(this.#store.list(prefix));
+  }
+
+  async *#watchList(list: AsyncIterable<StoredObject>): AsyncIterable<StoredObject> {
+    const objects = list[Symbol.asyncIterator]();
     for (;;) {
       const { done, value } = await this.watch(objects.next());
       if (done) return;

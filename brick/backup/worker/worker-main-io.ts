@@ -19,9 +19,6 @@ import {
 const niceness = 10;
 setPriority(niceness);
 
-// The dedup cache is for this user alone, whatever the mode of the brick's folder.
-process.umask(0o077);
-
 const worker = realWorker(process.argv[2]!, (...trouble) => void brick.trouble.asEvent(...trouble));
 const stops = new Map<number, AbortController>();
 const brick = connect<BrickCalls, WorkerCalls>(process, {

@@ -26,6 +26,7 @@ const reply = fc.record({
   status: fc.constantFrom<MapStatus>("ok", "not_now"),
   view: fc.nat(Number.MAX_SAFE_INTEGER),
   states: fc.uint8Array({ minLength: 1, maxLength: 1024, max: 2 }).map((of) => Buffer.from(of)),
+  repeatsToGrain: uint48,
 });
 
 test("snapshot requests and replies survive encoding and decoding", () => {
@@ -37,7 +38,7 @@ test("snapshot requests and replies survive encoding and decoding", () => {
       assert.equal(decodeMapPast(Buffer.concat([asked, Buffer.alloc(1)])), null);
       const told = Buffer.concat(encodeChangesReply(reply));
       assert.deepEqual(decodeChangesReply(told), { ...reply });
-      assert.equal(decodeChangesReply(told.subarray(0, cut % 12)), null);
+      assert.equal(decodeChangesReply(told.subarray(0, cut % 18)), null);
     }),
   );
 });
@@ -54,8 +55,12 @@ test("golden bytes of snapshot requests and replies", () => {
     hex(encodeMapPast(question)),
     bytes("01 02 000a 000000000607 0010 00000004 000000000304 00000005 000000000102 00000006"),
   );
-  const answer = { status: "ok", view: 0x0b, states: Uint8Array.of(0, 1, 2) } as const;
-  assert.equal(hex(encodeChangesReply(answer)), bytes("01 00 0000 000000000000000b 00 01 02"));
+  const states = Uint8Array.of(0, 1, 2);
+  const answer = { status: "ok", view: 0x0b, states, repeatsToGrain: 0x0c0d } as const;
+  assert.equal(
+    hex(encodeChangesReply(answer)),
+    bytes("01 00 0000 000000000000000b 000000000c0d 00 01 02"),
+  );
 });
 
 test("malformed snapshot requests and replies are refused", () => {
@@ -73,10 +78,10 @@ test("malformed snapshot requests and replies are refused", () => {
     bytes[at] = value;
     assert.equal(decodeMapPast(bytes), null, what);
   }
-  const answer = { status: "ok", view: 1, states: Uint8Array.of(0, 1) } as const;
+  const answer = { status: "ok", view: 1, states: Uint8Array.of(0, 1), repeatsToGrain: 0 } as const;
   const told = Buffer.concat(encodeChangesReply(answer));
-  assert.equal(decodeChangesReply(told.subarray(0, 12)), null, "no states");
+  assert.equal(decodeChangesReply(told.subarray(0, 18)), null, "no states");
   const unknownState = Buffer.from(told);
-  unknownState[13] = 3;
+  unknownState[19] = 3;
   assert.equal(decodeChangesReply(unknownState), null, "an unknown state");
 });

@@ -23,6 +23,11 @@ export interface MapChangesReply {
   readonly view: number;
   /** The `grainState` of each grain from `firstGrain` on. May cover fewer than were requested. */
   readonly states: Uint8Array;
+  /**
+   * The last of `states` also holds for all of the shard's further grains below this one, so the
+   * reader need not ask about them. 0 if nothing is known about further grains.
+   */
+  readonly repeatsToGrain: number;
 }
 
 /**
@@ -74,16 +79,16 @@ function isInOneRun(firstGrain: number, grainCount: number): boolean {
 }
 
 /**
- * The encoding of a reply to `mapChanges`: this 12-byte header, then one state byte per grain:
+ * The encoding of a reply to `mapChanges`: this 18-byte header, then one state byte per grain:
  *
- *     version[1] = 1, status[1], zero[2], view[8]
+ *     version[1] = 1, status[1], zero[2], view[8], repeatsToGrain[6]
  */
-const replyBytes = 12;
+const replyBytes = 18;
 const stateMax = Math.max(...Object.values(grainState));
 
 export function encodeChangesReply(reply: MapChangesReply): Buffer[] {
   const out = Buffer.allocUnsafe(replyBytes + reply.states.length);
-  out.set(reply.states, writeReplyStart(out, reply));
+  out.set(reply.states, out.writeUIntBE(reply.repeatsToGrain, writeReplyStart(out, reply), 6));
   return [out];
 }
 
@@ -93,5 +98,6 @@ export function decodeChangesReply(body: Buffer): MapChangesReply | null {
   const states = body.subarray(replyBytes);
   if (start === null || states.length > grainsPerShardRun) return null;
   if (start.status === "ok" && states.length === 0) return null;
-  return states.every((state) => state <= stateMax) ? { ...start, states } : null;
+  if (states.some((state) => state > stateMax)) return null;
+  return { ...start, states, repeatsToGrain: body.readUIntBE(replyBytes - 6, 6) };
 }

@@ -1,8 +1,10 @@
 import { grainState } from "../../backup/backup-data.ts";
-import type { Point } from "../../cluster/cluster-state.ts";
+import { pastBranch } from "../../cluster/branch-numbers.ts";
+import { grainsPerShardRun, type Point, runOf } from "../../cluster/cluster-state.ts";
 import type { MapLookupReply } from "../messages/map-messages.ts";
 import type { MapChangesReply, MapPastRequest } from "../messages/past-messages.ts";
 import { hasChunk } from "../table/grain.ts";
+import { uint48Max } from "../table/map-table-keys.ts";
 import { firstPage, isUpToDate } from "./look-up.ts";
 import { readPoint, readThrough } from "./read-points.ts";
 import type { Replica } from "./replica-state.ts";
@@ -14,6 +16,8 @@ import type { Replica } from "./replica-state.ts";
 
 /** The most map records compared for one reply. That takes about half a millisecond. */
 const comparedMax = 128;
+/** The most runs (64 GiB) that one reply declares empty or unchanged. */
+const skippedRunsMax = 1024;
 
 /** Returns the extents that the requested grains have in a snapshot. */
 export function lookUpSnapshot(replica: Replica, request: MapPastRequest): MapLookupReply {
@@ -26,19 +30,51 @@ export function lookUpSnapshot(replica: Replica, request: MapPastRequest): MapLo
   return { ...about, status: "ok", ...firstPage(found, request) };
 }
 
-/** Reports which grains changed between generation `since` and the requested snapshot. */
+/**
+ * Reports which grains changed between generation `since` and the requested snapshot. The reply
+ * also says how far an unchanged or empty stretch goes on, so that a thin volume takes few
+ * requests.
+ */
 export function findChanges(replica: Replica, request: MapPastRequest): MapChangesReply {
-  const { points, firstGrain, grainCount, since } = request;
+  const { points, firstGrain, grainCount } = request;
   const view = replica.view?.view ?? 0;
-  if (!isFinalAt(replica, points)) return { status: "not_now", view, states: new Uint8Array() };
-  const { branch } = points[0]!;
-  const { windows } = replica.facts;
-  if (since > 0 && !windows.mayHaveChangedSince(branch, since, firstGrain)) {
-    const states = new Uint8Array(grainCount).fill(grainState.same);
-    return { status: "ok", view, states };
+  if (!isFinalAt(replica, points)) {
+    return { status: "not_now", view, states: new Uint8Array(), repeatsToGrain: 0 };
   }
-  const count = Math.min(grainCount, comparedMax);
-  return { status: "ok", view, states: compare(replica, { ...request, grainCount: count }) };
+  if (!mayDiffer(replica, request, runOf(firstGrain))) {
+    const states = new Uint8Array(grainCount).fill(grainState.same);
+    return { status: "ok", view, states, repeatsToGrain: stretchEnd(replica, request) };
+  }
+  const states = compare(replica, { ...request, grainCount: Math.min(grainCount, comparedMax) });
+  const endsEmpty = states.at(-1) === grainState.empty;
+  const repeatsToGrain = endsEmpty ? emptyEnd(replica, request, firstGrain + states.length) : 0;
+  return { status: "ok", view, states, repeatsToGrain };
+}
+
+/** False if the run is known to be the same as in the older snapshot. */
+function mayDiffer({ facts }: Replica, { points, since }: MapPastRequest, run: number): boolean {
+  const { branch } = points[0]!;
+  return since === 0 || facts.windows.mayHaveChangedSince(branch, since, run * grainsPerShardRun);
+}
+
+/** The grain at which the runs end for which `mayDiffer` says the same as for the requested one. */
+function stretchEnd(replica: Replica, request: MapPastRequest): number {
+  const first = runOf(request.firstGrain);
+  const differs = mayDiffer(replica, request, first);
+  let run = first + 1;
+  while (run < first + skippedRunsMax && mayDiffer(replica, request, run) === differs) run += 1;
+  return Math.min(run * grainsPerShardRun, uint48Max);
+}
+
+/** The first grain from `fromGrain` on for which some layer may have a live or preserved record. */
+function emptyEnd(replica: Replica, request: MapPastRequest, fromGrain: number): number {
+  const { table, shard, facts } = replica;
+  let end = stretchEnd(replica, request);
+  for (const branch of request.points.flatMap(({ branch }) => [branch, pastBranch(branch)])) {
+    if (fromGrain < end)
+      end = table.firstRecorded(shard, facts.incarnation, branch, fromGrain, end);
+  }
+  return end;
 }
 
 /**

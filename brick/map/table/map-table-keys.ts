@@ -43,7 +43,7 @@ export const noteByte = 4;
 export const tablePrefixBytes = 8;
 const recordKeyBytes = 24;
 export const uint32Max = 2 ** 32 - 1;
-const uint48Max = 2 ** 48 - 1;
+export const uint48Max = 2 ** 48 - 1;
 /** Appended to a table's prefix, this sorts after all of the table's records. */
 export const aboveRecords = Buffer.alloc(recordKeyBytes - tablePrefixBytes + 1, 0xff);
 export const recordsEnd = Buffer.from([keyPrefix, stateByte]);

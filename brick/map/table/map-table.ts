@@ -254,6 +254,28 @@ export class MapTable {
     return found;
   }
 
+  /**
+   * The first grain from `firstGrain` on that may have a record of this branch, or `endGrain` if
+   * none below it has. A record that was just removed still counts.
+   */
+  firstRecorded(
+    shard: number,
+    incarnation: number,
+    branch: number,
+    firstGrain: number,
+    endGrain: number,
+  ): number {
+    assert(firstGrain > 0 && firstGrain <= endGrain);
+    const prefix = tablePrefix("base", shard, incarnation);
+    const below = (grain: number) => ({ branch, grain: grain - 1, generation: uint32Max });
+    const [after, last] = [below(firstGrain), below(endGrain)];
+    const keyFrom = (key: GrainKey) => keyAfter(keyIn(prefix, key));
+    const [stored] = this.#store().range(keyFrom(after), keyFrom(last), 1);
+    const table = this.#tables.get(tableId("base", shard, incarnation));
+    const [cached] = table === undefined ? [] : firstCached(table, after, last, 1);
+    return Math.min(stored ? parseKey(stored[0]).grain : endGrain, cached?.grain ?? endGrain);
+  }
+
   getState(shard: number): Buffer | undefined {
     return this.#getUncached(stateKey(shard));
   }

@@ -20,6 +20,14 @@ export interface GrainRange {
   readonly grainCount: number;
 }
 
+/** A stretch in which all grains of one shard have the same `grainState`. */
+interface Stretch {
+  readonly since: number;
+  readonly firstGrain: number;
+  readonly endGrain: number;
+  readonly state: number;
+}
+
 /** Returns null if the reply is malformed or covers no grain. */
 function decodeExtents(body: Buffer): MapLookupReply | null {
   const reply = decodeLookupReply(body);
@@ -33,6 +41,8 @@ export class SnapshotMap {
   readonly #points: readonly Point[];
   /** Throws if the snapshot is no longer readable. */
   readonly #checkIsThere: () => void;
+  /** The stretch that each shard has last reported. A snapshot never changes, so it stays true. */
+  readonly #stretches = new Map<number, Stretch>();
 
   constructor(
     context: ChunkContext,
@@ -49,12 +59,23 @@ export class SnapshotMap {
   /** Reports each grain's `grainState` relative to an older snapshot of generation `since`. */
   async changes(range: GrainRange, since: number): Promise<Uint8Array> {
     const states = new Uint8Array(range.grainCount);
+    const shard = shardOf(this.#context.state(), this.#family, range.firstGrain);
     for (let done = 0; done < states.length; ) {
       const left = { firstGrain: range.firstGrain + done, grainCount: states.length - done };
+      const known = this.#stretches.get(shard);
+      if (known?.since === since && isWithin(known, left.firstGrain)) {
+        const end = Math.min(states.length, known.endGrain - range.firstGrain);
+        states.fill(known.state, done, end);
+        done = end;
+        continue;
+      }
       const reply = await this.#ask(messageType.mapChanges, left, since, decodeChangesReply);
       const count = Math.min(reply.states.length, left.grainCount);
       states.set(reply.states.subarray(0, count), done);
       done += count;
+      const firstGrain = left.firstGrain + reply.states.length;
+      const state = reply.states.at(-1)!;
+      this.#stretches.set(shard, { since, firstGrain, endGrain: reply.repeatsToGrain, state });
     }
     return states;
   }
@@ -107,4 +128,8 @@ export class SnapshotMap {
       });
     });
   }
+}
+
+function isWithin({ firstGrain, endGrain }: Stretch, grain: number): boolean {
+  return grain >= firstGrain && grain < endGrain;
 }

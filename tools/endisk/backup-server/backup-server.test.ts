@@ -1,14 +1,16 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
-import { createServer } from "node:net";
+import { connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { unprovenMax } from "../../../brick/backup/server/backup-server-io.ts";
 import { openStore } from "../../../brick/backup/store/open-store-io.ts";
 import { PinnedAgent } from "../../../brick/backup/store/pinned-agent-io.ts";
 import { S3Client } from "../../../brick/backup/store/s3-client-io.ts";
 import { S3Store } from "../../../brick/backup/store/s3-store.ts";
+import { startProxy } from "../../../brick/backup/store/testing/proxy-rig.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import { freePort } from "../../harness/free-port-io.ts";
 import { handOverAccessToken } from "./server-identity-io.ts";
@@ -80,6 +82,34 @@ test("a client sends nothing to a backup server whose certificate is not the exp
   } finally {
     await server.close();
   }
+});
+
+test("a backup server is reached through HTTPS_PROXY, and its certificate is still checked", async (t) => {
+  const port = await freePort();
+  const server = await openAt(makeFolder(t), port);
+  t.after(() => server.close());
+  const proxy = await startProxy(t, port);
+  t.mock.property(process, "env", { HTTPS_PROXY: proxy.url });
+  const accessToken = server.accessToken.replace("127.0.0.1", "server.invalid");
+  await storeIn([accessToken]).put("a", []);
+  const other = accessToken.replace(/#.*/, `#${"0".repeat(64)}`);
+  await assert.rejects(() => storeIn([other]).put("a", []), /does not match its access token/);
+});
+
+test("strangers that hold connections open do not keep a backup server's client out", async (t) => {
+  const port = await freePort();
+  const server = await openAt(makeFolder(t), port);
+  const strangers: Socket[] = [];
+  t.after(() => {
+    for (const socket of strangers) socket.destroy();
+    return server.close();
+  });
+  while (strangers.length < 5 * unprovenMax) {
+    const socket = connect({ port, host: "127.0.0.1", localAddress: "127.0.0.2" });
+    strangers.push(socket.on("error", () => {}));
+    await once(socket, "connect");
+  }
+  await storeIn([server.accessToken]).put("a", []);
 });
 
 test("connecting to a server that never completes the handshake times out", async (t) => {

@@ -63,6 +63,8 @@ const backupCacheName = "backup-cache";
  */
 export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   const { log, memoryBytes } = options;
+  // No other user may read the files of this process or its workers, whatever the folder's mode.
+  process.umask(0o077);
   settleCollector(memoryBytes);
   const parts = memoryParts(memoryBytes);
   const { dataFolder, masterKeyFile } = options;

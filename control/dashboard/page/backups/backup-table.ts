@@ -10,7 +10,7 @@ import { sentence } from "../text/words.ts";
 import type { BackupRow } from "./backup-rows.ts";
 
 /** The actions in the menu of a row. */
-export type BackupVerb = "begin" | "schedule" | "restore";
+export type BackupVerb = "begin" | "cancel" | "schedule" | "restore";
 
 export function backupTable(
   rows: readonly BackupRow[],
@@ -33,6 +33,9 @@ function backupRow(row: BackupRow, now: Date, ask: ((verb: BackupVerb) => void) 
   ];
   if (backupStatus?.lastGoodAt !== undefined) {
     items.push({ text: "Restore", act: () => ask!("restore") });
+  }
+  if (backupStatus?.run !== undefined) {
+    items.push({ text: "Cancel backup", isDanger: true, act: () => ask!("cancel") });
   }
   return html`<tr key=${`${volume} ${backupStatus?.repository}`}>
     <th scope="row"><a href=${volumePath(volume)}>${volume}</a>

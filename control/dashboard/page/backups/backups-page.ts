@@ -133,6 +133,8 @@ function Dialogs({ asked, names, known, planned, recoveryFiles, onAdded, onClose
     case "begin":
       return html`<${BeginBackup} volume=${volume} repositories=${known} usual=${backupStatus?.repository}
         onClose=${onClose} />`;
+    case "cancel":
+      return html`<${CancelBackup} volume=${volume} repository=${backupStatus!.repository} onClose=${onClose} />`;
     case "schedule": {
       const schedule = planned.find(({ volumes }) => volumes.includes(volume)) ?? null;
       return html`<${ScheduleBackups} ...${choice} first=${[volume]} schedule=${schedule} />`;
@@ -140,6 +142,25 @@ function Dialogs({ asked, names, known, planned, recoveryFiles, onAdded, onClose
     case "restore":
       return html`<${RestoreBackup} repository=${backupStatus!.repository} volume=${volume} onClose=${onClose} />`;
   }
+}
+
+interface CancelBackupProps {
+  readonly volume: string;
+  readonly repository: string;
+  readonly onClose: () => void;
+}
+
+function CancelBackup({ volume, repository, onClose }: CancelBackupProps) {
+  const { say } = usePage();
+  const onDone = () => {
+    say(`The backup of ${volume} is cancelled`);
+    onClose();
+  };
+  return html`<${Confirm} title=${`Cancel the backup of ${volume}?`} verb="Stop backing up" onDone=${onDone}
+    onClose=${onClose} act=${() => api("POST /v1/backups/cancel", { volumes: [volume], repository })}>
+    <p>This also stops the volumes that are being backed up together with it. Earlier backups and the
+      schedule stay.</p>
+  <//>`;
 }
 
 interface ForgetRepositoryProps {

@@ -12,6 +12,8 @@ export interface StoreInput {
   readonly accessKeyId: string;
   /** The S3 secret key or, if `kind` is "servers", the backup servers' access tokens. */
   readonly secretAccessKey: string;
+  /** Certificates (PEM) to trust besides the system's. */
+  readonly ca: string;
   /** For a repository in a folder: the only brick that can access it, or 0 if all bricks can. */
   readonly brick: number;
 }
@@ -23,6 +25,7 @@ export const emptyStore: StoreInput = {
   region: "",
   accessKeyId: "",
   secretAccessKey: "",
+  ca: "",
   brick: 0,
 };
 
@@ -54,7 +57,10 @@ export function StoreFields({ input, onInput }: StoreFieldsProps) {
       ${field("endpoint", "Endpoint", { placeholder: "https://s3.example.org" })}
       ${field("accessKeyId", "Access key ID", { required: true })}
       ${field("secretAccessKey", "Secret access key", { required: true, type: "password" })}
-      ${field("region", "Region", { placeholder: "if the service needs one" })}</div>`;
+      ${field("region", "Region", { placeholder: "if the service needs one" })}
+      <div><label for=${id}>CA certificate</label>
+        <textarea id=${id} class="field code" rows="1" spellcheck=${false} placeholder="if the store has a private CA"
+          value=${input.ca} onInput=${(event: Event) => onInput({ ...input, ca: typed(event) })}></textarea></div></div>`;
   }
   if (input.kind === "servers") {
     return html`<div><label for=${id}>Access tokens, one per line</label>
