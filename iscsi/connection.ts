@@ -60,7 +60,7 @@ export function openConnection(
   };
 }
 
-/** Handles bytes that were received into other memory. */
+/** Handles bytes that were not received into the connection's own buffer. */
 export function receiveChunk(connection: Connection, chunk: Buffer): void {
   for (let at = 0; at < chunk.length && connection.closing === null; ) {
     const count = chunk.copy(connection.stream.receiveBuffer(), 0, at);

@@ -19,9 +19,7 @@ const backupSchema = z.object({
   clusterId: hex(16),
   /** True if a schedule made the backup, so that retention may delete it. */
   isScheduled: z.boolean(),
-  /**
-   * Counts the volume's backups. Retention goes by this order, since a clock may have been wrong.
-   */
+  /** Numbers the volume's backups. Retention uses this order, since a clock may be wrong. */
   sequence: count,
   snapshot: z.object({
     id: hex(16),

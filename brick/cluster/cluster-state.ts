@@ -90,6 +90,7 @@ export interface ClusterState {
   readonly journalSpaceFreed?: SpaceFreedRecord;
   /** When data is rebalanced onto newly added bricks. */
   readonly rebalance: RebalanceMode;
+  /** The rotation of the cluster's secret. Absent until it matters: read it with `secretOf`. */
   readonly secret?: SecretRecord;
   /** Who may administer the cluster by its HTTP API. */
   readonly accounts: Accounts;

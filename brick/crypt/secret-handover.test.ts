@@ -14,5 +14,5 @@ test("a secret that is handed over opens for its brick, and not for a listener",
 
 test("nothing is sealed for a public key that is malformed, or that makes the agreed key zero", () => {
   assert.equal(leader!.seal("abcd", secret), null);
-  assert.equal(leader!.seal(brick!.publicKey.slice(0, -64) + "0".repeat(64), secret), null);
+  assert.equal(leader!.seal("0".repeat(64), secret), null);
 });

@@ -1,5 +1,5 @@
-import { createPrivateKey, createPublicKey, diffieHellman, type KeyObject } from "node:crypto";
 import { nonceBytes, open, seal, sealingKey } from "./master-key.ts";
+import { type KeyPair, keyPairOf, sharedSecret } from "./x25519.ts";
 
 /**
  * A new cluster secret must cross a network whose recording can be read with the old one. So both
@@ -7,24 +7,20 @@ import { nonceBytes, open, seal, sealingKey } from "./master-key.ts";
  * folder, old or new, has anything that opens a recorded handover.
  */
 
-/** RFC 8410 §7: what precedes the 32 bytes of an X25519 private key in DER. */
-const privateKeyHead = Buffer.from("302e020100300506032b656e04220420", "hex");
 export const handoverSeedBytes = 32;
 /** Each agreed key seals one secret only, so the nonce can be fixed. */
 const nonce = Buffer.alloc(nonceBytes);
 const about = Buffer.alloc(0);
 
-/** One end of a handover. Public keys (DER) and sealed secrets are hex digits. */
+/** One end of a handover. Public keys and sealed secrets are hex digits. */
 export class Handover {
   readonly publicKey: string;
-  readonly #privateKey: KeyObject;
+  readonly #own: KeyPair;
 
   /** `seed` must be fresh random bytes. */
   constructor(seed: Buffer) {
-    const key = Buffer.concat([privateKeyHead, seed]);
-    this.#privateKey = createPrivateKey({ key, format: "der", type: "pkcs8" });
-    const publicKey = createPublicKey(this.#privateKey);
-    this.publicKey = publicKey.export({ format: "der", type: "spki" }).toString("hex");
+    this.#own = keyPairOf(seed);
+    this.publicKey = this.#own.publicKey.toString("hex");
   }
 
   /** Null if `peerKey` is no public key. */
@@ -41,9 +37,7 @@ export class Handover {
 
   #agree(peerKey: string): Buffer | null {
     try {
-      const key = Buffer.from(peerKey, "hex");
-      const publicKey = createPublicKey({ key, format: "der", type: "spki" });
-      return sealingKey(diffieHellman({ privateKey: this.#privateKey, publicKey }), "handover");
+      return sealingKey(sharedSecret(this.#own, Buffer.from(peerKey, "hex")), "handover");
     } catch {
       return null;
     }

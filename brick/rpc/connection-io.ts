@@ -83,7 +83,7 @@ export class Connection {
   #closed = false;
   #ending = false;
   #why: CloseReason = { code: "closed", detail: "by the peer" };
-  /** It begins as full, so that only a connection that sends a message gets one. */
+  /** The slab begins empty and counts as full, so the first message allocates it. */
   #sendSlab = Buffer.alloc(0);
   #sendAt = sendSlabBytes;
 

@@ -15,7 +15,8 @@ export function clientAddress(
   let address = remoteAddress;
   while (trustedProxies.includes(address)) {
     const before = forwarded.pop()?.trim() ?? "";
-    if (isIP(before) === 0) break;
+    // `isIP` accepts a zone of any length, which means nothing on this machine.
+    if (isIP(before) === 0 || before.includes("%")) break;
     address = plainAddress(before);
   }
   return address;

@@ -17,7 +17,7 @@ import {
 
 const dayMs = 24 * 3_600_000;
 export const auditRetentionMs = 90 * dayMs;
-/** The bound of each share. It holds some 130,000 entries. */
+/** The size limit of each share, which is some 130,000 entries. */
 export const shareBytesMax = 32 * MiB;
 export const fileBytesMax = 64 * KiB;
 /** Beyond this, the oldest file that cannot be written is given up. */
@@ -57,7 +57,7 @@ export class AuditFiles {
     return isLonger && !this.#hasExpired(readFileName(name)!);
   }
 
-  /** The share of strangers or viewers takes no more when it is full: they push nothing out. */
+  /** Whether the share takes no more entries. Strangers and viewers never evict older ones. */
   isClosed(share: Share): boolean {
     return !mayEvict(share) && this.#bytesOf(share) >= shareBytesMax;
   }

@@ -15,6 +15,8 @@ import { type AuditDraft, AuditRepeats, gatherMs } from "./audit-repeats.ts";
  */
 
 const dayMs = 24 * 3_600_000;
+/** A request waits no longer for its entry: for the round in progress, and then for its own. */
+const storeMsMax = 2 * copyMsMax;
 
 interface AuditLogDeps extends AuditCopiesDeps {
   readonly boot: number;
@@ -116,7 +118,7 @@ export class AuditLog {
       .then(() => this.#storeChanged())
       .catch((error) => host.crash(error));
     const waited = Promise.withResolvers<void>();
-    const timer = host.clock.after(2 * copyMsMax, waited.resolve);
+    const timer = host.clock.after(storeMsMax, waited.resolve);
     await Promise.race([this.#stored, waited.promise]);
     timer.cancel();
   }

@@ -13,7 +13,8 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
   const scene = new BackupScene();
   const time = new FakeTime();
   const begunMs = scene.state.wallTimeMs;
-  const clock = { ...clockOf(time), wallMs: () => begunMs + time.nowMs };
+  let setBackMs = 0;
+  const clock = { ...clockOf(time), wallMs: () => begunMs + time.nowMs - setBackMs };
   const lines: string[] = [];
   const host = { clock, log: (line: string) => void lines.push(line) } as Host;
   const prunedHours: number[] = [];
@@ -30,7 +31,7 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
         host,
         state: () => scene.state,
         submit: async (command) => {
-          scene.wait(clock.wallMs() - scene.state.wallTimeMs);
+          scene.wait(Math.max(0, clock.wallMs() - scene.state.wallTimeMs));
           scene.ok(command);
         },
         keys: { accessTo: ({ address }) => ({ address }) as never },
@@ -60,7 +61,10 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
   await sleep(50);
   assert.deepEqual(prunedHours, [24, 25, 49, 73]);
   assert.equal(scene.state.repositories.offsite!.damagedCount, 1);
+  setBackMs = 1000 * hourMs;
+  await sleep(1);
+  assert.equal(prunedHours.at(-1), 75, "a last run in the future does not stop the upkeep");
   for (const upkeep of upkeeps) upkeep.close();
   await sleep(50);
-  assert.equal(prunedHours.length, 4);
+  assert.equal(prunedHours.length, 5);
 });

@@ -51,7 +51,7 @@ const keyWaitMsMax = 20_000;
 const partBytesMax = MiB;
 
 interface Job {
-  /** The id of the repository, unless the job is a listing. */
+  /** The id of the repository whose `runningMax` the job counts towards; "" for a listing. */
   readonly countsFor: string;
   /** The encoded result, or null while the job runs. */
   answer: Buffer | null;

@@ -19,13 +19,14 @@ const done: BackupRunDone = { backups: [{ uuid: red, digest }], sentBytes: 5 };
 class RunnerScene extends BackupScene {
   readonly time = new FakeTime();
   readonly submitted: Command[] = [];
+  readonly lines: string[] = [];
   readonly runner: BackupRunner;
   runs = 0;
 
   constructor(run: (run: BackupRun) => Promise<BackupRunDone>) {
     super();
     this.takeSnapshotOf(this.beginRun([red]));
-    const host = { clock: clockOf(this.time) } as Host;
+    const host = { clock: clockOf(this.time), log: (line) => void this.lines.push(line) } as Host;
     const source = {
       sizeBytes: 2 ** 30,
       look: () => Promise.reject(new SnapshotFault("lost", "no brick has byte 0")),
@@ -34,6 +35,7 @@ class RunnerScene extends BackupScene {
     };
     const worker = {
       troubles: new StoreTroubles(),
+      expire: () => Promise.reject(new Error("deleting is forbidden")),
       run: (_access: unknown, order: BackupRun) => {
         this.runs += 1;
         return run(order);
@@ -72,6 +74,15 @@ test("a backup runs once, even if the cluster state is slow to record its comple
     ["endBackup"],
   );
   assert.equal(scene.runner.sentBytes.get(`${red} ${offsite}`), 5);
+});
+
+test("a failure to expire old backups is logged, and does not fail the new one", async () => {
+  const scene = new RunnerScene(async () => done);
+  const rule = { everyMs: 60 * minute, keep: { daily: 1 } };
+  scene.ok({ type: "setBackupSchedule", uuids: [red], repository: offsite, rule });
+  await scene.pass(minute);
+  assert.equal(scene.runs, 1);
+  assert.match(scene.lines.join(), /offsite cannot be expired: .*deleting is forbidden/);
 });
 
 test("a failed backup is retried with exponential backoff", async () => {

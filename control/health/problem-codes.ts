@@ -23,7 +23,7 @@ export const problemTable = {
   clone_refused: ["info", "A copy of a running brick was started, and refused."],
   damage_healed: ["info", "A brick has found and healed damage since it started."],
   key_missing: ["warning", "A brick lacks the key of an encrypted volume, and asks its peers."],
-  rotation_unfinished: ["warning", "The cluster's secret is being rotated; the old may work."],
+  rotation_unfinished: ["warning", "A rotation is unfinished, so the old secret may work."],
   secret_missing: ["warning", "A brick was left out of a rotation, and needs the new secret."],
   secret_exposed: ["info", "A brick that was removed as lost has the cluster's secret."],
   builds_differ: ["warning", "Some bricks run another build than the brick that you asked."],

@@ -556,6 +556,11 @@ test("a brick that is down causes a stalled backup run, which causes an overdue 
   assert.match(effects.find(({ code }) => code === "backup_stuck")!.what, /brick 3, which alone/);
 });
 
+test("a last backup that is dated in the future does not hide that backups have stopped", () => {
+  const codes = problemsOf(backedUpAgo(healthyInput(), -100 * hourMs)).map(({ code }) => code);
+  assert.deepEqual(codes, ["backup_old"]);
+});
+
 test("problems are sorted worst first, and info-level ones leave the cluster healthy", () => {
   const draining = withBrick(healthyInput(), 3, { status: "draining" });
   assert.ok(isHealthy(problemsOf(draining)));

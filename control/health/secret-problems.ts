@@ -35,7 +35,7 @@ export function secretProblems(facts: HealthInput): Finding[] {
       subject: "cluster",
       what: `the cluster's secret is still in the folder of lost ${bricksText(exposedBy)}`,
       sinceMs: notedAt(facts, "brick_removed", `brick ${exposedBy[0]}`),
-      doing: "whoever can read that folder can administer the cluster and read its volumes",
+      doing: "anybody who can read that folder can administer the cluster and read its volumes",
       advice: "`endisk secret rotate`, unless you know that the disk is destroyed",
     });
   }

@@ -5,6 +5,11 @@ import { z } from "zod";
 /** The size limit of a certificate chain, and of a private key. */
 export const certificateCharactersMax = 32 * 1024;
 
+/** The certificates in a PEM text, without any private key or other text between them. */
+export function pemCertificates(text: string): string[] {
+  return text.match(/-----BEGIN CERTIFICATE-----[\w+/=\s]+-----END CERTIFICATE-----/g) ?? [];
+}
+
 export const sealedKey = z
   .string()
   .max(2 * certificateCharactersMax)

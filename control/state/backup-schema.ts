@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { pemCertificates } from "./account-schema.ts";
 
 /** Schemas and limits for repositories and backups. */
 
@@ -8,6 +9,8 @@ export const backupRunsMax = 1024;
 /** The most "latest backup" records in the state, which has one per volume and repository. */
 export const backedUpMax = 16_384;
 export const backupFaultMax = 300;
+/** The limits of a CA file, and of the certificates in it, which go into the cluster state. */
+const caFileCharactersMax = 65_536;
 const caCharactersMax = 8192;
 const minute = 60_000;
 const day = 24 * 3_600_000;
@@ -39,11 +42,11 @@ export const storeEndpoint = z
 /** The CAs that an S3 store's certificate may come from, as PEM. Other text is dropped. */
 export const storeCa = z
   .string()
-  .max(65_536)
+  .max(caFileCharactersMax)
   .transform((text, context) => {
-    const found =
-      text.match(/-----BEGIN CERTIFICATE-----[\w\s+/=]+-----END CERTIFICATE-----/g) ?? [];
-    const pem = found.join("\n").replace(/\s*\n\s*/g, "\n");
+    const pem = pemCertificates(text)
+      .join("\n")
+      .replace(/\s*\n\s*/g, "\n");
     if ((text === "" || pem !== "") && pem.length <= caCharactersMax) return pem;
     context.addIssue(
       `must have PEM certificates, of at most ${caCharactersMax} characters together`,

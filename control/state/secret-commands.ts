@@ -21,9 +21,11 @@ import { bricksText, isAre } from "./counted-text.ts";
 export const resealedMax = 64;
 /** The most lost bricks that the advice to rotate names. */
 const exposedByMax = 8;
+/** A list may name every brick of the largest cluster. */
+const listedBricksMax = 1024;
 
 const secretId = z.string().regex(/^[0-9a-f]{16}$/, "16 lower-case hex digits");
-const bricks = z.array(brickNumber).max(1024).readonly();
+const bricks = z.array(brickNumber).max(listedBricksMax).readonly();
 
 export const secretCommands = {
   /** Asks for a new secret, which the bricks `without` do not get. */

@@ -15,6 +15,7 @@ import { pinMutants } from "./pin-mutants.ts";
 import { portMutants } from "./port-mutants.ts";
 import { protectionMutants } from "./protection-mutants.ts";
 import { raftMutants } from "./raft-mutants.ts";
+import { repositoryUseMutants } from "./repository-use-mutants.ts";
 import { restoreMutants } from "./restore-mutants.ts";
 import { ruleMutants } from "./rule-mutants.ts";
 import { scaleMutants } from "./scale-mutants.ts";
@@ -51,6 +52,7 @@ export const mutants: readonly Mutant[] = [
   ...shardPlaceMutants,
   ...pinMutants,
   ...portMutants,
+  ...repositoryUseMutants,
   ...moduleMutants,
   ...raftMutants,
   ...verbMutants,

@@ -41,6 +41,20 @@ test("backups are listed newest first and in pages, even if their digests are eq
   assert.deepEqual([hours.join(" "), last.next], ["09,06 06,03", undefined]);
 });
 
+test("many listings, at once or in a row, are all answered and hold up no restore", async () => {
+  const { world, operator, order } = await begin();
+  const { repository, backup } = await world.complete(operator.backup());
+  const list = () => operator.order("GET /v1/backups", { repository });
+  for (let count = 0; count < 40; count += 1) await world.complete(list());
+  const restore = operator.order("POST /v1/backups/{backup}/restore", {
+    repository,
+    backup,
+    as: "old",
+  });
+  await world.complete(Promise.all([...Array.from({ length: 40 }, list), restore]));
+  await order("GET /v1/volumes/{name}", { name: "old" });
+});
+
 test("a backup schedule is daily by default, and a request without retention removes it", async () => {
   const { order } = await begin();
   await order("POST /v1/repositories", usb);

@@ -10,12 +10,13 @@ import { StoreError } from "./backup-store.ts";
 const identityPrefix = "age-secret-key-";
 export const macBytes = 16;
 
+/** `random` must return cryptographically random bytes. */
 export function newIdentity(random: (bytes: number) => Buffer): string {
   return bech32.encodeFromBytes(identityPrefix, random(32)).toUpperCase();
 }
 
 /** The 32 bytes of an identity. Throws a StoreError that does not reveal the identity. */
-export function secretOf(identity: string): Buffer {
+export function identityBytes(identity: string): Buffer {
   const decoded = bech32.decodeUnsafe(identity);
   const bytes =
     decoded && decoded.prefix === identityPrefix && bech32.fromWordsUnsafe(decoded.words);

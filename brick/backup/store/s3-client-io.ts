@@ -21,6 +21,7 @@ const textBytesMax = 4 * 1024 ** 2;
 /** A request times out after a minute, plus the time that its bytes take at this rate. */
 const bytesPerMsMin = 8;
 const requestMsMin = 60_000;
+const deadlineCheckEveryMs = 5000;
 /** The timeout for connecting, and for an idle connection during a request. */
 const silenceMsMax = 30_000;
 const connectionsMax = 32;
@@ -134,7 +135,7 @@ export class S3Client {
     const deadline = setInterval(() => {
       if (performance.now() - begunMs < requestMsMin + movedBytes / bytesPerMsMin) return;
       request.destroy(new Error(`it moves less than ${bytesPerMsMin} kB a second`));
-    }, 5000);
+    }, deadlineCheckEveryMs);
     try {
       const response = await promise;
       const { statusCode: status = 0, headers: found } = response;

@@ -80,9 +80,11 @@ export function faultOfReply(target: S3Target, reply: S3Reply): StoreError {
   return new StoreError(fault, `${text(target, xml)} (${said})`);
 }
 
+const printedCharactersMax = 300;
+
 /** Makes a store's text safe to show: short, and without control codes for terminals. */
 export function printable(text: string): string {
-  return text.slice(0, 300).replace(/[\p{Cc}\p{Cf}]/gu, " ");
+  return text.slice(0, printedCharactersMax).replace(/[\p{Cc}\p{Cf}]/gu, " ");
 }
 
 function rowOf(status: number, code: string, message: string): Row {

@@ -1,15 +1,7 @@
-import {
-  createCipheriv,
-  createDecipheriv,
-  createHmac,
-  createPrivateKey,
-  createPublicKey,
-  diffieHellman,
-  hkdfSync,
-  type KeyObject,
-} from "node:crypto";
+import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:crypto";
 import { chunkKey } from "../../chunk/key.ts";
-import { isSameMac, macBytes, macOf, secretOf } from "./repository-key.ts";
+import { type KeyPair, keyPairOf, sharedSecret } from "../../crypt/x25519.ts";
+import { identityBytes, isSameMac, macBytes, macOf } from "./repository-key.ts";
 
 /**
  * The two ways to seal an object: encrypted, or only authenticated. Both write a header and then
@@ -77,13 +69,13 @@ export class AgeSeal implements Seal {
 
   constructor(identity: string, key: Buffer, random: (bytes: number) => Buffer) {
     this.#key = key;
-    this.#own = keyPairOf(secretOf(identity));
+    this.#own = keyPairOf(identityBytes(identity));
     this.#random = random;
   }
 
   begin(name: string) {
     const fileKey = this.#random(16);
-    const { share } = keyPairOf(this.#random(32));
+    const share = keyPairOf(this.#random(32)).publicKey;
     const wrapped = Buffer.concat(chaCha(this.#wrappingKey(share)).seal(noNonce, fileKey));
     const stanza = `${this.magic}-> X25519 ${base64(share)}\n${base64(wrapped)}\n---`;
     const mac = createHmac("sha256", derive(fileKey, noSalt, "header"))
@@ -109,11 +101,8 @@ export class AgeSeal implements Seal {
 
   /** The key that encrypts the file key. `share` is the public half of the ephemeral key pair. */
   #wrappingKey(share: Buffer): Buffer {
-    const key = Buffer.concat([publicKeyStart, share]);
-    const publicKey = createPublicKey({ key, format: "der", type: "spki" });
-    const secret = diffieHellman({ privateKey: this.#own.privateKey, publicKey });
-    const salt = Buffer.concat([share, this.#own.share]);
-    return derive(secret, salt, "age-encryption.org/v1/X25519");
+    const salt = Buffer.concat([share, this.#own.publicKey]);
+    return derive(sharedSecret(this.#own, share), salt, "age-encryption.org/v1/X25519");
   }
 }
 
@@ -121,22 +110,6 @@ export class AgeSeal implements Seal {
 const ageTextBytes = 168;
 const noNonce = Buffer.alloc(12);
 const noSalt = Buffer.alloc(0);
-/** The DER encodings of X25519 keys are these bytes, followed by the key (RFC 8410). */
-const privateKeyStart = Buffer.from("302e020100300506032b656e04220420", "hex");
-const publicKeyStart = Buffer.from("302a300506032b656e032100", "hex");
-
-interface KeyPair {
-  readonly privateKey: KeyObject;
-  /** The public key, as 32 bytes. */
-  readonly share: Buffer;
-}
-
-function keyPairOf(secret: Buffer): KeyPair {
-  const key = Buffer.concat([privateKeyStart, secret]);
-  const privateKey = createPrivateKey({ key, format: "der", type: "pkcs8" });
-  const encoded = createPublicKey(privateKey).export({ format: "der", type: "spki" });
-  return { privateKey, share: encoded.subarray(publicKeyStart.length) };
-}
 
 function derive(secret: Buffer, salt: Buffer, purpose: string): Buffer {
   return Buffer.from(hkdfSync("sha256", secret, salt, purpose, 32));

@@ -58,7 +58,7 @@ const damageEveryMs = 10_000;
 export class LocalWorker implements BackupWorker {
   readonly troubles = new StoreTroubles();
   readonly #deps: LocalWorkerDeps;
-  /** The runs in progress, and whether an immediate prune is, by place. They exclude each other. */
+  /** The runs and immediate prunes in progress. A prune needs its repository to itself. */
   readonly #writers = new Set<{ readonly place: string; readonly isPrune: boolean }>();
   readonly #watches = new WeakMap<BackupStore, WatchedStore>();
   /** An LRU cache of readers of the backups that are being restored, most recent last. */

@@ -20,7 +20,7 @@ const program = fileURLToPath(new URL("worker-main-io.ts", import.meta.url));
 /** The child's heap limit. Most of its memory is in Buffers, which lie outside the heap. */
 const heapMiB = 256;
 const idleMsMax = 2 * 60_000;
-/** Idle children are stopped early when there are this many children. */
+/** Idle children are stopped early while there are more children than this. */
 const childrenUsual = 4;
 /** A child that has sent nothing for this long is reported like a store that hangs. */
 const silentMsMax = 45_000;

@@ -11,6 +11,7 @@ import { grainState, type SnapshotSource } from "../backup-data.ts";
 import { StoreError } from "../store/backup-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import { newIdentity } from "../store/repository-key.ts";
+import { aliveEveryMs } from "./worker-calls.ts";
 import { WorkerProcess } from "./worker-process-io.ts";
 
 const children: ChildProcess[] = [];
@@ -80,6 +81,26 @@ test("closing the worker rejects the calls in flight and all later ones", async 
   const read = () => new Promise<never>(() => worker.close());
   await assert.rejects(worker.digest({ ...source, read }), /was stopped/);
   await assert.rejects(worker.digest(source), /is stopping/);
+});
+
+test("a process that is silent is reported, and later killed, so that a retry gets a new one", async (t) => {
+  t.mock.timers.enable({ apis: ["setInterval"] });
+  const { worker, access } = setUp(t);
+  await worker.initialize(access);
+  children.at(-1)!.kill("SIGSTOP");
+  const stuck = worker.list(access);
+  let nowMs = performance.now();
+  t.mock.method(performance, "now", () => nowMs);
+  const pass = (forMs: number) => {
+    nowMs += forMs;
+    t.mock.timers.tick(aliveEveryMs);
+  };
+  pass(55_000);
+  assert.match(worker.troubles.of(access, "hang"), /gets no processor time/);
+  pass(5 * 60_000);
+  await assert.rejects(stuck, /is stuck/);
+  assert.deepEqual(await worker.list(access), []);
+  assert.equal(worker.troubles.of(access, "hang"), "");
 });
 
 test("a repository whose process stands still does not hold up another", async (t) => {

@@ -1,6 +1,7 @@
 import { createPrivateKey, generateKeyPairSync } from "node:crypto";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { isLoopback } from "../../state/access.ts";
+import { pemCertificates } from "../../state/account-schema.ts";
 import type { Admin } from "../admin/admin.ts";
 import { readCertificate } from "../certificate.ts";
 import type { Certificate } from "../resources/cluster-resources.ts";
@@ -13,7 +14,6 @@ import { selfSignedCertificate } from "../self-signed.ts";
 const dayMs = 24 * 3_600_000;
 /** Safari rejects certificates that are valid for more than 825 days. */
 const validDays = 820;
-const pemCertificate = /-----BEGIN CERTIFICATE-----[\w+/=\s]+-----END CERTIFICATE-----/g;
 
 export function currentCertificate({ node }: Admin): Certificate | null {
   return certificateView(node.control.loggedState().certificate?.chain ?? null);
@@ -65,7 +65,7 @@ export async function useCertificate(
 ): Promise<Certificate> {
   const { random } = admin.deps;
   // The chain is stored unsealed, and many PEM files also hold the private key.
-  const chain = `${(given.chain.match(pemCertificate) ?? []).join("\n")}\n`;
+  const chain = `${pemCertificates(given.chain).join("\n")}\n`;
   const { key } = given;
   const sealedKey = sealCertificateKey(admin.clusterSecret, { chain, key }, random(sealIvBytes));
   await admin.change({ type: "setCertificate", chain, sealedKey });
@@ -74,7 +74,7 @@ export async function useCertificate(
 
 /** Why browsers could not use this certificate and key, or null if they can. */
 export function wrongCertificate(chain: string, key: string, nowMs: number): string | null {
-  const certificate = readCertificate(chain.match(pemCertificate)?.[0] ?? "");
+  const certificate = readCertificate(pemCertificates(chain)[0] ?? "");
   if (certificate === null) return "chain: this is not a certificate in PEM text";
   try {
     if (!certificate.checkPrivateKey(createPrivateKey(key))) {

@@ -17,7 +17,7 @@ const waitMsMax = 60_000;
 /** Failed attempts are forgotten after this long without another one. */
 const forgetAfterMs = 15 * 60_000;
 const countsMax = 10_000;
-/** The most passwords that wait to be hashed. Beyond it, the last in order is refused. */
+/** The most passwords that wait to be hashed. Beyond it, the busiest caller is refused. */
 export const hashesWaitingMax = 8;
 
 interface Waiting {

@@ -23,10 +23,10 @@ interface Answer {
 }
 
 /** Text is recorded only from these fields, so a new field with a secret is safe by default. */
-const recordedTexts: ReadonlySet<string> = new Set([
+export const recordedTexts: ReadonlySet<string> = new Set([
   "address",
   "as",
-  "digest",
+  "backup",
   "id",
   "mode",
   "name",

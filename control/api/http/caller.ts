@@ -1,4 +1,9 @@
-import { type Accounts, tokenOf, userOfSession } from "../../../brick/cluster/accounts.ts";
+import {
+  type Accounts,
+  accountText,
+  tokenOf,
+  userOfSession,
+} from "../../../brick/cluster/accounts.ts";
 import { secretHash } from "../accounts/secrets.ts";
 import type { Caller } from "../admin/admin.ts";
 
@@ -70,9 +75,9 @@ export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | Caller
   return null;
 }
 
-/** The user or the API token of a caller, whatever address it calls from. */
-export function accountOf({ by }: Caller): string {
-  return by.replace(/ from \S*$/, "");
+/** Names the account whose share a caller uses, whatever address it calls from. */
+export function accountOf({ account }: Caller): string {
+  return account === null ? "cluster secret" : accountText(account);
 }
 
 /** Guards against cross-site requests. Returns null if the request comes from our own page. */

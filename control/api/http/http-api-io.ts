@@ -146,9 +146,7 @@ class HttpApi {
     });
   }
 
-  /**
-   * Runs `work` within the share of the caller's account, if the caller then still has the role.
-   */
+  /** Runs `work` within the share of the caller's account, if the caller still has the role. */
   async #inShare(
     { request, reply, facts }: Exchange,
     route: Pick<Route, "role" | "isBytes">,

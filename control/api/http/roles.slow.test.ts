@@ -5,6 +5,7 @@ import { type Role, roles } from "../../../brick/cluster/accounts.ts";
 import { red, SnapshotScene } from "../../state/testing/snapshot-scene.ts";
 import { secretHash } from "../accounts/secrets.ts";
 import { listenApiFront } from "../api-front-io.ts";
+import { recordedTexts } from "../audit/audited.ts";
 import { type Api, apiOver, type RouteName, replyIn } from "../client/api-call.ts";
 import { StubNode } from "../testing/stub-node.ts";
 import { httpApi } from "./http-api-io.ts";
@@ -187,6 +188,13 @@ test("the audit log says who did what, and neither it nor a refusal shows a secr
     stub.audited,
     expected.map((entry) => ({ ...entry, from: "127.0.0.1" })),
   );
+});
+
+test("the audit log names what each route's path names", () => {
+  const fields = Object.keys(routes).flatMap((name) => name.match(/(?<=\{)\w+/g) ?? []);
+  // Numbers are always recorded.
+  const left = new Set(fields.filter((field) => field !== "number" && !recordedTexts.has(field)));
+  assert.deepEqual([...left], []);
 });
 
 test("reads of one snapshot are audited alike, whatever part they read", async (t) => {

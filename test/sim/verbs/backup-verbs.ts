@@ -2,6 +2,7 @@ import {
   MemoryRepositories,
   MemoryWorker,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
+import { pause } from "../scene.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { change, type Verb } from "./verb.ts";
 import type { VerbScene } from "./verb-scene.ts";
@@ -17,13 +18,17 @@ const schedule = {
   keep: { daily: 7 },
 };
 
+/** Each step of a backup that is to be cancelled takes this long. */
+const slowStepMs = 500;
+
 const withRepository = (scene: VerbScene) =>
   scene.order((api) => api("POST /v1/repositories", repository));
 
 /** The backup commands to test. Each call creates new in-memory repositories for them. */
 export function backupVerbs(): readonly Verb[] {
   const repositories = new MemoryRepositories();
-  const backupWorker = () => new MemoryWorker(repositories, () => Promise.resolve());
+  let step = () => Promise.resolve();
+  const backupWorker = () => new MemoryWorker(repositories, () => step());
   const verbs: Verb[] = [
     change("repository create", {
       ask: (_scene, api) => api("POST /v1/repositories", repository),
@@ -45,6 +50,24 @@ export function backupVerbs(): readonly Verb[] {
         if (count > 1) return { half: `it has made ${count} backups` };
         return state.backedUp.length === 1 ? "whole" : "absent";
       },
+    },
+    {
+      name: "backup cancel",
+      prepare: async (scene) => {
+        await withRepository(scene);
+        step = () => pause(scene, slowStepMs);
+      },
+      // The cluster must be idle before a command, so the backup begins here.
+      ask: async (_scene, api) => {
+        const begun = await api("POST /v1/backups", { volumes: [volumeName], repository: name });
+        if (!begun.ok) return begun;
+        const told = await api("POST /v1/backups/cancel", { repository: name });
+        if (told.ok && told.value.items.some(({ run }) => run)) throw new Error("it still runs");
+        return told;
+      },
+      // A backup that was not cancelled completes, and keeps its snapshot for the next one.
+      effect: ({ state }) =>
+        state.snapshots.length > state.backedUp.length ? { half: "its snapshot is left" } : "whole",
     },
     change("backup schedule", {
       prepare: withRepository,

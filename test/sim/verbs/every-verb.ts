@@ -116,7 +116,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/repositories/{name}/confirm": ofRepository({ key: memoryIdentity }),
   "POST /v1/repositories/{name}/test": ofRepository(),
   "POST /v1/repositories/{name}/forget": ofRepository(),
-  "POST /v1/repositories/{name}/prune": ofRepository(),
+  "POST /v1/repositories/{name}/prune": [ofRepository(), ofRepository({ now: true })],
   "POST /v1/repositories/{name}/verify": ofRepository({ share: 1 }),
   "GET /v1/backup-status": none,
   "GET /v1/backups": async (has) => ({ repository: await has.repository() }),

@@ -7,6 +7,7 @@ import { lackOfCopies, lackOfPrimaries, missingOnPin } from "../copies.ts";
 import { nextBuild, previousBuild } from "../next-build.ts";
 import { pause } from "../scene.ts";
 import { slowCopies, volumeName } from "../sim-cluster.ts";
+import { accountVerbs } from "./account-verbs.ts";
 import { backupVerbs } from "./backup-verbs.ts";
 import { restoreVerb } from "./restore-verb.ts";
 import { rotationVerb } from "./rotation-verb.ts";
@@ -496,7 +497,8 @@ function upgrade(): Verb {
 function verbs(): readonly Verb[] {
   const backups = [...backupVerbs(), restoreVerb()];
   const ofCluster = [...bricks, rotationVerb, upgrade()];
-  return [...access, joinToken(), ...volumes, ...snapshotVerbs, ...backups, ...ofCluster];
+  const ofAccess = [...access, ...accountVerbs, joinToken()];
+  return [...ofAccess, ...volumes, ...snapshotVerbs, ...backups, ...ofCluster];
 }
 
 export const verbNames: readonly string[] = verbs().map(({ name }) => name);

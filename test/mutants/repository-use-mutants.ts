@@ -1,0 +1,59 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+/** Each mutant lets a wrong clock, a slow store, a thief or an ambiguous name harm backups. */
+export const repositoryUseMutants: readonly Mutant[] = [
+  ...inFile("brick/backup/known-blocks.test.ts", [
+    {
+      name: "the dedup cache has the plain hashes of blocks",
+      file: "brick/backup/known-blocks.ts",
+      text: "chunkKey([this.#secret, hash])",
+      instead: "hash",
+      scenario: "the cache on a brick's disk confirms no guess of a block or page without the key",
+    },
+  ]),
+  ...inFile("brick/backup/backup-choice.test.ts", [
+    {
+      name: "an ambiguous digest chooses the first backup",
+      file: "brick/backup/backup-choice.ts",
+      text: "found.length === 1 ||",
+      instead: "found.length > 0 ||",
+      scenario: "a digest that several backups share is refused, with their ids",
+    },
+  ]),
+  ...inFile("brick/backup/store/s3-client.test.ts", [
+    {
+      name: "an answer may trickle for ever",
+      file: "brick/backup/store/s3-client-io.ts",
+      text: "const requestMsMin = 60_000;",
+      instead: "const requestMsMin = Infinity;",
+      scenario: "an answer that trickles is given up, though its connection is never idle for long",
+    },
+  ]),
+  ...inFile("control/backup/repository-upkeep.test.ts", [
+    {
+      name: "an upkeep that is dated in the future stops all later ones",
+      file: "control/backup/repository-upkeep.ts",
+      text: "Math.abs(host.clock.wallMs() - repository.tendedMs)",
+      instead: "host.clock.wallMs() - repository.tendedMs",
+      scenario: "a repository is pruned and verified daily, with a retry an hour after a failure",
+    },
+  ]),
+  ...inFile("control/health/problems.test.ts", [
+    {
+      name: "a backup that is dated in the future is never overdue",
+      file: "control/health/backup-status.ts",
+      text: "Math.abs(wallMs - sinceMs)",
+      instead: "wallMs - sinceMs",
+      scenario: "a last backup that is dated in the future does not hide that backups have stopped",
+    },
+  ]),
+  ...inFile("test/sim/backup-routes.test.ts", [
+    {
+      name: "listings use up a repository's jobs",
+      file: "control/backup/repository-work.ts",
+      text: 'work.name === "list" ? "" : repository.id',
+      instead: "repository.id",
+      scenario: "many listings, at once or in a row, are all answered and hold up no restore",
+    },
+  ]),
+];
