@@ -1,7 +1,9 @@
 import {
   MemoryRepositories,
   MemoryWorker,
+  memoryIdentity,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
 import { pause } from "../scene.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { change, type Verb } from "./verb.ts";
@@ -21,8 +23,15 @@ const schedule = {
 /** Each step of a backup that is to be cancelled takes this long. */
 const slowStepMs = 500;
 
-const withRepository = (scene: VerbScene) =>
-  scene.order((api) => api("POST /v1/repositories", repository));
+/** Status has a warning until the recovery key is confirmed. */
+async function createAndConfirm(api: Api) {
+  const made = await api("POST /v1/repositories", repository);
+  return made.ok
+    ? api("POST /v1/repositories/{name}/confirm", { name, key: memoryIdentity })
+    : made;
+}
+
+const withRepository = (scene: VerbScene) => scene.order(createAndConfirm);
 
 /** The backup commands to test. Each call creates new in-memory repositories for them. */
 export function backupVerbs(): readonly Verb[] {
@@ -30,10 +39,17 @@ export function backupVerbs(): readonly Verb[] {
   let step = () => Promise.resolve();
   const backupWorker = () => new MemoryWorker(repositories, () => step());
   const verbs: Verb[] = [
-    change("repository create", {
-      ask: (_scene, api) => api("POST /v1/repositories", repository),
-      isDone: (state) => state.repositories[name] !== undefined,
-    }),
+    {
+      name: "repository create",
+      ask: (_scene, api) => createAndConfirm(api),
+      effect: ({ state }) => {
+        const known = state.repositories[name];
+        if (known === undefined) return "absent";
+        if (!known.isConfirmed) return "begun";
+        return repositories.backups.has(known.address) ? "whole" : { half: "its store is empty" };
+      },
+      refusedWhenDone: "exists",
+    },
     change("repository forget", {
       prepare: withRepository,
       ask: (_scene, api) => api("POST /v1/repositories/{name}/forget", { name }),

@@ -57,6 +57,14 @@ export function examineStore(
       await store.remove([name]);
     });
 
+    examine("a store that has an object does not count as empty", async (store) => {
+      // Layers on top of a store lack this method.
+      if (store.anyContent === undefined) return;
+      await store.put(`${folder}/any`, [Buffer.from("abc")]);
+      assert.notEqual(await store.anyContent(), null);
+      await store.remove([`${folder}/any`]);
+    });
+
     examine("an object of 3 MB keeps every byte", async (store) => {
       const name = `${folder}/large`;
       const bytes = new Prng(5).fill(Buffer.alloc(3_000_001));
