@@ -1,5 +1,5 @@
+import { type KeyPair, keyPairOf, sharedSecret } from "../x25519.ts";
 import { nonceBytes, open, seal, sealingKey } from "./master-key.ts";
-import { type KeyPair, keyPairOf, sharedSecret } from "./x25519.ts";
 
 /**
  * A new cluster secret must cross a network whose recording can be read with the old one. So both

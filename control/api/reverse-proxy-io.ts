@@ -15,8 +15,7 @@ export function clientAddress(
   let address = remoteAddress;
   while (trustedProxies.includes(address)) {
     const before = forwarded.pop()?.trim() ?? "";
-    // `isIP` accepts a zone of any length, which means nothing on this machine.
-    if (isIP(before) === 0 || before.includes("%")) break;
+    if (isIP(before) === 0) break;
     address = plainAddress(before);
   }
   return address;

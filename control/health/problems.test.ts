@@ -551,14 +551,11 @@ test("a brick that is down causes a stalled backup run, which causes an overdue 
     stuck!.effects.map(({ code }) => code),
     ["backup_old"],
   );
+  const [future] = problemsOf(backedUpAgo(healthyInput(), -100 * hourMs));
+  assert.equal(future?.code, "backup_old", "a date in the future does not hide an overdue backup");
   const down = problemsOf(downFor(stuckRun(without(healthyInput(), 3), "", 3), hourMs));
   const effects = down.flatMap((problem) => problem.effects);
   assert.match(effects.find(({ code }) => code === "backup_stuck")!.what, /brick 3, which alone/);
-});
-
-test("a last backup that is dated in the future does not hide that backups have stopped", () => {
-  const codes = problemsOf(backedUpAgo(healthyInput(), -100 * hourMs)).map(({ code }) => code);
-  assert.deepEqual(codes, ["backup_old"]);
 });
 
 test("problems are sorted worst first, and info-level ones leave the cluster healthy", () => {

@@ -20,7 +20,7 @@ export const repositoryUseMutants: readonly Mutant[] = [
       scenario: "a digest that several backups share is refused, with their ids",
     },
   ]),
-  ...inFile("brick/backup/store/s3-client.test.ts", [
+  ...inFile("brick/backup/store/s3-deadline.test.ts", [
     {
       name: "an answer may trickle for ever",
       file: "brick/backup/store/s3-client-io.ts",
@@ -44,7 +44,7 @@ export const repositoryUseMutants: readonly Mutant[] = [
       file: "control/health/backup-status.ts",
       text: "Math.abs(wallMs - sinceMs)",
       instead: "wallMs - sinceMs",
-      scenario: "a last backup that is dated in the future does not hide that backups have stopped",
+      scenario: "a brick that is down causes a stalled backup run, which causes an overdue backup",
     },
   ]),
   ...inFile("test/sim/backup-routes.test.ts", [

@@ -1,6 +1,6 @@
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:crypto";
 import { chunkKey } from "../../chunk/key.ts";
-import { type KeyPair, keyPairOf, sharedSecret } from "../../crypt/x25519.ts";
+import { type KeyPair, keyPairOf, sharedSecret } from "../../x25519.ts";
 import { identityBytes, isSameMac, macBytes, macOf } from "./repository-key.ts";
 
 /**

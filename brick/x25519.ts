@@ -1,6 +1,8 @@
 import { createPrivateKey, createPublicKey, diffieHellman, type KeyObject } from "node:crypto";
 
-/** Key agreement by X25519 (RFC 7748) on plain keys of 32 bytes, which Node.js takes only as DER. */
+/**
+ * Key agreement by X25519 (RFC 7748) on raw keys of 32 bytes. Node.js takes them only as DER.
+ */
 
 /** RFC 8410: the DER encoding of a key is these bytes, followed by the key. */
 const privateKeyStart = Buffer.from("302e020100300506032b656e04220420", "hex");
