@@ -551,6 +551,8 @@ test("a brick that is down causes a stalled backup run, which causes an overdue 
     stuck!.effects.map(({ code }) => code),
     ["backup_old"],
   );
+  const [future] = problemsOf(backedUpAgo(healthyInput(), -100 * hourMs));
+  assert.equal(future?.code, "backup_old", "a date in the future does not hide an overdue backup");
   const down = problemsOf(downFor(stuckRun(without(healthyInput(), 3), "", 3), hourMs));
   const effects = down.flatMap((problem) => problem.effects);
   assert.match(effects.find(({ code }) => code === "backup_stuck")!.what, /brick 3, which alone/);

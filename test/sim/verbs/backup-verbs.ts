@@ -1,7 +1,10 @@
 import {
   MemoryRepositories,
   MemoryWorker,
+  memoryIdentity,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
+import { pause } from "../scene.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { change, type Verb } from "./verb.ts";
 import type { VerbScene } from "./verb-scene.ts";
@@ -17,18 +20,36 @@ const schedule = {
   keep: { daily: 7 },
 };
 
-const withRepository = (scene: VerbScene) =>
-  scene.order((api) => api("POST /v1/repositories", repository));
+/** Each step of a backup that is to be cancelled takes this long. */
+const slowStepMs = 500;
+
+/** Status has a warning until the recovery key is confirmed. */
+async function createAndConfirm(api: Api) {
+  const made = await api("POST /v1/repositories", repository);
+  return made.ok
+    ? api("POST /v1/repositories/{name}/confirm", { name, key: memoryIdentity })
+    : made;
+}
+
+const withRepository = (scene: VerbScene) => scene.order(createAndConfirm);
 
 /** The backup commands to test. Each call creates new in-memory repositories for them. */
 export function backupVerbs(): readonly Verb[] {
   const repositories = new MemoryRepositories();
-  const backupWorker = () => new MemoryWorker(repositories, () => Promise.resolve());
+  let step = () => Promise.resolve();
+  const backupWorker = () => new MemoryWorker(repositories, () => step());
   const verbs: Verb[] = [
-    change("repository create", {
-      ask: (_scene, api) => api("POST /v1/repositories", repository),
-      isDone: (state) => state.repositories[name] !== undefined,
-    }),
+    {
+      name: "repository create",
+      ask: (_scene, api) => createAndConfirm(api),
+      effect: ({ state }) => {
+        const known = state.repositories[name];
+        if (known === undefined) return "absent";
+        if (!known.isConfirmed) return "begun";
+        return repositories.backups.has(known.address) ? "whole" : { half: "its store is empty" };
+      },
+      refusedWhenDone: "exists",
+    },
     change("repository forget", {
       prepare: withRepository,
       ask: (_scene, api) => api("POST /v1/repositories/{name}/forget", { name }),
@@ -45,6 +66,24 @@ export function backupVerbs(): readonly Verb[] {
         if (count > 1) return { half: `it has made ${count} backups` };
         return state.backedUp.length === 1 ? "whole" : "absent";
       },
+    },
+    {
+      name: "backup cancel",
+      prepare: async (scene) => {
+        await withRepository(scene);
+        step = () => pause(scene, slowStepMs);
+      },
+      // The cluster must be idle before a command, so the backup begins here.
+      ask: async (_scene, api) => {
+        const begun = await api("POST /v1/backups", { volumes: [volumeName], repository: name });
+        if (!begun.ok) return begun;
+        const told = await api("POST /v1/backups/cancel", { repository: name });
+        if (told.ok && told.value.items.some(({ run }) => run)) throw new Error("it still runs");
+        return told;
+      },
+      // A backup that was not cancelled completes, and keeps its snapshot for the next one.
+      effect: ({ state }) =>
+        state.snapshots.length > state.backedUp.length ? { half: "its snapshot is left" } : "whole",
     },
     change("backup schedule", {
       prepare: withRepository,
