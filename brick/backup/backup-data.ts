@@ -31,4 +31,8 @@ export interface VolumeBackup {
    * Rejects with a StoreError while the repository cannot be read.
    */
   read(firstGrain: number, count: number): Promise<(Buffer | null)[]>;
+  /**
+   * The first grain from `grain` on that may have data, or the grain count. Rejects like `read`.
+   */
+  nextData(grain: number): Promise<number>;
 }

@@ -34,6 +34,13 @@ export class BackupReader implements VolumeBackup {
     return !isZero(this.#leaves.at(Math.floor(grain / fanOut)));
   }
 
+  async nextData(grain: number): Promise<number> {
+    const endGrain = this.sizeBytes / grainBytes;
+    let next = grain;
+    while (next < endGrain && !this.hasData(next)) next += fanOut - (next % fanOut);
+    return Math.min(next, endGrain);
+  }
+
   /** Rejects with a DamagedBackupError if a block is damaged or gone. */
   async read(firstGrain: number, count: number): Promise<(Buffer | null)[]> {
     const blocks = await this.readSound(firstGrain, count);

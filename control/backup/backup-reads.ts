@@ -16,10 +16,11 @@ import type { RepositoryKeys } from "./repository-keys.ts";
  * Reads backup data for volumes that are being restored. A gateway on any brick sends its reads to
  * the one brick that serves the repository. Messages, big-endian:
  *
- *
  *     backupRead: repository[16], first grain[8], count[4], name of the backup in UTF-8
  *     its reply:  status[1] = 0, has data[count] (1 or 0 per grain), the data of those grains
  *                 status[1] = 1, the reason in UTF-8
+ *
+ * A count of 0 asks for the next grain that may have data. The reply is status[1] = 0, grain[6].
  */
 
 export interface BackupReadsDeps {
@@ -36,6 +37,7 @@ const readTimeoutMs = 30_000;
 const openMax = 8;
 const headBytes = 28;
 const idBytes = 16;
+const grainNumberBytes = 6;
 
 export class BackupReads implements BackupSource {
   readonly #deps: BackupReadsDeps;
@@ -47,8 +49,8 @@ export class BackupReads implements BackupSource {
     deps.calls.serve(messageType.backupRead, (_from, body, reply) => {
       const request = decodeRead(body);
       if (request === null) return;
-      this.#read(request).then(
-        (grains) => reply(encodeGrains(grains)),
+      this.#answer(request).then(
+        (answer) => reply([Buffer.from([0]), ...answer]),
         (error: unknown) => {
           const why = error instanceof Error ? error.message : String(error);
           reply([Buffer.from([1]), Buffer.from(why)]);
@@ -68,28 +70,34 @@ export class BackupReads implements BackupSource {
         const parts: Promise<(Buffer | null)[]>[] = [];
         for (let at = 0; at < count; at += grainsPerMessage) {
           const part = Math.min(grainsPerMessage, count - at);
-          parts.push(this.#ask({ ...from, firstGrain: firstGrain + at, count: part }));
+          const request = { ...from, firstGrain: firstGrain + at, count: part };
+          parts.push(this.#ask(request, (answer) => decodeGrains(answer, part)));
         }
         return (await Promise.all(parts)).flat();
       },
+      nextData: (firstGrain) => this.#ask({ ...from, firstGrain, count: 0 }, decodeGrainNumber),
     };
   }
 
-  #ask(request: ReadRequest): Promise<(Buffer | null)[]> {
+  /** `decode` returns null if the answer is malformed. */
+  #ask<Value>(request: ReadRequest, decode: (answer: Buffer) => Value | null): Promise<Value> {
     const { calls, state } = this.#deps;
     const repository = repositoryById(state(), request.repository);
     const brick = repository === undefined ? null : workerBrickOf(state(), repository);
     if (brick === null) return Promise.reject(unreachable("no brick serves the repository now"));
     return new Promise((resolve, reject) => {
       calls.call(brick, messageType.backupRead, encodeRead(request), readTimeoutMs, (reply) => {
-        const answer = reply.ok ? decodeGrains(reply.body, request.count) : "no answer in time";
-        if (typeof answer !== "string") resolve(answer);
-        else reject(unreachable(`brick ${brick} cannot read the backup: ${answer}`));
+        const fail = (why: string) =>
+          reject(unreachable(`brick ${brick} cannot read the backup: ${why}`));
+        if (!reply.ok) return fail("no answer in time");
+        if (reply.body[0] !== 0) return fail(reply.body.toString("utf8", 1) || "it gave no reason");
+        const answer = decode(reply.body.subarray(1));
+        return answer === null ? fail("its answer is malformed") : resolve(answer);
       });
     });
   }
 
-  async #read({ repository, backup, firstGrain, count }: ReadRequest) {
+  async #answer({ repository, backup, firstGrain, count }: ReadRequest): Promise<Buffer[]> {
     const name = `${repository} ${backup}`;
     const opened = this.#open.get(name) ?? this.#openBackup(repository, backup);
     this.#open.delete(name);
@@ -98,7 +106,9 @@ export class BackupReads implements BackupSource {
       if (this.#open.size > openMax) this.#open.delete(oldest);
     }
     try {
-      return await (await opened).read(firstGrain, count);
+      const found = await opened;
+      if (count === 0) return [encodeGrainNumber(await found.nextData(firstGrain))];
+      return encodeGrains(await found.read(firstGrain, count));
     } catch (error) {
       // The worker process may have exited, so open the backup again on the next read.
       if (this.#open.get(name) === opened) this.#open.delete(name);
@@ -150,18 +160,26 @@ function decodeRead(body: Buffer): ReadRequest | null {
 }
 
 function encodeGrains(grains: readonly (Buffer | null)[]): Buffer[] {
-  const filled = Buffer.from([0, ...grains.map((grain) => (grain === null ? 0 : 1))]);
+  const filled = Buffer.from(grains.map((grain) => (grain === null ? 0 : 1)));
   return [filled, ...grains.filter((grain) => grain !== null)];
 }
 
-/** Returns the grains, or an error message. */
-function decodeGrains(body: Buffer, count: number): (Buffer | null)[] | string {
-  if (body[0] !== 0) return body.toString("utf8", 1) || "it gave no reason";
-  let at = 1 + count;
-  const grains = Array.from(body.subarray(1, at), (isFilled) => {
+function decodeGrains(answer: Buffer, count: number): (Buffer | null)[] | null {
+  let at = count;
+  const grains = Array.from(answer.subarray(0, at), (isFilled) => {
     if (isFilled === 0) return null;
     at += grainBytes;
-    return body.subarray(at - grainBytes, at);
+    return answer.subarray(at - grainBytes, at);
   });
-  return at === body.length && grains.length === count ? grains : "its answer is malformed";
+  return at === answer.length && grains.length === count ? grains : null;
+}
+
+function encodeGrainNumber(grain: number): Buffer {
+  const answer = Buffer.alloc(grainNumberBytes);
+  answer.writeUIntBE(grain, 0, grainNumberBytes);
+  return answer;
+}
+
+function decodeGrainNumber(answer: Buffer): number | null {
+  return answer.length === grainNumberBytes ? answer.readUIntBE(0, grainNumberBytes) : null;
 }

@@ -14,6 +14,13 @@ export const restoreMutants: readonly Mutant[] = [
       scenario: ownData,
     },
     {
+      name: "a restore skips the first grain after an empty stretch",
+      file: "brick/volume/restore/volume-restore.ts",
+      text: "this.#here.skipTo(next);",
+      instead: "this.#here.skipTo(next + 1);",
+      scenario: "a nearly empty volume of 1 TiB is restored with few requests",
+    },
+    {
       name: "what was unmapped during a restore comes back from the backup",
       file: "brick/map/replica/snapshot-rules.ts",
       text: "grain < end; grain += 1) hide(grain);",

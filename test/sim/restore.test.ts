@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../brick/host/prng.ts";
-import { grainBytes, MiB } from "../../brick/sizes.ts";
+import { grainBytes, MiB, TiB } from "../../brick/sizes.ts";
 import type { SnapshotReader } from "../../brick/volume/snapshot/snapshot-reader.ts";
 import type { VolumeDone, VolumeRead } from "../../brick/volume/volume.ts";
 import { StoppedBricks } from "../../tools/endisk/rescue/stopped-bricks.ts";
@@ -24,9 +24,9 @@ class RestoreScene {
   readonly backup: TestBackup;
   readonly cluster: SimCluster;
 
-  constructor(seed: number) {
-    this.backup = new TestBackup(new Prng(seed), volumeBytes, 900, 1200);
-    const sizes = { bricks: 3, shardCount: 8, shardSpan: 2, volumeBytes, copies: 2 };
+  constructor(seed: number, sizeBytes = volumeBytes) {
+    this.backup = new TestBackup(new Prng(seed), sizeBytes, 900, 1200);
+    const sizes = { bricks: 3, shardCount: 8, shardSpan: 2, volumeBytes: sizeBytes, copies: 2 };
     this.cluster = new SimCluster({ seed, ...sizes, backups: this.backup.openAt });
   }
 
@@ -91,6 +91,21 @@ test("grains that hosts read are restored first, and fetched only once", async (
   assert.deepEqual([backup.timesAsked(1150), backup.timesAsked(1151)], [1, 1]);
   await scene.restored();
   assert.equal(backup.timesAsked(1150), 1);
+});
+
+test("a nearly empty volume of 1 TiB is restored with few requests", async () => {
+  const scene = new RestoreScene(3, TiB);
+  const { backup } = scene;
+  const far = [1300, 5_000_000, 5_000_063, 5_000_200, TiB / grainBytes - 1];
+  for (const grain of far) backup.grains.set(grain, Buffer.alloc(grainBytes, `grain ${grain}`));
+  await scene.begin();
+  await scene.restored();
+  assert.ok(backup.requests.length < 100, `${backup.requests.length} requests`);
+  backup.isAway = true;
+  for (const grain of [899, 900, 1198, 5_000_001, ...far]) {
+    const range = [grain * grainBytes, grainBytes] as const;
+    expectSame(await scene.read(...range), backup.bytesAt(...range));
+  }
 });
 
 test("hosts can write and unmap while the backup is down, and the restore preserves that", async () => {

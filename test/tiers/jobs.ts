@@ -11,6 +11,8 @@ export interface Job {
   readonly hasTests?: boolean;
   /** True if no other job may run at the same time. */
   readonly isSerial?: boolean;
+  /** True if the job runs beside all others, and gets only the processor time that they leave. */
+  readonly isBackground?: boolean;
   /** Why the job cannot run on this machine. */
   readonly obstacle?: string;
 }
@@ -42,6 +44,7 @@ export function tierJobs(tier: Tier, paths: readonly string[]): Job[] {
   return [...seeds, ...shared, ...checks, ...parallel, ...serial].map((job) => ({
     ...job,
     tier: tier.name,
+    isBackground: tier.isBackground ?? false,
     ...(missing !== "" && { obstacle }),
   }));
 }

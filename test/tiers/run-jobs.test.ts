@@ -1,4 +1,7 @@
 import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
 import type { Job } from "./jobs.ts";
 import { runJobs } from "./run-jobs.ts";
@@ -48,5 +51,22 @@ test("a serial job overlaps with neither the job before it nor the one after it"
   const jobs = [waiting("a", 150), { ...waiting("b", 75), isSerial: true }, waiting("c", 0)];
   const results = await runJobs(jobs, 3, () => {});
   assert.equal(results.map(({ job }) => job.name).join(), "a,b,c");
+  assert.ok(isPassed(results));
+});
+
+test("a background job has the lowest priority, and does not hold up a serial job", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "endisk-jobs-"));
+  const shell = (name: string, script: string): Job => ({
+    tier: "quick",
+    name,
+    command: ["timeout", "20", "sh", "-c", script],
+  });
+  const waits = shell("a", `until [ -e ${folder}/b ]; do sleep 0.01; done; [ $(nice) = 19 ]`);
+  const jobs = [
+    { ...waits, isBackground: true },
+    { ...shell("b", `touch ${folder}/b`), isSerial: true },
+  ];
+  const results = await runJobs(jobs, 2, () => {});
+  rmSync(folder, { recursive: true });
   assert.ok(isPassed(results));
 });

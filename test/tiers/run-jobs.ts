@@ -16,13 +16,22 @@ export interface Result {
 type Print = (line: string) => void;
 
 const jobMinutesMax = 30;
+const backgroundMinutesMax = 90;
 
-/** Starts the jobs in order, at most `width` at a time. A failure does not stop the others. */
+/**
+ * Starts the jobs in order, at most `width` at a time, and as many background jobs beside them. A
+ * failure does not stop the others.
+ */
 export async function runJobs(
   jobs: readonly Job[],
   width: number,
   print: Print,
 ): Promise<Result[]> {
+  const queues = Map.groupBy(jobs, ({ isBackground = false }) => isBackground).values();
+  return (await Promise.all([...queues].map((queue) => runQueue(queue, width, print)))).flat();
+}
+
+async function runQueue(jobs: readonly Job[], width: number, print: Print): Promise<Result[]> {
   const results: Result[] = [];
   const running = new Set<Promise<void>>();
   for (const job of jobs) {
@@ -45,7 +54,7 @@ async function runJob(job: Job, print: Print): Promise<Result> {
   }
   const startedMs = performance.now();
   const lines: string[] = [];
-  const isSuccess = await runProcess(job.command, (line) => {
+  const isSuccess = await runProcess(job, (line) => {
     lines.push(stripVTControlCharacters(line));
     if (job.isSerial) print(line);
   });
@@ -62,18 +71,20 @@ async function runJob(job: Job, print: Print): Promise<Result> {
 }
 
 /** Resolves to true if the process exits with code 0. */
-function runProcess([program, ...args]: readonly string[], onLine: Print): Promise<boolean> {
+function runProcess({ command, isBackground }: Job, onLine: Print): Promise<boolean> {
+  const [program, ...args] = isBackground ? ["nice", "-n", "19", ...command] : command;
+  const minutesMax = isBackground ? backgroundMinutesMax : jobMinutesMax;
   // Unset NODE_TEST_CONTEXT, or jobs started from a test would report in node's internal format.
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
   const child = spawn(program!, args, { cwd: root, env, stdio: ["ignore", "pipe", "pipe"] });
   const streams = [child.stdout, child.stderr];
   for (const input of streams) createInterface({ input }).on("line", onLine);
   const timer = setTimeout(() => {
-    onLine(`killed: still running after ${jobMinutesMax} minutes`);
+    onLine(`killed: still running after ${minutesMax} minutes`);
     child.kill("SIGKILL");
     // Processes that the job has started may hold the pipes open.
     for (const stream of streams) stream.destroy();
-  }, jobMinutesMax * 60_000);
+  }, minutesMax * 60_000);
   child.on("error", (error) => onLine(error.message));
   return new Promise((resolve) => {
     child.on("close", (code) => {

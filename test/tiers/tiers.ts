@@ -23,6 +23,8 @@ export interface Tier {
   readonly serial?: readonly string[];
   readonly except?: readonly string[];
   readonly seeds?: readonly SimRun[];
+  /** True if delays cannot fail these tests, so that they may run while other tiers wait. */
+  readonly isBackground?: boolean;
   /** The Debian packages that these tests need, each with a file that proves it is installed. */
   readonly packages?: Readonly<Record<string, string>>;
 }
@@ -51,7 +53,13 @@ export const tiers: readonly Tier[] = [
     seeds: quickSeeds,
   },
   { name: "slow", parallel: [`${product}/*.slow.test.ts`, `${testTools}/*.slow.test.ts`] },
-  { name: "sim", parallel: ["test/sim/**/*.test.ts"], except: quickScenarios, seeds: furtherSeeds },
+  {
+    name: "sim",
+    parallel: ["test/sim/**/*.test.ts"],
+    except: quickScenarios,
+    seeds: furtherSeeds,
+    isBackground: true,
+  },
   {
     name: "real",
     serial: [`${product}/*.real.test.ts`, "test/{iscsi,real}/*.test.ts"],

@@ -262,7 +262,7 @@ export class LocalWorker implements BackupWorker {
     await this.#reserve(access, backup);
     const read = (first: number, count: number) =>
       this.#using(access, () => opened.read(first, count));
-    return { sizeBytes: opened.sizeBytes, read };
+    return { sizeBytes: opened.sizeBytes, read, nextData: (grain) => opened.nextData(grain) };
   }
 
   /** Keeps the backup from being deleted while a volume is restored from it. */

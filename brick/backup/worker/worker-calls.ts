@@ -36,6 +36,7 @@ export interface WorkerCalls {
   digest(run: number, sizeBytes: number): Promise<string>;
   sizeOf(access: RepositoryAccess, backup: string): Promise<number>;
   read(access: RepositoryAccess, backup: string, first: number, count: number): Promise<Grains>;
+  nextData(access: RepositoryAccess, backup: string, grain: number): Promise<number>;
 }
 type Grains = (Buffer | null)[];
 

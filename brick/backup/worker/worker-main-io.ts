@@ -28,6 +28,7 @@ const brick = connect<BrickCalls, WorkerCalls>(process, {
   digest: (number, sizeBytes) => worker.digest(sourceFrom(number, "", sizeBytes)),
   sizeOf: async (access, backup) => (await worker.open(access, backup)).sizeBytes,
   read: async (access, backup, ...range) => (await worker.open(access, backup)).read(...range),
+  nextData: async (access, backup, grain) => (await worker.open(access, backup)).nextData(grain),
 });
 setInterval(() => brick.alive.asEvent(), aliveEveryMs).unref();
 // An ordinary exit would wait for threads that hang in a dead mount.

@@ -112,6 +112,7 @@ export class WorkerProcess implements BackupWorker {
       sizeBytes: await this.#call(access, (child) => child.sizeOf(access, backup)),
       read: (first, count) =>
         this.#call(access, (child) => child.read(access, backup, first, count)),
+      nextData: (grain) => this.#call(access, (child) => child.nextData(access, backup, grain)),
     };
   }
 

@@ -27,9 +27,21 @@ export class RestoredGrains {
   add(grain: number): void {
     if (this.has(grain)) return;
     this.#beyond.add(grain);
-    while (this.#beyond.delete(this.#upTo)) this.#upTo += 1;
+    this.#advance();
     if (this.#beyond.size <= beyondMax) return;
     const [oldest] = this.#beyond;
     this.#beyond.delete(oldest!);
+  }
+
+  /** Counts all grains below `grain` as restored. */
+  skipTo(grain: number): void {
+    if (grain <= this.#upTo) return;
+    this.#upTo = Math.min(grain, this.endGrain);
+    for (const known of this.#beyond) if (known < this.#upTo) this.#beyond.delete(known);
+    this.#advance();
+  }
+
+  #advance(): void {
+    while (this.#beyond.delete(this.#upTo)) this.#upTo += 1;
   }
 }

@@ -78,6 +78,7 @@ export class VolumeRestore implements Restoring {
   #backup: Promise<VolumeBackup> | null = null;
   #fault = "";
   #isPausing = false;
+  #isSkipping = false;
   #noteTimer: TimerHandle | null = null;
   #ended = false;
 
@@ -233,6 +234,7 @@ export class VolumeRestore implements Restoring {
     if (lacking === null || this.#ended) return "";
     const found = await this.#read(lacking);
     if (typeof found === "string") return found;
+    if (found.every((grain) => grain === null)) this.#skipEmpty();
     const writes = dataRuns(found).map(({ at, data }) =>
       this.#target.write((lacking.firstGrain + at) * grainBytes, data),
     );
@@ -243,6 +245,22 @@ export class VolumeRestore implements Restoring {
         : "the cluster cannot store it now, and tries again";
     }
     return "";
+  }
+
+  /**
+   * Moves past an empty stretch in one step. Fetching 1 TiB of nothing takes a million requests.
+   */
+  async #skipEmpty(): Promise<void> {
+    if (this.#isSkipping || this.#backup === null) return;
+    this.#isSkipping = true;
+    const asked = this.#backup.then((backup) => backup.nextData(this.#here.upTo));
+    // The fetches go on meanwhile, and they report any error.
+    const next = await this.#inTime(asked).catch(() => 0);
+    this.#isSkipping = false;
+    if (this.#ended || next <= this.#here.upTo) return;
+    this.#here.skipTo(next);
+    this.#next = Math.max(this.#next, this.#here.upTo);
+    if (this.#here.upTo === this.#here.endGrain) this.#note();
   }
 
   /** Trims grains that an earlier attachment restored off both ends. Null if none is left. */

@@ -15,7 +15,8 @@ export const backupRecord = {
 /** A backup in memory, whose repository can be made slow or unreachable. */
 export class TestBackup {
   readonly sizeBytes: number;
-  readonly grains: readonly (Buffer | null)[];
+  /** The grains that have data, in order. */
+  readonly grains = new Map<number, Buffer>();
   isAway = false;
   /** The latency per grain, on top of 100 ms per request. */
   grainMs = 1;
@@ -24,9 +25,9 @@ export class TestBackup {
   /** Two thirds of the grains from `first` up to `end` have data. */
   constructor(prng: Prng, sizeBytes: number, first = 0, end = sizeBytes / grainBytes) {
     this.sizeBytes = sizeBytes;
-    this.grains = Array.from({ length: sizeBytes / grainBytes }, (_, grain) =>
-      grain < first || grain >= end || grain % 3 === 2 ? null : prng.fill(Buffer.alloc(grainBytes)),
-    );
+    for (let grain = first; grain < end; grain += 1) {
+      if (grain % 3 !== 2) this.grains.set(grain, prng.fill(Buffer.alloc(grainBytes)));
+    }
   }
 
   /**
@@ -40,12 +41,16 @@ export class TestBackup {
     const read = async (firstGrain: number, count: number) => {
       this.requests.push({ firstGrain, count });
       await answer(100 + count * this.grainMs);
-      return this.grains.slice(firstGrain, firstGrain + count);
+      return Array.from({ length: count }, (_, at) => this.grains.get(firstGrain + at) ?? null);
+    };
+    const nextData = async (grain: number) => {
+      await answer(100);
+      return [...this.grains.keys()].find((at) => at >= grain) ?? this.sizeBytes / grainBytes;
     };
     return {
       open: async () => {
         await answer(100);
-        return { sizeBytes: this.sizeBytes, read };
+        return { sizeBytes: this.sizeBytes, read, nextData };
       },
     };
   };
@@ -53,7 +58,10 @@ export class TestBackup {
   bytesAt(offsetBytes: number, lengthBytes: number): Buffer {
     const first = Math.floor(offsetBytes / grainBytes);
     const end = Math.ceil((offsetBytes + lengthBytes) / grainBytes);
-    const whole = this.grains.slice(first, end).map((grain) => grain ?? Buffer.alloc(grainBytes));
+    const whole = Array.from(
+      { length: end - first },
+      (_, at) => this.grains.get(first + at) ?? Buffer.alloc(grainBytes),
+    );
     return Buffer.concat(whole)
       .subarray(offsetBytes - first * grainBytes)
       .subarray(0, lengthBytes);

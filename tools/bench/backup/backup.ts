@@ -1,5 +1,6 @@
 import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { MiB } from "../../../brick/sizes.ts";
@@ -17,6 +18,8 @@ import { cpuSeconds } from "../jobs/process-cost.ts";
 const endisk = new URL("../../bin/endisk", import.meta.url).pathname;
 const bricks = [1, 2, 3];
 const toolMsMax = 3_600_000;
+/** After the volume was written, the bricks checkpoint and scrub. That is not the backup's work. */
+const settleMs = 60_000;
 
 export function addBackup(bench: Command): void {
   bench
@@ -86,6 +89,7 @@ async function measure(cluster: RealCluster): Promise<void> {
     cluster.url(1),
   ]);
   await run("qemu-io", ["-f", "raw", "-c", "write -P 7 1G 1M", cluster.url(1, "thin")]);
+  await pause(settleMs);
   const recoveryFile = ["--recovery-file", at("recovery.txt")];
   await cluster.endisk("repository", "create", "end", "--at", at("end"), ...recoveryFile);
   for (const [volume, what] of [
@@ -97,6 +101,10 @@ async function measure(cluster: RealCluster): Promise<void> {
     const [made] = (await cluster.callApi("GET /v1/backups", { repository: "end", volume })).items;
     const restore = ["backup", "restore", made!.id, ...recoveryFile, "--to", at(`${volume}.out`)];
     await time(`${what}: restore`, () => run(endisk, restore));
+    const asVolume = ["backup", "restore", made!.id, "--volume", `${volume}-2`];
+    if (volume === "thin") {
+      await time(`${what}: restore as a volume`, () => cluster.endisk(...asVolume));
+    }
   }
   await run("cmp", [image, at("disk0.out")]);
   console.log(`${sizeText(await usedBytes(image))} of data\n`);

@@ -192,6 +192,11 @@ export class MemoryWorker implements BackupWorker {
         this.#repositories.of(access);
         return Array.from({ length: count }, (_, at) => found.content.get(firstGrain + at) ?? null);
       },
+      nextData: async (grain: number) =>
+        Math.min(
+          found.sizeBytes / grainBytes,
+          ...[...found.content.keys()].filter((at) => at >= grain),
+        ),
     };
   }
 
