@@ -51,6 +51,7 @@ export function recoveryFileText(
     "",
     "To restore a volume, save this file as recovery.txt on a machine that has endisk:",
     "",
+    "  chmod 600 recovery.txt",
     "  endisk backup list --recovery-file recovery.txt",
     "  endisk backup restore ID --recovery-file recovery.txt --to disk.img",
     "",

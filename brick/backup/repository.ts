@@ -95,7 +95,10 @@ export class Repository {
       this.#deps.onDamage?.(`${repositoryFileName} in ${address} ${what}`);
       return;
     }
-    if (file === "missing") throw new StoreError("wrong", `there is no repository in ${address}`);
+    if (file === "missing") {
+      const advice = address.startsWith("/") ? "is its file system mounted?" : "check the address";
+      throw new StoreError("wrong", `there is no repository in ${address}: ${advice}`);
+    }
     const text = `the key is not that of the repository in ${address}`;
     throw new StoreError("wrong", `${text}, or its ${repositoryFileName} was changed`);
   }

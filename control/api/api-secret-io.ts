@@ -85,7 +85,8 @@ export function readPrivateFile(path: string): string | null {
   }
   if ((mode & 0o077) !== 0) {
     const shown = (mode & 0o777).toString(8).padStart(4, "0");
-    throw new SecretFileError(`${path} has mode ${shown}: others can read it; run chmod 600 on it`);
+    const advice = "run chmod 600 on it, or on a copy if its file system has no modes, like exFAT";
+    throw new SecretFileError(`${path} has mode ${shown}: others can read it; ${advice}`);
   }
   return readFileSync(path, "utf8");
 }

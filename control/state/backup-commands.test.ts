@@ -152,6 +152,18 @@ test("a stuck backup run keeps the time of its first fault until it resumes", ()
   assert.equal(cluster.state.backupRuns[id]!.faultSinceMs, 0);
 });
 
+test("a stuck backup run counts as failed if it is abandoned, but not if it is cancelled", () => {
+  const cluster = new BackupScene();
+  const failuresAfter = (isCancelled: boolean) => {
+    const id = cluster.beginRun([red]);
+    cluster.ok({ type: "noteBackupFault", id, fault: "it is full" });
+    cluster.ok({ type: "endBackup", id, backups: [], sentBytes: 0, isCancelled });
+    return cluster.state.backupsGivenUp?.map(({ fault }) => fault);
+  };
+  assert.deepEqual(failuresAfter(true), []);
+  assert.deepEqual(failuresAfter(false), ["it is full"]);
+});
+
 test("a destroyed volume is dropped from backup schedules and runs; other volumes stay", () => {
   const cluster = new BackupScene();
   cluster.ok({ type: "setBackupSchedule", uuids: [red, green], repository: offsite, rule });

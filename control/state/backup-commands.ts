@@ -114,6 +114,8 @@ export const backupCommands = {
       .max(snapshotVolumesMax)
       .readonly(),
     sentBytes: counter,
+    /** True if a user ended the run, so that it does not count as failed. */
+    isCancelled: z.boolean().optional(),
   }),
   /** Records that a volume's newest backup is gone. `older` is the newest one that is left. */
   noteBackupGone: plainCommand(noteBackupGone, {
@@ -339,7 +341,8 @@ function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applie
   const newest = [...new Map(backups.map((backup) => [backup.uuid, backup])).values()].map(
     ({ uuid, digest }) => ({ uuid, repository, snapshot, digest, takenMs: takenMs! }),
   );
-  const backupsGivenUp = givenUpAfter(state, run, backups.length > 0);
+  const fault = command.isCancelled === true ? "" : run.fault;
+  const backupsGivenUp = givenUpAfter(state, { ...run, fault }, backups.length > 0);
   const backedUp = [...others, ...newest];
   return done(withoutIdleSnapshots(state, { ...state, backupRuns, backedUp, backupsGivenUp }));
 }

@@ -24,7 +24,7 @@ export const repositoryAddress = z
   .max(1024, "is too long for the address of a repository: at most 1024 characters")
   .regex(
     /^(?:\/[^\p{Cc}]*|s3:\/\/[a-z0-9][a-z0-9.-]{1,61}[a-z0-9](?:\/[A-Za-z0-9._-]+)*|servers:[a-z0-9.-]{1,63})$/u,
-    "is not the address of a repository: write a folder such as /srv/backup, or s3://BUCKET/FOLDER",
+    "is not the address of a repository: write an absolute path such as /srv/backup, or s3://BUCKET/PREFIX",
   );
 
 /** The URL of an S3 store, without credentials (s3-address.ts). "" means Amazon S3. */

@@ -75,4 +75,7 @@ test("routine scheduled backups log nothing, and a stuck run is logged once", ()
   assert.deepEqual(said(cluster, endOf(begin())), [
     "backup_given_up/warning: backup of volume red to offsite was abandoned",
   ]);
+  assert.deepEqual(said(cluster, { ...endOf(begin()), isCancelled: true }), [
+    "backup_given_up/info: backup of volume red to offsite was cancelled",
+  ]);
 });

@@ -82,11 +82,12 @@ function faultEvents(
 function endEvents(
   before: ClusterState,
   after: ClusterState,
-  { id, backups, sentBytes }: CommandOf<"endBackup">,
+  { id, backups, sentBytes, isCancelled }: CommandOf<"endBackup">,
 ): EventDraft[] {
   const { repository: to, uuids, scheduled, fault } = before.backupRuns[id]!;
   const repository = repositoryById(after, to)!;
   const what = `backup of ${volumesText(after, uuids)} to ${repository.name}`;
+  if (isCancelled) return [onRepository(repository, "backup_given_up", `${what} was cancelled`)];
   if (backups.length === 0) {
     const text = `${what} was abandoned${fault === "" ? "" : `: ${fault}`}`;
     return [{ ...onRepository(repository, "backup_given_up", text), severity: "warning" }];

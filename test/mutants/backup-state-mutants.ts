@@ -11,6 +11,14 @@ export const backupStateMutants: readonly Mutant[] = [
       scenario: "a snapshot cannot be deleted during its backup, and is kept afterwards if locked",
     },
     {
+      name: "a cancelled backup is reported as failed",
+      file: "control/state/backup-commands.ts",
+      text: 'command.isCancelled === true ? "" : run.fault;',
+      instead: "run.fault;",
+      scenario:
+        "a stuck backup run counts as failed if it is abandoned, but not if it is cancelled",
+    },
+    {
       name: "the snapshot that the next backup compares with is deleted",
       file: "control/state/backup-snapshots.ts",
       text: "[...Object.values(backupRuns), ...backedUp]",

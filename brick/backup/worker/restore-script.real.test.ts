@@ -48,9 +48,12 @@ for (const isEncrypted of [true, false]) {
     assert.match(restore(["-I"], "a.img"), /^0 \S+ is restored, and verified\n$/);
     assert.ok(readFileSync(at("a.img")).equals(volume.snapshot().bytes()));
     assert.equal(statSync(at("a.img")).mode & 0o777, 0o600);
+    assert.match(restore(["-I"], "no/a.img"), /^1 [^\n]*No such file[^\n]* is incomplete\.\n$/);
     const packs = readdirSync(at("r/blocks")).map((name) => at(`r/blocks/${name}`));
     const contents = packs.map((pack) => readFileSync(pack));
     for (const pack of packs) writeFileSync(pack, contents.pop()!);
     assert.match(restore(["-I"], "b.img"), /^1 blocks.\w+ is damaged/);
+    rmSync(at("key"));
+    assert.match(restore(["-I"], "c.img"), /^1 \S+ cannot be read: No such file/);
   });
 }

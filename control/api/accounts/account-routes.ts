@@ -53,7 +53,7 @@ const sessionRoutes = {
     act: async ({ requester: { caller } }) => ({ user: caller!.session?.user, role: caller!.role }),
   }),
   "POST /v1/session": route({
-    summary: "Sign in with a password; the reply sets a cookie",
+    summary: "Sign in; later calls send back the reply's cookie and its header endisk-session-key",
     role: null,
     input: z.object({ name: z.string().max(64), password }),
     reply: session,

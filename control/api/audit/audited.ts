@@ -96,7 +96,8 @@ function signedIn(outcome: string, answer: Answer | null): Pick<AuditDraft, "who
 function callerOf({ requester: { caller } }: Admin): Pick<AuditDraft, "who" | "role"> {
   if (caller === null) return {};
   const { account, by, role } = caller;
-  return { who: account === null ? `cluster secret (${by})` : accountText(account), role };
+  if (account !== null) return { who: accountText(account), role };
+  return { who: by === "" ? "cluster secret" : `cluster secret (${by})`, role };
 }
 
 /** The numbers of a read, such as its offset, are left out, so that its repeats are gathered. */

@@ -87,7 +87,8 @@ export async function cancelBackups(admin: Admin, name: string, volumes: readonl
     // A snapshot that is completed after its run has ended would never be deleted.
     await untilSnapshotTaken(admin, run.id, run.snapshot);
     if (admin.state.backupRuns[run.id] === undefined) continue;
-    await admin.submit({ type: "endBackup", id: run.id, backups: [], sentBytes: 0 });
+    const nothing = { backups: [], sentBytes: 0 };
+    await admin.submit({ type: "endBackup", id: run.id, ...nothing, isCancelled: true });
   }
   const statuses = backupStatusesOf(await admin.fresh(), await admin.stats());
   return statuses.filter((status) => status.repository === name);

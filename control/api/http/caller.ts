@@ -109,7 +109,7 @@ export function hostFault(
   const host = textOf(headers.host);
   const name = hostNameOf(host);
   if (name !== null && (isAddress(name) || isOurName(name))) return null;
-  const message = `this brick is not known as ${JSON.stringify(host)}: use its address or a name that its certificate has, or start it with --public-url`;
+  const message = `this brick is not known as ${JSON.stringify(host)}: use its address or a name that its certificate has, or start it with --public-url; a reverse proxy must pass on the Host of that URL, with its port`;
   return { code: "forbidden", message };
 }
 

@@ -43,7 +43,11 @@ export function findCluster(options: ClusterOptions): FoundCluster {
       .map((text) => addressHere(parseOption(from, text, addressSchema)));
     const folders = [...bricksUnder(folder), ...addresses.flatMap(rememberedFolder)];
     const ours = folders.filter((brick) => hasApiAt(brick, addresses));
-    // On a machine without bricks, the folder may contain only the cluster's secret.
+    // The folder may contain only a copy of the secret. If the user named it, no other secret is
+    // tried: an old copy would seem to work after a rotation.
+    const isCopy = options.data !== undefined && readIdentity(folder) === null;
+    const copy = isCopy ? secretIn([folder]) : null;
+    if (copy !== null) return { addresses, brickFolders: ours, ...copy };
     const found = secretIn([...ours, folder, ...folders]);
     if (found !== null)
       return { addresses, brickFolders: ours, ...found, ...othersIn(ours, found) };

@@ -4,7 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, afterEach, test } from "node:test";
 import { makeSecret, writeSecret } from "../../../control/api/api-secret-io.ts";
+import { type UpCommandOptions, upPlan } from "../commands/up-plan.ts";
 import { writeIdentity } from "../data-folder/brick-identity-io.ts";
+import { rememberCluster } from "../data-folder/known-clusters-io.ts";
 import { pidFileIn, takePidFile } from "../server/pid-file-io.ts";
 import { type ClusterOptions, dataFolderDefault, findCluster } from "./find-cluster-io.ts";
 import { startingBricks } from "./starting-bricks-io.ts";
@@ -78,6 +80,33 @@ test("a machine without bricks needs only the cluster's secret in a folder", () 
     secretFolder: folder,
     brickFolders: [],
   });
+});
+
+test("a copy of the secret that --data names is the only one tried, even beside a brick", () => {
+  const folder = join(scratch, "old-copy");
+  mkdirSync(folder);
+  const secret = makeSecret();
+  writeSecret(folder, secret);
+  rememberCluster(inOther, other);
+  const found = findCluster({ api: inOther, data: folder });
+  assert.deepEqual([found.secret, found.otherSecrets], [secret, undefined]);
+  assert.equal(findCluster({ api: inOther }).secretFolder, other);
+});
+
+test("without --bricks, `endisk up` adds no bricks to a cluster that it finds", () => {
+  const data = join(scratch, "single");
+  mkdirSync(data);
+  const given: UpCommandOptions = {
+    data,
+    portal: "127.0.0.1:3260",
+    api: inDefault,
+    memory: "320MiB",
+    restart: true,
+  };
+  assert.equal(upPlan(given).brickCount, 3);
+  makeBrick(join(data, "brick-1"), inDefault);
+  assert.equal(upPlan(given).brickCount, 1);
+  assert.equal(upPlan({ ...given, bricks: "2" }).brickCount, 2);
 });
 
 test("a command waits for a starting brick while its process runs, up to a timeout", async (t) => {

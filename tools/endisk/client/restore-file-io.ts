@@ -18,6 +18,8 @@ import type { RepositoryAccess } from "../../../brick/backup/store/repository-ac
 import { nextDataIn } from "../../../brick/machine/c-library-io.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { failureOf } from "../command-line/failure.ts";
+import { UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { writeAll } from "../data-folder/write-all-io.ts";
 
@@ -79,11 +81,39 @@ export function restoreToFile(
     const named = await repository.backup(backupsFolder + backup.backup);
     if (named === null) throw new CommandError(exitCode.notFound, "the backup was just deleted");
     const reader = await BackupReader.open(repository, named.record);
-    if (!isStream(path)) return { backup, damaged: await writeFile(reader, path, progress) };
-    const stream = isStandardOutput(path) ? process.stdout : createWriteStream(path);
-    await pipeline(streamOf(reader, progress), stream);
-    return { backup, damaged: [] };
+    try {
+      if (!isStream(path)) return { backup, damaged: await writeFile(reader, path, progress) };
+      const stream = isStandardOutput(path) ? process.stdout : createWriteStream(path);
+      await pipeline(streamOf(reader, progress), stream);
+      return { backup, damaged: [] };
+    } catch (error) {
+      throw writeFailure(error, path);
+    }
   });
+}
+
+/** The system's error for a failed write names no file. Other errors are returned as they are. */
+export function writeFailure(error: unknown, path: string): unknown {
+  const { code, syscall } = error as NodeJS.ErrnoException;
+  if (!["write", "ftruncate", "fsync"].includes(syscall ?? "")) return error;
+  const target = isStandardOutput(path) ? "the output" : path;
+  const { text, exit } = failureOf(Object.assign(error as Error, { path: target }));
+  const why = code === "EPIPE" ? `${target} was closed by its reader` : text;
+  const resume = isStream(path) ? "" : "; --overwrite resumes it";
+  return new CommandError(exit, `${why}; the restore is incomplete${resume}`);
+}
+
+/** Throws unless a restore may write to `path`. */
+export function checkTarget(path: string, recoveryFile: string, mayOverwrite: boolean): void {
+  const target = isStream(path) ? undefined : statSync(path, { throwIfNoEntry: false });
+  if (target === undefined) return;
+  const { dev, ino } = statSync(recoveryFile);
+  if (target.dev === dev && target.ino === ino) {
+    throw new UsageError(`--to ${path} is the recovery file: choose another name`);
+  }
+  if (mayOverwrite) return;
+  const message = `${path} exists: choose another name, or give --overwrite to lose what is in it`;
+  throw new CommandError(exitCode.conflict, message);
 }
 
 async function writeFile(

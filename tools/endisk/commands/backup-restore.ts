@@ -1,4 +1,3 @@
-import { existsSync } from "node:fs";
 import type { Command } from "commander";
 import type { DamagedRange } from "../../../brick/backup/restore.ts";
 import { percentDone, progressOf, progressText } from "../../../brick/metrics/progress.ts";
@@ -7,7 +6,7 @@ import { backupView } from "../../../control/api/resources/backup-resources.ts";
 import { repositoryAddress } from "../../../control/state/backup-schema.ts";
 import { backupDigits, volumeName } from "../../../control/state/values.ts";
 import { accessBy } from "../client/recovery-file-io.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { exitCode } from "../command-line/exit-codes.ts";
 import { timeText } from "../command-line/health-text.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
@@ -87,16 +86,13 @@ async function restoreFile(backup: string, file: string, options: RestoreOptions
     throw new UsageError("--recovery-file is missing: give the repository's recovery file");
   }
   // Imported on demand, so that other commands do not load this code.
-  const { isStandardOutput, isStream, restoreToFile } = await import(
+  const { checkTarget, isStandardOutput, restoreToFile } = await import(
     "../client/restore-file-io.ts"
   );
   if (isStandardOutput(file) && (process.stdout.isTTY || options.json)) {
     throw new UsageError("--to - writes the disk itself: redirect it, and leave --json out");
   }
-  if (!isStream(file) && existsSync(file) && options.overwrite !== true) {
-    const message = `${file} exists: choose another name, or give --overwrite to lose what is in it`;
-    throw new CommandError(exitCode.conflict, message);
-  }
+  checkTarget(file, options.recoveryFile!, options.overwrite === true);
   const startMs = performance.now();
   const { backup: found, damaged } = await openingStore(() =>
     restoreToFile(access, backup, file, (doneBytes, totalBytes) => {

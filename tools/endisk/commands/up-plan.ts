@@ -107,7 +107,8 @@ function brickCountOf({ data, bricks }: UpCommandOptions): number {
   if (last > bricksMax)
     throw new UsageError(`${folder}: endisk up runs at most ${bricksMax} bricks`);
   requireFirstBrick(data);
-  if (count === null) return Math.max(bricksDefault, last);
+  const isNew = readIdentity(join(data, "brick-1")) === null;
+  if (count === null) return isNew ? Math.max(bricksDefault, last) : last;
   if (count < last && readIdentity(folder) !== null) {
     const how = `\`endisk brick drain ${last}\`, \`endisk brick remove ${last}\`, then delete ${folder}`;
     throw new UsageError(`--bricks ${count}: ${data} has ${last} bricks; to remove one: ${how}`);

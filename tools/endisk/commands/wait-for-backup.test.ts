@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BackupStatus } from "../../../control/api/resources/backup-resources.ts";
 import { knownTime } from "../../../control/api/resources/fields.ts";
-import { runOf } from "./wait-for-backup.ts";
+import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { runOf, whyLacking } from "./wait-for-backup.ts";
 
 function backupStatus(volume: string, lastGoodMs: number, isRunning = false): BackupStatus {
   const run = isRunning ? { doneBytes: 1, totalBytes: 2 } : undefined;
@@ -21,4 +22,12 @@ test("an aborted backup is reported as missing, even if the volume has an older 
   const before = [backupStatus("a", 5)];
   const after = runOf(before, before, ["a", "b"]);
   assert.deepEqual(after, { isOver: true, made: [], lacking: ["a", "b"] });
+});
+
+test("a volume that was renamed or deleted meanwhile is not said to have no backup", async () => {
+  const lookUp = async (name: string) => {
+    if (name === "gone") throw new CommandError(exitCode.notFound, "there is no such volume");
+  };
+  assert.match((await whyLacking(["a"], lookUp)).message, /^no backup was made of a;/);
+  assert.match((await whyLacking(["a", "gone"], lookUp)).message, /^volume gone was renamed or/);
 });

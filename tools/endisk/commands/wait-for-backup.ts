@@ -30,12 +30,30 @@ export async function waitForBackups(
       showProgress(null);
       stopTelling();
       if (run.lacking.length === 0) return run.made;
-      const names = run.lacking.join(", ");
-      const message = `no backup was made of ${names}; \`endisk events\` says what happened`;
-      throw new CommandError(exitCode.failed, message);
+      throw await whyLacking(run.lacking, (name) =>
+        ask(options, "GET /v1/volumes/{name}", { name }),
+      );
     }
     await sleep(pollEveryMs);
   }
+}
+
+/** The status has no row for a name that is gone, though the backup of that volume goes on. */
+export async function whyLacking(
+  names: readonly string[],
+  lookUp: (name: string) => Promise<unknown>,
+): Promise<CommandError> {
+  for (const name of names) {
+    try {
+      await lookUp(name);
+    } catch (error) {
+      if (!(error instanceof CommandError) || error.exit !== exitCode.notFound) throw error;
+      const message = `volume ${name} was renamed or deleted during its backup; \`endisk status\` shows whether the backup goes on, and \`endisk backup list\` whether it is complete`;
+      return new CommandError(exitCode.notFound, message);
+    }
+  }
+  const message = `no backup was made of ${names.join(", ")}; \`endisk events\` says what happened`;
+  return new CommandError(exitCode.failed, message);
 }
 
 type Run =

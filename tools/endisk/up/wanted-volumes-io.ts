@@ -57,7 +57,8 @@ export async function provideVolumes(api: Api, wanted: Wanted): Promise<string |
       return reply;
     });
     const encrypted = encrypt ? ", encrypted" : "";
-    say(`volume ${name} created: ${exactSizeText(sizeBytes)}, ${copies} copies${encrypted}`);
+    const kept = copies === 1 ? "1 copy" : `${copies} copies`;
+    say(`volume ${name} created: ${exactSizeText(sizeBytes)}, ${kept}${encrypted}`);
   }
   const { items: volumes } = await patiently(waitMsMax, () => api("GET /v1/volumes"));
   const names = volumes.map(({ name }) => name);

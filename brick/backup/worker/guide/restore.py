@@ -26,8 +26,11 @@ class Damaged(Exception):
 
 @functools.cache
 def identity():
-    found = re.search(r"AGE-SECRET-KEY-1[0-9A-Z]{58}", pathlib.Path(options.key).read_text().upper())
-    return found[0].encode() if found else sys.exit(f"{options.key} has no AGE-SECRET-KEY-1...")
+    try:
+        found = re.search(rb"AGE-SECRET-KEY-1[0-9A-Z]{58}", pathlib.Path(options.key).read_bytes().upper())
+    except OSError as why:
+        sys.exit(f"{options.key} cannot be read: {why.strerror}.")
+    return found[0] if found else sys.exit(f"{options.key} has no AGE-SECRET-KEY-1...")
 
 
 def mac(purpose, name, data=b""):
@@ -44,7 +47,10 @@ def files(pattern):
 
 
 def run(program, data, **more):
-    done = subprocess.run(program, input=data, stdout=subprocess.PIPE, **more)
+    try:
+        done = subprocess.run(program, input=data, stdout=subprocess.PIPE, **more)
+    except FileNotFoundError:
+        sys.exit(f"The program {program[0]} is missing: install it.")
     if done.returncode != 0:
         raise Damaged(f"{program[0]} cannot read it")
     return done.stdout
@@ -146,7 +152,7 @@ for name, _ in files("backups/*"):
         record = json.loads(content(name))
         if any(text.startswith(options.backup) for text in (name[8:], record["digest"])):
             backups[name[8:]] = record
-    except (Damaged, ValueError) as why:
+    except (Damaged, OSError, ValueError) as why:
         print(why, file=sys.stderr)
 digests = {backup["digest"] for backup in backups.values()}
 if not backups:
@@ -160,9 +166,10 @@ elif len(digests) > 1:
 elif os.path.lexists(options.file):
     sys.exit(f"{options.file} exists: choose another name.")
 else:
+    run(["zstd", "--version"], b"")  # If zstd is missing, stop before the file is made.
     try:
         with open(os.open(options.file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as image:
             restore(next(iter(backups.values())), image)
-    except Damaged as why:
+    except (Damaged, OSError) as why:
         sys.exit(f"{why}. {options.file} is incomplete.")
     print(options.file, "is restored,", "but NOT verified" if options.key is None else "and verified")
