@@ -9,6 +9,31 @@ export const operatorMutants: readonly Mutant[] = [
     instead: "clusterTimeMs > 0",
     caughtBy: ["test/sim/verbs/brick-down.test.ts"],
   },
+  ...inFile("tools/endisk/client/find-cluster.test.ts", [
+    {
+      name: "operator: a restart adds bricks to a small cluster",
+      file: "tools/endisk/commands/up-plan.ts",
+      text: "isNew ? Math.max(bricksDefault, last) : last",
+      instead: "Math.max(bricksDefault, last)",
+      scenario: "without --bricks, `endisk up` adds no bricks to a cluster that it finds",
+    },
+    {
+      name: "operator: an old copy of the secret seems to work",
+      file: "tools/endisk/client/find-cluster-io.ts",
+      text: "isCopy ? secretIn([folder]) : null",
+      instead: "secretIn([])",
+      scenario: "a copy of the secret that --data names is the only one tried, even beside a brick",
+    },
+  ]),
+  ...inFile("tools/endisk/client/restore-file.test.ts", [
+    {
+      name: "operator: a restore overwrites its recovery file",
+      file: "tools/endisk/client/restore-file-io.ts",
+      text: "target.dev === dev && target.ino === ino",
+      instead: "path === recoveryFile",
+      scenario: "a restore overwrites a file only if told to, and never the recovery file",
+    },
+  ]),
   ...inFile("test/sim/deleted-volumes.test.ts", [
     {
       name: "operator: a volume that no host ever used waits for hosts",
