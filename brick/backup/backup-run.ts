@@ -264,7 +264,8 @@ class BackupRun {
   async #resume(): Promise<BackupRecord | null> {
     const { repository } = this.#deps;
     const begun = await unlessDamagedBackup(() => repository.backup(this.#unfinished));
-    if (begun === null) return null;
+    // Callers choose the ids of snapshots, so a deleted snapshot may have had the same one.
+    if (begun?.record.snapshot.takenMs !== this.#about.snapshot.takenMs) return null;
     const { record } = begun;
     const leaves = await unlessDamagedBackup(() => repository.leaves(record));
     if (leaves === null) return null;

@@ -23,17 +23,26 @@ export interface FoundBackup {
   uuid: string;
 }
 
+interface ListedBackup {
+  readonly name: string;
+  readonly record: BackupRecord | null;
+}
+
 /** Describes the complete backups, newest first. Those whose record is damaged come last. */
 export async function foundBackups(repository: Repository): Promise<FoundBackup[]> {
+  return describeBackups(repository, await repository.backups());
+}
+
+/** Like `foundBackups`, for backups that have been listed already. */
+export async function describeBackups(
+  repository: Repository,
+  backups: readonly ListedBackup[],
+): Promise<FoundBackup[]> {
   const locks = await locksIn(repository);
-  const backups = await repository.backups();
   return backups.map((backup) => describe(backup, locks)).sort((a, b) => b.takenMs - a.takenMs);
 }
 
-function describe(
-  { name, record }: { readonly name: string; readonly record: BackupRecord | null },
-  locks: ReadonlyMap<string, number>,
-): FoundBackup {
+function describe({ name, record }: ListedBackup, locks: ReadonlyMap<string, number>): FoundBackup {
   return {
     backup: backupIdOf(name),
     digest: record?.digest ?? "",

@@ -63,12 +63,14 @@ export async function lockBackup(
   const { objects } = repository;
   const backup = await repository.backup(name);
   if (backup === null) throw new StoreError("wrong", `${name} does not exist any more`);
+  // This rejects if the backup is damaged, so it must come before any change.
+  const packs = await packsOf(repository, backup);
   const known = (await lockObjects(repository)).get(name) ?? { untilMs: 0, names: [] };
   const latestMs = Math.max(untilMs, known.untilMs);
   const locks = untilMs > known.untilMs ? [await putLock(repository, name, untilMs)] : known.names;
   try {
     // Lock the objects even if the backup already has a lock: that call may have been interrupted.
-    for (const objectName of [name, ...locks, ...(await packsOf(repository, backup))]) {
+    for (const objectName of [name, ...locks, ...packs]) {
       await objects.lock(objectName, latestMs);
     }
     for (const fileName of [repositoryFileName, scriptName]) {

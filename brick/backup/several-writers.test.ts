@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BackupReader } from "./backup-reader.ts";
-import type { NamedBackup } from "./backup-record.ts";
+import { encodeBackup, type NamedBackup, unfinishedName } from "./backup-record.ts";
 import { backUpVolume } from "./backup-run.ts";
 import { prune } from "./prune.ts";
 import type { Repository } from "./repository.ts";
@@ -15,6 +15,7 @@ import {
 } from "./retention.ts";
 import type { BackupStore } from "./store/backup-store.ts";
 import { beginScene, MemoryVolume } from "./testing/backup-scene.ts";
+import { verifyBackups } from "./verify.ts";
 
 /** Races: another process changes the repository in the middle of a backup, prune or lock. */
 
@@ -112,4 +113,36 @@ test("backing up a snapshot again does not delete its earlier backup if that is 
   await run();
   assert.notEqual(made[1]!.name, made[0]!.name);
   assert.ok(scene.store.objects.has(scene.stored(made[0]!.name)));
+});
+
+test("a run does not resume from the checkpoint of another snapshot that had the same id", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const about = scene.about(volume);
+  const { name, record } = await backUpVolume(deps, about, snapshot.since(null), null);
+  await removeBackup(repository, name);
+  const checkpoint = encodeBackup({ ...record, doneLeaves: 1 });
+  await repository.objects.put(unfinishedName(about.snapshot.id, volume.uuid), [checkpoint]);
+  volume.write(0, 2);
+  const later = { ...about, snapshot: { ...about.snapshot, takenMs: scene.wallMs + day } };
+  const backup = await backUpVolume(deps, later, volume.snapshot().since(null), null);
+  const [block] = await (await BackupReader.open(repository, backup.record)).read(0, 1);
+  assert.ok(block!.equals(volume.snapshot().grains.get(0)!));
+});
+
+test("a lock that is refused because the backup is damaged leaves it unlocked", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const { name } = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
+  await repository.objects.remove(await repository.namesIn("pages/"));
+  await assert.rejects(lockBackup(repository, name, scene.wallMs + day), /damaged or gone/);
+  await removeBackup(repository, name);
+});
+
+test("damage that one verification found is found again by those that sample other packs", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const { name } = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
+  const [pack] = await repository.namesIn("blocks/");
+  scene.store.objects.get(scene.stored(pack!))!.bytes[100]! ^= 1;
+  for (const share of [1, 0]) {
+    assert.deepEqual((await verifyBackups(repository, share, 0, scene.random)).damaged, [name]);
+  }
 });

@@ -1,3 +1,4 @@
+import type { BackupRecord } from "./backup-record.ts";
 import { blockHash } from "./digest.ts";
 import { decodePlace, type Entry } from "./page.ts";
 import { DeadPlaces, encodeList, listName, listOfPacks } from "./removal-list.ts";
@@ -14,13 +15,15 @@ export interface Verified {
   readonly readBytes: number;
   /** The names of the backups that cannot be fully restored. */
   readonly damaged: readonly string[];
+  /** The backups that were checked, whether sound or damaged. A store may have hidden others. */
+  readonly checked: readonly { readonly name: string; readonly record: BackupRecord | null }[];
 }
 
 /**
  * Checks a repository for damage. It reads every backup's hash tree, checks that every pack file
  * exists, and verifies the used blocks in a sample of the packs. `share` is the fraction to sample
  * and `turn` is where the sample starts, both from 0 to 1. Damaged packs are scheduled for removal,
- * so later backups upload their blocks again.
+ * so later backups upload their blocks again. While a backup uses them, they are in every sample.
  */
 export async function verifyBackups(
   repository: Repository,
@@ -29,13 +32,16 @@ export async function verifyBackups(
   random: (bytes: number) => Buffer,
 ): Promise<Verified> {
   const backups = await repository.backups();
-  const names = backups.flatMap(({ name, record }) => (record === null ? [] : [name]));
-  const unreadable = backups.filter(({ record }) => record === null).map(({ name }) => name);
+  const damaged = new Set(backups.filter(({ record }) => record === null).map(({ name }) => name));
+  const listed = await listedPlaces(repository);
   const used = new UsedPlaces();
   const bad = new Set<string>();
   let readBytes = 0;
   const compare = async (blocks: readonly Entry[]) => {
-    const chosen = blocks.filter(({ place }) => isChosen(decodePlace(place).pack, share, turn));
+    const chosen = blocks.filter(({ place }) => {
+      const { pack } = decodePlace(place);
+      return isChosen(pack, share, turn) || listed.hasPack(`blocks/${pack}`);
+    });
     for (let at = 0; at < chosen.length; at += blocksAtOnce) {
       const some = chosen.slice(at, at + blocksAtOnce);
       const found = await repository.blocks.read(some.map(({ place }) => place));
@@ -47,28 +53,38 @@ export async function verifyBackups(
       }
     }
   };
-  let isSound = true;
-  for (const name of names) {
-    const fault = await faultOf(repository, name, used, compare);
-    if (fault === null) continue;
-    isSound = false;
-    if (fault.pagePack !== undefined) bad.add(`pages/${fault.pagePack}`);
+  const deleted = new Set<string>();
+  for (const { name } of backups.filter(({ name }) => !damaged.has(name))) {
+    const outcome = await outcomeOf(repository, name, used, compare);
+    if (outcome === "deleted") deleted.add(name);
+    if (typeof outcome === "string") continue;
+    damaged.add(name);
+    if (outcome.pagePack !== undefined) bad.add(`pages/${outcome.pagePack}`);
   }
   for (const name of await missingPacks(repository, used)) bad.add(name);
-  if (isSound && bad.size === 0) return { readBytes, damaged: unreadable };
+  const result = () => {
+    const checked = backups.filter(({ name }) => !deleted.has(name));
+    return { readBytes, damaged: [...damaged], checked };
+  };
+  if (bad.size === 0) return result();
   // The result also counts if the store is full or read-only, and takes no removal list.
   await listDamaged(repository, bad, random).catch((error: unknown) => {
     if (!(error instanceof StoreError) || error.fault === "unreachable") throw error;
   });
-  const damaged: string[] = [];
-  for (const name of names) {
+  for (const { name } of backups.filter(({ name }) => !damaged.has(name) && !deleted.has(name))) {
     const own = new UsedPlaces();
-    const fault = await faultOf(repository, name, own, async () => {});
+    const outcome = await outcomeOf(repository, name, own, async () => {});
     // Report every backup that uses a damaged pack, even if it may not need the damaged block.
     const isBad = (pack: string) => bad.has(`blocks/${pack}`);
-    if (fault !== null || [...own.blocks.keys()].some(isBad)) damaged.push(name);
+    if (outcome === "deleted") deleted.add(name);
+    else if (outcome !== "read" || [...own.blocks.keys()].some(isBad)) damaged.add(name);
   }
-  return { readBytes, damaged: [...unreadable, ...damaged] };
+  return result();
+}
+
+async function listedPlaces(repository: Repository): Promise<DeadPlaces> {
+  const found = await repository.removalLists();
+  return new DeadPlaces(found.flatMap(({ name, list }) => (list ? [{ name, list }] : [])));
 }
 
 /** Schedules damaged pack files for removal, unless they are already on a removal list. */
@@ -77,24 +93,22 @@ export async function listDamaged(
   packs: Iterable<string>,
   random: (bytes: number) => Buffer,
 ): Promise<void> {
-  const found = await repository.removalLists();
-  const known = new DeadPlaces(found.flatMap(({ name, list }) => (list ? [{ name, list }] : [])));
+  const known = await listedPlaces(repository);
   const news = [...packs].filter((name) => !known.hasPack(name));
   if (news.length === 0) return;
   const name = listName(await storeNowMs(repository.objects), random(4));
   await repository.objects.put(name, [encodeList(listOfPacks(news))]);
 }
 
-/** Walks a backup's pages and returns the error, or null if all are readable. */
-async function faultOf(
+/** Walks a backup's pages and returns the error if one is damaged. */
+async function outcomeOf(
   repository: Repository,
   name: string,
   used: UsedPlaces,
   visit: (blocks: readonly Entry[]) => Promise<void>,
-): Promise<DamagedBackupError | null> {
+): Promise<DamagedBackupError | "read" | "deleted"> {
   try {
-    await walkBackup(repository, name, used, visit);
-    return null;
+    return (await walkBackup(repository, name, used, visit)) ? "read" : "deleted";
   } catch (error) {
     if (error instanceof DamagedBackupError) return error;
     throw error;

@@ -12,7 +12,7 @@ import type { CommandOf } from "../state/commands.ts";
  */
 
 export interface VerifyDeps {
-  readonly worker: Pick<BackupWorker, "verify" | "list">;
+  readonly worker: Pick<BackupWorker, "verify">;
   state(): ClusterState;
   submit(command: CommandOf<"noteBackupGone"> | CommandOf<"noteRepository">): Promise<unknown>;
 }
@@ -24,10 +24,10 @@ export async function verifyRepository(
   access: RepositoryAccess,
   share: number,
 ): Promise<{ readBytes: number; damaged: FoundBackup[] }> {
-  const verified = await worker.verify(access, share);
-  // A backup that completes or expires during the listing is in only one of the two states.
+  // A backup that completes or expires meanwhile is in only one of the two states.
   const before = new Set(state().backedUp.map(idStartOf));
-  const found = await worker.list(access);
+  // No listing of its own: a store could show there what it has kept out of the verification.
+  const { checked: found, ...verified } = await worker.verify(access, share);
   const gone = state().backedUp.filter((known) => {
     const start = idStartOf(known);
     const isListed = found.some(({ backup }) => backup.startsWith(start));

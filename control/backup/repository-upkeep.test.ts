@@ -40,8 +40,7 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
             prunedHours.push(Math.floor(time.nowMs / hourMs));
             return answer({ freedBytes: 0, laterBytes: 0 });
           },
-          list: () => answer([]),
-          verify: () => answer({ readBytes: 0, damaged: [{} as never] }),
+          verify: () => answer({ readBytes: 0, checked: [], damaged: [{} as never] }),
         },
       }),
   );

@@ -9,7 +9,7 @@ import { type VerifyDeps, verifyRepository } from "./missing-backups.ts";
 export interface RepositoryUpkeepDeps extends VerifyDeps {
   readonly host: Host;
   readonly self: BrickNumber;
-  readonly worker: Pick<BackupWorker, "prune" | "verify" | "list">;
+  readonly worker: Pick<BackupWorker, "prune" | "verify">;
   readonly keys: { accessTo(repository: RepositoryRecord): RepositoryAccess | null };
 }
 

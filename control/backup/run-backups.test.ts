@@ -10,6 +10,7 @@ import { FakeTime } from "../../brick/volume/testing/fake-time.ts";
 import type { Command } from "../state/commands.ts";
 import { BackupScene, digest, offsite } from "../state/testing/backup-scene.ts";
 import { red } from "../state/testing/snapshot-scene.ts";
+import { uuid } from "../state/testing/test-cluster.ts";
 import { BackupRunner } from "./run-backups.ts";
 
 const minute = 60_000;
@@ -92,4 +93,17 @@ test("a backup is abandoned if data of its snapshot is lost", async () => {
     { type: "noteBackupFault", id, fault: "no brick has byte 0" },
     { type: "endBackup", id, backups: [], sentBytes: 0 },
   ]);
+});
+
+test("two stores that stall their runs keep a third repository waiting for ten minutes only", async () => {
+  const scene = new RunnerScene(() => new Promise(() => {}));
+  const brick = workerBrickOf(scene.state, scene.state.repositories.offsite!)!;
+  for (const repository of [uuid(502), uuid(503)]) {
+    scene.addRepository(`r${repository.slice(-3)}`, repository, { brick });
+    scene.takeSnapshotOf(scene.beginRun([red], { repository }));
+  }
+  await scene.pass(9 * minute);
+  assert.equal(scene.runs, 2);
+  await scene.pass(2 * minute);
+  assert.equal(scene.runs, 3);
 });

@@ -68,6 +68,8 @@ interface Pause {
 
 /** One brick backs up to at most this many repositories at a time. */
 const repositoriesAtOnce = 2;
+/** A run counts towards that limit only for this long, so that slow stores starve no other. */
+const turnMs = 10 * 60_000;
 /** A failed run is retried after this delay, which doubles with each failure. */
 const retryMsMin = 10_000;
 const retryMsMax = 2 * 60_000;
@@ -132,7 +134,7 @@ export class BackupRunner {
     for (const { abort } of this.#active.values()) abort.abort();
   }
 
-  /** No state change tells that a store has begun to hang, so a waiting run checks again. */
+  /** No state change tells that a store hangs or a turn is over, so a waiting run checks again. */
   #reviewLater(): void {
     this.#reviewTimer ??= this.#deps.host.clock.after(retryMsMin, () => {
       this.#reviewTimer = null;
@@ -140,11 +142,13 @@ export class BackupRunner {
     });
   }
 
-  /** Counts the runs that use this brick's resources. Those whose store hangs do not. */
+  /** Counts the runs whose turn it is. Those whose store hangs do not count. */
   #busyCount(state: ClusterState): number {
-    return [...this.#active.keys()].filter((id) => {
+    const { host, worker } = this.#deps;
+    return [...this.#active].filter(([id, { begunMs }]) => {
       const repository = repositoryById(state, id);
-      return repository !== undefined && this.#deps.worker.troubles.of(repository, "hang") === "";
+      const isRecent = host.clock.nowMs() - begunMs < turnMs;
+      return isRecent && repository !== undefined && worker.troubles.of(repository, "hang") === "";
     }).length;
   }
 

@@ -6,6 +6,9 @@ import { volumesText } from "../state/event-rules-snapshots.ts";
 import { type OldBackup, obstacleOf, oldBackups } from "./backup-status.ts";
 import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
 
+/** A repository is checked daily, and a check that fails is repeated every hour. */
+const uncheckedMsMax = 48 * 3_600_000;
+
 /** Reports stalled, failed, overdue and damaged backups, and unconfirmed recovery keys. */
 export function backupProblems(facts: HealthInput): Finding[] {
   const old = oldBackups(facts.state, facts.wallMs).map(oldBackup);
@@ -16,6 +19,7 @@ export function backupProblems(facts: HealthInput): Finding[] {
     ...givenUp(facts),
     ...old,
     ...damagedBackups(facts),
+    ...uncheckedRepositories(facts),
     ...unconfirmedKeys(facts),
   ];
 }
@@ -107,6 +111,21 @@ function damagedBackups({ state }: HealthInput): Finding[] {
       sinceMs: tendedMs,
       doing: "the other backups are not affected",
       advice: `\`endisk repository verify ${name}\` names them; back up again what you need`,
+    }));
+}
+
+/** A store that has lost everything fails its checks, which then find no damaged backup. */
+function uncheckedRepositories({ state, wallMs }: HealthInput): Finding[] {
+  return Object.values(state.repositories)
+    .filter(({ tendedMs }) => Math.abs(wallMs - tendedMs) >= uncheckedMsMax)
+    .map(({ name, tendedMs }) => ({
+      code: "repository_unchecked",
+      subject: `repository ${name}`,
+      what: `repository ${name} has missed its daily check, so its backups may be gone`,
+      sinceMs: Math.min(tendedMs, wallMs),
+      doing: "the check is retried every hour",
+      advice: `\`endisk repository verify ${name} --read 1%\` checks it now, or shows why it cannot`,
+      because: [`repository ${name}`],
     }));
 }
 

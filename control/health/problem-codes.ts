@@ -52,6 +52,7 @@ export const problemTable = {
   journals_regrowing: ["info", "Journals lost retention, but there is space again."],
   repository_hanging: ["warning", "A repository's store does not answer."],
   repository_altered: ["warning", "A store or backup server has sent data that is not authentic."],
+  repository_unchecked: ["warning", "No check of a repository has completed for two days."],
   backup_stuck: ["warning", "Volumes cannot be backed up to a repository at present."],
   backup_failed: ["warning", "The last backup of a volume to a repository failed."],
   backup_old: ["warning", "A volume's last good backup is older than twice its interval."],

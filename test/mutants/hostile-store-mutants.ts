@@ -41,6 +41,13 @@ export const hostileStoreMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/backup/store/folder-store.test.ts", [
     {
+      name: "a link in the place of the repository is followed",
+      file: "brick/backup/store/safe-folder-io.ts",
+      text: "opened.toLowerCase() === path.toLowerCase()",
+      instead: 'opened !== ""',
+      scenario: "a link in the place of the repository's folder, or above it, is not followed",
+    },
+    {
       name: "a link in the place of a folder is followed",
       file: "brick/backup/store/safe-folder-io.ts",
       text: "O_DIRECTORY | O_NOFOLLOW",
@@ -87,7 +94,77 @@ export const hostileStoreMutants: readonly Mutant[] = [
       scenario: "a server that forges or swaps fragments counts as missing, and is named",
     },
   ]),
+  ...inFile("brick/backup/store/hostile-servers.test.ts", [
+    {
+      name: "calls to a silent backup server pile up",
+      file: "brick/backup/store/server-link.ts",
+      text: "this.#turnCount >= turnsMax",
+      instead: "false",
+      scenario: "a server that never answers ties up only a few calls, and their memory",
+    },
+    {
+      name: "a listing waits for the slowest backup server",
+      file: "brick/backup/store/server-lists.ts",
+      text: "away.size >= hurry.awayMax",
+      instead: "true",
+      scenario: "a server that drags out its listing counts as down",
+    },
+    {
+      name: "a slow backup server is waited for again and again",
+      file: "brick/backup/store/ask-servers.ts",
+      text: "link.noteSlow();",
+      instead: "",
+      scenario: "a server that drags out its ranges is read around",
+    },
+    {
+      name: "a server that falsifies ranges is not named",
+      file: "brick/backup/store/servers-store.ts",
+      text: "this.#ranges.check(name, put, data);",
+      instead: "",
+      scenario: "a server that falsifies only ranges is named when the whole object is read",
+    },
+  ]),
+  ...inFile("brick/backup/server/backup-server.test.ts", [
+    {
+      name: "a backup server's changes overlap",
+      file: "brick/backup/server/backup-server.ts",
+      text: "this.#inTurn(act)",
+      instead: "act()",
+      scenario: "concurrent deletions and replacements of one object free its space only once",
+    },
+    {
+      name: "folders and locks take no quota",
+      file: "brick/backup/server/backup-server.ts",
+      text: ' + name.split("/").length',
+      instead: "",
+      scenario: "empty objects, their locks and their folders count towards the quota",
+    },
+  ]),
+  ...inFile("brick/backup/several-writers.test.ts", [
+    {
+      name: "a run resumes from the checkpoint of another snapshot",
+      file: "brick/backup/backup-run.ts",
+      text: "begun?.record.snapshot.takenMs !== this.#about.snapshot.takenMs",
+      instead: "begun === null",
+      scenario:
+        "a run does not resume from the checkpoint of another snapshot that had the same id",
+    },
+  ]),
   ...inFile("test/sim/hostile-stores.test.ts", [
+    {
+      name: "a backup that a verification did not see counts as checked",
+      file: "brick/backup/verify.ts",
+      text: "backups.filter(({ name }) => !deleted.has(name))",
+      instead: "backups",
+      scenario: "a store cannot keep a backup out of a verification and yet list it afterwards",
+    },
+    {
+      name: "an encrypted repository stores plain objects",
+      file: "brick/backup/store/sealed-store.ts",
+      text: "[age, plain] : [plain, age]",
+      instead: "[plain, age] : [plain, age]",
+      scenario: "seed 1: a hostile store gets no secret, restores nothing wrong, and is named",
+    },
     {
       name: "a repository is created among other people's files",
       file: "brick/backup/worker/local-worker.ts",

@@ -4,7 +4,7 @@ import { type BackupStore, StoreError } from "../../brick/backup/store/backup-st
 import { keyFor } from "../../brick/backup/store/repository-key.ts";
 import { ServerLink } from "../../brick/backup/store/server-link.ts";
 import { ServersStore } from "../../brick/backup/store/servers-store.ts";
-import { HostileStore } from "../../brick/backup/store/testing/hostile-store.ts";
+import { HostileStore, lieKinds } from "../../brick/backup/store/testing/hostile-store.ts";
 import { memoryKv } from "../../brick/backup/testing/memory-kv.ts";
 import { LocalWorker } from "../../brick/backup/worker/local-worker.ts";
 import type { Clock } from "../../brick/host/host.ts";
@@ -175,6 +175,17 @@ class StoreScene {
     return counts;
   }
 
+  /** Deletes the newest backup, if the store lets it. Those that were restored are locked. */
+  async deleteNewest(): Promise<boolean> {
+    const repository = "r0";
+    const listed = await this.ask((api) => api("GET /v1/backups", { repository }));
+    const backup = listed.ok ? listed.value.items[0]?.id : undefined;
+    if (backup === undefined) return false;
+    return (
+      await this.ask((api) => api("POST /v1/backups/{backup}/delete", { repository, backup }))
+    ).ok;
+  }
+
   async problems(): Promise<string> {
     const { problems } = (await this.must((api) => api("GET /v1/status"))).health;
     return problems.map(({ code, what, advice }) => `${code}: ${what}; ${advice}`).join("\n");
@@ -190,10 +201,14 @@ class StoreScene {
       foreignNames.filter((name) => store.removed.has(name)),
       [],
     );
-    assert.equal(
-      store.received.some(({ bytes }) => bytes.includes(secret)),
-      !isEncrypted,
-    );
+    // Packs are compressed, which keeps the first line of a block readable.
+    for (const text of [secret, `"${volumeName}"`, ...[...this.contents.keys()].slice(0, 1)]) {
+      const isSeen = store.received.some(
+        ({ name, bytes }) => name.includes(text) || bytes.includes(text),
+      );
+      assert.equal(isSeen, !isEncrypted, text);
+    }
+    assert.deepEqual([...store.told].sort(), lieKinds);
   }
 }
 
@@ -209,13 +224,15 @@ for (let seed = 1; seed <= seeds; seed += 1) {
     assert.ok(await scene.backUp());
     const counts = { restored: 0, failed: 0 };
     let problems = "";
-    for (const lieChance of [0.02, 0.05, 0.05, 0.1, 0.1, 0.3]) {
+    for (const [round, lieChance] of [0.02, 0.05, 0.05, 0.1, 0.1, 0.3].entries()) {
       store.lieChance = lieChance;
       await scene.write();
       await scene.backUp();
       problems += await scene.problems();
       await scene.must((api) => api("POST /v1/backups/cancel", { repository: "r0" }));
-      for (const verb of ["prune", "verify"] as const) await scene.upkeep(verb);
+      if (round % 2 === 1) await scene.deleteNewest();
+      await scene.upkeep("prune", round % 2 === 1);
+      await scene.upkeep("verify");
       problems += await scene.problems();
       const { restored, failed } = await scene.restoreAll();
       counts.restored += restored;
@@ -233,13 +250,18 @@ for (let seed = 1; seed <= seeds; seed += 1) {
     await scene.plantForeignFiles(store);
     for (const [round, lieChance] of [0.1, 0.5, 1].entries()) {
       store.lieChance = lieChance;
-      await scene.write();
-      assert.ok(await scene.backUp(), await scene.problems());
-      assert.ok((await scene.upkeep("prune")).ok);
+      for (let count = 0; count < (round === 1 ? 2 : 1); count += 1) {
+        await scene.write();
+        assert.ok(await scene.backUp(), await scene.problems());
+      }
+      if (round === 1) assert.ok(await scene.deleteNewest());
+      // Only an immediate prune frees anything within the seconds that this test lasts.
+      assert.ok((await scene.upkeep("prune", round === 1)).ok);
       const verified = await scene.upkeep("verify");
       assert.ok(verified.ok && verified.value.damagedCount === 0, JSON.stringify(verified));
       assert.deepEqual(await scene.restoreAll(), { restored: round + 1, failed: 0 });
     }
+    assert.ok([...store.removed].some((name) => name.startsWith("pages/")));
     assert.match(await scene.problems(), new RegExp(`r0: backup server lab${liar}: `));
     scene.assertUntouchedAndUnread(store, true);
   });
@@ -319,6 +341,34 @@ test("a backup that its store has dropped is reported, and is no longer the last
   await scene.upkeep("verify");
   assert.match(await scene.problems(), /1 backup in repository r0 .* gone/);
   assert.deepEqual(await status(), first);
+});
+
+test("a store cannot keep a backup out of a verification and yet list it afterwards", async () => {
+  const scene = await StoreScene.begin(1, ["/srv/0"]);
+  const store = scene.stores[0]!;
+  await scene.write();
+  await scene.backUp();
+  for (const name of store.objects.keys())
+    if (/^(blocks|pages)/.test(name)) store.objects.delete(name);
+  // The second read of the record is the one that precedes the walk of its hash tree.
+  const get = store.get.bind(store);
+  let readCount = 0;
+  store.get = async (name, range) =>
+    name.startsWith("backups/") && ++readCount === 2 ? null : get(name, range);
+  await scene.upkeep("verify");
+  assert.match(await scene.problems(), /1 backup in repository r0 .* gone/);
+});
+
+test("a verification that fails does not end the warning about a store", async () => {
+  const scene = await StoreScene.begin(1, ["/srv/0"]);
+  const store = scene.stores[0]!;
+  await scene.write();
+  await scene.backUp();
+  store.objects.delete("repository.json");
+  await scene.upkeep("verify");
+  store.objects.clear();
+  assert.equal((await scene.upkeep("verify")).ok, false);
+  assert.match(await scene.problems(), /repository_altered/);
 });
 
 test("a repository is created only in an empty place, and a refusal leaves nothing behind", async () => {

@@ -7,14 +7,17 @@ import {
 } from "node:http";
 import { createServer as createHttps } from "node:https";
 import { type BackupServer, refusal, type ServerReply } from "./backup-server.ts";
+import { oneAtATime } from "./one-at-a-time.ts";
 import { type Credentials, signatureFault } from "./signature.ts";
 
 /** The HTTPS front end of a backup server. It accepts only requests signed with its credentials. */
 
 const bodyBytesMax = 64 * 1024 ** 2;
-/** The limit on the total body size of all requests in flight. */
+/** The limit on the total body size of all requests and replies in flight. */
 const bodiesBytesMax = 4 * bodyBytesMax;
 const connectionsMax = 256;
+
+const slowDown = refusal(503, "SlowDown", "");
 
 export interface HttpsServerOptions {
   readonly backupServer: BackupServer;
@@ -28,32 +31,44 @@ export interface HttpsServerOptions {
 export function createHttpsServer(options: HttpsServerOptions): Server {
   const { credentials, nowMs = Date.now } = options;
   let bodiesBytes = 0;
-  const serve = async (request: IncomingMessage): Promise<ServerReply> => {
+  const serve = async (
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<ServerReply> => {
     const { method = "", url = "", headers } = request;
     const fault = signatureFault({ method, target: url, headers }, credentials, nowMs());
     if (fault !== null) return refusal(403, fault, "");
     const sizeBytes = Number(headers["content-length"] ?? 0);
     if (!(sizeBytes <= bodyBytesMax)) return refusal(400, "EntityTooLarge", "");
-    if (bodiesBytes + sizeBytes > bodiesBytesMax) return refusal(503, "SlowDown", "");
+    // A pipelined request has no socket yet. Refusing it bounds the requests by the connections.
+    if (response.socket === null || bodiesBytes + sizeBytes > bodiesBytesMax) return slowDown;
     bodiesBytes += sizeBytes;
     try {
       const body = await readBody(request, sizeBytes);
       if (body === null || !isIntact(body, headers)) return refusal(400, "BadDigest", "");
       const { pathname, searchParams } = new URL(url, "http://server");
       const path = decodeURIComponent(pathname);
-      return await options.backupServer.answer({
-        method,
-        path,
-        query: searchParams,
-        headers,
-        body,
-      });
+      const act = () =>
+        options.backupServer.answer({ method, path, query: searchParams, headers, body });
+      if (method !== "GET") return await act();
+      return await (searchParams.has("list-type") ? listings : reads)(() => hold(act, response));
     } finally {
       bodiesBytes -= sizeBytes;
     }
   };
+  // A reply's size is known only once it is in memory, so replies are made one at a time.
+  const [listings, reads] = [oneAtATime(), oneAtATime()];
+  /** Makes a reply, and counts its body until the client has read it. */
+  const hold = async (act: () => Promise<ServerReply>, response: ServerResponse) => {
+    if (response.closed || bodiesBytes >= bodiesBytesMax) return slowDown;
+    const reply = await act();
+    const sizeBytes = response.closed ? 0 : (reply.body?.length ?? 0);
+    bodiesBytes += sizeBytes;
+    response.once("close", () => (bodiesBytes -= sizeBytes));
+    return reply;
+  };
   const answer = (request: IncomingMessage, response: ServerResponse) => {
-    serve(request)
+    serve(request, response)
       .catch((error) => {
         options.log(`${request.method} ${request.url} failed: ${String(error)}`);
         return refusal(500, "InternalError", "");

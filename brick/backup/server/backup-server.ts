@@ -10,6 +10,7 @@ import {
 import { isObjectName } from "../store/object-name.ts";
 import { rangeWithin } from "../store/object-range.ts";
 import { element, escapeXml, textOf, textsOf } from "../store/xml-text.ts";
+import { oneAtATime } from "./one-at-a-time.ts";
 
 /**
  * A backup server lends disk space, up to a quota, for somebody else's backups. It implements the
@@ -42,6 +43,10 @@ export interface ServerReply {
 const objectsFolder = "objects/";
 const pageNamesMax = 1000;
 const headBytesMax = 4096;
+/** The least that a file or a folder takes on a disk. */
+const diskBlockBytes = 4096;
+/** A longer part of a name could fail after its folders were made, which no quota would count. */
+const longPart = /[^/]{201}/;
 
 type Answer = (name: string, request: ServerRequest) => Promise<ServerReply>;
 
@@ -49,12 +54,16 @@ export class BackupServer {
   readonly #name: string;
   readonly #folder: ServerFolder;
   readonly #sizeBytes: number;
+  /** Changes run one at a time, or two of them could free the same object's quota twice. */
+  readonly #inTurn = oneAtATime();
   #usedBytes = 0;
 
   /** Opens the server, and sums the sizes of the existing objects for the quota. */
   static async open(name: string, folder: ServerFolder, sizeBytes: number): Promise<BackupServer> {
     const server = new BackupServer(name, folder, sizeBytes);
-    for await (const object of folder.list(objectsFolder)) server.#usedBytes += object.sizeBytes;
+    for await (const object of folder.list(objectsFolder)) {
+      server.#usedBytes += quotaOf(object.name, object.sizeBytes);
+    }
     return server;
   }
 
@@ -72,14 +81,16 @@ export class BackupServer {
     const [, bucket = "", key = ""] = /^\/([^/]*)\/?(.*)$/s.exec(request.path) ?? [];
     if (bucket !== this.#name)
       return refusal(404, "NoSuchBucket", "There is no such backup server.");
-    if (key !== "" && !isObjectName(key)) return refusal(400, "InvalidObjectName", "");
+    if (key !== "" && (!isObjectName(key) || longPart.test(key)))
+      return refusal(400, "InvalidObjectName", "");
     const subject = ["retention", "versioning", "delete"].find((name) => request.query.has(name));
     const answers = key === "" ? this.#ofServer : this.#ofObjects;
     const answer = answers[[request.method, subject].filter(Boolean).join(" ")];
     if (answer === undefined)
       return refusal(501, "NotImplemented", "Backup servers cannot do this.");
     try {
-      return await answer(`${objectsFolder}${key}`, request);
+      const act = () => answer(`${objectsFolder}${key}`, request);
+      return await (["GET", "HEAD"].includes(request.method) ? act() : this.#inTurn(act));
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       return refusal(...faultCodes[error.fault], error.message);
@@ -132,19 +143,13 @@ export class BackupServer {
   };
 
   async #put(name: string, bytes: Buffer): Promise<ServerReply> {
-    const replacedBytes = (await this.#sizeOf(name)) ?? 0;
-    if (this.#usedBytes - replacedBytes + bytes.length > this.#sizeBytes) {
+    const addedBytes = quotaOf(name, bytes.length) - quotaOf(name, await this.#sizeOf(name));
+    if (addedBytes > 0 && this.#usedBytes + addedBytes > this.#sizeBytes) {
       const text = `The backup server is full: its limit is ${sizeText(this.#sizeBytes)}.`;
       return refusal(...faultCodes.full, text);
     }
-    // Charge the quota before writing, so that concurrent puts cannot exceed it.
-    this.#usedBytes += bytes.length - replacedBytes;
-    try {
-      await this.#folder.put(name, [bytes]);
-    } catch (error) {
-      this.#usedBytes -= bytes.length - replacedBytes;
-      throw error;
-    }
+    await this.#folder.put(name, [bytes]);
+    this.#usedBytes += addedBytes;
     const sum = createHash("md5").update(bytes).digest("hex");
     return { status: 200, headers: { etag: `"${sum}"` } };
   }
@@ -167,7 +172,7 @@ export class BackupServer {
     const sizeBytes = await this.#sizeOf(name);
     if (sizeBytes === null) return;
     await this.#folder.remove([name]);
-    this.#usedBytes -= sizeBytes;
+    this.#usedBytes -= quotaOf(name, sizeBytes);
   }
 
   /** Deletes one key of a batch. Returns an XML error element if that fails. */
@@ -222,6 +227,13 @@ export class BackupServer {
   async #sizeOf(name: string): Promise<number | null> {
     return (await this.#folder.get(name, { lastBytes: 0 }))?.sizeBytes ?? null;
   }
+}
+
+/** The disk space that an object may take, with its lock and its folders. 0 if it is missing. */
+function quotaOf(name: string, sizeBytes: number | null): number {
+  if (sizeBytes === null) return 0;
+  const blockCount = Math.max(1, Math.ceil(sizeBytes / diskBlockBytes)) + name.split("/").length;
+  return blockCount * diskBlockBytes;
 }
 
 const faultCodes: Readonly<Record<StoreFault, readonly [number, string]>> = {

@@ -1,6 +1,6 @@
 import type { Clock } from "../../host/host.ts";
 import { StoreError } from "./backup-store.ts";
-import type { ServerLink } from "./server-link.ts";
+import { ServerLink } from "./server-link.ts";
 
 /** A backup server's answer, or its failure. */
 export interface ServerAnswer<T> {
@@ -10,6 +10,9 @@ export interface ServerAnswer<T> {
 
 /** The hedging interval: each time it passes, one more server is queried. */
 const slowMs = 1000;
+/** One server is waited for this long, plus a multiple of the usual latency. */
+const aloneMs = 10_000;
+const aloneLatencies = 4;
 
 /**
  * Sends hedged requests to the servers in `order`. `countLacking` returns how many more answers are
@@ -29,7 +32,8 @@ export function askServers<T>(
   const askNext = () => {
     const link = order[asked]!;
     asked += 1;
-    ask(link)
+    link
+      .inTurn(promise, () => ask(link))
       .catch((error) => {
         if (error instanceof StoreError) return error;
         throw error;
@@ -56,5 +60,28 @@ export function askServers<T>(
     resolve(answers);
   }
   goOn();
+  return promise;
+}
+
+/**
+ * Asks the one server that has the answer. Returns null if it fails, or is much slower than usual.
+ * Doing without a server multiplies the traffic, so at most `avoidedMax` are given up as slow.
+ */
+export function askAlone<T>(
+  clock: Clock,
+  link: ServerLink,
+  { links, avoidedMax }: { readonly links: readonly ServerLink[]; readonly avoidedMax: number },
+  ask: (link: ServerLink) => Promise<T>,
+): Promise<T | null> {
+  const { promise, resolve, reject } = Promise.withResolvers<T | null>();
+  const timer = clock.after(aloneMs + aloneLatencies * ServerLink.usualMs(links), () => {
+    if (links.filter((other) => other !== link && other.isAvoided()).length >= avoidedMax) return;
+    link.noteSlow();
+    resolve(null);
+  });
+  link
+    .inTurn(promise, () => ask(link))
+    .then(resolve, (error) => (error instanceof StoreError ? resolve(null) : reject(error)))
+    .finally(() => timer.cancel());
   return promise;
 }

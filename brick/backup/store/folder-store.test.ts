@@ -110,6 +110,18 @@ describe("a repository in a folder", () => {
     });
   });
 
+  test("a link in the place of the repository's folder, or above it, is not followed", async () => {
+    await withFolder(async (folder) => {
+      mkdirSync(join(folder, "brick/backups"), { recursive: true });
+      symlinkSync(join(folder, "brick"), join(folder, "repository"));
+      for (const address of ["repository", "repository/backups"]) {
+        const store = new FolderStore(join(folder, address));
+        await assert.rejects(store.put("README.txt", some), /leads through a symbolic link/);
+      }
+      assert.deepEqual(readdirSync(join(folder, "brick"), { recursive: true }), ["backups"]);
+    });
+  });
+
   test("a FIFO in the place of an object is refused instead of waited for", async () => {
     await withFolder(async (folder, store) => {
       execFileSync("mkfifo", [join(folder, "repository.json")]);

@@ -125,6 +125,8 @@ export class S3Client {
     const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
     request.on("response", resolve);
     request.on("error", reject);
+    // A reply that switches protocols causes neither of those events.
+    request.on("close", () => reject(new Error("it closed the connection without an answer")));
     request.on("timeout", () => request.destroy(new Error(silence)));
     for (const part of body) request.write(part);
     request.end();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
-import { createServer as createProxy } from "node:http";
+import { createServer as createHttp } from "node:http";
 import { createServer } from "node:https";
 import { type AddressInfo, connect, type Server } from "node:net";
 import { test } from "node:test";
@@ -23,7 +23,7 @@ test("a store with a private CA is reached through HTTPS_PROXY, with the bucket 
     reply.end(headers.host! + url),
   );
   const storePort = await portOf(store);
-  const proxy = createProxy().on("connect", (_request, socket) => {
+  const proxy = createHttp().on("connect", (_request, socket) => {
     const onward = connect(storePort, "127.0.0.1", () => socket.write("HTTP/1.1 200 OK\r\n\r\n"));
     for (const side of [socket, onward]) side.on("error", () => {});
     socket.pipe(onward).pipe(socket);
@@ -47,4 +47,19 @@ test("a store with a private CA is reached through HTTPS_PROXY, with the bucket 
   };
   await assert.rejects(get(""), /give the CA as --ca-file/);
   assert.equal(String((await get(cert)).body), "backup.store.invalid/s3/end/clock");
+});
+
+test("a reply that switches protocols fails the call", { timeout: 5000 }, async (t) => {
+  const store = createHttp(({ socket }) => {
+    socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
+  });
+  t.after(() => store.close().closeAllConnections());
+  const endpoint = `http://127.0.0.1:${await portOf(store)}`;
+  const place = s3Place({ address: "s3://backup", endpoint, region: "" });
+  const client = new S3Client(
+    place,
+    { accessKeyId: "a", secretAccessKey: "b" },
+    { attemptsMax: 1 },
+  );
+  await assert.rejects(client.call({ method: "GET", key: "clock" }), /without an answer/);
 });

@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import { MiB, TiB } from "../../sizes.ts";
+import { KiB, MiB, TiB } from "../../sizes.ts";
 import type { StoreFault } from "./backup-store.ts";
 import { s3Place } from "./s3-address.ts";
 import { S3Client, type S3Credentials } from "./s3-client-io.ts";
@@ -73,6 +73,10 @@ describe("an S3-compatible store", () => {
     const more = "<IsTruncated>true</IsTruncated><NextContinuationToken>1</NextContinuationToken>";
     answer.text = `<ListBucketResult>${more}</ListBucketResult>`;
     await assert.rejects(namesIn(store, "backups/"), /a list that never ends/);
+    await assert.rejects(
+      store.listHeads("backups/", 64)[Symbol.asyncIterator]().next(),
+      /short pages/,
+    );
     answer.text = "x".repeat(5 * MiB);
     await assert.rejects(namesIn(store, "backups/"), /too large/);
     answer = { status: 400, text: "<Code>constructor</Code><Message>a&#27;[2Jb</Message>" };
@@ -103,12 +107,13 @@ describe("an S3-compatible store", () => {
   test("a full backup server refuses puts until an object is removed", async () => {
     await withServer(async ({ origin, credentials }) => {
       const store = storeIn(origin, credentials);
-      await store.put("a", [Buffer.alloc(600)]);
-      await rejectsWith("full", () => store.put("b", [Buffer.alloc(600)]));
-      await store.put("a", [Buffer.alloc(900)]);
+      await store.put("a", [Buffer.alloc(60 * KiB)]);
+      await rejectsWith("full", () => store.put("b", [Buffer.alloc(60 * KiB)]));
+      await store.put("a", [Buffer.alloc(80 * KiB)]);
       await store.remove(["a"]);
-      await store.put("b", [Buffer.alloc(1000)]);
-    }, 1000);
+      // The rest of the quota is for the object's two folders and its lock.
+      await store.put("b", [Buffer.alloc(88 * KiB)]);
+    }, 100 * KiB);
   });
 
   test("two repositories in one bucket do not see each other", async () => {

@@ -89,20 +89,26 @@ export class S3Store implements ServerAccess {
     return { bytes: reply.body.subarray(from, to), sizeBytes, head };
   }
 
-  list(prefix: string): AsyncIterable<StoredObject> {
-    return this.#list(prefix, {});
-  }
-
   /** A listing that includes each object's first bytes. Backup servers only. */
-  listHeads(prefix: string, headBytes: number): AsyncIterable<StoredHead> {
-    return this.#list(prefix, { [headParameter]: String(headBytes) });
+  async *listHeads(prefix: string, headBytes: number): AsyncIterable<StoredHead> {
+    const query = { [headParameter]: String(headBytes) };
+    for (let token = ""; ; ) {
+      const { objects, next } = await this.#page(prefix, query, token);
+      // Each page may take minutes, so short pages would let a server drag a listing out for days.
+      if (next !== "" && objects.length < this.#pageNames) {
+        throw new StoreError("wrong", `${this.address}: the server sends short pages of its list`);
+      }
+      yield* objects;
+      if (next === "") return;
+      token = next;
+    }
   }
 
-  async *#list(prefix: string, query: Readonly<Record<string, string>>): AsyncIterable<StoredHead> {
+  async *list(prefix: string): AsyncIterable<StoredObject> {
     const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
     const listed = new Set<string>();
     if (prefix !== folder) {
-      const { objects, next } = await this.#page(prefix, query, "");
+      const { objects, next } = await this.#page(prefix, {}, "");
       yield* objects;
       if (next === "") return;
       // SeaweedFS 4.09 omits objects from later pages if the prefix ends in the middle of a name.
@@ -110,7 +116,7 @@ export class S3Store implements ServerAccess {
       for (const { name } of objects) listed.add(name);
     }
     for (let token = "", count = 0; count < pagesMax; count += 1) {
-      const { objects, next } = await this.#page(folder, query, token);
+      const { objects, next } = await this.#page(folder, {}, token);
       yield* objects.filter(({ name }) => name.startsWith(prefix) && !listed.has(name));
       if (next === "") return;
       if (next === token) break;

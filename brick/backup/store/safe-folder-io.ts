@@ -1,5 +1,5 @@
 import { constants } from "node:fs";
-import { type FileHandle, mkdir, open } from "node:fs/promises";
+import { type FileHandle, mkdir, open, readlink } from "node:fs/promises";
 import { StoreError } from "./backup-store.ts";
 import { ignoring, orNull } from "./folder-faults.ts";
 
@@ -16,10 +16,19 @@ const folderMode = 0o700;
 export class SafeFolder {
   readonly #handle: FileHandle;
 
-  /** Opens a path that the operator chose, which may itself be a link. Null if it is missing. */
+  /**
+   * Opens an absolute, normalized path. Returns null if it is missing, and rejects if any part of
+   * it is a link: the owner of a share can also replace the repository's own folder by one.
+   */
   static async open(path: string): Promise<SafeFolder | null> {
     const handle = await orNull(open(path, O_RDONLY | O_DIRECTORY));
-    return handle && new SafeFolder(handle);
+    if (handle === null) return null;
+    const opened = await readlink(`/proc/self/fd/${handle.fd}`).catch(() => "");
+    // exFAT and SMB may spell a name in another case.
+    if (opened.toLowerCase() === path.toLowerCase()) return new SafeFolder(handle);
+    await handle.close();
+    const text = `${path} leads through a symbolic link, which END does not follow`;
+    throw new StoreError("wrong", `${text}: if the link is yours, give the path that it points to`);
   }
 
   private constructor(handle: FileHandle) {

@@ -30,6 +30,10 @@ const restMsMin = 60_000;
 const restMsMax = 10 * 60_000;
 /** A server that has sent a forged or damaged fragment is asked last for this long. */
 const suspectMs = 3_600_000;
+/** A server that has held up a read is asked last for this long. */
+const slowMs = 10 * 60_000;
+/** The most calls in flight to one server that a caller may stop waiting for. */
+const turnsMax = 8;
 /** The weight of the latest call in the moving average of the latency. */
 const latestShare = 0.2;
 
@@ -44,8 +48,10 @@ export class ServerLink {
   #meanMs = 0;
   #restsUntilMs = Number.NEGATIVE_INFINITY;
   #restMs = restMsMin;
-  #suspectUntilMs = Number.NEGATIVE_INFINITY;
+  #avoidedUntilMs = Number.NEGATIVE_INFINITY;
   #damage = "";
+  #turnCount = 0;
+  #turnEnded = Promise.withResolvers<void>();
 
   /** `id` must be unique among the backup servers. */
   constructor(
@@ -65,19 +71,54 @@ export class ServerLink {
     return this.#clock.nowMs() < this.#restsUntilMs;
   }
 
-  /** Whether reads should avoid this server: it is down, or has recently sent wrong data. */
+  /** Whether reads should avoid this server: it is down, or was recently slow or wrong. */
   isAvoided(): boolean {
-    return this.isResting() || this.#clock.nowMs() < this.#suspectUntilMs;
+    return this.isResting() || this.#clock.nowMs() < this.#avoidedUntilMs;
   }
 
-  /** Sorts servers by latency, with those to avoid last. */
+  /** Sorts servers by latency, with busy ones and then those to avoid last. */
   static compareSpeed(a: ServerLink, b: ServerLink): number {
-    return Number(a.isAvoided()) - Number(b.isAvoided()) || a.#meanMs - b.#meanMs;
+    const rank = (link: ServerLink) => 2 * Number(link.isAvoided()) + Number(link.#isBusy);
+    return rank(a) - rank(b) || a.#meanMs - b.#meanMs;
+  }
+
+  /** The median latency of these servers, which the slower half of them cannot raise. */
+  static usualMs(links: readonly ServerLink[]): number {
+    return links.map((link) => link.#meanMs).sort((a, b) => a - b)[(links.length - 1) >> 1]!;
+  }
+
+  noteSlow(): void {
+    this.#avoidedUntilMs = Math.max(this.#avoidedUntilMs, this.#clock.nowMs() + slowMs);
+  }
+
+  get #isBusy(): boolean {
+    return this.#turnCount >= turnsMax;
+  }
+
+  /**
+   * Runs a call that goes on after its caller has heard from enough other servers. Each holds
+   * megabytes, so only a few run at a time. One that still waits at `ended` is never sent.
+   */
+  async inTurn<T>(ended: Promise<unknown>, call: () => Promise<T>): Promise<T> {
+    const isEnded = () => true;
+    while (this.#isBusy) {
+      if (await Promise.race([ended.then(isEnded, isEnded), this.#turnEnded.promise])) {
+        throw new StoreError("unreachable", `${this.name} is too far behind`);
+      }
+    }
+    this.#turnCount += 1;
+    try {
+      return await call();
+    } finally {
+      this.#turnCount -= 1;
+      this.#turnEnded.resolve();
+      this.#turnEnded = Promise.withResolvers();
+    }
   }
 
   /** Records that the server sent something that is not authentic. Returns the error to throw. */
   noteDamage(what: string): StoreError {
-    this.#suspectUntilMs = this.#clock.nowMs() + suspectMs;
+    this.#avoidedUntilMs = this.#clock.nowMs() + suspectMs;
     this.#damage = what;
     return new StoreError("wrong", what);
   }

@@ -1,3 +1,4 @@
+import type { Clock } from "../../host/host.ts";
 import { StoreError } from "./backup-store.ts";
 import { decodeFragmentHeader, type FragmentHeader, fragmentHeaderBytes } from "./fragment.ts";
 import { compareNames } from "./object-name.ts";
@@ -23,7 +24,20 @@ interface Cursor {
   next: (Fragment & { readonly name: string }) | null;
   lastName: string;
   damagedCount: number;
+  /** How much longer a listing in a hurry waits for this server. */
+  leftMs: number;
 }
+
+interface Listing {
+  readonly key: Buffer;
+  readonly prefix: string;
+  /** If given, slow servers count as down, as long as no more than `awayMax` do. */
+  readonly hurry?: { readonly clock: Clock; readonly awayMax: number };
+}
+
+/** A server is slow if its listing takes longer than this, plus a time for each fragment. */
+const listMsMin = 10_000;
+const fragmentMs = 2;
 
 /** A server's listing is abandoned after this many fragments that are not authentic. */
 const damagedMax = 1000;
@@ -34,22 +48,32 @@ const damagedMax = 1000;
  */
 export async function* listServers(
   links: readonly ServerLink[],
-  { key, prefix }: { readonly key: Buffer; readonly prefix: string },
+  { key, prefix, hurry }: Listing,
   away: Set<ServerLink>,
 ): AsyncIterable<ListedFragments> {
   const advance = async (cursor: Cursor): Promise<void> => {
     cursor.next = null;
+    const fromMs = hurry?.clock.nowMs() ?? 0;
+    const abandoned = Promise.withResolvers<null>();
+    const timer = hurry?.clock.after(Math.max(0, cursor.leftMs), () => {
+      if (away.size >= hurry.awayMax) return;
+      away.add(cursor.link);
+      abandoned.resolve(null);
+    });
     try {
-      cursor.next = await nextFragment(cursor, key, prefix);
+      cursor.next = await Promise.race([abandoned.promise, nextFragment(cursor, key, prefix)]);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       away.add(cursor.link);
+    } finally {
+      timer?.cancel();
+      cursor.leftMs += fragmentMs - ((hurry?.clock.nowMs() ?? 0) - fromMs);
     }
   };
   const cursors: Cursor[] = [];
   for (const link of links) {
     const objects = link.objects(prefix, fragmentHeaderBytes);
-    cursors.push({ link, objects, next: null, lastName: "", damagedCount: 0 });
+    cursors.push({ link, objects, next: null, lastName: "", damagedCount: 0, leftMs: listMsMin });
   }
   await Promise.all(cursors.map(advance));
   for (;;) {

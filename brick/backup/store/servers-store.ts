@@ -1,5 +1,5 @@
 import type { Clock } from "../../host/host.ts";
-import { askServers, type ServerAnswer } from "./ask-servers.ts";
+import { askAlone, askServers, type ServerAnswer } from "./ask-servers.ts";
 import {
   type BackupStore,
   DamagedObjectError,
@@ -26,6 +26,7 @@ import {
 } from "./fragment.ts";
 import { requireObjectName } from "./object-name.ts";
 import { rangeWithin } from "./object-range.ts";
+import { RangeLog } from "./range-log.ts";
 import { ServerLink } from "./server-link.ts";
 import { type Fragment, listServers } from "./server-lists.ts";
 import { requireCode, ServerPlacement, writeQuorum } from "./server-placement.ts";
@@ -79,6 +80,7 @@ export class ServersStore implements BackupStore, TendedServers {
   readonly #placement: ServerPlacement<ServerLink>;
   readonly #serverCount: number;
   readonly #shapes = new Map<string, Shape>();
+  readonly #ranges = new RangeLog();
 
   constructor({ name, links, code, key, clock, random }: ServersOptions) {
     requireCode(code, links.length);
@@ -102,10 +104,9 @@ export class ServersStore implements BackupStore, TendedServers {
       storedMs: this.#clock.wallMs(),
       putId: this.#random(putIdBytes),
     };
-    const calls = this.serversOf(name).map((link, index) =>
+    await this.#change(this.serversOf(name), (link, index) =>
       this.putMember(link, name, put, index, members[index]!),
     );
-    await this.#awaitQuorum(calls);
   }
 
   async get(name: string, range?: ObjectRange): Promise<FoundObject | null> {
@@ -114,16 +115,20 @@ export class ServersStore implements BackupStore, TendedServers {
     const found = await this.#find(name);
     if (found === null) return null;
     const { put, answers } = found;
-    const members = arrange(put, membersOf(answers));
-    const bytes = Buffer.concat(codeOf(put).restore(members), put.sizeBytes);
-    return { bytes, sizeBytes: put.sizeBytes };
+    const data = codeOf(put).restore(arrange(put, membersOf(answers)));
+    this.#ranges.check(name, put, data);
+    return { bytes: Buffer.concat(data, put.sizeBytes), sizeBytes: put.sizeBytes };
   }
 
   async *list(prefix: string): AsyncIterable<StoredObject> {
     const away = new Set<ServerLink>();
+    const hurry = {
+      clock: this.#clock,
+      awayMax: this.#serverCount - writeQuorum(this.#serverCount),
+    };
     for await (const { name, fragments } of listServers(
       this.links,
-      { key: this.key, prefix },
+      { key: this.key, prefix, hurry },
       away,
     )) {
       this.#requireMost(away);
@@ -137,24 +142,26 @@ export class ServersStore implements BackupStore, TendedServers {
     if (names.length === 0) return;
     for (const name of names) requireObjectName(name);
     for (const name of names) this.#shapes.delete(name);
-    // Delete on all backup servers, since the object may still be at its old placement.
-    const calls = new Map(
-      this.links.map((link) => [link, link.call((server) => server.remove(names))]),
-    );
     // Once this many servers have deleted it, too few fragments remain to resurrect the object.
     const needed = this.links.length - this.#readQuorum + 1;
-    await Promise.all([
-      this.#awaitQuorum([...calls.values()], needed),
-      ...names.map((name) =>
-        this.#awaitQuorum(this.serversOf(name).map((link) => calls.get(link)!)),
-      ),
-    ]);
+    const ownOf = (name: string, calls: readonly Promise<void>[]) =>
+      this.serversOf(name).map((link) => calls[this.links.indexOf(link)]!);
+    // Delete on all backup servers, since the object may still be at its old placement.
+    await this.#change(
+      this.links,
+      (link) => link.call((server) => server.remove(names)),
+      (calls) =>
+        Promise.all([
+          this.#awaitQuorum(calls, needed),
+          ...names.map((name) => this.#awaitQuorum(ownOf(name, calls))),
+        ]),
+    );
   }
 
   async lock(name: string, untilMs: number): Promise<void> {
     requireObjectName(name);
     const lock = (link: ServerLink) => link.call((server) => server.lock(name, untilMs));
-    await this.#awaitQuorum(this.serversOf(name).map(lock));
+    await this.#change(this.serversOf(name), lock);
   }
 
   /** Ignores the servers that are down, since a write needs only most of them. */
@@ -255,6 +262,17 @@ export class ServersStore implements BackupStore, TendedServers {
     if (away.size < writeQuorum(this.#serverCount)) return;
     const text = `${away.size} of ${this.links.length} backup servers do not answer`;
     throw new StoreError("unreachable", `${this.address}: ${text}`);
+  }
+
+  /** Sends a change to these servers, and waits until `enough` of them have made it. */
+  async #change(
+    links: readonly ServerLink[],
+    send: (link: ServerLink, index: number) => Promise<void>,
+    enough = (calls: readonly Promise<void>[]): Promise<unknown> => this.#awaitQuorum(calls),
+  ): Promise<void> {
+    const ended = Promise.withResolvers<void>();
+    const calls = links.map((link, index) => link.inTurn(ended.promise, () => send(link, index)));
+    await enough(calls).finally(ended.resolve);
   }
 
   /** Resolves once `needed` calls have succeeded. The other calls continue in the background. */
@@ -424,6 +442,7 @@ export class ServersStore implements BackupStore, TendedServers {
         // The object may have been overwritten since its fragment locations were cached.
         const isSame = header !== null && isSamePut(header, put);
         if (isSame && found!.bytes.length === place.lengthBytes) {
+          this.#ranges.add(link, header, place.fromBytes, found!.bytes);
           return { header, bytes: found!.bytes };
         }
         throw new StoreError("wrong", `its fragment of ${name} is gone, damaged or replaced`);
@@ -432,9 +451,10 @@ export class ServersStore implements BackupStore, TendedServers {
       ({ value }) => value !== null && "header" in value && value.header.index === index,
     )?.link;
     if (own !== undefined && !own.isAvoided()) {
-      const member = await readFrom(own).catch(storeErrorOrThrow);
+      const group = { links: this.links, avoidedMax: put.parityCount / 2 };
+      const member = await askAlone(this.#clock, own, group, readFrom);
       // After a repair, the server may hold a fragment with another index.
-      if ("header" in member && member.header.index === index) return member.bytes;
+      if (member?.header.index === index) return member.bytes;
     }
     const links = new Set([...this.serversOf(name), ...answers.map(({ link }) => link)]);
     const order = [...links].sort(ServerLink.compareSpeed);

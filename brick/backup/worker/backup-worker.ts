@@ -46,10 +46,7 @@ export interface BackupWorker {
     isNow: boolean,
   ): Promise<{ freedBytes: number; laterBytes: number }>;
   /** Verifies a share of the data, from 0 to 1, and returns the damaged backups. */
-  verify(
-    access: RepositoryAccess,
-    share: number,
-  ): Promise<{ readBytes: number; damaged: FoundBackup[] }>;
+  verify(access: RepositoryAccess, share: number): Promise<VerifiedBackups>;
   /** Backs up the volumes, and resolves once all of them are durable in the repository. */
   run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone>;
   /** The digest that backups of the snapshot have, as 64 hex digits. Reads all its data. */
@@ -80,6 +77,14 @@ export const noBackupWorker: BackupWorker = {
   open: refuse,
   close: () => Promise.resolve(),
 };
+
+export interface VerifiedBackups {
+  readonly readBytes: number;
+  /** The backups that were checked, newest first. */
+  readonly checked: FoundBackup[];
+  /** Those of them that cannot be restored completely. */
+  readonly damaged: FoundBackup[];
+}
 
 export interface KeptBackups {
   readonly clusterId: string;

@@ -5,7 +5,7 @@ import type { SnapshotSource, VolumeBackup } from "../backup-data.ts";
 import { BackupReader } from "../backup-reader.ts";
 import { backupIdOf, backupsFolder, type NamedBackup } from "../backup-record.ts";
 import { backUpVolume, SnapshotGoneError } from "../backup-run.ts";
-import { type FoundBackup, foundBackups } from "../found-backup.ts";
+import { describeBackups, type FoundBackup, foundBackups } from "../found-backup.ts";
 import { KnownBlocks } from "../known-blocks.ts";
 import { prune, pruneNow } from "../prune.ts";
 import { DamagedBackupError, Repository } from "../repository.ts";
@@ -31,6 +31,7 @@ import type {
   BackupRunDone,
   BackupWorker,
   KeptBackups,
+  VerifiedBackups,
   VolumeToBackUp,
 } from "./backup-worker.ts";
 import { type OnTrouble, placeKey, StoreTroubles } from "./store-troubles.ts";
@@ -65,6 +66,8 @@ export class LocalWorker implements BackupWorker {
   readonly #readers = new Map<string, Promise<BackupReader>>();
   /** When each backup being restored was last locked against deletion. */
   readonly #reservedMs = new Map<string, number>();
+  /** How often damage has been noted, by place. */
+  readonly #damageCounts = new Map<string, number>();
 
   constructor(deps: LocalWorkerDeps) {
     this.#deps = deps;
@@ -72,14 +75,14 @@ export class LocalWorker implements BackupWorker {
 
   async examine(access: RepositoryAccess): Promise<RepositoryAccess> {
     const { openStore, random } = this.#deps;
+    if (!access.isEncrypted && access.address.startsWith("servers:")) {
+      throw new StoreError("wrong", "a repository on backup servers must be encrypted");
+    }
     if (access.identity !== "") {
       const file = await this.#with(access, ({ store }) =>
         readRepositoryFile(store, access.identity),
       );
       return typeof file === "string" ? access : { ...access, isEncrypted: file.isEncrypted };
-    }
-    if (!access.isEncrypted && access.address.startsWith("servers:")) {
-      throw new StoreError("wrong", "a repository on backup servers must be encrypted");
     }
     const made = { ...access, identity: newIdentity(random) };
     const found = await this.#using(made, (store) => store.watch(openStore(made).anyContent!()));
@@ -146,20 +149,20 @@ export class LocalWorker implements BackupWorker {
     return this.#with(access, (repository) => prune({ repository, random }));
   }
 
-  async verify(
-    access: RepositoryAccess,
-    share: number,
-  ): Promise<{ readBytes: number; damaged: FoundBackup[] }> {
+  async verify(access: RepositoryAccess, share: number): Promise<VerifiedBackups> {
     const { random } = this.#deps;
     const turn = random(4).readUInt32BE() / 2 ** 32;
+    const notedCount = this.#damageCounts.get(placeKey(access));
+    const verified = await this.#with(access, async (repository) => {
+      const { readBytes, ...found } = await verifyBackups(repository, share, turn, random);
+      const checked = await describeBackups(repository, found.checked);
+      const ids = new Set(found.damaged.map(backupIdOf));
+      return { readBytes, checked, damaged: checked.filter(({ backup }) => ids.has(backup)) };
+    });
     // A full verification meets again all damage that still matters.
-    if (share === 1) this.#note(access, "damage", "");
-    const { readBytes, damaged } = await this.#with(access, (repository) =>
-      verifyBackups(repository, share, turn, random),
-    );
-    const found = await this.list(access);
-    const ids = new Set(damaged.map(backupIdOf));
-    return { readBytes, damaged: found.filter(({ backup }) => ids.has(backup)) };
+    const isSound = share === 1 && this.#damageCounts.get(placeKey(access)) === notedCount;
+    if (isSound) this.#note(access, "damage", "");
+    return verified;
   }
 
   run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone> {
@@ -331,6 +334,8 @@ export class LocalWorker implements BackupWorker {
   }
 
   readonly #note: OnTrouble = ({ address, endpoint }, kind, text) => {
+    const place = placeKey({ address, endpoint });
+    if (kind === "damage") this.#damageCounts.set(place, (this.#damageCounts.get(place) ?? 0) + 1);
     this.troubles.note({ address, endpoint }, kind, text);
     this.#deps.onTrouble?.({ address, endpoint }, kind, text);
   };

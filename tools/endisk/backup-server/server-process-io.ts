@@ -1,4 +1,5 @@
 import { once } from "node:events";
+import { realpathSync } from "node:fs";
 import { BackupServer } from "../../../brick/backup/server/backup-server.ts";
 import { createHttpsServer } from "../../../brick/backup/server/backup-server-io.ts";
 import { accessTokenText } from "../../../brick/backup/store/access-token.ts";
@@ -28,7 +29,7 @@ export async function openBackupServer(options: BackupServerOptions): Promise<Op
   const identity = establishServer(folder, name);
   const backupServer = await BackupServer.open(
     name,
-    new FolderStore(folder, { markerNames: [identityFileName] }),
+    new FolderStore(realpathSync(folder), { markerNames: [identityFileName] }),
     sizeBytes,
   );
   const certificate = { cert: identity.certificate, key: identity.privateKey };

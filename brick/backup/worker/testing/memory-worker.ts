@@ -114,7 +114,7 @@ export class MemoryWorker implements BackupWorker {
   async verify(access: RepositoryAccess, share: number) {
     await this.#pause();
     const bytes = this.#repositories.of(access).length * grainBytes;
-    return { readBytes: Math.round(bytes * share), damaged: [] };
+    return { readBytes: Math.round(bytes * share), checked: await this.list(access), damaged: [] };
   }
 
   async run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone> {
