@@ -163,7 +163,7 @@ export const hostileStoreMutants: readonly Mutant[] = [
       file: "brick/backup/store/sealed-store.ts",
       text: "[age, plain] : [plain, age]",
       instead: "[plain, age] : [plain, age]",
-      scenario: "seed 1: a hostile store gets no secret, restores nothing wrong, and is named",
+      scenario: "a hostile store gets no secret, restores nothing wrong, and is named",
     },
     {
       name: "a repository is created among other people's files",

@@ -69,8 +69,8 @@ export const storeMutants: readonly Mutant[] = [
     {
       name: "a backup server's fragment is taken for the one that it had before",
       file: servers,
-      text: 'if ("header" in member && member.header.index === index) return member.bytes;',
-      instead: 'if ("header" in member) return member.bytes;',
+      text: "if (member?.header.index === index) return member.bytes;",
+      instead: "if (member !== null) return member.bytes;",
       scenario: "reads bypass damaged fragments, and the daily scrub finds and rebuilds them",
     },
     {

@@ -220,8 +220,18 @@ for (let seed = 1; seed <= seeds; seed += 1) {
     const scene = await StoreScene.begin(seed, ["/srv/0"], isEncrypted);
     const store = scene.stores[0]!;
     await scene.plantForeignFiles(store);
-    await scene.write();
-    assert.ok(await scene.backUp());
+    for (let count = 0; count < 2; count += 1) {
+      await scene.write();
+      assert.ok(await scene.backUp());
+    }
+    // Random damage rarely passes zstd's own checksum, but a sound pack in the wrong place does.
+    const packs = [...store.objects].filter(([name]) => /^blocks\/.*\./.test(name));
+    const [[, older], [name, newer]] = [packs[0]!, packs[1]!];
+    store.objects.set(name, older);
+    assert.deepEqual(await scene.restoreAll(), { restored: 1, failed: 1 });
+    store.objects.set(name, newer);
+    assert.ok((await scene.upkeep("verify")).ok);
+    assert.doesNotMatch(await scene.problems(), /repository_altered/);
     const counts = { restored: 0, failed: 0 };
     let problems = "";
     for (const [round, lieChance] of [0.02, 0.05, 0.05, 0.1, 0.1, 0.3].entries()) {
@@ -261,6 +271,10 @@ for (let seed = 1; seed <= seeds; seed += 1) {
       assert.ok(verified.ok && verified.value.damagedCount === 0, JSON.stringify(verified));
       assert.deepEqual(await scene.restoreAll(), { restored: round + 1, failed: 0 });
     }
+    // The random lies seldom change only the payload of a fragment that is needed.
+    store.lieChance = 0;
+    for (const { bytes } of store.objects.values()) bytes[bytes.length - 1]! ^= 1;
+    assert.deepEqual(await scene.restoreAll(), { restored: 3, failed: 0 });
     assert.ok([...store.removed].some((name) => name.startsWith("pages/")));
     assert.match(await scene.problems(), new RegExp(`r0: backup server lab${liar}: `));
     scene.assertUntouchedAndUnread(store, true);

@@ -1,3 +1,4 @@
+import { writeFile } from "node:fs/promises";
 import { setPriority } from "node:os";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import { grainBytes } from "../../sizes.ts";
@@ -18,6 +19,10 @@ import {
 /** A low CPU priority keeps backups from slowing down the hosts' I/O. */
 const niceness = 10;
 setPriority(niceness);
+
+// A store can inflate its answers. If memory runs out, the kernel shall kill this process and not
+// the brick. Some containers forbid the setting.
+writeFile("/proc/self/oom_score_adj", "1000").catch(() => {});
 
 // The dedup cache is for this user alone, whatever the mode of the brick's folder.
 process.umask(0o077);

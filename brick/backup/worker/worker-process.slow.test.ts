@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { ChildProcess } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { subscribe } from "node:diagnostics_channel";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -56,6 +56,7 @@ test("a backup made through the worker process reads back as Buffers", async (t)
   const [found] = await worker.list(access);
   const opened = await worker.open(access, found!.backup);
   assert.deepEqual(await opened.read(0, 1), [grain]);
+  assert.equal(readFileSync(`/proc/${children.at(-1)!.pid}/oom_score_adj`, "utf8"), "1000\n");
 });
 
 test("a StoreError keeps its fault code when it crosses the process boundary", async (t) => {
