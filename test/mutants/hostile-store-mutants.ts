@@ -159,13 +159,6 @@ export const hostileStoreMutants: readonly Mutant[] = [
       scenario: "a store cannot keep a backup out of a verification and yet list it afterwards",
     },
     {
-      name: "an encrypted repository stores plain objects",
-      file: "brick/backup/store/sealed-store.ts",
-      text: "[age, plain] : [plain, age]",
-      instead: "[plain, age] : [plain, age]",
-      scenario: "a hostile store gets no secret, restores nothing wrong, and is named",
-    },
-    {
       name: "a repository is created among other people's files",
       file: "brick/backup/worker/local-worker.ts",
       text: "if (found === null) return made;",

@@ -385,6 +385,23 @@ test("a verification that fails does not end the warning about a store", async (
   assert.match(await scene.problems(), /repository_altered/);
 });
 
+test("a change of a repository that has taken effect is not reported as refused", async () => {
+  const scene = await StoreScene.begin(1, ["/srv/0"]);
+  const store = scene.stores[0]!;
+  await scene.write();
+  await scene.backUp();
+  store.objects.delete("repository.json");
+  store.put = () => Promise.reject(new StoreError("denied", "it is read-only"));
+  const node = scene.cluster.anyNode()!;
+  const key = node.backups.keys.accessTo(node.control.state().repositories.r0!)!.identity;
+  const change = { name: "r0", address: "/srv/0", key, bytesPerSecondMax: MiB };
+  const { repository, recoveryFile } = await scene.must((api) =>
+    api("POST /v1/repositories", change),
+  );
+  assert.equal(repository.bytesPerSecondMax, MiB);
+  assert.ok(recoveryFile.includes(key));
+});
+
 test("a repository is created only in an empty place, and a refusal leaves nothing behind", async () => {
   const scene = await StoreScene.begin(1, ["/srv/0"]);
   const [used, foreign, readOnly] = scene.stores;

@@ -1,9 +1,38 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Clock } from "../../host/host.ts";
+import type { BackupStore } from "../store/backup-store.ts";
 import { MemoryServers } from "../store/testing/memory-servers.ts";
 import { BackupScene } from "../testing/backup-scene.ts";
 import { memoryKv } from "../testing/memory-kv.ts";
 import { LocalWorker } from "./local-worker.ts";
+
+function workerOn(store: BackupStore, clock: Clock, { seal }: BackupScene) {
+  const worker = new LocalWorker({
+    clock,
+    random: (bytes) => Buffer.alloc(bytes, 1),
+    openStore: () => store,
+    openCache: async () => memoryKv(),
+    guide: new Map(["README.txt", "restore.py"].map((name) => [name, Buffer.alloc(100)])),
+  });
+  const none = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "", ca: "" };
+  const access = { address: store.address, ...none, identity: seal.identity, isEncrypted: true };
+  return { worker, access };
+}
+
+test("a place that is too small for a new repository is left empty", async () => {
+  const scene = new BackupScene();
+  const { worker, access } = workerOn(scene.store, scene.clock, scene);
+  scene.store.faults.capacityBytes = 150;
+  await assert.rejects(worker.initialize(access), /is full/);
+  assert.equal(await scene.store.anyContent(), null);
+});
+
+test("backup servers cannot be added without encryption, even with a recovery key", async () => {
+  const { store, clock } = new MemoryServers({ dataCount: 1, parityCount: 1 });
+  const { worker, access } = workerOn(store, clock, new BackupScene());
+  await assert.rejects(worker.examine({ ...access, isEncrypted: false }), /must be encrypted/);
+});
 
 test("backup servers are repaired even when a damaged backup makes the prune fail", async () => {
   const servers = new MemoryServers({ dataCount: 2, parityCount: 2 });
@@ -15,23 +44,7 @@ test("backup servers are repaired even when a damaged backup makes the prune fai
   await store.put(damaged, [Buffer.from("no record")]);
   await servers.setAway([]);
   await servers.sleep(48 * 3_600_000);
-  const worker = new LocalWorker({
-    clock,
-    random: (bytes) => Buffer.alloc(bytes, 1),
-    openStore: () => store,
-    openCache: async () => memoryKv(),
-    guide: new Map(),
-  });
-  const access = {
-    address: "servers:offsite",
-    endpoint: "",
-    region: "",
-    accessKeyId: "",
-    secretAccessKey: "",
-    ca: "",
-    identity: scene.seal.identity,
-    isEncrypted: true,
-  };
+  const { worker, access } = workerOn(store, clock, scene);
   await assert.rejects(worker.prune(access, false), /is damaged/);
   assert.equal(servers.holdersOf(damaged), 4);
 });

@@ -16,6 +16,7 @@ import {
   lockBackup,
   removeBackup,
   reserveBackup,
+  unlessDenied,
 } from "../retention.ts";
 import { digestOfSource } from "../source-digest.ts";
 import { type BackupStore, StoreError } from "../store/backup-store.ts";
@@ -99,7 +100,16 @@ export class LocalWorker implements BackupWorker {
       if (typeof file !== "string") return file.scriptHash;
       // Replace the file only if backups prove that the repository is ours. Otherwise this rejects.
       if (file === "foreign") await Repository.open(store, { ...access, random });
-      return (await writeRepositoryFile(store, access, guide)).scriptHash;
+      try {
+        return (await writeRepositoryFile(store, access, guide)).scriptHash;
+      } catch (error) {
+        // Leave a new place empty, or the next attempt would refuse it.
+        const isRefused = error instanceof StoreError && error.fault !== "unreachable";
+        if (isRefused && !(await new Repository(store, { ...access, random }).hasBackups())) {
+          await unlessDenied(store.remove([...guide.keys()]));
+        }
+        throw error;
+      }
     });
   }
 

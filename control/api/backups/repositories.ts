@@ -119,7 +119,8 @@ async function changeCredentials(admin: Admin, known: RepositoryRecord, request:
   const reach = { endpoint, region, brick, sealed: seal(admin, known, request, isEncrypted) };
   await work(admin, { ...known, ...reach }, { name: "examine" });
   await admin.submit({ type: "changeRepository", id, ...reach, rateBytes });
-  return withRecoveryFile(admin, name);
+  // The change is made, so the caller needs the new recovery file even if the store now fails.
+  return withRecoveryFile(admin, name).catch(() => withRecoveryFile(admin, name, false));
 }
 
 /** Writes the repository's first files unless it has them, and returns its recovery file. */
