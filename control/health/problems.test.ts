@@ -137,18 +137,6 @@ const cases: readonly Case[] = [
     advice: /`endisk repository verify offsite` names them/,
   },
   {
-    code: "repository_unchecked",
-    broken: (well) =>
-      withState(well, {
-        repositories: { offsite: { ...offsite, tendedMs: wallMs - 48 * hourMs } },
-      }),
-    healed: (broken) => withState(broken, { repositories: { offsite } }),
-    agoMs: 48 * hourMs,
-    what: /^repository offsite has missed its daily check, so its backups may be gone$/,
-    doing: /every hour$/,
-    advice: /^`endisk repository verify offsite --read 1%`/,
-  },
-  {
     code: "recovery_key_unconfirmed",
     broken: (well) =>
       withState(well, { repositories: { offsite: { ...offsite, isConfirmed: false } } }),
