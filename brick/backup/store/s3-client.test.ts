@@ -1,13 +1,19 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
+import { createServer as createHttp } from "node:http";
 import { createServer } from "node:https";
-import type { AddressInfo } from "node:net";
+import type { AddressInfo, Server } from "node:net";
 import { test } from "node:test";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
 import { s3Place } from "./s3-address.ts";
 import { S3Client } from "./s3-client-io.ts";
 import { startProxy } from "./testing/proxy-rig.ts";
+
+async function portOf(server: Server): Promise<number> {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return (server.address() as AddressInfo).port;
+}
 
 test("a store with a private CA is reached through HTTPS_PROXY, with the bucket in its name", async (t) => {
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
@@ -17,9 +23,8 @@ test("a store with a private CA is reached through HTTPS_PROXY, with the bucket 
   const store = createServer({ cert, key }, ({ headers, url }, reply) =>
     reply.end(headers.host! + url),
   );
-  await once(store.listen(0, "127.0.0.1"), "listening");
   t.after(() => store.close().closeAllConnections());
-  const proxy = await startProxy(t, (store.address() as AddressInfo).port);
+  const proxy = await startProxy(t, await portOf(store));
   const env = { HTTPS_PROXY: proxy.url };
   t.mock.property(process, "env", env);
 
@@ -44,4 +49,19 @@ test("a store with a private CA is reached through HTTPS_PROXY, with the bucket 
     get(cert),
     ({ message }) => /407/.test(message) && !/mistyped/.test(message),
   );
+});
+
+test("a reply that switches protocols fails the call", { timeout: 5000 }, async (t) => {
+  const store = createHttp(({ socket }) => {
+    socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
+  });
+  t.after(() => store.close().closeAllConnections());
+  const endpoint = `http://127.0.0.1:${await portOf(store)}`;
+  const place = s3Place({ address: "s3://backup", endpoint, region: "" });
+  const client = new S3Client(
+    place,
+    { accessKeyId: "a", secretAccessKey: "b" },
+    { attemptsMax: 1 },
+  );
+  await assert.rejects(client.call({ method: "GET", key: "clock" }), /without an answer/);
 });
