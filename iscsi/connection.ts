@@ -1,5 +1,6 @@
 import { assertNever } from "../brick/assert.ts";
 import { stage } from "../brick/metrics/stage-times.ts";
+import { addressGroups } from "../brick/rpc/eviction.ts";
 import {
   endLogin,
   isProven,
@@ -41,6 +42,7 @@ export function openConnection(
     portalGroup,
     remote: `${remote.address}:${remote.port}`,
     address: remote.address,
+    groups: addressGroups(remote.address),
     localHost,
     stream: new PduStream(),
     outbox: new Outbox(),

@@ -24,6 +24,8 @@ export interface SecretRecord {
 export interface Rotation {
   /** The bricks that the admin has left out. */
   readonly without: readonly BrickNumber[];
+  /** Set if the API tokens that were made with the cluster's secret end with it. */
+  readonly revokesTokens?: true;
   /** The id of the new secret. Empty until the leader has drawn one. */
   readonly id: string;
   /** The bricks that the new secret is handed to. */

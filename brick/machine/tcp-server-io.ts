@@ -1,5 +1,6 @@
 import { createServer, type Server, Socket, type SocketConstructorOpts } from "node:net";
 import { descriptorOf } from "../rpc/adopt-socket-io.ts";
+import { threadCpuMs } from "../rpc/turns-io.ts";
 import { acceptWaiting } from "./c-library-io.ts";
 
 /**
@@ -9,14 +10,17 @@ import { acceptWaiting } from "./c-library-io.ts";
  */
 
 const acceptsPerTurnMax = 16;
+/** A command of a host takes many turns, so no further accept begins after this much CPU time. */
+const acceptingMsMax = 2;
 
 /** `accept` gets sockets that have not been read yet. */
-export function createTcpServer(accept: (socket: Socket) => void): Server {
+export function createTcpServer(accept: (socket: Socket) => void, cpuMs = threadCpuMs): Server {
   const server = createServer({ pauseOnConnect: true }, (socket) => {
+    const untilCpuMs = cpuMs() + acceptingMsMax;
     accept(socket);
     const listenerFd = descriptorOf(server);
     for (let count = 1; count < acceptsPerTurnMax && listenerFd !== null; count += 1) {
-      const fd = acceptWaiting(listenerFd);
+      const fd = cpuMs() < untilCpuMs ? acceptWaiting(listenerFd) : null;
       if (fd === null) return;
       accept(new Socket({ fd, pauseOnCreate: true } as SocketConstructorOpts));
     }

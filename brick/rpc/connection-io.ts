@@ -7,6 +7,7 @@ import { giveBack } from "../memory/lent-memory.ts";
 import { type BrickNumber, KiB } from "../sizes.ts";
 import { addressText } from "./address.ts";
 import { adoptSocket, type OnRead } from "./adopt-socket-io.ts";
+import { addressGroups } from "./eviction.ts";
 import {
   encodeFrameHeader,
   type FrameFault,
@@ -65,8 +66,8 @@ export class Connection {
   lastSentMs = performance.now();
   /** Saved on connect, because a closed socket no longer reports its remote address. */
   readonly remoteAddress: string;
-  /** The same without the port. */
-  readonly address: string;
+  /** Its groups for eviction. A connection that this brick has dialed is never evicted. */
+  readonly groups: readonly string[];
   readonly #identity: HandshakeIdentity;
   readonly #events: ConnectionEvents;
   readonly #reader = new FrameReader();
@@ -104,7 +105,7 @@ export class Connection {
     );
     const host = "peer" in end ? end.host : end.accepted.remoteAddress;
     const port = "peer" in end ? end.port : end.accepted.remotePort;
-    this.address = host ?? "";
+    this.groups = this.dialed ? [] : addressGroups(host ?? "");
     this.remoteAddress =
       host === undefined ? "a caller that has left" : addressText({ host, port: port! });
     const onread = this.#onread;

@@ -4,8 +4,8 @@ import { addressGroups, oldestOfBusiest } from "./eviction.ts";
 
 /** The position of the entry that is evicted. */
 function evicted(...addresses: string[]): number | undefined {
-  const entries = addresses.map((address, at) => ({ address, at }));
-  return oldestOfBusiest(entries, addressGroups)?.at;
+  const entries = addresses.map((address, at) => ({ groups: addressGroups(address), at }));
+  return oldestOfBusiest(entries)?.at;
 }
 
 test("the oldest entry of the address with the most is evicted", () => {
@@ -21,14 +21,18 @@ test("a flood gains nothing by using many addresses of an IPv6 network", () => {
   assert.equal(evicted(...flood, "2001:db8:0:1::3"), 2, "its neighbours are spared");
 });
 
+test("a local user gains nothing by using many loopback addresses", () => {
+  assert.equal(evicted("10.0.0.1", "10.0.0.1", "127.1.0.1", "127.2.0.1", "127.3.0.1"), 2);
+});
+
 test("with weights, the caller with the most weight counts as the busiest", () => {
   const entries = [
-    { address: "10.0.0.1", bytes: 1 },
-    { address: "10.0.0.1", bytes: 1 },
-    { address: "10.0.0.2", bytes: 3 },
+    { groups: ["10.0.0.1"], bytes: 1 },
+    { groups: ["10.0.0.1"], bytes: 1 },
+    { groups: ["10.0.0.2"], bytes: 3 },
   ];
   assert.equal(
-    oldestOfBusiest(entries, addressGroups, ({ bytes }) => bytes),
+    oldestOfBusiest(entries, ({ bytes }) => bytes),
     entries[2],
   );
 });

@@ -6,30 +6,35 @@ import { networkOf, plainAddress, siteOf } from "./ip-address.ts";
  * A flood then evicts only itself.
  */
 
+/** An entry of such a table. A flood evicts for each connection, so its groups are kept ready. */
+export interface Grouped {
+  /** The groups that the entry belongs to, the widest first. */
+  readonly groups: readonly string[];
+}
+
 /**
- * The entry to evict from `entries`, which are in order of age; undefined if there is none.
- * `groupsOf` names the groups that an entry belongs to, the widest first. The busiest group is
- * chosen at each level, so that a caller gains nothing by spreading over a group.
+ * The entry to evict from `entries`, which are in order of age; undefined if there is none. The
+ * busiest group is chosen at each level, so that a caller gains nothing by spreading over a group.
  */
-export function oldestOfBusiest<Entry>(
+export function oldestOfBusiest<Entry extends Grouped>(
   entries: Iterable<Entry>,
-  groupsOf: (entry: Entry) => readonly string[],
   weightOf: (entry: Entry) => number = () => 1,
 ): Entry | undefined {
-  let left = [...entries].map((entry) => ({ entry, groups: groupsOf(entry) }));
+  let left = [...entries];
   for (let level = 0; left[0]?.groups[level] !== undefined; level += 1) {
     const weights = new Map<string | undefined, number>();
-    for (const { entry, groups } of left) {
-      weights.set(groups[level], (weights.get(groups[level]) ?? 0) + weightOf(entry));
+    for (const entry of left) {
+      const group = entry.groups[level];
+      weights.set(group, (weights.get(group) ?? 0) + weightOf(entry));
     }
     const [busiest] = [...weights].reduce((most, next) => (next[1] > most[1] ? next : most));
-    left = left.filter(({ groups }) => groups[level] === busiest);
+    if (weights.size > 1) left = left.filter(({ groups }) => groups[level] === busiest);
   }
-  return left[0]?.entry;
+  return left[0];
 }
 
 /** The groups of a caller that is known only by its IP address. */
-export function addressGroups({ address }: { readonly address: string }): string[] {
+export function addressGroups(address: string): string[] {
   const plain = plainAddress(address);
   return [siteOf(plain), networkOf(plain), plain];
 }

@@ -8,10 +8,13 @@ export function networkOf(address: string): string {
   return address.includes(":") ? ipv6Groups(address).slice(0, 4).join(":") : address;
 }
 
-/** The /24 of an IPv4 address or the /48 of an IPv6 address: what one site commonly owns. */
+/**
+ * The /24 of an IPv4 address or the /48 of an IPv6 address: what one site commonly owns. Loopback
+ * is one site, because every local user can connect from all of 127.0.0.0/8.
+ */
 export function siteOf(address: string): string {
   if (address.includes(":")) return ipv6Groups(address).slice(0, 3).join(":");
-  return address.split(".", 3).join(".");
+  return address.split(".", address.startsWith("127.") ? 1 : 3).join(".");
 }
 
 /** Splits an IPv6 address into its eight groups, and expands "::". */

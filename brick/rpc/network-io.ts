@@ -5,7 +5,7 @@ import { sendQueueBytesMax } from "../memory/memory-budget.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { parseAddress } from "./address.ts";
 import { type CloseReason, Connection } from "./connection-io.ts";
-import { addressGroups, oldestOfBusiest } from "./eviction.ts";
+import { oldestOfBusiest } from "./eviction.ts";
 import { frameBodyBytesMax, frameHeaderBytes, messageBodyBytes, messageTypeMax } from "./frame.ts";
 import { type HandshakeIdentity, refusalTexts } from "./handshake.ts";
 import { inquire } from "./inquiry-io.ts";
@@ -407,7 +407,7 @@ class TcpNetwork implements RealNetwork {
     }
     if (this.#strangers.size >= strangersMax) {
       this.stats.refusedConnections += 1;
-      const evicted = oldestOfBusiest(this.#strangers, addressGroups)!;
+      const evicted = oldestOfBusiest(this.#strangers)!;
       evicted.close({ code: "closed", detail: "too many handshakes at once" });
     }
     this.#strangers.add(new Connection(this.#options, this.#events, { accepted: socket }));

@@ -43,7 +43,7 @@ export class Turns {
 
   /** Runs `work` in the turn of the IP address. Returns a function that withdraws it. */
   take(address: string, work: () => void): () => void {
-    const groups = addressGroups({ address }).map((group, level) => `${level} ${group}`);
+    const groups = addressGroups(address).map((group, level) => `${level} ${group}`);
     const piece = { groups, work };
     this.#waiting.add(piece);
     if (!this.#isScheduled) this.#schedule();

@@ -30,10 +30,10 @@ export class ApiConnection {
   readonly localAddress: string;
   /** The address of the present request's client, which differs behind a proxy. */
   address: string;
-  /** The account that the present request has proven, if any. */
-  account: string | null = null;
+  /** Its groups for eviction. Strangers are one group, so that they cannot evict the others. */
+  groups: readonly string[];
   /** The reply to the present request. */
-  reply: ServerResponse | null = null;
+  #reply: ServerResponse | null = null;
   readonly #deps: ApiConnectionDeps;
   readonly #socket: Socket;
   readonly #stream: Duplex;
@@ -46,6 +46,7 @@ export class ApiConnection {
     this.remoteAddress = plainAddress(accepted.remoteAddress ?? "");
     this.localAddress = plainAddress(accepted.localAddress ?? "");
     this.address = this.remoteAddress;
+    this.groups = strangerGroups(this.address);
     const socket = adoptSocket(accepted, {
       buffer: () => readBuffer,
       callback: (count) => {
@@ -75,7 +76,7 @@ export class ApiConnection {
 
   /** Whether a request waits for the end of its answer. */
   get isServed(): boolean {
-    return this.reply?.writableEnded === false;
+    return this.#reply?.writableEnded === false;
   }
 
   /** Bytes of answers that wait in memory, because the caller has not read the earlier ones. */
@@ -83,9 +84,16 @@ export class ApiConnection {
     return this.#http?.writableLength ?? 0;
   }
 
-  /** Its groups for eviction. Strangers are one group, so that they cannot evict the others. */
-  get groups(): string[] {
-    return this.account === null ? ["stranger", ...addressGroups(this)] : ["known", this.account];
+  /** Each request begins as that of a stranger. */
+  beginRequest(reply: ServerResponse, address: string): void {
+    this.#reply = reply;
+    this.address = address;
+    this.groups = strangerGroups(address);
+  }
+
+  /** Notes the account that the present request has proven. */
+  noteAccount(account: string): void {
+    this.groups = ["known", account];
   }
 
   close(): void {
@@ -99,4 +107,8 @@ export class ApiConnection {
     this.#http ??= this.#deps.begin(this.#stream, bytes[0]!);
     this.#stream.push(bytes);
   }
+}
+
+function strangerGroups(address: string): string[] {
+  return ["stranger", ...addressGroups(address)];
 }

@@ -101,7 +101,7 @@ test("silent connections evict only those of their own address", async (t) => {
 test("strangers with many addresses do not evict a caller that has proven itself", async (t) => {
   const dial = await openPort(t, {
     http: (_request, reply, client) => {
-      client.account = "ada";
+      client.noteAccount("ada");
       reply.end();
     },
   });

@@ -44,8 +44,8 @@ export interface ApiFrontOptions {
   log: (line: string) => void;
 }
 
-/** The other end of a request. A handler sets `account` once the request has proven one. */
-export type Client = Pick<ApiConnection, "address" | "localAddress" | "account">;
+/** The other end of a request. */
+export type Client = Pick<ApiConnection, "address" | "localAddress" | "noteAccount">;
 
 export interface ApiFront {
   readonly port: number;
@@ -100,7 +100,7 @@ class Front {
 
   accept(socket: Socket): void {
     if (this.#connections.size >= apiConnectionsMax) {
-      oldestOfBusiest(this.#connections, ({ groups }) => groups)!.close();
+      oldestOfBusiest(this.#connections)!.close();
     }
     const connection: ApiConnection = new ApiConnection(socket, {
       turns: this.#turns,
@@ -130,7 +130,7 @@ class Front {
     }
     const { remoteAddress } = connection;
     const address = clientAddress(remoteAddress, request.headers, this.#options.trustedProxies);
-    Object.assign(connection, { reply, address, account: null });
+    connection.beginRequest(reply, address);
     const serve = () => {
       this.#limitUnsent();
       serveHttp(this.#options, request, reply, connection);
@@ -146,11 +146,7 @@ class Front {
       const slow = [...this.#connections].filter(({ unsentBytes }) => unsentBytes > 0);
       const bytes = slow.reduce((sum, { unsentBytes }) => sum + unsentBytes, 0);
       if (bytes <= unsentBytesMax || slow.length === 1) return;
-      oldestOfBusiest(
-        slow,
-        ({ groups }) => groups,
-        ({ unsentBytes }) => unsentBytes,
-      )!.close();
+      oldestOfBusiest(slow, ({ unsentBytes }) => unsentBytes)!.close();
     }
   }
 }

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { z } from "zod";
-import { addressGroups, oldestOfBusiest } from "../../brick/rpc/eviction.ts";
+import { addressGroups, type Grouped, oldestOfBusiest } from "../../brick/rpc/eviction.ts";
 import { address, failureDomain, reachableAddress } from "../state/values.ts";
 import { wrongValuesText } from "../state/wrong-values.ts";
 import { type AdminReply, faultReply, type JoinDetails, type JoinGrant } from "./api.ts";
@@ -59,7 +59,7 @@ const refused = { ok: false, fault: { code: "refused", message: "" } } as const;
 
 class Joins {
   readonly #options: ApiServerOptions;
-  readonly #unproven = new Set<{ readonly address: string; evict(): void }>();
+  readonly #unproven = new Set<Grouped & { evict(): void }>();
 
   constructor(options: ApiServerOptions) {
     this.#options = options;
@@ -88,14 +88,14 @@ class Joins {
 
   /** Looks a token up, which waits for the leader. The caller has proven nothing yet. */
   async #tokenHash(tokenId: string, address: string): Promise<AdminReply<string>> {
-    if (this.#unproven.size >= joinsMax) oldestOfBusiest(this.#unproven, addressGroups)!.evict();
+    if (this.#unproven.size >= joinsMax) oldestOfBusiest(this.#unproven)!.evict();
     const evicted = Promise.withResolvers<AdminReply<string>>();
     const evict = () => {
       this.#unproven.delete(waiting);
       const message = `more than ${joinsMax} bricks ask to join at once; try again`;
       evicted.resolve(faultReply("unavailable", message));
     };
-    const waiting = { address, evict };
+    const waiting = { groups: addressGroups(address), evict };
     this.#unproven.add(waiting);
     try {
       return await Promise.race([this.#options.joining.tokenHash(tokenId), evicted.promise]);

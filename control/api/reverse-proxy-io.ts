@@ -14,7 +14,8 @@ export function clientAddress(
   const forwarded = String(headers["x-forwarded-for"] ?? "").split(",");
   let address = remoteAddress;
   while (trustedProxies.includes(address)) {
-    const before = forwarded.pop()?.trim() ?? "";
+    // `isIP` accepts a zone of any length, even with colons. It has a meaning only at the proxy.
+    const before = (forwarded.pop() ?? "").split("%", 1)[0]!.trim();
     if (isIP(before) === 0) break;
     address = plainAddress(before);
   }

@@ -12,3 +12,8 @@ test("X-Forwarded-For is believed only as far as trusted proxies wrote it", () =
   assert.equal(client("10.0.0.9", "192.0.2.1, no address"), "10.0.0.9");
   assert.equal(client("10.0.0.9"), "10.0.0.9");
 });
+
+test("a forwarded address loses its zone, which may be any text", () => {
+  const headers = { "x-forwarded-for": `1:2:3:4:5:6:7:8%${"a:".repeat(3000)}a` };
+  assert.equal(clientAddress("::1", headers, ["::1"]), "1:2:3:4:5:6:7:8");
+});

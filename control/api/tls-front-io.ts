@@ -72,7 +72,8 @@ function contextOptions(certificate: Certificate | null): SecureContextOptions {
 
 /** Whether the other end knows the cluster's secret; `proof` is what it sent. */
 export function isMember(socket: Socket, clusterSecret: Buffer, proof: string): boolean {
-  if (!("encrypted" in socket)) return false;
+  // A closed connection has no keys any more.
+  if (!("encrypted" in socket) || socket.destroyed) return false;
   const exported = (socket as TLSSocket).exportKeyingMaterial(
     exporterBytes,
     exporterLabel,

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { createServer, request as httpsRequest } from "node:https";
+import { PassThrough } from "node:stream";
 import { test } from "node:test";
-import type { TLSSocket } from "node:tls";
+import { TLSSocket } from "node:tls";
 import { listenApiFront } from "./api-front-io.ts";
 import { sendWithSecret } from "./client/http-client-io.ts";
 import { exporterBytes, exporterLabel, memberProof, proofHeader } from "./member-key.ts";
@@ -96,6 +97,11 @@ test("a proof that is replayed on another connection is refused", async () => {
       assert.equal(await browse(port, () => heard), "stranger");
     },
   );
+});
+
+test("a connection that has closed proves nothing, and that is no error", () => {
+  const socket = new TLSSocket(new PassThrough()).destroy();
+  assert.equal(isMember(socket, secret, "00"), false);
 });
 
 test("a client with another cluster's secret fails the TLS handshake", async () => {

@@ -55,6 +55,20 @@ export function withoutOrphanedCredentials(state: ClusterState): ClusterState {
   return withCredentials(state, (record) => hasMaker(record) && hasUser(record));
 }
 
+/**
+ * Anybody who had the old cluster secret could make credentials. Login links are easy to make
+ * again, and join tokens are derived from the secret, so all of them end. Programs depend on API
+ * tokens, so those that were made with the secret end only on request.
+ */
+export function withoutOldSecretCredentials(
+  state: ClusterState,
+  revokesTokens: boolean,
+): ClusterState {
+  const tokens = kept(state.accounts.tokens, ({ maker }) => !revokesTokens || maker !== undefined);
+  const accounts = { ...state.accounts, tokens, links: {} };
+  return withoutOrphanedCredentials({ ...state, accounts, joinTokens: {} });
+}
+
 /** A used join token serves only its brick's retries. It ends when that brick starts or leaves. */
 export function withoutUsedJoinTokens(state: ClusterState): ClusterState {
   const isJoining = (uuid: string) =>

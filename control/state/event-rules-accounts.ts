@@ -24,7 +24,13 @@ export function accountEvents(
 }
 
 function revocationEvents(before: ClusterState, after: ClusterState, command: Command) {
-  const causes = ["removeUser", "setUserRole", "removeApiToken", "revokeCredential"];
+  const causes = [
+    "removeUser",
+    "setUserRole",
+    "removeApiToken",
+    "revokeCredential",
+    "switchSecret",
+  ];
   if (!causes.includes(command.type)) return [];
   const named = command.type === "removeApiToken" ? `API token ${command.name}` : "";
   const revoked = revokedBetween(before, after).filter((name) => name !== named);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Account } from "../../brick/cluster/accounts.ts";
 import { secretOf } from "../../brick/cluster/secret-record.ts";
 import { TestCluster } from "./testing/test-cluster.ts";
 
@@ -30,6 +31,37 @@ test("only the newest draw can come into force, and only for the bricks it was d
   assert.equal(cluster.refused(switching), "not_now");
   cluster.ok({ type: "removeBrick", number: 3, drained: false, force: true });
   assert.equal(cluster.refused(switching), "stale");
+});
+
+/** Makes credentials with the secret and as a user, and rotates. Returns what is left. */
+function credentialsAfter(...requests: boolean[]) {
+  const cluster = drawn();
+  const times = { role: "admin", endsMs: 0, nowMs: 1 } as const;
+  const hash = (digit: number) => String(digit).repeat(64);
+  const password = { salt: "0".repeat(32), hash: hash(0) };
+  cluster.ok({ type: "addLoginLink", hash: hash(1), ...times });
+  const signIn = { user: "ada", password, session: hash(2), from: "", nowMs: 1 };
+  cluster.ok({ type: "useLoginLink", hash: hash(1), ...signIn });
+  for (const revokeTokens of requests) {
+    cluster.run({ type: "beginRotation", without: [], revokeTokens });
+  }
+  cluster.ok({ type: "drawSecret", id, recipients: [1, 2, 3] });
+  const add = (digit: number, name: string, maker?: Account) =>
+    cluster.ok({ type: "addApiToken", hash: hash(digit), name, maker, ...times });
+  add(3, "thief");
+  add(4, "accomplice", { kind: "token", name: "thief" });
+  add(5, "nightly", { kind: "user", name: "ada" });
+  cluster.ok({ type: "addLoginLink", hash: hash(6), ...times });
+  cluster.ok(switching);
+  const { tokens, links, sessions } = cluster.state.accounts;
+  assert.deepEqual([links, Object.keys(sessions)], [{}, [hash(2)]]);
+  return Object.values(tokens).map(({ name }) => name);
+}
+
+test("login links end with the old secret, and its API tokens do on request", () => {
+  assert.deepEqual(credentialsAfter(false), ["thief", "accomplice", "nightly"]);
+  assert.deepEqual(credentialsAfter(true), ["nightly"]);
+  assert.deepEqual(credentialsAfter(true, false), ["nightly"]);
 });
 
 test("a rotation leaves out neither a running brick nor the quorum", () => {

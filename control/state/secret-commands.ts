@@ -14,6 +14,7 @@ import { sealedKey } from "./account-schema.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { brickNumber, type CommandIn, plainCommand } from "./command-row.ts";
 import { bricksText, isAre } from "./counted-text.ts";
+import { withoutOldSecretCredentials } from "./credential-commands.ts";
 
 /** The commands of a rotation of the cluster's secret, in the order of its steps. */
 
@@ -27,7 +28,10 @@ const bricks = z.array(brickNumber).max(1024).readonly();
 
 export const secretCommands = {
   /** Asks for a new secret, which the bricks `without` do not get. */
-  beginRotation: plainCommand(beginRotation, { without: bricks }),
+  beginRotation: plainCommand(beginRotation, {
+    without: bricks,
+    revokeTokens: z.boolean().optional(),
+  }),
   /** Names the secret that the leader has drawn. An earlier draw can never come into force now. */
   drawSecret: plainCommand(drawSecret, { id: secretId, recipients: bricks }),
   /** Brings the drawn secret into force. Every recipient has stored it. */
@@ -53,12 +57,16 @@ function beginRotation(state: ClusterState, command: CommandOf<"beginRotation">)
   const unknown = command.without.find((number) => brickOf(state, number) === undefined);
   if (unknown !== undefined) return refuse(state, "unknown", `there is no brick ${unknown}`);
   const without = members(state).filter((number) => command.without.includes(number));
-  if (isDeepStrictEqual(secretOf(state).rotation?.without, without)) {
+  const { rotation } = secretOf(state);
+  // A repeated request can add the revocation, but cannot call it off.
+  const revokesTokens = command.revokeTokens || rotation?.revokesTokens;
+  if (isDeepStrictEqual(rotation?.without, without) && revokesTokens === rotation?.revokesTokens) {
     return refuse(state, "no_change", "the secret is being rotated already");
   }
   const obstacle = rotationObstacle(state, without);
   if (obstacle !== null) return refuse(state, "not_now", `cannot rotate the secret: ${obstacle}`);
-  return done(withSecret(state, { rotation: { without, id: "", recipients: [] } }));
+  const begun = { without, ...(revokesTokens && { revokesTokens }), id: "", recipients: [] };
+  return done(withSecret(state, { rotation: begun }));
 }
 
 function drawSecret(state: ClusterState, { id, recipients }: CommandOf<"drawSecret">): Applied {
@@ -87,8 +95,9 @@ function switchSecret(state: ClusterState, { id, previous }: CommandOf<"switchSe
     leftOut: rotation.without.filter((number) => !isRemoved(state, number)),
     exposedBy: [],
   };
-  // Join tokens are derived from the old secret, so they end with it.
-  return done(withoutUnusedPrevious({ ...state, secret, joinTokens: {} }));
+  // Credentials end now, not when the rotation begins, or the old secret could make further ones.
+  const revoked = withoutOldSecretCredentials(state, rotation.revokesTokens === true);
+  return done(withoutUnusedPrevious({ ...revoked, secret }));
 }
 
 /** A record that was replaced since the leader read it has the new seal already, and is kept. */

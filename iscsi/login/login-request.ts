@@ -1,4 +1,5 @@
 import { canonicalName } from "../../brick/logical-unit/iscsi-name.ts";
+import { printable } from "../../brick/printable.ts";
 import { bhsBytes, decode, loginRequest, type Values } from "../wire/pdu.ts";
 import { loginStatus } from "./login-status.ts";
 
@@ -106,7 +107,7 @@ export function identify(
   }
   const isid = request.isid.toString("hex");
   const { connectionId } = request;
-  const alias = (offers.get("InitiatorAlias") ?? "").slice(0, aliasCharactersMax);
+  const alias = printable((offers.get("InitiatorAlias") ?? "").slice(0, aliasCharactersMax));
   const identity = { initiatorName, isid, connectionId, discovery, targetName, alias };
   return { ok: true, identity };
 }

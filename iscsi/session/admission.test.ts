@@ -16,7 +16,12 @@ const limits: ConnectionLimits = {
 function connection(address: string, kind: "login" | "discovery" | "session"): Connection {
   const initiatorName = `iqn.2026-11.test:${address}`;
   const identity = { initiatorName, discovery: kind === "discovery" };
-  const made = { address, closing: null, session: null } as unknown as Connection;
+  const made = {
+    address,
+    groups: [address],
+    closing: null,
+    session: null,
+  } as unknown as Connection;
   if (kind !== "login") made.session = { identity, connection: made } as unknown as Session;
   return made;
 }

@@ -1,4 +1,4 @@
-import { addressGroups, oldestOfBusiest } from "../../brick/rpc/eviction.ts";
+import { oldestOfBusiest } from "../../brick/rpc/eviction.ts";
 import type { ConnectionLimits } from "./connection-limits.ts";
 import type { Connection, Session } from "./session-state.ts";
 
@@ -14,7 +14,7 @@ export function connectionToEvict(
   // A genuine login takes milliseconds, so it is rarely the oldest of its address. A connection
   // that lingers before it closes can be evicted, too: its initiator decides how long it lingers.
   const open = transient.filter(({ closing }) => closing !== "now");
-  return oldestOfBusiest(open, addressGroups);
+  return oldestOfBusiest(open);
 }
 
 /** Whether the connection is logging in or discovering targets, which anybody may do. */

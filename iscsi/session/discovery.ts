@@ -10,13 +10,16 @@ export function findTargets(session: Session, wanted: string): TextPair[] {
   const portals = portalGroup.directory.portals();
   const announced =
     portals.length > 0 ? portals : [{ address: portalGroup.announce, tag: portalGroup.tag }];
+  const addresses = announced.map(
+    ({ address, tag }): TextPair => [
+      "TargetAddress",
+      `${withHostFor(address, connection.localHost)},${tag}`,
+    ],
+  );
+  const wantedName = wanted.toLowerCase();
   const pairs: TextPair[] = [];
   for (const { name } of portalGroup.authority.targets(identity.initiatorName)) {
-    if (wanted !== "All" && wanted.toLowerCase() !== name) continue;
-    pairs.push(["TargetName", name]);
-    for (const { address, tag } of announced) {
-      pairs.push(["TargetAddress", `${withHostFor(address, connection.localHost)},${tag}`]);
-    }
+    if (wanted === "All" || wantedName === name) pairs.push(["TargetName", name], ...addresses);
   }
   return pairs;
 }

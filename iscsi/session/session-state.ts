@@ -97,6 +97,8 @@ export interface Connection extends HostConnection {
   readonly remote: string;
   /** The address in `remote`. */
   readonly address: string;
+  /** Its groups for eviction (brick/rpc/eviction.ts). */
+  readonly groups: readonly string[];
   /** The address of this machine that the initiator connected to. */
   readonly localHost: string;
   readonly stream: PduStream;

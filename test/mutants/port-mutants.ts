@@ -4,6 +4,13 @@ import { inFile, type Mutant } from "./mutant.ts";
 export const portMutants: readonly Mutant[] = [
   ...inFile("brick/rpc/eviction.test.ts", [
     {
+      name: "port: a local user counts as many sites",
+      file: "brick/rpc/ip-address.ts",
+      text: "? 1 : 3",
+      instead: "? 3 : 3",
+      scenario: "a local user gains nothing by using many loopback addresses",
+    },
+    {
       name: "port: a full table evicts the least busy caller",
       file: "brick/rpc/eviction.ts",
       text: "next[1] > most[1]",
@@ -45,8 +52,8 @@ export const portMutants: readonly Mutant[] = [
     {
       name: "port: strangers evict those who have signed in",
       file: "control/api/api-connection-io.ts",
-      text: '["stranger", ...addressGroups(this)]',
-      instead: "[this.address]",
+      text: '["stranger", ...addressGroups(address)]',
+      instead: "[address]",
       scenario: "strangers with many addresses do not evict a caller that has proven itself",
     },
     {
@@ -59,8 +66,8 @@ export const portMutants: readonly Mutant[] = [
     {
       name: "port: the oldest request to join is evicted, whoever sent it",
       file: "control/api/api-server-io.ts",
-      text: "this.#unproven, addressGroups",
-      instead: "this.#unproven, () => []",
+      text: "groups: addressGroups(address)",
+      instead: "groups: []",
       scenario: "requests to join that are unfinished or unproven keep no other brick out",
     },
   ]),
@@ -116,6 +123,13 @@ export const portMutants: readonly Mutant[] = [
   ]),
   ...inFile("control/api/reverse-proxy.test.ts", [
     {
+      name: "port: a forwarded address keeps its zone",
+      file: "control/api/reverse-proxy-io.ts",
+      text: '.split("%", 1)[0]!',
+      instead: "",
+      scenario: "a forwarded address loses its zone, which may be any text",
+    },
+    {
       name: "port: a client may choose its own address",
       file: "control/api/reverse-proxy-io.ts",
       text: "forwarded.pop()",
@@ -158,6 +172,33 @@ export const portMutants: readonly Mutant[] = [
       instead: "closing === null",
       scenario:
         "connections that linger after a refusal are evicted before another address's login",
+    },
+  ]),
+  ...inFile("brick/machine/tcp-server.test.ts", [
+    {
+      name: "port: accepts fill a turn of the event loop",
+      file: "brick/machine/tcp-server-io.ts",
+      text: "cpuMs() < untilCpuMs",
+      instead: "true",
+      scenario: "costly accepts do not fill a turn of the event loop",
+    },
+  ]),
+  ...inFile("control/api/http/dispatch.test.ts", [
+    {
+      name: "port: errors repeat control characters",
+      file: "control/api/http/dispatch.ts",
+      text: ".map(printable)",
+      instead: "",
+      scenario: "an error that quotes the request cannot steer a terminal",
+    },
+  ]),
+  ...inFile("control/api/http/roles.slow.test.ts", [
+    {
+      name: "port: a brick that catches up obeys a revoked caller",
+      file: "control/api/http/http-api-io.ts",
+      text: "body, callerNow }",
+      instead: "body }",
+      scenario: "a brick that learns of a revocation while it catches up refuses the change",
     },
   ]),
 ];

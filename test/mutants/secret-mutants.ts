@@ -53,6 +53,20 @@ export const secretMutants: readonly Mutant[] = [
   ]),
   ...inFile("control/state/secret-commands.test.ts", [
     {
+      name: "login links outlive a rotation",
+      file: "control/state/credential-commands.ts",
+      text: "tokens, links: {} }",
+      instead: "tokens }",
+      scenario: "login links end with the old secret, and its API tokens do on request",
+    },
+    {
+      name: "a repeated rotation calls off the revocation of tokens",
+      file: "control/state/secret-commands.ts",
+      text: "command.revokeTokens || rotation?.revokesTokens",
+      instead: "command.revokeTokens || undefined",
+      scenario: "login links end with the old secret, and its API tokens do on request",
+    },
+    {
       name: "a secret that a removed brick knows comes into force",
       file: "control/state/secret-commands.ts",
       text: " || !isDrawCurrent(state)) {",
@@ -96,6 +110,13 @@ export const secretMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("test/sim/cluster-time.test.ts", [
+    {
+      name: "a lock is counted from a leader's wrong date",
+      file: "control/api/snapshots/snapshot-routes.ts",
+      text: "      await requireAgreedDate(admin);\n",
+      instead: "",
+      scenario: "no lock begins while the leader's date is wrong, but another brick's date may be",
+    },
     {
       name: "the cluster's time follows the leader's clock alone",
       file: "control/membership/cluster-clock.ts",

@@ -50,7 +50,8 @@ test("the secret is rotated under load, and an old folder opens nothing afterwar
   writes.start();
   assert.ok(await writes.progress(300, 60_000));
   const first = secretAt(1);
-  assert.match(await cluster.endisk("secret", "rotate"), /has a new secret/);
+  await cluster.callApi("POST /v1/api-tokens", { name: "nightly" });
+  assert.match(await cluster.endisk("secret", "rotate"), /has a new secret.*still work: nightly/s);
   assert.ok(await writes.progress(300, 60_000));
   const report = await writes.stop();
   t.diagnostic(`the longest command took ${Math.round(report.longestCommandMs)} ms`);
@@ -71,7 +72,8 @@ test("the secret is rotated under load, and an old folder opens nothing afterwar
   const statusOf = async () =>
     (await cluster.callApi("GET /v1/bricks/{number}", { number: 1 })).status;
   await cluster.waitFor("brick 1 is down", 60_000, async () => (await statusOf()) === "down");
-  await cluster.endisk("secret", "rotate", "--without", "1");
+  const rotated = await cluster.endisk("secret", "rotate", "--without", "1", "--revoke-tokens");
+  assert.doesNotMatch(rotated, /still work/);
   cluster.restartBrick(1);
   const isRefused = () =>
     cluster.lines.some((line) => /refused .*another cluster secret/.test(line));

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { timeOf } from "../../control/api/resources/fields.ts";
 import { unconfirmedMsMax } from "../../control/membership/cluster-clock.ts";
 import { advanceTime } from "../../control/state/cluster-machine.ts";
 import { TestCluster } from "../../control/state/testing/test-cluster.ts";
@@ -34,6 +35,22 @@ test("a leader whose clock jumps ahead does not end a snapshot lock", async () =
     api("POST /v1/snapshots/{name}/delete", { name: "kept" }),
   );
   assert.match(JSON.stringify(deleted), /locked/);
+});
+
+test("no lock begins while the leader's date is wrong, but another brick's date may be", async () => {
+  const scene = await VerbScene.begin(1);
+  const { world } = scene.cluster;
+  await scene.order((api) => api("POST /v1/snapshots", { name: "kept", volumes: [volumeName] }));
+  const until = timeOf(scene.state.wallTimeMs + 24 * hourMs);
+  const lock = () =>
+    scene.ask((api) => api("POST /v1/snapshots/{name}/lock", { name: "kept", until }));
+  world.machine(scene.leader).clock.wallSkewMs = 23 * hourMs;
+  assert.match(JSON.stringify(await lock()), /synchronize the clocks/);
+  world.machine(scene.leader).clock.wallSkewMs = 0;
+  world.machine(scene.asked).clock.wallSkewMs = 23 * hourMs;
+  await lock();
+  await world.runFor(100);
+  assert.ok(scene.state.snapshots[0]!.lockedUntilMs > 23 * hourMs);
 });
 
 test("a fast leader gains nothing while a voter is down, and a restarted voter stalls nothing", async () => {

@@ -292,8 +292,9 @@ async function checkPassword(admin: Admin, name: string, given: string): Promise
     return attempts.succeeded(name, from);
   }
   if (attempts.waitMs(name, from, admin.wallMs()) > 0) {
-    const user = JSON.stringify(name);
-    admin.node.host.log(`api: ${from} tries passwords for user ${user}, and is slowed down`);
+    // An unknown name may be any text, such as a password that was typed in the wrong field.
+    const user = record ? `user ${name}` : "an unknown user";
+    admin.node.host.log(`api: ${from} tries passwords for ${user}, and is slowed down`);
   }
   throw new Refusal("sign_in", "wrong user or password");
 }

@@ -12,9 +12,9 @@ import { timeOf } from "../resources/fields.ts";
  * is refused for want of a sign-in or a role.
  */
 
-interface Call {
+export interface Call {
   readonly name: string;
-  readonly route: Pick<Route, "role">;
+  readonly route: Pick<Route, "role" | "isBytes">;
 }
 
 interface Answer {

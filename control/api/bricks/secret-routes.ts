@@ -10,6 +10,10 @@ const secret = z.object({
   rotatedAt: about(time.optional(), "absent if the cluster still has its first secret"),
   progress: about(z.string().optional(), "what a rotation is doing; absent once it is finished"),
   leftOut: about(z.array(brickNumber), "the bricks that need a copy of the secret to return"),
+  apiTokens: about(
+    z.array(z.string()),
+    "the API tokens that were made with this or an earlier secret, by the command line",
+  ),
 });
 
 export const secretRoutes = {
@@ -30,10 +34,14 @@ export const secretRoutes = {
         z.array(brickNumber).max(bricksMax).default([]),
         "bricks that are down, and do not get the new secret",
       ),
+      revokeTokens: about(
+        z.boolean().default(false),
+        "also revoke the API tokens that were made with the secret, and the tokens that they made",
+      ),
     }),
     reply: secret,
-    act: async (admin, { without }) => {
-      await admin.change({ type: "beginRotation", without });
+    act: async (admin, input) => {
+      await admin.change({ type: "beginRotation", ...input });
       return secretView(admin.state);
     },
   }),
@@ -42,5 +50,7 @@ export const secretRoutes = {
 function secretView(state: ClusterState): z.infer<typeof secret> {
   const { rotatedMs, leftOut } = secretOf(state);
   const progress = rotationProgress(state) ?? undefined;
-  return { rotatedAt: knownTime(rotatedMs), progress, leftOut: [...leftOut] };
+  const tokens = Object.values(state.accounts.tokens).filter(({ maker }) => maker === undefined);
+  const apiTokens = tokens.map(({ name }) => name).sort();
+  return { rotatedAt: knownTime(rotatedMs), progress, leftOut: [...leftOut], apiTokens };
 }

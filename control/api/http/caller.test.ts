@@ -68,6 +68,10 @@ test("an API token authenticates its caller, whatever the Host header is", () =>
   }
 });
 
+test("the name that the command line claims cannot forge a line of the events", () => {
+  assert.equal(ask({}, { memberName: () => "eve\n\u009b1A\u202e" }), "admin: eve??1A?");
+});
+
 test("cross-site requests are refused even with a valid cookie", () => {
   const cookie = "c=fresh";
   const post = { cookie, "content-type": "application/json; charset=utf-8" };

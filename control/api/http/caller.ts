@@ -1,4 +1,5 @@
 import { type Accounts, tokenOf, userOfSession } from "../../../brick/cluster/accounts.ts";
+import { printable } from "../../../brick/printable.ts";
 import { secretHash } from "../accounts/secrets.ts";
 import type { Caller } from "../admin/admin.ts";
 
@@ -45,7 +46,8 @@ export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | Caller
   const { accounts, nowMs } = deps;
   const from = `from ${facts.remote}`;
   const member = facts.memberName();
-  if (member !== null) return { role: "admin", by: member, account: null, session: null };
+  if (member !== null)
+    return { role: "admin", by: printable(member), account: null, session: null };
   const token = bearerToken(facts);
   if (token !== null) {
     const record = tokenOf(accounts, secretHash(token), nowMs);

@@ -54,6 +54,11 @@ test("fields come from the path, the query of a GET and the body of a POST", asy
   );
 });
 
+test("an error that quotes the request cannot steer a terminal", async () => {
+  const said = await fault("POST", "/v1/things/a/paint", '{"\u009b2J\u202e": 1}');
+  assert.match(said, /unknown field "\?2J\?"/);
+});
+
 test("an unknown path or method gets an error that names the alternatives", async () => {
   const help = "GET /v1/openapi.json lists what there is";
   assert.equal(await fault("GET", "/v1/thing"), `404 not_found: there is no /v1/thing: ${help}`);

@@ -1,5 +1,6 @@
 import type { z } from "zod";
 import { includesRole } from "../../../brick/cluster/accounts.ts";
+import { printable } from "../../../brick/printable.ts";
 import { wrongValuesText } from "../../state/wrong-values.ts";
 import type { Admin, Caller } from "../admin/admin.ts";
 import { Refusal, replyOf } from "../admin/refusal.ts";
@@ -16,7 +17,11 @@ export interface HttpRequest {
   readonly path: string;
   readonly query: URLSearchParams;
   readonly body: Buffer;
+  /** Authenticates the request again, by what this brick knows now. */
+  readonly callerNow?: () => CallerOrFault;
 }
+
+type CallerOrFault = Caller | CallerFault | null;
 
 export interface HttpAnswer {
   readonly status: number;
@@ -30,29 +35,31 @@ export function faultAnswer(code: AdminFaultCode, message: string): HttpAnswer {
   return answerOf({ code, message });
 }
 
-function answerOf(error: AdminFault): HttpAnswer {
+/** A message may quote the request, and is shown in terminals. */
+function answerOf(fault: AdminFault): HttpAnswer {
+  const error = { ...fault, message: fault.message.split("\n").map(printable).join("\n") };
   return { status: statusOfFault[error.code], body: { error } };
 }
 
 /** Returns the refusal if the caller may not use the route, otherwise null. */
-export function mayCall(
-  { role }: Pick<Route, "role">,
-  caller: Caller | CallerFault | null,
-): HttpAnswer | null {
-  const isKnown = caller !== null && "role" in caller;
-  if (caller !== null && !isKnown) {
-    const { code, message } = caller;
+export function mayCall(route: Pick<Route, "role">, caller: CallerOrFault): HttpAnswer | null {
+  const fault = callerFault(route, caller);
+  return fault && answerOf(fault);
+}
+
+function callerFault({ role }: Pick<Route, "role">, caller: CallerOrFault): CallerFault | null {
+  if (caller !== null && !("role" in caller)) {
     // An expired token must not keep its caller from signing in.
-    return role === null && code === "sign_in" ? null : faultAnswer(code, message);
+    return role === null && caller.code === "sign_in" ? null : caller;
   }
   if (role === null) return null;
-  if (!isKnown) {
+  if (caller === null) {
     const message =
       "sign in first; `endisk login`, run beside a brick, prints a link for those who have no password";
-    return faultAnswer("sign_in", message);
+    return { code: "sign_in", message };
   }
   if (includesRole(caller.role, role)) return null;
-  return faultAnswer("forbidden", `this needs the role ${role}, and yours is ${caller.role}`);
+  return { code: "forbidden", message: `this needs the role ${role}, and yours is ${caller.role}` };
 }
 
 interface Found {
@@ -114,9 +121,8 @@ export async function carryOut(
   const reply = await replyOf(async () => {
     const input = checkedInput(found, request);
     onInput(input);
-    // Without a lease, check for a leader before any change, so that the client can fail over.
     const isManaging = includesRole(route.role ?? "viewer", "operator");
-    if (isChange(name) && isManaging && !hasLease(admin)) await admin.fresh();
+    if (needsLeader(name) && isManaging && !hasLease(admin)) await catchUp(route, request, admin);
     hasBegun = isChange(name);
     return route.act(admin, input);
   });
@@ -125,6 +131,20 @@ export async function carryOut(
   // The change may have committed before the leader was lost, so the client must not just retry.
   if (hasBegun && askAnother) return faultAnswer(code, uncertainText(message, name));
   return answerOf(reply.fault);
+}
+
+/**
+ * Without a lease, a brick looks for the leader before any change, so that the client can fail
+ * over. It was cut off or has just started, so it may learn only now that the caller was revoked.
+ */
+async function catchUp(route: Route, { callerNow }: HttpRequest, admin: Admin): Promise<void> {
+  await admin.fresh();
+  const fault = callerNow && callerFault(route, callerNow());
+  if (fault) throw new Refusal(fault.code, fault.message);
+}
+
+function needsLeader(route: string): boolean {
+  return route.startsWith("POST ") && route !== "POST /v1/force-quorum";
 }
 
 function hasLease({ node }: Admin): boolean {

@@ -6,9 +6,8 @@ import { isLoopback } from "../../state/access.ts";
 import { Admin, type AdminDeps, type Caller, type Requester } from "../admin/admin.ts";
 import { Attempts } from "../admin/attempts.ts";
 import { ClusterWatch } from "../admin/cluster-watch.ts";
-import type { Route } from "../admin/route.ts";
 import { type ApiFrontOptions, type Client, endWithMetrics } from "../api-front-io.ts";
-import { audited } from "../audit/audited.ts";
+import { audited, type Call } from "../audit/audited.ts";
 import { requestBytesMax } from "../call-limits.ts";
 import { byHeader, proofHeader } from "../member-key.ts";
 import { readBody } from "../read-body-io.ts";
@@ -34,6 +33,8 @@ const gzipBytesMin = 2048;
 const memberNameMax = 100;
 /** A session's last-use time is updated at most this often. */
 const noteSessionAfterMs = 30 * 60_000;
+
+const metricsCall = { name: "GET /metrics", route: { role: "viewer" } } as const;
 
 const headersOfAll = {
   "x-content-type-options": "nosniff",
@@ -108,7 +109,7 @@ class HttpApi {
       writeFile(request, reply, (this.#openApi ??= openApiFile()));
     } else if (path === "/metrics") {
       const scrape = async () => endWithMetrics(reply, await this.#options.metrics());
-      await this.#inShare({ request, reply, client, facts }, { role: "viewer" }, scrape);
+      await this.#inShare({ request, reply, client, facts }, metricsCall, scrape);
     } else if (isPage) await writePage(request, reply, path);
     else await this.#call({ request, reply, client, facts });
   }
@@ -124,21 +125,18 @@ class HttpApi {
     if ("status" in found) return write(request, reply, found);
     const refusal = mayCall(found.route, caller);
     const known = caller !== null && "role" in caller ? caller : null;
-    const admin = new Admin(this.#deps, this.#requesterOf(facts, reply, known));
-    if (refusal !== null) {
-      return write(request, reply, await audited(admin, found, async () => refusal));
-    }
-    if (known !== null) client.account = accountOf(known);
+    if (refusal !== null) return this.#refuse(exchange, found, known, refusal);
+    if (known !== null) client.noteAccount(accountOf(known));
     const body = await readBody(request, requestBytesMax);
     if (body === null) {
       const message = `the body is larger than ${requestBytesMax} bytes`;
-      const tooLarge = async () => faultAnswer("too_large", message);
-      return write(request, reply, await audited(admin, found, tooLarge));
+      return this.#refuse(exchange, found, known, faultAnswer("too_large", message));
     }
-    return this.#inShare(exchange, found.route, async (current) => {
+    return this.#inShare(exchange, found, async (current) => {
       if (found.route.isStream) return this.#watch(exchange, current!);
       const acting = new Admin(this.#deps, this.#requesterOf(facts, reply, current));
-      const asked = { method, path, query: queryOf(request), body };
+      const callerNow = () => this.#callerOf(facts);
+      const asked = { method, path, query: queryOf(request), body, callerNow };
       const answer = await audited(acting, found, (onInput) =>
         carryOut(found, asked, acting, onInput),
       );
@@ -150,21 +148,32 @@ class HttpApi {
    * Runs `work` within the share of the caller's account, if the caller then still has the role.
    */
   async #inShare(
-    { request, reply, facts }: Exchange,
-    route: Pick<Route, "role" | "isBytes">,
+    exchange: Exchange,
+    call: Call,
     work: (caller: Caller | null) => Promise<void>,
   ): Promise<void> {
+    const { reply, facts } = exchange;
     const run = async () => {
       const caller = this.#callerOf(facts);
-      const refusal = mayCall(route, caller);
-      if (refusal !== null) return write(request, reply, refusal);
-      return work(caller !== null && "role" in caller ? caller : null);
+      const refusal = mayCall(call.route, caller);
+      const known = caller !== null && "role" in caller ? caller : null;
+      return refusal === null ? work(known) : this.#refuse(exchange, call, known, refusal);
     };
     const caller = this.#callerOf(facts);
     // Strangers have had their turn already. The cluster secret can stop a brick in any case.
     if (caller === null || !("role" in caller) || facts.memberName() !== null) return run();
-    const isFree = route.isBytes === true;
+    const isFree = call.route.isBytes === true;
     return this.#shares.run({ account: accountOf(caller), reply, isFree }, run);
+  }
+
+  async #refuse(
+    { request, reply, facts }: Exchange,
+    call: Call,
+    caller: Caller | null,
+    refusal: HttpAnswer,
+  ): Promise<void> {
+    const admin = new Admin(this.#deps, this.#requesterOf(facts, reply, caller));
+    return write(request, reply, await audited(admin, call, async () => refusal));
   }
 
   #callerOf(facts: RequestFacts): ReturnType<typeof callerOf> {

@@ -1,7 +1,7 @@
 import type { ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { constants, createGzip, type Gzip } from "node:zlib";
-import { oldestOfBusiest } from "../../../brick/rpc/eviction.ts";
+import { type Grouped, oldestOfBusiest } from "../../../brick/rpc/eviction.ts";
 import type { Live } from "../resources/cluster-resources.ts";
 import { mergePatchOf } from "./merge-patch.ts";
 
@@ -26,7 +26,7 @@ interface Reader {
   isAllowed(): boolean;
 }
 
-interface Watcher extends Reader {
+interface Watcher extends Reader, Grouped {
   readonly reply: ServerResponse;
   readonly out: ServerResponse | Gzip;
 }
@@ -49,7 +49,7 @@ export class LiveStream {
   add(reply: ServerResponse, reader: Reader): void {
     if (reply.destroyed) return;
     if (this.#watchers.size >= watchersMax) {
-      const evicted = oldestOfBusiest(this.#watchers, ({ account }) => [account])!;
+      const evicted = oldestOfBusiest(this.#watchers)!;
       this.#watchers.delete(evicted);
       evicted.reply.destroy();
     }
@@ -63,7 +63,7 @@ export class LiveStream {
     });
     const gzip = takesGzip ? createGzip(compression) : null;
     gzip?.pipe(reply);
-    const watcher = { ...reader, reply, out: gzip ?? reply };
+    const watcher = { ...reader, groups: [reader.account], reply, out: gzip ?? reply };
     this.#watchers.add(watcher);
     reply.on("close", () => {
       this.#watchers.delete(watcher);

@@ -131,6 +131,44 @@ test("what a token makes is listed with its maker, expires with it, and ends wit
   assert.equal((await as(child.token)("GET /v1/users")).ok, false);
 });
 
+test("a brick that learns of a revocation while it catches up refuses the change", async (t) => {
+  const { stub, as } = await serve(t);
+  const before = stub.cluster.state;
+  stub.node.control.leaseValid = () => false;
+  stub.node.control.refresh = async () => {
+    stub.cluster.run({ type: "removeApiToken", name: "admin" });
+    return true;
+  };
+  const attempts = [
+    () => as("admin")("POST /v1/rebalance", { mode: "off" }),
+    () => as("admin")("POST /v1/secret/rotate"),
+  ];
+  for (const attempt of attempts) {
+    stub.cluster.state = before;
+    const reply = await attempt();
+    assert.equal(reply.ok || reply.fault.code, "sign_in");
+  }
+  assert.deepEqual(stub.submitted, []);
+});
+
+test("a refused request for the metrics is audited", async (t) => {
+  const { stub, send } = await serve(t);
+  await send("guessed", "GET", "/metrics", "");
+  await send("viewer", "GET", "/metrics", "");
+  assert.deepEqual(stub.audited, [
+    { from: "127.0.0.1", action: "GET /metrics", outcome: "sign_in" },
+  ]);
+});
+
+test("a guessed name does not reach the brick's log", async (t) => {
+  const { stub, as } = await serve(t);
+  const lines: string[] = [];
+  Object.assign(stub.node.host, { log: (line: string) => lines.push(line) });
+  const guess = () => as("stranger")("POST /v1/session", { name: "\u009b2J", password });
+  await Promise.all(Array.from({ length: 5 }, guess));
+  assert.equal(lines[0], "api: 127.0.0.1 tries passwords for an unknown user, and is slowed down");
+});
+
 test("the audit log says who did what, and neither it nor a refusal shows a secret", async (t) => {
   const { stub, as } = await serve(t);
   const [stranger, admin] = [as("stranger"), as("admin")];

@@ -20,6 +20,7 @@ import {
   chosenSnapshot,
   digestsOf,
   journalViews,
+  requireAgreedDate,
   scheduleViews,
   showSnapshot,
   snapshotsIn,
@@ -124,6 +125,7 @@ export const snapshotRoutes = {
     reply: snapshot,
     act: async (admin, { until, ...input }) => {
       const { id } = await chosenSnapshot(admin, input);
+      await requireAgreedDate(admin);
       await admin.submit({ type: "lockSnapshot", id, untilMs: until.ms });
       return showSnapshot(admin, id);
     },

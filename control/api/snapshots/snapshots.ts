@@ -10,7 +10,9 @@ import {
   recoveryPointCount,
 } from "../../../brick/cluster/recovery-points.ts";
 import { faultCodeOf } from "../../backup/store-fault.ts";
+import { clockDifferenceMsMax } from "../../health/brick-problems.ts";
 import type { CommandFault } from "../../state/command-result.ts";
+import { bricksText } from "../../state/counted-text.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, refusalOf } from "../admin/refusal.ts";
 import { knownTime, timeOf } from "../resources/fields.ts";
@@ -135,4 +137,21 @@ export async function digestsOf(admin: Admin, { id, volumes }: SnapshotRecord) {
     digests.push({ volume: volumeNames(admin.state, [uuid])[0]!, digest });
   }
   return digests;
+}
+
+/**
+ * A lock's length is counted from the leader's date, and cannot be corrected downwards. With a
+ * wrong date it would end too early or too late, so most bricks must agree with that date.
+ */
+export async function requireAgreedDate(admin: Admin): Promise<void> {
+  const stats = await admin.stats();
+  const leader = admin.node.control.leader();
+  const leaderMs = stats.get(leader)?.wallMs;
+  if (leaderMs === undefined) return;
+  const differing = [...stats]
+    .filter(([, { wallMs }]) => Math.abs(wallMs - leaderMs) > clockDifferenceMsMax)
+    .map(([number]) => number);
+  if (2 * differing.length < stats.size) return;
+  const message = `cannot lock a snapshot now: the clock of the leader, brick ${leader}, says ${timeOf(leaderMs)}, unlike that of ${bricksText(differing)}; synchronize the clocks by NTP`;
+  throw new Refusal("conflict", message);
 }

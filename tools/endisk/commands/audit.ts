@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { printable } from "../../../brick/printable.ts";
 import type { AuditEntry } from "../../../control/api/resources/audit-resources.ts";
 import { timeOf } from "../../../control/api/resources/fields.ts";
 import { timeText } from "../command-line/health-text.ts";
@@ -44,5 +45,5 @@ function auditLine(entry: AuditEntry): string {
     count && `(${count} more since ${timeText(firstAt)})`,
   ];
   // Callers chose some of this text, so it must not forge lines or steer the terminal.
-  return parts.filter(Boolean).join("  ").replace(/\p{C}/gu, "?");
+  return printable(parts.filter(Boolean).join("  "));
 }

@@ -16,8 +16,11 @@ const refusalsMax = 8;
 
 const help = `
 Rotate the secret after a brick was removed, or a disk or a copy of cluster.secret got into other
-hands. Hosts are served meanwhile. Unused join tokens end, and copies of cluster.secret on other
-machines must be made again.
+hands. Hosts are served meanwhile. Unused login links and join tokens end, and copies of
+cluster.secret on other machines must be made again.
+
+Anybody who had the secret could make API tokens. These keep working, so that no program breaks, and
+the command names them. --revoke-tokens ends them.
 
 A brick that is left out returns once you copy cluster.secret from a running brick into its folder.`;
 
@@ -33,16 +36,18 @@ export function addSecret(endisk: Command): void {
       .addHelpText("after", help),
   )
     .option("--without <NUMBER...>", "bricks that are down, and do not get the new secret")
-    .action(async (options: AdminOptions & { without?: string[] }) => {
+    .option("--revoke-tokens", "also revoke the API tokens that the command line has made")
+    .action(async (options: AdminOptions & { without?: string[]; revokeTokens?: true }) => {
       const given = options.without ?? [];
       const without = given.map((number) => parseOption("--without", number, brickNumberSchema));
-      const begun = await ask(options, "POST /v1/secret/rotate", { without });
+      const { revokeTokens = false } = options;
+      const begun = await ask(options, "POST /v1/secret/rotate", { without, revokeTokens });
       const stopNoting = noteOnInterrupt("`endisk status` says if it is unfinished");
       const ended = await waitForRotation(options, begun).finally(() => {
         stopNoting();
         showProgress(null);
       });
-      print(options, ended, () => rotatedText(ended));
+      print(options, ended, () => rotatedText(begun, ended));
     });
 }
 
@@ -65,8 +70,18 @@ async function waitForRotation(options: AdminOptions, begun: Secret): Promise<Se
   return last;
 }
 
-function rotatedText({ leftOut }: Secret): string {
-  const copy = `To let ${bricksText(leftOut)} return, copy cluster.secret there from the folder of a running brick.`;
-  const lines = ["the cluster has a new secret, and accepts the old one nowhere", notTakenBack];
-  return [...lines, ...(leftOut.length > 0 ? [copy] : [])].join("\n");
+function rotatedText(begun: Secret, { leftOut, apiTokens }: Secret): string {
+  const revoked = begun.apiTokens.filter((name) => !apiTokens.includes(name));
+  const lines = [
+    "the cluster has a new secret, and accepts the old one nowhere",
+    revoked.length > 0 &&
+      `These API tokens were revoked, with the tokens that they made: ${revoked.join(", ")}.`,
+    apiTokens.length > 0 &&
+      `These API tokens were made with an old secret, and still work: ${apiTokens.join(", ")}. Remove any that you do not know, or rotate again with --revoke-tokens.`,
+    "Users keep their access. If an intruder may have used the old secret, check `endisk user list`.",
+    notTakenBack,
+    leftOut.length > 0 &&
+      `To let ${bricksText(leftOut)} return, copy cluster.secret there from the folder of a running brick.`,
+  ];
+  return lines.filter(Boolean).join("\n");
 }

@@ -8,6 +8,7 @@ import { html } from "../parts/html.ts";
 export function ClusterSecret() {
   const { say } = usePage();
   const [isAsking, setAsking] = useState(false);
+  const [revokeTokens, setRevokeTokens] = useState(false);
   const onDone = () => {
     say("The secret is being rotated");
     setAsking(false);
@@ -18,8 +19,11 @@ export function ClusterSecret() {
     ${
       isAsking &&
       html`<${Confirm} title="Rotate the cluster's secret?" verb="Rotate" isDanger=${false}
-        act=${() => api("POST /v1/secret/rotate")} onDone=${onDone} onClose=${() => setAsking(false)}>
-        <p>Hosts are served meanwhile. Unused join tokens end, and copies of cluster.secret on other machines must be made again.</p><//>`
+        act=${() => api("POST /v1/secret/rotate", { revokeTokens })} onDone=${onDone} onClose=${() => setAsking(false)}>
+        <p>Hosts are served meanwhile. Unused login links and join tokens end, and copies of cluster.secret on other machines must be made again.</p>
+        <p>Users and API tokens keep their access. If an intruder may have used the secret, check them under Users and tokens.</p>
+        <label class="check"><input type="checkbox" checked=${revokeTokens}
+          onChange=${() => setRevokeTokens(!revokeTokens)} /><span>Revoke the API tokens that the command line has made</span></label><//>`
     }
   </section>`;
 }
