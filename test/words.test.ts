@@ -80,8 +80,8 @@ test("no `--help` text uses an obsolete term", () => {
   assert.deepEqual(replacedIn(helps), []);
 });
 
-test("the OpenAPI description uses no obsolete term", () => {
-  const text = JSON.stringify(openApi(routes));
+test("the OpenAPI description uses no obsolete term", async () => {
+  const text = JSON.stringify(await openApi(routes, async () => {}));
   assert.deepEqual(replacedIn([{ path: "openapi.json", text }]), []);
 });
 

@@ -201,4 +201,14 @@ export const portMutants: readonly Mutant[] = [
       scenario: "a brick that learns of a revocation while it catches up refuses the change",
     },
   ]),
+  ...inFile("control/api/http/openapi.test.ts", [
+    {
+      name: "port: the OpenAPI description is made in one piece",
+      file: "control/api/http/openapi.ts",
+      text: "    await pause();\n",
+      instead: "",
+      scenario:
+        "the description is made route by route, with a pause for the data path before each",
+    },
+  ]),
 ];

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { promisify } from "node:util";
-import { gzip, gzipSync } from "node:zlib";
+import { gzip } from "node:zlib";
 import { type PageFile, pageFile, plainBytes } from "../../dashboard/page-files-io.ts";
 import { isLoopback } from "../../state/access.ts";
 import { Admin, type AdminDeps, type Caller, type Requester } from "../admin/admin.ts";
@@ -83,7 +84,7 @@ class HttpApi {
   readonly #deps: AdminDeps;
   readonly #live: LiveStream;
   readonly #shares = new CallShares();
-  #openApi: PageFile | null = null;
+  #openApi: Promise<PageFile> | null = null;
   readonly #noting = new Set<string>();
 
   constructor(options: HttpApiOptions) {
@@ -106,7 +107,7 @@ class HttpApi {
     } else if (refusal !== null) {
       await write(request, reply, faultAnswer(refusal.code, refusal.message));
     } else if (path === "/v1/openapi.json") {
-      writeFile(request, reply, (this.#openApi ??= openApiFile()));
+      writeFile(request, reply, await (this.#openApi ??= openApiFile()));
     } else if (path === "/metrics") {
       const scrape = async () => endWithMetrics(reply, await this.#options.metrics());
       await this.#inShare({ request, reply, client, facts }, metricsCall, scrape);
@@ -318,8 +319,8 @@ async function writePage(
   writeFile(request, reply, file);
 }
 
-function openApiFile(): PageFile {
-  const gzip = gzipSync(`${JSON.stringify(openApi(routes))}\n`);
+async function openApiFile(): Promise<PageFile> {
+  const gzip = await compressed(`${JSON.stringify(await openApi(routes, nextTurn))}\n`);
   return { type: "application/json", caching: "no-store", gzip };
 }
 

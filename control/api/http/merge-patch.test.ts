@@ -11,4 +11,5 @@ test("a patch has only what changed, and null for what is gone", () => {
   });
   assert.equal(mergePatchOf(before, structuredClone(before)), undefined);
   assert.deepEqual(mergePatchOf({ a: { b: 1 } }, { a: 5 }), { a: 5 });
+  assert.deepEqual(mergePatchOf({ a: 1, b: undefined }, { a: undefined }), { a: null });
 });

@@ -5,8 +5,12 @@ import { fault } from "../resources/cluster-resources.ts";
 import { sessionKeyHeader } from "./caller.ts";
 import type { RouteTable } from "./dispatch.ts";
 
-/** Describes the HTTP API for programs: OpenAPI 3.1, made from the schemas of the routes. */
-export function openApi(routes: RouteTable): object {
+/**
+ * Describes the HTTP API for programs: OpenAPI 3.1, made from the schemas of the routes. That takes
+ * 200 ms, and any stranger can ask for it. So `pause` lets the brick serve hosts between two
+ * routes.
+ */
+export async function openApi(routes: RouteTable, pause: () => Promise<void>): Promise<object> {
   const components: Record<string, object> = {};
   const schemaOf = (schema: z.ZodType) => withReferences(schema, components);
   const faultReply = {
@@ -15,6 +19,7 @@ export function openApi(routes: RouteTable): object {
   };
   const paths: Record<string, Record<string, object>> = {};
   for (const [name, route] of Object.entries(routes)) {
+    await pause();
     const [method, path] = name.split(" ") as [string, string];
     const { summary, reply, role, input } = route;
     const content = route.isBytes
