@@ -8,13 +8,12 @@ export function networkOf(address: string): string {
   return address.includes(":") ? ipv6Groups(address).slice(0, 4).join(":") : address;
 }
 
-/**
- * The /24 of an IPv4 address or the /48 of an IPv6 address: what one site commonly owns. Loopback
- * is one site, because every local user can connect from all of 127.0.0.0/8.
- */
+/** The /24 of an IPv4 address or the /48 of an IPv6 address: what one site commonly owns. */
 export function siteOf(address: string): string {
   if (address.includes(":")) return ipv6Groups(address).slice(0, 3).join(":");
-  return address.split(".", address.startsWith("127.") ? 1 : 3).join(".");
+  const site = address.split(".", 3).join(".");
+  // Every local user can connect from all of 127.0.0.0/8, so its unusual addresses are one site.
+  return site.startsWith("127.") && site !== "127.0.0" ? "127" : site;
 }
 
 /** Splits an IPv6 address into its eight groups, and expands "::". */

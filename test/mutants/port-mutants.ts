@@ -6,8 +6,8 @@ export const portMutants: readonly Mutant[] = [
     {
       name: "port: a local user counts as many sites",
       file: "brick/rpc/ip-address.ts",
-      text: "? 1 : 3",
-      instead: "? 3 : 3",
+      text: '? "127" : site',
+      instead: "? site : site",
       scenario: "a local user gains nothing by using many loopback addresses",
     },
     {

@@ -255,7 +255,7 @@ function openApi(
     secret: () => node.secrets.current,
     metrics,
     certificate: certificateOf(node),
-    http: httpFront(node, { metrics: allMetrics, publicUrl: proxy?.publicUrl }, log),
+    http: httpFront(node, { metrics: allMetrics, publicUrl: proxy?.publicUrl }),
     trustedProxies: proxy?.trusted ?? [],
     health: () => {
       const { control, store } = node;

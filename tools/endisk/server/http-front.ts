@@ -4,35 +4,20 @@ import type { CertificateRecord } from "../../../brick/cluster/accounts.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import type { ApiFrontOptions } from "../../../control/api/api-front-io.ts";
 import { readCertificate } from "../../../control/api/certificate.ts";
-import type { HttpApiOptions } from "../../../control/api/http/http-api-io.ts";
+import { type HttpApiOptions, httpApi } from "../../../control/api/http/http-api-io.ts";
 import { openCertificateKey, secretFor } from "../../../control/api/secret-seal.ts";
 import type { Certificate } from "../../../control/api/tls-front-io.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 
 /**
- * The HTTP API and the dashboard of a brick. Their code is loaded with the first request, because
- * many bricks never get one, and it takes several MiB.
+ * The HTTP API and the dashboard of a brick. Their code is loaded at the start: without compiled
+ * code in the cache, loading it for a stranger's first request stopped all I/O for two seconds.
  */
 export function httpFront(
   node: BrickNode,
   parts: Pick<HttpApiOptions, "metrics" | "publicUrl">,
-  log: (line: string) => void,
 ): ApiFrontOptions["http"] {
-  let loading: Promise<ApiFrontOptions["http"]> | null = null;
-  const load = async () => {
-    const { httpApi } = await import("../../../control/api/http/http-api-io.ts");
-    return httpApi({ ...parts, node, random: randomBytes, isOurName: isNameOf(node) });
-  };
-  return (request, reply, client) => {
-    loading ??= load();
-    loading.then(
-      (serve) => serve(request, reply, client),
-      (error) => {
-        log(`api: cannot load the HTTP API: ${error?.stack ?? error}`);
-        reply.destroy();
-      },
-    );
-  };
+  return httpApi({ ...parts, node, random: randomBytes, isOurName: isNameOf(node) });
 }
 
 /** Provides the HTTPS certificate, and reloads it when the cluster's certificate changes. */
