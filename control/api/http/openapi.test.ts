@@ -12,7 +12,7 @@ test("the description is made route by route, with a pause for the data path bef
       role: null,
       input: z.object({}),
       reply: z.lazy(() => {
-        steps.push(name);
+        if (!steps.includes(name)) steps.push(name);
         return z.object({});
       }),
       act: async () => ({}),
