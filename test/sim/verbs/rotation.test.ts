@@ -61,7 +61,7 @@ test("sealed secrets open at every step of a rotation, and afterwards not with t
   assert.ok(!recording.includes(secrets.current));
   assert.ok(!recording.includes(secrets.current.toString("hex")));
   const kinds = control.events().records.map(({ kind }) => kind);
-  assert.deepEqual(kinds.slice(-2), ["rotation_begun", "secret_rotated"]);
+  assert.deepEqual(kinds.slice(-3), ["rotation_begun", "access_revoked", "secret_rotated"]);
 });
 
 test("a brick that was left out is refused, until it gets a copy of the secret", async () => {
