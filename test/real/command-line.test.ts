@@ -319,6 +319,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     ["api-token list", "GET /v1/api-tokens"],
     ["credential list", "GET /v1/credentials"],
     ["certificate show", "GET /v1/certificate"],
+    ["secret status", "GET /v1/secret"],
   ];
   const headers = { authorization: `Bearer ${token}` };
   for (const [command, route, path = route.slice("GET ".length)] of listings) {

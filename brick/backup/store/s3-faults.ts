@@ -1,3 +1,4 @@
+import { printable } from "../../printable.ts";
 import { StoreError, type StoreFault } from "./backup-store.ts";
 import { textOf } from "./xml-text.ts";
 
@@ -22,7 +23,7 @@ const otherRegion: Row = [
   "wrong",
   ({ bucket, region }, xml) =>
     `the bucket ${bucket} is not in the region ${region}: set the region to ${
-      printable(textOf(xml, "Region")) || "the one where it was made"
+      excerptOf(textOf(xml, "Region")) || "the one where it was made"
     }`,
 ];
 const clockSkew: Row = [
@@ -74,17 +75,17 @@ export function mayPass(reply: S3Reply): boolean {
 export function faultOfReply(target: S3Target, reply: S3Reply): StoreError {
   const xml = reply.body.toString("utf8");
   const code = codeOfReply(reply);
-  const message = printable(textOf(xml, "Message"));
+  const message = excerptOf(textOf(xml, "Message"));
   const [fault, text] = rowOf(reply.status, code, message);
-  const said = [reply.status, printable(code), message].filter(Boolean).join(" ");
+  const said = [reply.status, excerptOf(code), message].filter(Boolean).join(" ");
   return new StoreError(fault, `${text(target, xml)} (${said})`);
 }
 
 const printedCharactersMax = 300;
 
 /** Makes a store's text safe to show: short, and without control codes for terminals. */
-export function printable(text: string): string {
-  return text.slice(0, printedCharactersMax).replace(/[\p{Cc}\p{Cf}]/gu, " ");
+export function excerptOf(text: string): string {
+  return printable(text.slice(0, printedCharactersMax).replace(/\s+/g, " "));
 }
 
 function rowOf(status: number, code: string, message: string): Row {
@@ -122,6 +123,6 @@ const connectionFaults: Readonly<Record<string, readonly [StoreFault, string]>> 
 export function faultOfConnection(origin: string, cause: unknown): StoreError {
   if (cause instanceof StoreError) return cause;
   const { code = "", message } = cause as NodeJS.ErrnoException;
-  const [fault, text] = connectionFaults[code] ?? ["unreachable", printable(message)];
+  const [fault, text] = connectionFaults[code] ?? ["unreachable", excerptOf(message)];
   return new StoreError(fault, `${origin}: ${text}${code && ` (${code})`}`, { cause });
 }

@@ -8,7 +8,7 @@ import {
 import { isObjectName, requireObjectName } from "./object-name.ts";
 import { rangeWithin } from "./object-range.ts";
 import type { S3Client } from "./s3-client-io.ts";
-import { codeOfReply, faultOfReply, printable, type S3Reply } from "./s3-faults.ts";
+import { codeOfReply, faultOfReply, excerptOf, type S3Reply } from "./s3-faults.ts";
 import type { FoundHead, ServerAccess, StoredHead } from "./server-link.ts";
 import { element, elementsOf, escapeXml, textOf } from "./xml-text.ts";
 
@@ -175,7 +175,7 @@ export class S3Store implements ServerAccess {
     const { names } = await this.#page("", {}, "");
     // Consoles create a folder as an empty object with the folder's name.
     const name = names.find((found) => found !== "");
-    return name === undefined ? null : printable(name);
+    return name === undefined ? null : excerptOf(name);
   }
 
   /** Fetches one page of a listing. `next` is the continuation token, or "" on the last page. */
