@@ -7,7 +7,7 @@ import {
 } from "node:http";
 import { createServer as createHttps } from "node:https";
 import type { Socket } from "node:net";
-import { addressGroups, oldestOfBusiest } from "../../rpc/eviction.ts";
+import { addressGroups, type Grouped, oldestOfBusiest } from "../../rpc/eviction.ts";
 import { type BackupServer, refusal, type ServerReply } from "./backup-server.ts";
 import { oneAtATime } from "./one-at-a-time.ts";
 import { type Credentials, signatureFault } from "./signature.ts";
@@ -35,7 +35,7 @@ export interface HttpsServerOptions {
 export function createHttpsServer(options: HttpsServerOptions): Server {
   const { credentials, nowMs = Date.now } = options;
   let bodiesBytes = 0;
-  const unproven = new Map<string, Socket>();
+  const unproven = new Map<string, Unproven>();
   const serve = async (
     request: IncomingMessage,
     response: ServerResponse,
@@ -94,17 +94,20 @@ export function createHttpsServer(options: HttpsServerOptions): Server {
   return server;
 }
 
+interface Unproven extends Grouped {
+  readonly peer: string;
+  readonly socket: Socket;
+}
+
 /** Adds a new connection to the unproven ones, so that strangers cannot keep the client out. */
-function admit(unproven: Map<string, Socket>, socket: Socket): void {
+function admit(unproven: Map<string, Unproven>, socket: Socket): void {
   const peer = peerOf(socket);
-  unproven.set(peer, socket);
-  socket.once("close", () => unproven.get(peer) === socket && unproven.delete(peer));
+  unproven.set(peer, { peer, socket, groups: addressGroups(socket.remoteAddress ?? "") });
+  socket.once("close", () => unproven.get(peer)?.socket === socket && unproven.delete(peer));
   if (unproven.size <= unprovenMax) return;
-  const [evictedPeer, evicted] = oldestOfBusiest(unproven, ([, { remoteAddress = "" }]) =>
-    addressGroups({ address: remoteAddress }),
-  )!;
-  unproven.delete(evictedPeer);
-  evicted.destroy();
+  const evicted = oldestOfBusiest(unproven.values())!;
+  unproven.delete(evicted.peer);
+  evicted.socket.destroy();
 }
 
 /** Names a connection alike for its TCP socket and for the TLS socket on top of it. */

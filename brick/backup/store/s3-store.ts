@@ -8,7 +8,7 @@ import {
 import { isObjectName, requireObjectName } from "./object-name.ts";
 import { rangeWithin } from "./object-range.ts";
 import type { S3Client } from "./s3-client-io.ts";
-import { codeOfReply, faultOfReply, excerptOf, type S3Reply } from "./s3-faults.ts";
+import { codeOfReply, excerptOf, faultOfReply, type S3Reply } from "./s3-faults.ts";
 import type { FoundHead, ServerAccess, StoredHead } from "./server-link.ts";
 import { element, elementsOf, escapeXml, textOf } from "./xml-text.ts";
 

@@ -14,7 +14,7 @@ export type TroubleKind = (typeof troubleKinds)[number];
 /** Reports a trouble, or its end if `text` is empty. */
 export type OnTrouble = (place: Place, kind: TroubleKind, text: string) => void;
 
-export const troubleTextMax = 400;
+const troubleTextMax = 400;
 
 export function placeKey({ address, endpoint }: Place): string {
   return `${endpoint} ${address}`;

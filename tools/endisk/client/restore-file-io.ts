@@ -49,7 +49,7 @@ async function withRepository<Result>(
 /**
  * Whether the path is standard output ("-"), or something else that can only be written in order.
  */
-export function isStream(path: string): boolean {
+function isStream(path: string): boolean {
   const found = path === "-" ? undefined : statSync(path, { throwIfNoEntry: false });
   return (
     isStandardOutput(path) || (found !== undefined && (found.isFIFO() || found.isCharacterDevice()))
