@@ -15,10 +15,11 @@ export interface SnapshotSource {
   readonly sizeBytes: number;
   /**
    * Returns the `grainState` of `count` grains. They must lie in one aligned group of 1024 grains
-   * (`grainsPerShardRun`). No grain is `same` if there is no older snapshot to compare with.
+   * (`grainsPerShardRun`). No grain is `same` if there is no older snapshot to compare with, or
+   * with `isFull`: a full backup has to know which grains are empty, and `same` does not tell.
    * Rejects if the snapshot is unavailable.
    */
-  look(firstGrain: number, count: number): Promise<Uint8Array>;
+  look(firstGrain: number, count: number, isFull: boolean): Promise<Uint8Array>;
   /** The plaintext of each of these grains, 64 KiB each. */
   read(grains: readonly number[]): Promise<Buffer[]>;
 }

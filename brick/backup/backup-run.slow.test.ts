@@ -66,6 +66,16 @@ test("a backup of an unchanged, mostly empty volume reads no data", async () => 
   assert.equal(later.record.digest, backup.record.digest);
 });
 
+test("a backup whose base is gone reads the volume's data, and none of its empty space", async () => {
+  const scene = new BackupScene();
+  const deps = scene.deps(await scene.create());
+  const volume = new MemoryVolume(1, 128 * MiB);
+  for (const grain of [0, 5]) volume.write(grain, 1);
+  const source = volume.snapshot().since(volume.snapshot());
+  await backUpVolume(deps, scene.about(volume), source, null);
+  assert.deepEqual(source.readGrains, [0, 5]);
+});
+
 test("equal volumes of different clusters have the same digest and are uploaded once", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();

@@ -146,7 +146,10 @@ class BackupRun {
     await this.#loadLists();
     known.usedMs = clock.wallMs();
     if (await this.#listMissing()) await this.#loadLists();
-    await this.#scanChanges();
+    const { record = null } = this.#base ?? {};
+    // The older backup may be damaged, or may have been deleted since the run began.
+    const old = record && (await unlessDamagedBackup(() => repository.leaves(record)));
+    await this.#scanChanges(old === null);
     const begun = await this.#resume();
     for (const list of this.#lists) {
       // This run reuses the base backup and the checkpoint, so both must have checked the list.
@@ -154,7 +157,7 @@ class BackupRun {
       const isBegunClear = begun === null || begun.checkedLists.includes(list.name);
       if (isClear && isBegunClear) this.#checked.add(list.name);
     }
-    await this.#backupLeaves(begun?.doneLeaves ?? 0);
+    await this.#backupLeaves(begun?.doneLeaves ?? 0, old);
     for (let round = 0; round < roundsMax; round += 1) {
       const unchecked = this.#lists.filter(({ name }) => !this.#checked.has(name));
       if (unchecked.length > 0) await this.#replaceDead(unchecked);
@@ -237,22 +240,22 @@ class BackupRun {
 
   // Scanning the snapshot for changes.
 
-  async #scanChanges(): Promise<void> {
+  async #scanChanges(isFull: boolean): Promise<void> {
     const grainCount = this.#source.sizeBytes / grainBytes;
     const runs = Array.from({ length: Math.ceil(grainCount / grainsPerShardRun) }, (_, run) => run);
     await inParallel(runs, async (run) => {
       const first = run * grainsPerShardRun;
       const count = Math.min(grainsPerShardRun, grainCount - first);
-      const states = await this.#source.look(first, count);
+      const states = await this.#source.look(first, count, isFull);
       if (Buffer.compare(states, noStates.subarray(0, count)) === 0) return;
-      if (this.#base !== null && allSame.equals(states)) {
+      if (allSame.equals(states)) {
         this.#filled.fill(0xff, first / 8, (first + count) / 8);
         return;
       }
       for (const [at, state] of states.entries()) {
         if (state === grainState.empty) continue;
         setBit(this.#filled, first + at);
-        if (state === grainState.same && this.#base !== null) continue;
+        if (state === grainState.same) continue;
         this.#changed[Math.floor((first + at) / fanOut)]! += 1;
         this.#totalBytes += grainBytes;
       }
@@ -286,11 +289,9 @@ class BackupRun {
 
   // Building the leaf pages of the hash tree.
 
-  async #backupLeaves(from: number): Promise<void> {
-    const { repository, clock } = this.#deps;
-    const { record = null } = this.#base ?? {};
-    // The older backup may have been deleted since the run began.
-    const old = record && (await unlessDamagedBackup(() => repository.leaves(record)));
+  /** `old` has the leaves of the base backup, or is null in a full backup. */
+  async #backupLeaves(from: number, old: Entries | null): Promise<void> {
+    const { clock } = this.#deps;
     let savedMs = clock.nowMs();
     for (let first = from; first < this.#leaves.count; first += leavesAtOnce) {
       const count = Math.min(leavesAtOnce, this.#leaves.count - first);
@@ -319,7 +320,7 @@ class BackupRun {
     if (isUnchanged && oldPage !== null && isWithin(filledBits(oldPage), filled)) return old;
     const first = index * fanOut;
     const count = Math.min(fanOut, this.#source.sizeBytes / grainBytes - first);
-    const states = await this.#source.look(first, count);
+    const states = await this.#source.look(first, count, false);
     return this.#storeLeaf(index, (at) =>
       states[at] === grainState.same && oldPage !== null ? entryIn(oldPage, at) : null,
     );

@@ -88,12 +88,13 @@ export class KnownBlocks {
 
   /** Indexes the backups that are not in the cache yet, such as those of other clusters. */
   async learn(repository: Repository): Promise<void> {
-    for (const { name, record } of await repository.backups()) {
-      const key = keyOf("a", Buffer.from(name));
-      if (record === null || this.#kv.get(key) !== undefined) continue;
+    const backupKey = (name: string) => keyOf("a", Buffer.from(name));
+    const isNew = (name: string) => this.#kv.get(backupKey(name)) === undefined;
+    for (const { name, record } of await repository.backups(isNew)) {
+      if (record === null) continue;
       try {
         await this.#learnBackup(repository, record);
-        this.#write([{ key, value: Buffer.alloc(0) }]);
+        this.#write([{ key: backupKey(name), value: Buffer.alloc(0) }]);
       } catch (error) {
         // A backup that is damaged or was just deleted must not block new backups.
         if (!(error instanceof DamagedBackupError)) throw error;

@@ -378,7 +378,7 @@ test("restoring a nearly empty volume of 1 TiB to a new file reads and writes on
   const volume = filled(new MemoryVolume(1, TiB), 3);
   const source = volume.snapshot().since(null);
   const look = async (first: number, count: number) =>
-    first === 0 ? source.look(first, count) : new Uint8Array(count);
+    first === 0 ? source.look(first, count, false) : new Uint8Array(count);
   const { record } = await backUpVolume(
     scene.deps(repository),
     scene.about(volume),

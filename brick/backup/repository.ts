@@ -112,8 +112,10 @@ export class Repository {
   // Backups.
 
   /** The complete backups, in order of their names; a damaged record is null. */
-  async backups(): Promise<{ name: string; record: BackupRecord | null }[]> {
-    return this.#records(await this.namesIn(backupsFolder));
+  async backups(
+    isWanted = (_name: string) => true,
+  ): Promise<{ name: string; record: BackupRecord | null }[]> {
+    return this.#records((await this.namesIn(backupsFolder)).filter(isWanted));
   }
 
   async namesIn(prefix: string): Promise<string[]> {

@@ -17,7 +17,7 @@ export async function digestOfSource(source: SnapshotSource): Promise<Buffer> {
   const runs = Array.from({ length: Math.ceil(grainCount / grainsPerShardRun) }, (_, run) => run);
   await inParallel(runs, async (run) => {
     const first = run * grainsPerShardRun;
-    const states = await source.look(first, Math.min(grainsPerShardRun, grainCount - first));
+    const states = await source.look(first, Math.min(grainsPerShardRun, grainCount - first), true);
     for (let at = 0; at < states.length; at += fanOut) {
       const leaf = await leafOf(source, first + at, states.subarray(at, at + fanOut));
       level.set((first + at) / fanOut, leaf);

@@ -94,7 +94,7 @@ test("a failed backup is retried with exponential backoff", async () => {
 
 test("a backup is abandoned if data of its snapshot is lost", async () => {
   const scene = new RunnerScene(async ({ volumes }) => {
-    await volumes[0]!.source.look(0, 1);
+    await volumes[0]!.source.look(0, 1, true);
     return done;
   });
   await scene.pass(minute / 6);

@@ -327,7 +327,7 @@ function watched(source: OpenSnapshot, lost: (why: string) => void): OpenSnapsho
   };
   return {
     sizeBytes: source.sizeBytes,
-    look: (firstGrain, count) => watch(source.look(firstGrain, count)),
+    look: (...asked) => watch(source.look(...asked)),
     read: (grains) => watch(source.read(grains)),
     confirm: () => source.confirm(),
   };

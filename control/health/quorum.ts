@@ -37,6 +37,8 @@ export async function noQuorumText({ control, calls, number }: BrickNode): Promi
     `${cause}. Brick ${number} hears nothing of ${named.join(", ")}: start what does not run. ` +
     "If addresses have changed, start each brick with --peer HOST:PORT, " +
     "the --listen address that another one has now. " +
+    'If its log says "another cluster secret", it may have missed a rotation: ' +
+    "copy cluster.secret from the folder of another brick, and restart it. " +
     `If too many are lost for good, \`endisk force-quorum --lost ${silent.join(" ")}\` says how the others can go on`
   );
 }

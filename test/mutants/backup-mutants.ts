@@ -67,6 +67,13 @@ export const backupMutants: readonly Mutant[] = [
       scenario: "a backup uploads blocks again if they were pruned from its base backup",
     },
     {
+      name: "a backup without a base reads unchanged empty space",
+      file: "brick/backup/backup-run.ts",
+      text: "await this.#scanChanges(old === null);",
+      instead: "await this.#scanChanges(false);",
+      scenario: "a backup whose base is gone reads the volume's data, and none of its empty space",
+    },
+    {
       name: "runs use blocks that are on a removal list",
       file: "brick/backup/backup-run.ts",
       text: '    if (known !== undefined && !this.#dead.has("blocks", known)) return { hash, place: known };',

@@ -289,4 +289,9 @@ test("the data and changes of a nearly empty 1 TiB volume are found with few req
     }
   }
   assert.ok(requestCount > 0 && requestCount < 500, `${requestCount} requests`);
+  const choice = { snapshot: ids[1]!, volume: volumeUuid, older: ids[0]! };
+  const reader = cluster.nodes.get(1)!.volumes.openSnapshot(choice)!;
+  const look = async (isFull: boolean) => [...(await world.complete(reader.look(1024, 2, isFull)))];
+  assert.deepEqual(await look(false), [grainState.same, grainState.same]);
+  assert.deepEqual(await look(true), [grainState.changed, grainState.empty]);
 });

@@ -26,6 +26,8 @@ const leftoverName = /^[\w.-]+(?:~lock)?~new-\d+-\d+-\d+$/;
 const createAttemptsMax = 5;
 /** A temporary file unmodified for this long was left by a crash. */
 const leftoverMs = 24 * 3_600_000;
+/** A listing opens its folder once for this many files. Opening it takes most of the time. */
+const statsAtOnce = 256;
 const fileMode = 0o600;
 /** A lock file holds one time. */
 const lockRange = { fromBytes: 0, lengthBytes: 64 };
@@ -203,16 +205,25 @@ export class FolderStore implements BackupStore {
       return found.map((entry) => `${path}${entry.name}${entry.isDirectory() ? "/" : ""}`);
     });
     const names = (entries ?? []).filter((name) => name.startsWith(prefix)).sort(compareNames);
-    for (const name of names) {
-      if (name.endsWith("/")) {
-        const isWanted =
-          isObjectName(name.slice(0, -1)) && (name > after || after.startsWith(name));
-        if (isWanted) yield* this.#listFolder(name, prefix, after);
-      } else if (leftoverName.test(name.slice(path.length))) {
-        await this.#at(name, (folders, entry) => this.#removeLeftover(folders.at(-1)!, entry));
-      } else if (name > after && isObjectName(name)) {
-        const found = await this.#at(name, (folders, entry) => fileStats(folders.at(-1)!, entry));
-        if (found !== null) yield { name, sizeBytes: found.size, storedMs: found.mtimeMs };
+    for (let first = 0; first < names.length; first += statsAtOnce) {
+      const page = names.slice(first, first + statsAtOnce);
+      const stats = await this.#at(`${path}*`, (folders) => {
+        const statsOf = (name: string) =>
+          name > after && isObjectName(name)
+            ? fileStats(folders.at(-1)!, name.slice(path.length))
+            : null;
+        return Promise.all(page.map(statsOf));
+      });
+      for (const [at, name] of page.entries()) {
+        const found = stats?.[at];
+        if (found) yield { name, sizeBytes: found.size, storedMs: found.mtimeMs };
+        else if (name.endsWith("/")) {
+          const isWanted =
+            isObjectName(name.slice(0, -1)) && (name > after || after.startsWith(name));
+          if (isWanted) yield* this.#listFolder(name, prefix, after);
+        } else if (leftoverName.test(name.slice(path.length))) {
+          await this.#at(name, (folders, entry) => this.#removeLeftover(folders.at(-1)!, entry));
+        }
       }
     }
   }

@@ -191,6 +191,25 @@ describe("a repository in a folder", () => {
     });
   });
 
+  test("a listing does not open its folder again for each file", async (t) => {
+    await withFolder(async (folder, store) => {
+      await store.put("repository.json", some);
+      mkdirSync(join(folder, "blocks"));
+      const names = Array.from({ length: 600 }, (_, at) => `blocks/${1000 + at}`);
+      for (const name of names) writeFileSync(join(folder, name), "");
+      const open = t.mock.method(fs, "open");
+      syncBuiltinESMExports();
+      try {
+        assert.deepEqual(await namesIn(store, "blocks/"), names);
+      } finally {
+        t.mock.restoreAll();
+        syncBuiltinESMExports();
+      }
+      const opens = open.mock.calls.filter((call) => call.arguments[0] === folder).length;
+      assert.ok(opens > 0 && opens < 10, `${opens} times`);
+    });
+  });
+
   test("a damaged lock file still prevents deletion", async () => {
     await withFolder(async (folder, store) => {
       await store.put("repository.json", some);

@@ -71,10 +71,10 @@ export class MemorySnapshot {
    */
   since(older: MemorySnapshot | null): SnapshotSource & { readonly readGrains: number[] } {
     const readGrains: number[] = [];
-    const stateOf = (grain: number) => {
+    const stateOf = (grain: number, isFull: boolean) => {
       const bytes = this.grains.get(grain);
       if (bytes === undefined) return grainState.empty;
-      return older?.grains.get(grain) === bytes ? grainState.same : grainState.changed;
+      return !isFull && older?.grains.get(grain) === bytes ? grainState.same : grainState.changed;
     };
     const isUnchanged = (first: number, count: number) => {
       if (older === null || (first + count) * grainBytes > older.sizeBytes) return false;
@@ -84,9 +84,10 @@ export class MemorySnapshot {
     return {
       sizeBytes: this.sizeBytes,
       readGrains,
-      look: async (first, count) => {
-        if (isUnchanged(first, count)) return new Uint8Array(count).fill(grainState.same);
-        return Uint8Array.from({ length: count }, (_, at) => stateOf(first + at));
+      look: async (first, count, isFull) => {
+        if (!isFull && isUnchanged(first, count))
+          return new Uint8Array(count).fill(grainState.same);
+        return Uint8Array.from({ length: count }, (_, at) => stateOf(first + at, isFull));
       },
       read: async (grains) => {
         readGrains.push(...grains);

@@ -1,25 +1,21 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Clock } from "../../host/host.ts";
+import { MiB } from "../../sizes.ts";
+import { backupsFolder } from "../backup-record.ts";
+import type { BackupStore } from "../store/backup-store.ts";
 import { MemoryServers } from "../store/testing/memory-servers.ts";
-import { BackupScene } from "../testing/backup-scene.ts";
+import { BackupScene, MemoryVolume } from "../testing/backup-scene.ts";
 import { memoryKv } from "../testing/memory-kv.ts";
 import { LocalWorker } from "./local-worker.ts";
 
-test("backup servers are repaired even when a damaged backup makes the prune fail", async () => {
-  const servers = new MemoryServers({ dataCount: 2, parityCount: 2 });
-  const { store, clock } = servers;
-  const scene = new BackupScene();
-  const repository = await scene.create(true, store);
-  await servers.setAway(servers.servers.slice(0, 1));
-  const damaged = repository.objects.storedName(`backups/${"5".repeat(32)}`);
-  await store.put(damaged, [Buffer.from("no record")]);
-  await servers.setAway([]);
-  await servers.sleep(48 * 3_600_000);
+function workerOn(store: BackupStore, clock: Clock, scene: BackupScene) {
+  const cache = memoryKv();
   const worker = new LocalWorker({
     clock,
-    random: (bytes) => Buffer.alloc(bytes, 1),
+    random: scene.random,
     openStore: () => store,
-    openCache: async () => memoryKv(),
+    openCache: async () => cache,
     guide: new Map(),
   });
   const access = {
@@ -32,6 +28,45 @@ test("backup servers are repaired even when a damaged backup makes the prune fai
     identity: scene.seal.identity,
     isEncrypted: true,
   };
+  return { worker, access };
+}
+
+test("backup servers are repaired even when a damaged backup makes the prune fail", async () => {
+  const servers = new MemoryServers({ dataCount: 2, parityCount: 2 });
+  const { store, clock } = servers;
+  const scene = new BackupScene();
+  const repository = await scene.create(true, store);
+  await servers.setAway(servers.servers.slice(0, 1));
+  const damaged = repository.objects.storedName(`backups/${"5".repeat(32)}`);
+  await store.put(damaged, [Buffer.from("no record")]);
+  await servers.setAway([]);
+  await servers.sleep(48 * 3_600_000);
+  const { worker, access } = workerOn(store, clock, scene);
   await assert.rejects(worker.prune(access, false), /is damaged/);
   assert.equal(servers.holdersOf(damaged), 4);
+});
+
+test("a run of many volumes reads each earlier backup's record only a few times", async (t) => {
+  const scene = new BackupScene();
+  await scene.create(true);
+  const { worker, access } = workerOn(scene.store, scene.clock, scene);
+  const volumes = Array.from({ length: 8 }, (_, at) => new MemoryVolume(at + 1, MiB));
+  const run = () =>
+    worker.run(access, {
+      ...scene.about(volumes[0]!),
+      rateBytes: 0,
+      volumes: volumes.map((volume) => {
+        const { name, uuid } = volume;
+        return { name, uuid, base: "", source: volume.snapshot().since(null) };
+      }),
+      report: () => {},
+      confirm: async () => true,
+      signal: new AbortController().signal,
+    });
+  await run();
+  const earlier = [...scene.store.objects.keys()].filter((name) => name.startsWith(backupsFolder));
+  const get = t.mock.method(scene.store, "get");
+  await run();
+  const reads = get.mock.calls.filter((call) => earlier.includes(call.arguments[0])).length;
+  assert.ok(reads >= volumes.length && reads <= 2 * volumes.length, `${reads} reads`);
 });

@@ -8,7 +8,7 @@ import { backUpVolume, SnapshotGoneError } from "../backup-run.ts";
 import { type FoundBackup, foundBackups } from "../found-backup.ts";
 import { KnownBlocks } from "../known-blocks.ts";
 import { prune, pruneNow } from "../prune.ts";
-import { DamagedBackupError, Repository } from "../repository.ts";
+import { DamagedBackupError, Repository, unlessDamagedBackup } from "../repository.ts";
 import { type Guide, readRepositoryFile, writeRepositoryFile } from "../repository-file.ts";
 import {
   expireBackups,
@@ -34,6 +34,14 @@ import type {
   VolumeToBackUp,
 } from "./backup-worker.ts";
 import { type OnTrouble, placeKey, StoreTroubles } from "./store-troubles.ts";
+
+/** What the volumes of one run share. */
+interface RunRepository {
+  readonly repository: Repository;
+  readonly known: KnownBlocks;
+  /** The backups that the repository had when the run began. */
+  readonly listed: readonly NamedBackup[];
+}
 
 export interface LocalWorkerDeps {
   readonly clock: Clock;
@@ -167,9 +175,11 @@ export class LocalWorker implements BackupWorker {
       const known = await this.#openKnown(access);
       const backups: { uuid: string; digest: string }[] = [];
       let sentBytes = 0;
+      // Listed once, because a listing reads every record, and a run may have 64 volumes.
+      const opened = { repository, known, listed: await listBackups(repository) };
       for (const volume of run.volumes) {
         const before = sentBytes;
-        const backup = await this.#backup(access, repository, known, run, volume, (bytes) => {
+        const backup = await this.#backup(access, opened, run, volume, (bytes) => {
           sentBytes = before + bytes;
           return sentBytes;
         });
@@ -205,19 +215,18 @@ export class LocalWorker implements BackupWorker {
 
   async #backup(
     access: RepositoryAccess,
-    repository: Repository,
-    known: KnownBlocks,
+    { repository, known, listed }: RunRepository,
     run: BackupRun,
     { uuid, name, base, source }: VolumeToBackUp,
     sent: (bytes: number) => number,
   ): Promise<NamedBackup> {
     const { clock, random } = this.#deps;
     const { clusterId, snapshot, isScheduled, signal } = run;
-    const earlier = (await listBackups(repository)).filter(
-      ({ record }) => record.volume.uuid === uuid,
-    );
-    const older = earlier.find(({ record }) => record.digest === base);
-    if (base !== "" && older === undefined) {
+    const earlier = listed.filter(({ record }) => record.volume.uuid === uuid);
+    const found = earlier.find(({ record }) => record.digest === base) ?? null;
+    // Read again, since it may have been deleted and pruned while other volumes were backed up.
+    const older = found && (await unlessDamagedBackup(() => repository.backup(found.name)));
+    if (base !== "" && older === null) {
       this.#note(access, "damage", `the previous backup of ${name} is gone from ${access.address}`);
     }
     const sequence = 1 + earlier.reduce((most, { record }) => Math.max(most, record.sequence), 0);
@@ -235,7 +244,7 @@ export class LocalWorker implements BackupWorker {
       },
     };
     const about = { volume: { name, uuid }, clusterId, snapshot, isScheduled, sequence };
-    return backUpVolume(deps, about, source, older ?? null);
+    return backUpVolume(deps, about, source, older);
   }
 
   async digest(source: SnapshotSource): Promise<string> {

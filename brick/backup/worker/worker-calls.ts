@@ -42,7 +42,13 @@ type Grains = (Buffer | null)[];
 
 /** The RPC methods that the brick offers to the backup worker process. */
 export interface BrickCalls {
-  look(run: number, uuid: string, first: number, count: number): Promise<Uint8Array>;
+  look(
+    run: number,
+    uuid: string,
+    first: number,
+    count: number,
+    isFull: boolean,
+  ): Promise<Uint8Array>;
   read(run: number, uuid: string, grains: readonly number[]): Promise<Buffer[]>;
   confirm(run: number): Promise<boolean>;
   report(run: number, report: BackupReport): void;

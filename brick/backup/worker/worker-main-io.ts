@@ -41,15 +41,19 @@ const lookAheadGrains = 64 * grainsPerShardRun;
 
 /** Returns a snapshot whose reads are forwarded to the brick. */
 function sourceFrom(number: number, uuid: string, sizeBytes: number): SnapshotSource {
-  let ahead: { readonly first: number; readonly states: Promise<Uint8Array> } | null = null;
+  let ahead: { first: number; isFull: boolean; states: Promise<Uint8Array> } | null = null;
   return {
     sizeBytes,
-    look: async (first, count) => {
-      if (count < grainsPerShardRun) return brick.look(number, uuid, first, count);
+    look: async (first, count, isFull) => {
+      if (count < grainsPerShardRun) return brick.look(number, uuid, first, count, isFull);
       const begin = first - (first % lookAheadGrains);
-      if (ahead?.first !== begin) {
+      if (ahead?.first !== begin || ahead.isFull !== isFull) {
         const end = Math.min(sizeBytes / grainBytes, begin + lookAheadGrains);
-        ahead = { first: begin, states: brick.look(number, uuid, begin, end - begin) };
+        ahead = {
+          first: begin,
+          isFull,
+          states: brick.look(number, uuid, begin, end - begin, isFull),
+        };
       }
       return (await ahead.states).subarray(first - begin, first - begin + count);
     },

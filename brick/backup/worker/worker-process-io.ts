@@ -175,7 +175,7 @@ export class WorkerProcess implements BackupWorker {
       stdio: ["ignore", "pipe", "pipe", "ipc"],
     });
     const calls = connect<WorkerCalls, BrickCalls>(started, {
-      look: (run, uuid, first, count) => lookFar(this.#sourceOf(run, uuid), first, count),
+      look: (run, uuid, ...asked) => lookFar(this.#sourceOf(run, uuid), ...asked),
       read: (run, uuid, grains) => this.#sourceOf(run, uuid).read(grains),
       confirm: (run) => this.#runOf(run).confirm(),
       report: (run, report) => this.#runOf(run).report(report),
@@ -219,14 +219,19 @@ export class WorkerProcess implements BackupWorker {
 }
 
 /** Gets the change status of many grains, by splitting the range into parallel map lookups. */
-async function lookFar(source: SnapshotSource, first: number, count: number): Promise<Uint8Array> {
+async function lookFar(
+  source: SnapshotSource,
+  first: number,
+  count: number,
+  isFull: boolean,
+): Promise<Uint8Array> {
   const states = new Uint8Array(count);
   const runs = Array.from({ length: Math.ceil(count / grainsPerShardRun) }, (_, run) => run);
   await inParallel(
     runs,
     async (run) => {
       const at = run * grainsPerShardRun;
-      const part = await source.look(first + at, Math.min(grainsPerShardRun, count - at));
+      const part = await source.look(first + at, Math.min(grainsPerShardRun, count - at), isFull);
       states.set(part, at);
     },
     looksAtOnce,

@@ -2,7 +2,7 @@ import type { SnapshotSource } from "../../backup/backup-data.ts";
 import type { ChunkCache } from "../../chunk/chunk-cache.ts";
 import {
   type ClusterState,
-  keptVolumes,
+  keptVolume,
   runOf,
   type SnapshotVolume,
   snapshotById,
@@ -24,6 +24,7 @@ const batchGrains = 32;
 /** The widest range of grains that one map look-up covers. */
 const rangeGrainsMax = 64;
 const againMs = 100;
+const notCompared = { since: 0, end: 0 };
 
 export interface SnapshotReaderDeps {
   readonly context: ChunkContext;
@@ -63,7 +64,7 @@ export class SnapshotReader implements SnapshotSource {
   static open(deps: SnapshotReaderDeps, choice: SnapshotChoice): SnapshotReader | null {
     const state = deps.context.state();
     const part = partOf(state, choice.snapshot, choice.volume);
-    const volume = volumeOf(state, choice.volume);
+    const volume = keptVolume(state, choice.volume);
     if (part === undefined || volume === undefined) return null;
     const older = partOf(state, choice.older, choice.volume);
     return new SnapshotReader(deps, choice, volume, part, older);
@@ -89,11 +90,11 @@ export class SnapshotReader implements SnapshotSource {
     this.#compared =
       older !== undefined && isEarlier(older, part)
         ? { since: older.generation, end: older.sizeBytes / grainBytes }
-        : { since: 0, end: 0 };
+        : notCompared;
   }
 
-  async look(firstGrain: number, count: number): Promise<Uint8Array> {
-    const { since, end } = this.#compared;
+  async look(firstGrain: number, count: number, isFull = false): Promise<Uint8Array> {
+    const { since, end } = isFull ? notCompared : this.#compared;
     // Compare only the grains that the older snapshot has: the volume may have grown since.
     const comparedCount = Math.min(count, Math.max(0, end - firstGrain));
     const parts = [
@@ -137,7 +138,7 @@ export class SnapshotReader implements SnapshotSource {
   #volume(): VolumeRecord {
     const { snapshot, volume: uuid } = this.#choice;
     const state = this.#deps.context.state();
-    const volume = volumeOf(state, uuid);
+    const volume = keptVolume(state, uuid);
     if (volume === undefined || partOf(state, snapshot, uuid) === undefined) throw deleted();
     if (volume.restore === undefined) return volume;
     const { name } = volume;
@@ -208,11 +209,6 @@ function unreadable(grain: number, { fault }: Exclude<GrainRead, { ok: true }>):
 
 function partOf(state: ClusterState, id: string, uuid: string): SnapshotVolume | undefined {
   return snapshotById(state, id)?.volumes[uuid];
-}
-
-/** Includes deleted volumes, which keep their snapshots for as long as they can be undeleted. */
-function volumeOf(state: ClusterState, uuid: string): VolumeRecord | undefined {
-  return keptVolumes(state).find((volume) => volume.uuid === uuid);
 }
 
 /**

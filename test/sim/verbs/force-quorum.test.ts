@@ -46,6 +46,7 @@ test("status recommends force-quorum, which lists its risks and refuses wrong br
   await scene.start(4);
   const status = await call(scene, 4, (api) => api("GET /v1/status"));
   assert.match(status.ok ? "" : status.fault.message, /`endisk force-quorum --lost 1 2 3`/);
+  assert.match(status.ok ? "" : status.fault.message, /missed a rotation.*force-quorum/);
   assert.match(await refusal(scene, 4, [1, 2]), /brick 3 cannot be reached either.*--lost 1 2 3$/);
   assert.match(await refusal(scene, 4, [1, 2, 3, 5]), /brick 5 can still be reached/);
   assert.match(await refusal(scene, 4, [1, 2, 3, 9]), /brick 9 is no member/);

@@ -164,7 +164,7 @@ export class MemoryWorker implements BackupWorker {
       await this.#pause();
       signal.throwIfAborted();
       const count = Math.min(grainsPerShardRun, grainCount - first);
-      const states = await source.look(first, count);
+      const states = await source.look(first, count, old === undefined);
       const grains = Array.from({ length: count }, (_, at) => first + at);
       const changed = grains.filter((grain) => states[grain - first] === grainState.changed);
       for (const grain of grains) {
