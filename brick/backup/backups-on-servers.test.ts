@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BackupReader } from "./backup-reader.ts";
 import { backUpVolume, type RunDeps } from "./backup-run.ts";
-import { prune } from "./prune.ts";
+import { prune, pruneNow } from "./prune.ts";
 import { Repository } from "./repository.ts";
 import { listBackups, removeBackup } from "./retention.ts";
 import type { CodeName } from "./store/fragment.ts";
@@ -72,6 +72,18 @@ test("encrypted blocks stay readable with silent corruption on half of the serve
   for (const name of await again.namesIn("blocks/")) {
     assert.notEqual(await again.blocks.frames(name.slice("blocks/".length)), null);
   }
+});
+
+test("full backup servers are emptied by deleting and pruning at once", async () => {
+  const scene = new ServersScene({ dataCount: 2, parityCount: 2 });
+  const repository = await scene.create();
+  const volume = new MemoryVolume(1);
+  for (let grain = 0; grain < 8; grain += 1) volume.writeRandom(grain);
+  const { name } = await scene.backup(scene.deps(repository), volume, volume.snapshot());
+  for (const server of scene.servers.servers) server.faults.capacityBytes = 0;
+  await scene.until(removeBackup(repository, name));
+  await scene.until(pruneNow({ repository, random: scene.random }));
+  for (const server of scene.servers.servers) assert.ok(server.usedBytes() < 4096);
 });
 
 test("a pack file on backup servers is never compacted, only deleted when fully unused", async () => {

@@ -20,6 +20,33 @@ export const repositoryUseMutants: readonly Mutant[] = [
       scenario: "a digest that several backups share is refused, with their ids",
     },
   ]),
+  ...inFile("brick/backup/store/s3-client.test.ts", [
+    {
+      name: "the system's CAs are ignored",
+      file: "brick/backup/store/s3-client-io.ts",
+      text: ', ...getCACertificates("system")]',
+      instead: "]",
+      scenario: "a store whose CA the system trusts is reached without --ca-file",
+    },
+  ]),
+  ...inFile("tools/endisk/backup-server/backup-server.test.ts", [
+    {
+      name: "strangers take all connections of a backup server",
+      file: "brick/backup/server/backup-server-io.ts",
+      text: "  evicted.socket.destroy();\n",
+      instead: "",
+      scenario: "strangers that hold connections open do not keep a backup server's client out",
+    },
+  ]),
+  ...inFile("brick/backup/store/sealed-store.test.ts", [
+    {
+      name: "a newer version hides a locked object",
+      file: "brick/backup/store/sealed-store.ts",
+      text: '(found === null || found === "damaged")',
+      instead: "found === null",
+      scenario: "an object that a delete marker or a newer version hides is read, and reported",
+    },
+  ]),
   ...inFile("brick/backup/store/s3-deadline.test.ts", [
     {
       name: "an answer may trickle for ever",

@@ -56,7 +56,7 @@ before(async () => {
     "--recovery-file",
     at("recovery.txt"),
   ];
-  await cluster.endisk(...create);
+  assert.doesNotMatch(await cluster.endisk(...create), /backup server/);
   digests.push(await backup());
   await cluster.endisk("snapshot", "create", "first", "--volume", "disk0");
   snapshotDigest = await cluster.endisk("snapshot", "show", "first", "--digest");
@@ -87,8 +87,18 @@ test("a snapshot has the same digest as its backup", () => {
 });
 
 test("a backup is restored to standard output", async () => {
-  const restore = `"$0" backup restore ${digests[0]} --recovery-file "$1" --to - | cmp - "$2"`;
-  await run("bash", "-o", "pipefail", "-c", restore, endisk, at("recovery.txt"), at("written.img"));
+  const files = [at("recovery.txt"), at("written.img")];
+  for (const to of ["-", "/dev/stdout"]) {
+    const restore = `"$0" backup restore ${digests[0]} --recovery-file "$1" --to ${to} | cmp - "$2"`;
+    await run("bash", "-o", "pipefail", "-c", restore, endisk, ...files);
+  }
+});
+
+test("without a cluster, --json lists backups with the API's fields", async () => {
+  const list = ["backup", "list", "--recovery-file", at("recovery.txt"), "--json"];
+  const [newest] = JSON.parse(await run(endisk, ...list)).items;
+  assert.equal(newest.digest, digests[1]);
+  assert.match(newest.takenAt, /^\d{4}-.*Z$/);
 });
 
 test("the repository's restore.py has the recovery file's hash, and restores without END", async () => {

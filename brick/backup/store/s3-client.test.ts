@@ -1,10 +1,15 @@
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer as createHttp } from "node:http";
 import { createServer } from "node:https";
 import type { AddressInfo, Server } from "node:net";
-import { test } from "node:test";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { promisify } from "node:util";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
 import { s3Place } from "./s3-address.ts";
 import { S3Client } from "./s3-client-io.ts";
@@ -15,16 +20,39 @@ async function portOf(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-test("a store with a private CA is reached through HTTPS_PROXY, with the bucket in its name", async (t) => {
+/** Starts a server with a self-signed certificate, which answers with the address asked for. */
+async function startStore(t: TestContext, name: string) {
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  const about = { names: ["backup.store.invalid"], serial: Buffer.alloc(16, 1) };
+  const about = { names: [name], serial: Buffer.alloc(16, 1) };
   const cert = selfSignedCertificate({ keys, ...about, fromMs: 0, untilMs: Date.now() + 1e7 });
   const key = keys.privateKey.export({ type: "pkcs8", format: "pem" });
   const store = createServer({ cert, key }, ({ headers, url }, reply) =>
     reply.end(headers.host! + url),
   );
   t.after(() => store.close().closeAllConnections());
-  const proxy = await startProxy(t, await portOf(store));
+  return { cert, port: await portOf(store) };
+}
+
+test("a store whose CA the system trusts is reached without --ca-file", async (t) => {
+  const { cert, port } = await startStore(t, "127.0.0.1");
+  const folder = mkdtempSync(join(tmpdir(), "endisk-ca-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const env = { SSL_CERT_FILE: join(folder, "ca.pem") };
+  writeFileSync(env.SSL_CERT_FILE, cert);
+  const place = s3Place({ address: "s3://b", endpoint: `https://127.0.0.1:${port}`, region: "" });
+  // A process reads the system's CAs only once.
+  const program = `import { S3Client } from "${import.meta.resolve("./s3-client-io.ts")}";
+    const key = { accessKeyId: "a", secretAccessKey: "b" };
+    const client = new S3Client(${JSON.stringify(place)}, key, { attemptsMax: 1 });
+    console.log((await client.call({ method: "GET", key: "clock" })).status);
+    client.close();`;
+  const { stdout } = await promisify(execFile)(process.execPath, ["-e", program], { env });
+  assert.equal(stdout, "200\n");
+});
+
+test("a store with a private CA is reached through HTTPS_PROXY, with the bucket in its name", async (t) => {
+  const { cert, port } = await startStore(t, "backup.store.invalid");
+  const proxy = await startProxy(t, port);
   const env = { HTTPS_PROXY: proxy.url };
   t.mock.property(process, "env", env);
 

@@ -80,7 +80,7 @@ describe("an S3-compatible store", () => {
     answer.text = "x".repeat(5 * MiB);
     await assert.rejects(namesIn(store, "backups/"), /too large/);
     answer = { status: 400, text: "<Code>constructor</Code><Message>a&#27;[2Jb</Message>" };
-    await assert.rejects(store.get("a"), /\(400 constructor a \[2Jb\)/);
+    await assert.rejects(store.get("a"), /\(400 constructor a\?\[2Jb\)/);
   });
 
   test("a wrong key, bucket, clock or host name each gives an error that names the cause", async () => {

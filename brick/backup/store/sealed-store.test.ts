@@ -4,6 +4,7 @@ import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
 import { Prng } from "../../host/prng.ts";
 import { KiB } from "../../sizes.ts";
 import { FakeTime } from "../../volume/testing/fake-time.ts";
+import { BackupScene } from "../testing/backup-scene.ts";
 import { DamagedObjectError } from "./backup-store.ts";
 import { newIdentity } from "./repository-key.ts";
 import { SealedStore } from "./sealed-store.ts";
@@ -92,4 +93,19 @@ test("names that were not made with the repository's key are not listed", async 
   await store.put("locks/3", []);
   await store.put(sealed.storedName("locks/1").replace("1.", "4."), []);
   assert.deepEqual(await namesIn(sealed, "locks/"), ["locks/1"]);
+});
+
+test("an object that a delete marker or a newer version hides is read, and reported", async () => {
+  const { clock, seal } = new BackupScene();
+  const [originals, latest] = [new MemoryStore(clock), new MemoryStore(clock)];
+  await new SealedStore(originals, seal).put("blocks/a", [Buffer.from("locked data")]);
+  const reports: string[] = [];
+  const onDamage = (what: string) => reports.push(what);
+  const sealed = new SealedStore(Object.assign(latest, { originals }), { ...seal, onDamage });
+  const read = async () => (await sealed.get("blocks/a", { lastBytes: 4 }))?.bytes.toString();
+  assert.equal(await read(), "data");
+  await latest.put(sealed.storedName("blocks/a"), [Buffer.alloc(1000)]);
+  assert.equal(await read(), "data");
+  assert.equal(await sealed.get("blocks/b"), null);
+  assert.equal(reports.filter((what) => /deleted or overwritten blocks\/a/.test(what)).length, 2);
 });

@@ -67,9 +67,7 @@ function draftOf(admin: Admin, call: Call, input: object, answer: Answer | null)
   const outcome = outcomeOf(answer);
   const isChange = action.startsWith("POST ");
   const isGuarded = includesRole(route.role ?? "viewer", "operator");
-  // The dashboard asks who its user is, to find out whether it has to show the sign-in form.
-  const isRefused =
-    outcome === "forbidden" || (outcome === "sign_in" && action !== "GET /v1/session");
+  const isRefused = outcome === "forbidden" || outcome === "sign_in";
   if (!isChange && !isGuarded && !isRefused) return null;
   const isSignIn = route.role === null;
   const caller = isSignIn ? signedIn(outcome, answer) : callerOf(admin);

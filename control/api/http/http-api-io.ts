@@ -171,6 +171,9 @@ class HttpApi {
     caller: Caller | null,
     refusal: HttpAnswer,
   ): Promise<void> {
+    // The dashboard asks who its user is, to find out whether it has to show the sign-in form.
+    const isProbe = call.name === "GET /v1/session" && request.headers.authorization === undefined;
+    if (isProbe) return write(request, reply, refusal);
     const admin = new Admin(this.#deps, this.#requesterOf(facts, reply, caller));
     return write(request, reply, await audited(admin, call, async () => refusal));
   }

@@ -42,7 +42,7 @@ async function serve(t: TestContext, stub = new StubNode()) {
       const reply = await send(token, method, path, body);
       return replyIn(reply.status, await reply.text());
     });
-  return { stub, send, as };
+  return { stub, url, send, as };
 }
 
 async function must<Value>(asked: Promise<{ ok: true; value: Value } | { ok: false }>) {
@@ -82,10 +82,16 @@ test("every route admits exactly the roles that the policy names, and audits the
       assert.equal(status, isAllowed ? 400 : rank === 0 ? 401 : 403, `${caller}: ${name}`);
       const isPlainRead = method === "GET" && needed === "viewer" && isAllowed;
       const actions = stub.audited.map(({ action }) => action);
-      assert.deepEqual(actions, isPlainRead || name === "GET /v1/session" ? [] : [name]);
+      assert.deepEqual(actions, isPlainRead ? [] : [name]);
     }
   }
   assert.deepEqual(stub.submitted, []);
+});
+
+test("opening the dashboard before signing in is not audited", async (t) => {
+  const { stub, url } = await serve(t);
+  assert.equal((await fetch(`${url}/v1/session`)).status, 401);
+  assert.deepEqual(stub.audited, []);
 });
 
 test("an operator can neither end a lock nor lower the copies that it protects", async (t) => {
