@@ -1,5 +1,6 @@
 import { chunkKey } from "../../brick/chunk/key.ts";
 import { isReachable, shardOf } from "../../brick/cluster/cluster-state.ts";
+import { isOutOfSpace } from "../../brick/cluster/full-bricks.ts";
 import { type BrickNumber, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
 import { isNamed } from "./copies.ts";
 import { patienceMs } from "./scene.ts";
@@ -29,6 +30,11 @@ export function notDurable(
   const mustBeApart = machines.names.length > 0 && !machines.wasAlone(bricks, sinceMs);
   const onOne = mustBeApart ? machines.shardOnOne(state) : null;
   if (onOne !== null) return onOne;
+  // Fewer copies are allowed only if the committed cluster state has fewer bricks up. A brick whose
+  // file system is full counts as down, as long as two copies remain.
+  const up = Object.values(state.bricks).filter((brick) => isReachable(brick));
+  const writing = up.filter((brick) => !isOutOfSpace(brick)).length;
+  const wanted = Math.min(options.copies, Math.max(1, writing >= 2 ? writing : up.length));
   const sectors = data.length / sectorBytes;
   for (let at = 0; at < sectors; ) {
     const sector = firstSector + at;
@@ -37,9 +43,6 @@ export function notDurable(
     const key = chunkKey(cluster.storedOf(sector, written));
     const holders = bricks.filter((brick) => nodes.get(brick)?.store.chunks.has(key));
     const possible = new Set([...holders, ...unknown]);
-    // Fewer copies are allowed only if the committed cluster state has fewer bricks up.
-    const reachable = Object.values(state.bricks).filter((brick) => isReachable(brick)).length;
-    const wanted = Math.min(options.copies, Math.max(1, reachable));
     // A chunk may be missing if it was overwritten and collected before a late reply arrived.
     const isShort = possible.size < wanted || (mustBeApart && machines.count(possible) < 2);
     if (isShort && isNamed(cluster, key)) {
