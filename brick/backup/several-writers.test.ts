@@ -64,6 +64,17 @@ test("a new backup stays intact if its base backup is deleted during a prune", a
   await assertWhole(repository, backup);
 });
 
+test("a backup that is published just after its blocks were listed for removal keeps them", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const first = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
+  await removeBackup(repository, first.name);
+  scene.wallMs += 2 * day;
+  beforePut(scene.store, "backups/", () => prune(deps));
+  const second = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
+  await scene.prunes(repository, 2);
+  await assertWhole(repository, second);
+});
+
 test("a damaged backup that commits late does not evict an intact one of the same snapshot", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const about = scene.about(volume);

@@ -6,19 +6,22 @@ const ranForDays = "a backup that stalled for days notices that its own blocks w
 
 /** Each mutant lets a backup lose data, or gives back something else than it should. */
 export const backupMutants: readonly Mutant[] = [
+  ...inFile("brick/backup/several-writers.test.ts", [
+    {
+      name: "listed places are freed without a second look",
+      file: "brick/backup/prune.ts",
+      text: "live[at]! |= bits;",
+      instead: "live[at]! |= bits & 0;",
+      scenario:
+        "a backup that is published just after its blocks were listed for removal keeps them",
+    },
+  ]),
   ...inFile("test/sim/backup-history.test.ts", [
     {
       name: "a backup is published without another look at the removal lists",
       file: "brick/backup/backup-run.ts",
       text: "      if (this.#lists.some(({ name }) => !this.#checked.has(name))) continue;\n",
       instead: "",
-      scenario: sharedRepository,
-    },
-    {
-      name: "listed places are freed without a second look",
-      file: "brick/backup/prune.ts",
-      text: "live[at]! |= bits;",
-      instead: "live[at]! |= bits & 0;",
       scenario: sharedRepository,
     },
     {

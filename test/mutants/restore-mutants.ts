@@ -53,7 +53,7 @@ export const restoreMutants: readonly Mutant[] = [
     {
       name: "a restore is over before all of the backup is here",
       file: "brick/volume/restore/restored-grains.ts",
-      text: "while (this.#beyond.delete(this.#upTo)) this.#upTo += 1;",
+      text: "this.#beyond.add(grain);",
       instead: "this.#upTo = Math.max(this.#upTo, grain + 1);",
       scenario: "restored grains are tracked as a contiguous prefix plus single grains beyond it",
     },

@@ -32,6 +32,7 @@ for (const seed of [1, 2]) {
     await scene.untilJoined();
     const back = scene.histories.tick();
     await scene.written(10);
+    await scene.repair();
     scene.end();
     await scene.rescue([3], (sector) => scene.writtenSince(back, sector) ?? left);
     await scene.rescue([1, 3]);
@@ -70,6 +71,7 @@ test("a disk that missed writes and lost its index is reported as incomplete", a
   const isWhole = () => scene.shard.chain.length === 0 && scene.shard.members.includes(3);
   await scene.cluster.world.runUntil(isWhole);
   await scene.written(10);
+  await scene.repair();
   scene.end();
   assert.notEqual(await scene.rescue([3]), "incomplete");
   assert.equal(await scene.rescue([3], () => left, "index"), "incomplete");

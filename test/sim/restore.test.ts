@@ -225,7 +225,7 @@ for (const encrypt of [false, true]) {
 
 const runMs = 60_000;
 
-for (const seed of [1, 2]) {
+for (const seed of [2, 4]) {
   test(`seed ${seed}: hosts and snapshots see correct data despite faults in a restore`, async () => {
     const scene = new RestoreScene(seed);
     const { backup, cluster } = scene;

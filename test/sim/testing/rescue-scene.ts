@@ -14,6 +14,7 @@ type RescueOptions = Partial<SimClusterOptions> & Pick<SimClusterOptions, "brick
 const volumeBytes = 128 * MiB;
 const workingSetSectors = 24 * sectorsPerGrain;
 const clientCount = 3;
+const repairMs = 3_000;
 
 /** Runs a workload, then checks what can be rescued from the disks of some stopped bricks. */
 export class RescueScene {
@@ -56,6 +57,12 @@ export class RescueScene {
   async written(count: number): Promise<void> {
     const wanted = this.#writes + count;
     await this.cluster.world.runUntil(() => this.#writes >= wanted, 60_000);
+  }
+
+  /** Stops the workload, and gives the bricks time to make the copies that one of them missed. */
+  async repair(): Promise<void> {
+    this.#isWorking = false;
+    await this.pass(repairMs);
   }
 
   /** The whole cluster loses power, for good. */
