@@ -73,7 +73,11 @@ test("a value out of range is refused with the field's name and the allowed valu
   const schedule = { volumes, repository: "usb", keep: { daily: 7 } };
   const cases: [RouteName, object, RegExp][] = [
     ["POST /v1/repositories", { ...usb, address: "backup" }, /address "backup" is not/],
-    ["POST /v1/repositories", { ...usb, address: "s3://x" }, /write an absolute path such as \/srv/],
+    [
+      "POST /v1/repositories",
+      { ...usb, address: "s3://x" },
+      /write an absolute path such as \/srv/,
+    ],
     ["POST /v1/repositories", { ...usb, endpoint: "s3.example" }, /as in https:\/\/s3/],
     ["POST /v1/backups/{backup}/delete", { backup: "60c", repository: "usb" }, /first 6 digits/],
     ["POST /v1/backup-schedules", { ...schedule, everySeconds: 299 }, /299 must be from 300, five/],
