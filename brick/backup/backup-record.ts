@@ -46,6 +46,12 @@ export interface NamedBackup {
   readonly record: BackupRecord;
 }
 
+/** A backup in a listing. Its record is null if it is damaged. */
+export interface ListedBackup {
+  readonly name: string;
+  readonly record: BackupRecord | null;
+}
+
 export const backupsFolder = "backups/";
 export const unfinishedFolder = "unfinished/";
 

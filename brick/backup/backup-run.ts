@@ -11,7 +11,7 @@ import {
 } from "./backup-record.ts";
 import { blockHash, digestOf, fanOut, pageCounts } from "./digest.ts";
 import type { KnownBlocks } from "./known-blocks.ts";
-import { inParallel } from "./pack-reader.ts";
+import { inParallel, inParallelRuns } from "./pack-reader.ts";
 import { PackWriter } from "./pack-writer.ts";
 import {
   Entries,
@@ -241,11 +241,7 @@ class BackupRun {
   // Scanning the snapshot for changes.
 
   async #scanChanges(isFull: boolean): Promise<void> {
-    const grainCount = this.#source.sizeBytes / grainBytes;
-    const runs = Array.from({ length: Math.ceil(grainCount / grainsPerShardRun) }, (_, run) => run);
-    await inParallel(runs, async (run) => {
-      const first = run * grainsPerShardRun;
-      const count = Math.min(grainsPerShardRun, grainCount - first);
+    await inParallelRuns(this.#source.sizeBytes / grainBytes, async (first, count) => {
       const states = await this.#source.look(first, count, isFull);
       if (Buffer.compare(states, noStates.subarray(0, count)) === 0) return;
       if (allSame.equals(states)) {

@@ -1,4 +1,4 @@
-import { type BackupRecord, backupIdOf } from "./backup-record.ts";
+import { backupIdOf, type ListedBackup } from "./backup-record.ts";
 import type { Repository } from "./repository.ts";
 import { locksIn } from "./retention.ts";
 
@@ -21,11 +21,6 @@ export interface FoundBackup {
   snapshot: string;
   /** The volume's uuid in its cluster. */
   uuid: string;
-}
-
-interface ListedBackup {
-  readonly name: string;
-  readonly record: BackupRecord | null;
 }
 
 /** Describes the complete backups, newest first. Those whose record is damaged come last. */

@@ -5,6 +5,7 @@ import {
   backupsFolder,
   decodeBackup,
   encodeBackup,
+  type ListedBackup,
   type NamedBackup,
   topOf,
 } from "./backup-record.ts";
@@ -115,9 +116,7 @@ export class Repository {
   // Backups.
 
   /** The complete backups, in order of their names; a damaged record is null. */
-  async backups(
-    isWanted = (_name: string) => true,
-  ): Promise<{ name: string; record: BackupRecord | null }[]> {
+  async backups(isWanted = (_name: string) => true): Promise<ListedBackup[]> {
     return this.#records((await this.namesIn(backupsFolder)).filter(isWanted));
   }
 
@@ -131,9 +130,7 @@ export class Repository {
     return [...names].sort();
   }
 
-  async #records(
-    names: readonly string[],
-  ): Promise<{ name: string; record: BackupRecord | null }[]> {
+  async #records(names: readonly string[]): Promise<ListedBackup[]> {
     const found = await this.#readAll(names, decodeBackup);
     return found.map(({ name, value }) => ({ name, record: value }));
   }

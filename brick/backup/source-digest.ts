@@ -1,8 +1,7 @@
-import { grainsPerShardRun } from "../cluster/cluster-state.ts";
 import { grainBytes } from "../sizes.ts";
 import { grainState, type SnapshotSource } from "./backup-data.ts";
 import { blockHash, digestOf, fanOut, pageCounts } from "./digest.ts";
-import { inParallel } from "./pack-reader.ts";
+import { inParallelRuns } from "./pack-reader.ts";
 import { Entries, type Entry, pageHash, zeroEntry } from "./page.ts";
 
 /** Blocks read at a time: 2 MiB. */
@@ -13,11 +12,8 @@ export async function digestOfSource(source: SnapshotSource): Promise<Buffer> {
   const { sizeBytes } = source;
   const leafCount = pageCounts(sizeBytes)[0]!;
   let level = new Entries(leafCount);
-  const grainCount = sizeBytes / grainBytes;
-  const runs = Array.from({ length: Math.ceil(grainCount / grainsPerShardRun) }, (_, run) => run);
-  await inParallel(runs, async (run) => {
-    const first = run * grainsPerShardRun;
-    const states = await source.look(first, Math.min(grainsPerShardRun, grainCount - first), true);
+  await inParallelRuns(sizeBytes / grainBytes, async (first, count) => {
+    const states = await source.look(first, count, true);
     for (let at = 0; at < states.length; at += fanOut) {
       const leaf = await leafOf(source, first + at, states.subarray(at, at + fanOut));
       level.set((first + at) / fanOut, leaf);

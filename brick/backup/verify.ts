@@ -1,4 +1,4 @@
-import type { BackupRecord } from "./backup-record.ts";
+import type { ListedBackup } from "./backup-record.ts";
 import { blockHash } from "./digest.ts";
 import { decodePlace, type Entry } from "./page.ts";
 import { DeadPlaces, encodeList, listName, listOfPacks } from "./removal-list.ts";
@@ -16,7 +16,7 @@ export interface Verified {
   /** The names of the backups that cannot be fully restored. */
   readonly damaged: readonly string[];
   /** The backups that were checked, whether sound or damaged. A store may have hidden others. */
-  readonly checked: readonly { readonly name: string; readonly record: BackupRecord | null }[];
+  readonly checked: readonly ListedBackup[];
 }
 
 /**

@@ -27,6 +27,16 @@ function changes(
   return status === "ok" ? [...states].map((state) => letters.get(state)).join("") : null;
 }
 
+/** Restarts both bricks, so that the records are only in their key-value stores. */
+async function restartFromCheckpoint(cluster: MapCluster): Promise<void> {
+  for (const { store } of cluster.nodes.values()) store.checkpoint();
+  await cluster.world.runFor(500);
+  for (const brick of [1, 2]) cluster.crash(brick);
+  for (const brick of [1, 2]) await cluster.start(brick);
+  cluster.view({ primary: 1, members: [1, 2] });
+  assert.equal((await cluster.fence(cluster.epoch + 1)).status, "ok");
+}
+
 test("a primary reports which grains changed between two snapshots", async () => {
   const { cluster, expected } = await begin(1, 6);
   await cut(cluster, 2);
@@ -75,12 +85,7 @@ test("a reply says how far an empty or unchanged stretch goes on", async () => {
   await cluster.unmapRun(near, 1);
   await cut(cluster, 3);
   assert.equal(repeatsTo(pointsAt(3), 2, 0), near - 3, "unchanged up to the run of the unmap");
-  for (const { store } of cluster.nodes.values()) store.checkpoint();
-  await cluster.world.runFor(500);
-  for (const brick of [1, 2]) cluster.crash(brick);
-  for (const brick of [1, 2]) await cluster.start(brick);
-  cluster.view({ primary: 1, members: [1, 2] });
-  assert.equal((await cluster.fence(cluster.epoch + 1)).status, "ok");
+  await restartFromCheckpoint(cluster);
   assert.equal(repeatsTo(pointsAt(2), 0, 0), near, "a stored record that only the snapshot has");
 
   clone(cluster, 2, 2);
@@ -94,12 +99,7 @@ test("after a restart, comparing snapshots scans all records until the next snap
   const { cluster } = await begin(3, 2);
   await cut(cluster, 2);
   await cut(cluster, 3);
-  for (const { store } of cluster.nodes.values()) store.checkpoint();
-  await cluster.world.runFor(500);
-  for (const brick of [1, 2]) cluster.crash(brick);
-  for (const brick of [1, 2]) await cluster.start(brick);
-  cluster.view({ primary: 1, members: [1, 2] });
-  assert.equal((await cluster.fence(cluster.epoch + 1)).status, "ok");
+  await restartFromCheckpoint(cluster);
   assert.equal(changes(cluster, pointsAt(3), 2), "ss------");
   await cut(cluster, 4);
   await cut(cluster, 5);

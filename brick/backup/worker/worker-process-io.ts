@@ -2,9 +2,8 @@ import { type ChildProcess, fork } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { BirpcReturn } from "birpc";
-import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import type { SnapshotSource, VolumeBackup } from "../backup-data.ts";
-import { inParallel } from "../pack-reader.ts";
+import { inParallelRuns } from "../pack-reader.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { BackupRun, BackupRunDone, BackupWorker } from "./backup-worker.ts";
 import { type Place, placeKey, StoreTroubles } from "./store-troubles.ts";
@@ -226,15 +225,8 @@ async function lookFar(
   isFull: boolean,
 ): Promise<Uint8Array> {
   const states = new Uint8Array(count);
-  const runs = Array.from({ length: Math.ceil(count / grainsPerShardRun) }, (_, run) => run);
-  await inParallel(
-    runs,
-    async (run) => {
-      const at = run * grainsPerShardRun;
-      const part = await source.look(first + at, Math.min(grainsPerShardRun, count - at), isFull);
-      states.set(part, at);
-    },
-    looksAtOnce,
-  );
+  const look = async (at: number, runCount: number) =>
+    states.set(await source.look(first + at, runCount, isFull), at);
+  await inParallelRuns(count, look, looksAtOnce);
   return states;
 }

@@ -120,12 +120,12 @@ class HttpApi {
     const { method } = facts;
     const path = pathOf(request);
     const caller = this.#callerOf(facts);
+    const known = provenCaller(caller);
     // Renew the session only on a new request, not on the periodic checks of an open event stream.
-    if (caller !== null && "role" in caller) this.#noteUse(caller);
+    if (known !== null) this.#noteUse(known);
     const found = findRoute(routes, { method, path });
     if ("status" in found) return write(request, reply, found);
     const refusal = mayCall(found.route, caller);
-    const known = caller !== null && "role" in caller ? caller : null;
     if (refusal !== null) return this.#refuse(exchange, found, known, refusal);
     if (known !== null) client.noteAccount(accountOf(known));
     const body = await readBody(request, requestBytesMax);
@@ -155,12 +155,12 @@ class HttpApi {
     const run = async () => {
       const caller = this.#callerOf(facts);
       const refusal = mayCall(call.route, caller);
-      const known = caller !== null && "role" in caller ? caller : null;
+      const known = provenCaller(caller);
       return refusal === null ? work(known) : this.#refuse(exchange, call, known, refusal);
     };
-    const caller = this.#callerOf(facts);
+    const caller = provenCaller(this.#callerOf(facts));
     // Strangers have had their turn already. The cluster secret can stop a brick in any case.
-    if (caller === null || !("role" in caller) || facts.memberName() !== null) return run();
+    if (caller === null || facts.memberName() !== null) return run();
     const isFree = call.route.isBytes === true;
     return this.#shares.run({ account: accountOf(caller), reply, isFree }, run);
   }
@@ -206,7 +206,7 @@ class HttpApi {
   #watch({ request, reply, facts }: Exchange, watcher: Caller): void {
     const isAllowed = () => {
       const caller = this.#callerOf(facts);
-      return caller !== null && "role" in caller;
+      return provenCaller(caller) !== null;
     };
     this.#live.add(reply, {
       account: accountOf(watcher),
@@ -259,6 +259,11 @@ function factsOf(
       return decodeURIComponent(String(headers[byHeader] ?? "")).slice(0, memberNameMax);
     },
   };
+}
+
+/** Null for a stranger, and for a caller whose credential was refused. */
+function provenCaller(caller: Caller | CallerFault | null): Caller | null {
+  return caller !== null && "role" in caller ? caller : null;
 }
 
 /** Whether the browser uses HTTPS, to this brick or to the proxy before it. */
