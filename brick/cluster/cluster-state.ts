@@ -12,9 +12,11 @@ import type { ChapRecord, InitiatorRecord } from "./initiator-records.ts";
 import type { KeepRule } from "./keep-rule.ts";
 import type { AuditRecord } from "./loss-records.ts";
 import type { MachineRecord } from "./machine-record.ts";
+import type { MirrorRecord } from "./mirrors.ts";
 import type { OrphanedSession } from "./orphans.ts";
 import type { RestoreRecord } from "./restore.ts";
 import type { SecretRecord } from "./secret-record.ts";
+import type { SiteRecord } from "./sites.ts";
 
 /**
  * Bricks must agree on which bricks, volumes and shards exist, and which brick is responsible for
@@ -63,6 +65,9 @@ export interface ClusterState {
   readonly backedUp: readonly BackedUpRecord[];
   /** Backups that have failed since the last successful one. Absent if there are none. */
   readonly backupsGivenUp?: readonly GivenUpRecord[];
+  /** The paired sites and the mirrors to and from them, by id. */
+  readonly sites: { readonly [id: string]: SiteRecord };
+  readonly mirrors: { readonly [id: string]: MirrorRecord };
   /** The results of audits for lost data. Absent if no loss was ever suspected. */
   readonly audit?: AuditRecord;
   /** iSCSI sessions whose volume was deleted or renamed while they used it, oldest first. */

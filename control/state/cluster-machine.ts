@@ -56,6 +56,8 @@ export const emptyClusterState: ClusterState = {
   backupSchedules: [],
   backupRuns: {},
   backedUp: [],
+  sites: {},
+  mirrors: {},
   orphans: [],
   branchNext: 1,
   attachments: {},
