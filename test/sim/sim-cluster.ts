@@ -2,6 +2,7 @@ import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import { type ClusterState, isReachable, keptVolumes } from "../../brick/cluster/cluster-state.ts";
 import { DiskError, type Host } from "../../brick/host/host.ts";
 import { Prng } from "../../brick/host/prng.ts";
+import type { SiteNetwork } from "../../brick/host/site-network.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../brick/memory/memory-budget.ts";
 import type { FeatureLevels } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -16,12 +17,13 @@ import type { MembershipTiming } from "../../control/membership/membership.ts";
 import { type BrickNode, type MemoryUse, openBrickNode } from "../../control/node/brick-node.ts";
 import { planVoters, voterCommands } from "../../control/planning/voters.ts";
 import type { Command, CommandOf } from "../../control/state/commands.ts";
+import type { EventOwner, SimClock } from "./host/sim-clock.ts";
 import type { DiskDials } from "./host/sim-disk.ts";
 import { SimWorld } from "./host/sim-host.ts";
 import { Machines } from "./machines.ts";
 import { SecretFiles } from "./secret-files.ts";
 
-const clusterId = "0123456789abcdef".repeat(2);
+const clusterIdDefault = "0123456789abcdef".repeat(2);
 export const volumeName = "disk0";
 const joinSecondsMax = 60;
 
@@ -58,6 +60,13 @@ export interface SimClusterOptions {
   readonly backups?: (host: Host) => BackupSource;
   /** Creates the worker for repository operations. Called at each start of a brick. */
   readonly backupWorker?: () => BackupWorker;
+  /** Set for a cluster that shares its simulation with another one. */
+  readonly site?: {
+    readonly clock: SimClock;
+    readonly clusterId: string;
+    /** Creates the site network of a process. Called at each start of a brick. */
+    plug(owner: EventOwner): SiteNetwork;
+  };
 }
 
 const slowBytesPerSecond = 256 * KiB;
@@ -104,7 +113,7 @@ export class SimCluster {
   constructor(options: SimClusterOptions) {
     this.options = options;
     this.machines = new Machines(options.machines);
-    this.world = new SimWorld(options.seed);
+    this.world = new SimWorld(options.seed, options.site?.clock);
     this.secretFiles = new SecretFiles(this.world);
     this.world.onCrash = ({ brick }) => {
       this.#copiedBefore += copiedBytesOf(this.nodes.get(brick));
@@ -151,14 +160,18 @@ export class SimCluster {
 
   /** Creates the cluster brick by brick, and one volume. */
   async create(): Promise<void> {
-    await this.#add(1);
-    for (let brick = 2; brick <= this.options.bricks; brick += 1) await this.join();
+    await this.createBricks();
     await this.addVolume(volumeName, "abcdef0123456789".repeat(2), this.options.encrypt);
     await this.settled();
     await this.world.runUntil(() => this.areVotesSettled());
     const state = this.anyNode()!.control.state();
     this.#versionMade = state.version;
     for (const brick of this.bricks) this.machines.noteState(brick, state, this.world.clock.nowMs);
+  }
+
+  async createBricks(): Promise<void> {
+    await this.#add(1);
+    for (let brick = 2; brick <= this.options.bricks; brick += 1) await this.join();
   }
 
   /** Whether no change of Raft voters is pending, and the cluster state lists the voters. */
@@ -314,6 +327,7 @@ export class SimCluster {
     const { bootCount } = this.world.machine(brick);
     const seeds = new Map(told.map((peer) => [peer, this.addressesOf(peer).peerAddress]));
     const machine = this.machines.factsAtStart(brick, this.starting);
+    const { site } = this.options;
     const opened = openBrickNode(host, {
       self: brick,
       ...this.#bytesOf(brick),
@@ -329,9 +343,10 @@ export class SimCluster {
       ...(this.options.backupWorker !== undefined && {
         backupWorker: this.options.backupWorker(),
       }),
+      ...(site !== undefined && { siteNetwork: site.plug(this.world.network.ownerOf(brick)!) }),
       domain: this.#domainOf(brick),
       ...(machine !== undefined && { machine }),
-      identity: { clusterId, brick, uuid: uuidOf(brick) },
+      identity: { clusterId: site?.clusterId ?? clusterIdDefault, brick, uuid: uuidOf(brick) },
       addresses: {
         peer: addresses.peerAddress,
         portal: addresses.portalAddress,

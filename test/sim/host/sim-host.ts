@@ -139,7 +139,7 @@ export class SimMachine {
 
 /** A set of simulated machines that share one seed, one clock and one network. */
 export class SimWorld {
-  readonly clock = new SimClock();
+  readonly clock: SimClock;
   readonly prng: Prng;
   readonly network: SimNetwork;
   readonly crashes: CrashRecord[] = [];
@@ -158,7 +158,9 @@ export class SimWorld {
   readonly #machines = new Map<BrickNumber, SimMachine>();
   readonly #machinePrng: Prng;
 
-  constructor(seed: number) {
+  /** Worlds that are given the same clock run together. */
+  constructor(seed: number, clock = new SimClock()) {
+    this.clock = clock;
     this.prng = new Prng(seed);
     this.#machinePrng = this.prng.fork();
     this.network = new SimNetwork(this.clock, this.prng.fork());

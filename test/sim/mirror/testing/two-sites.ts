@@ -1,0 +1,192 @@
+import assert from "node:assert/strict";
+import type { ClusterState } from "../../../../brick/cluster/cluster-state.ts";
+import { Prng } from "../../../../brick/host/prng.ts";
+import { type BrickNumber, MiB } from "../../../../brick/sizes.ts";
+import type { Volume, VolumeFault } from "../../../../brick/volume/volume.ts";
+import type { AdminReply } from "../../../../control/api/api.ts";
+import type { Api } from "../../../../control/api/client/api-call.ts";
+import type { BrickNode } from "../../../../control/node/brick-node.ts";
+import { BrickStopped, type EventOwner, SimClock } from "../../host/sim-clock.ts";
+import { SimSiteNetwork } from "../../host/sim-site-network.ts";
+import { patiently } from "../../scene.ts";
+import { SimCluster, type SimClusterOptions } from "../../sim-cluster.ts";
+import { apiAt } from "../../testing/sim-api.ts";
+
+const waitMsMax = 180_000;
+const retryAfterMs = 200;
+const attemptsMax = 50;
+
+export interface TwoSitesOptions extends Partial<SimClusterOptions> {
+  /** Overrides the options for the second site. */
+  readonly oslo?: Partial<SimClusterOptions>;
+}
+
+/**
+ * Two clusters of the product's own bricks, on one clock and from one seed. Each has a network of
+ * its own, and `link` joins them. Each helper advances simulated time as far as it needs.
+ */
+export class TwoSites {
+  readonly clock = new SimClock();
+  readonly prng: Prng;
+  readonly link: SimSiteNetwork;
+  readonly bern: SimSite;
+  readonly oslo: SimSite;
+
+  private constructor({ oslo, seed = 1, ...options }: TwoSitesOptions) {
+    this.prng = new Prng(seed);
+    this.link = new SimSiteNetwork(this.clock, this.prng.fork());
+    this.bern = new SimSite(this, "bern", options);
+    this.oslo = new SimSite(this, "oslo", { ...options, ...oslo });
+  }
+
+  /** Creates both clusters, by default of three bricks. They have no volumes and are not paired. */
+  static async begin(options: TwoSitesOptions = {}): Promise<TwoSites> {
+    const sites = new TwoSites(options);
+    for (const { cluster } of [sites.bern, sites.oslo]) await cluster.createBricks();
+    for (const { cluster } of [sites.bern, sites.oslo]) await cluster.settled();
+    return sites;
+  }
+
+  otherThan(site: SimSite): SimSite {
+    return site === this.bern ? this.oslo : this.bern;
+  }
+
+  run(durationMs: number): Promise<void> {
+    return this.bern.cluster.world.runFor(durationMs);
+  }
+
+  until(holds: () => boolean, limitMs = waitMsMax): Promise<void> {
+    return this.bern.cluster.world.runUntil(holds, limitMs);
+  }
+
+  complete<T>(promise: Promise<T>, limitMs = waitMsMax): Promise<T> {
+    return this.bern.cluster.world.complete(promise, limitMs);
+  }
+
+  after(delayMs: number, action: () => void): void {
+    this.bern.cluster.world.after(delayMs, action);
+  }
+}
+
+/** One of the two clusters, as its operator and its hosts see it. */
+export class SimSite {
+  readonly name: string;
+  readonly cluster: SimCluster;
+  readonly #sites: TwoSites;
+  readonly #prng: Prng;
+
+  constructor(sites: TwoSites, name: string, options: Partial<SimClusterOptions>) {
+    this.name = name;
+    this.#sites = sites;
+    this.#prng = sites.prng.fork();
+    const site = {
+      clock: sites.clock,
+      clusterId: this.newId(),
+      plug: (owner: EventOwner) => sites.link.plug(name, owner, this.addressOf(owner.brick)),
+    };
+    const sizes = { bricks: 3, shardCount: 2, volumeBytes: 128 * MiB, copies: 2 };
+    this.cluster = new SimCluster({ ...sizes, ...options, seed: this.#prng.uint32(), site });
+  }
+
+  /** The site port of a brick. */
+  addressOf(brick: BrickNumber): string {
+    return `${this.name}-${brick}.example:3290`;
+  }
+
+  newId(): string {
+    return this.#prng.fill(Buffer.alloc(16)).toString("hex");
+  }
+
+  /** The running brick with the newest cluster state. */
+  get node(): BrickNode {
+    const node = this.cluster.anyNode();
+    assert.ok(node !== undefined, `no brick runs in ${this.name}`);
+    return node;
+  }
+
+  get state(): ClusterState {
+    return this.node.control.state();
+  }
+
+  /** Whether any brick runs. */
+  get isUp(): boolean {
+    return this.cluster.nodes.size > 0;
+  }
+
+  /** Starts work at a brick. Resolves to null if the brick stops, or does not answer in a minute. */
+  async start<T>(work: (node: BrickNode) => Promise<T>, node = this.node): Promise<T | null> {
+    const working = work(node).catch((error: unknown) => {
+      if (error instanceof BrickStopped) return null;
+      throw error;
+    });
+    const result = await patiently(this, node.number, working);
+    return this.cluster.nodes.get(node.number) === node ? result : null;
+  }
+
+  /** Sends one request to the API, and waits for its reply. */
+  async ask<T>(request: (api: Api) => Promise<AdminReply<T>>): Promise<AdminReply<T>> {
+    const prng = this.#prng;
+    const reply = await this.#sites.complete(this.start((node) => request(apiAt(node, { prng }))));
+    return reply ?? { ok: false, fault: { code: "unavailable", message: "no reply" } };
+  }
+
+  /** Sends a request that must succeed. It is repeated while the cluster is unavailable. */
+  async order<T>(request: (api: Api) => Promise<AdminReply<T>>): Promise<T> {
+    for (let attempt = 1; ; attempt += 1) {
+      const reply = await this.ask(request);
+      if (reply.ok) return reply.value;
+      const { code, message } = reply.fault;
+      assert.ok(code === "unavailable" && attempt < attemptsMax, `${this.name}: ${message}`);
+      await this.#sites.run(retryAfterMs);
+    }
+  }
+
+  /** Returns the volume's uuid. */
+  async createVolume(name: string, wanted: { sizeBytes?: number; encrypt?: boolean } = {}) {
+    const { volumeBytes: sizeBytes, copies } = this.cluster.options;
+    const uuid = this.newId();
+    await this.order((api) =>
+      api("POST /v1/volumes", { name, uuid, sizeBytes, copies, ...wanted }),
+    );
+    return uuid;
+  }
+
+  /** Writes as a host does, and retries until the answer is GOOD. */
+  async write(name: string, offsetBytes: number, data: Buffer): Promise<void> {
+    await this.#good(name, (volume) => volume.write(offsetBytes, [data]));
+  }
+
+  async unmap(name: string, offsetBytes: number, lengthBytes: number): Promise<void> {
+    await this.#good(name, (volume) => volume.unmap(offsetBytes, lengthBytes));
+  }
+
+  /** Reads as a host does, which only a primary allows. */
+  async read(name: string, offsetBytes: number, lengthBytes: number): Promise<Buffer> {
+    const { buffers } = await this.#good(name, (volume) => volume.read(offsetBytes, lengthBytes));
+    return Buffer.concat(buffers);
+  }
+
+  /** Cuts the power of these bricks, or of the whole site. */
+  crash(bricks = this.cluster.bricks): void {
+    for (const brick of bricks) this.cluster.crash(brick);
+  }
+
+  /** Starts all bricks that do not run, and waits until the cluster is whole. */
+  async restart(): Promise<void> {
+    for (const brick of this.cluster.bricks) this.cluster.start(brick);
+    await this.cluster.settled();
+  }
+
+  async #good<T extends { ok: true }>(
+    name: string,
+    command: (volume: Volume) => Promise<T | { ok: false; fault: VolumeFault }>,
+  ): Promise<T> {
+    for (let attempt = 1; ; attempt += 1) {
+      const started = this.start((node) => command(node.volumes.open(name)!));
+      const result = await this.#sites.complete(started);
+      if (result?.ok === true) return result;
+      assert.ok(attempt < attemptsMax, `${name} in ${this.name}: ${JSON.stringify(result)}`);
+      await this.#sites.run(retryAfterMs);
+    }
+  }
+}
