@@ -66,6 +66,7 @@ const layers = [
   "brick/volume/attach",
   "brick/volume/forward",
   "brick/volume/portal",
+  "brick/mirror/link",
   "brick/mirror",
   "brick/upkeep/gc",
   "brick/upkeep/rewrite",

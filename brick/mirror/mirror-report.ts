@@ -1,3 +1,7 @@
+import type { LinkCounts } from "./link/link-meter.ts";
+
+export type { LinkCounts };
+
 /** What only the brick that serves a mirror knows about it. Status shows it beside the record. */
 export interface MirrorReport {
   readonly id: string;
@@ -13,20 +17,6 @@ export interface MirrorReport {
   readonly queuedBytes: number;
   /** Counters since this brick began to serve the mirror. */
   readonly link: LinkCounts;
-}
-
-/** Both ends of a link count. The sender learns of losses from the receiver. */
-export interface LinkCounts {
-  /** The bytes of the stream that were acknowledged. */
-  streamBytes: number;
-  /** UDP packets that were sent, and those of them that did not arrive. */
-  packets: number;
-  packetsLost: number;
-  /** FEC blocks that lost more than their repair packets restore, and went by TCP again. */
-  blocksUnrepaired: number;
-  /** Not counters: the stream's bytes in the last second, and the share of packets lost lately. */
-  bytesPerSecond: number;
-  lossShare: number;
 }
 
 export function newLinkCounts(): LinkCounts {

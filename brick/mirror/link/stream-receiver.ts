@@ -1,0 +1,233 @@
+import type { Clock } from "../../host/host.ts";
+import { BlockAssembly, BlockCode } from "./fec-block.ts";
+import { readLinkMessage, type SendMessage, sendLinkMessage } from "./link-messages.ts";
+import { Alarm, type LinkCounts, LinkMeter } from "./link-meter.ts";
+import { blockPacketsMax, type Fec, PacketCipher, shapeOf } from "./packet.ts";
+
+/**
+ * The receiving end of a mirror's stream. It delivers blocks in order, from packets or from TCP.
+ * It asks once for each range that stays missing, and in order, so TCP never leaves a gap.
+ */
+
+export interface StreamReceiverDeps {
+  readonly clock: Clock;
+  readonly send: SendMessage;
+  readonly counts: LinkCounts;
+  readonly fec: Fec | null;
+  /** The sender may be this far ahead of the acknowledged prefix. At most 1 GiB. */
+  readonly windowBytes: number;
+  /** The stream, in order and once. The bytes may be kept. */
+  received(bytes: Buffer): void;
+  /** The sender broke the protocol. The receiver is closed. */
+  failed(why: string): void;
+}
+
+/** How long a range may be missing after a later one is known, since packets are reordered. */
+const reorderMs = 20;
+/** How long after its heartbeat a packet counts as lost. A busy brick reads its socket late. */
+const lateMs = 100;
+/** Estimates of the memory for bookkeeping, which is what tiny blocks cost. */
+const blockCostBytes = 1024;
+const packetCostBytes = 256;
+
+export class StreamReceiver {
+  readonly #deps: StreamReceiverDeps;
+  readonly #udp: { code: BlockCode; cipher: PacketCipher } | null;
+  readonly #meter: LinkMeter;
+  readonly #requestAlarm: Alarm;
+  readonly #lossAlarm: Alarm;
+  /** By offset: the blocks that are not delivered, and those whose packets are not counted. */
+  readonly #undelivered = new Map<number, BlockAssembly>();
+  readonly #uncounted = new Map<number, BlockAssembly>();
+  #undeliveredCostBytes = 0;
+  /** Prefixes of the stream. The packets of the known prefix have all left the sender. */
+  #acknowledgedBytes = 0;
+  #deliveredBytes = 0;
+  #requestedBytes = 0;
+  #knownBytes = 0;
+  /** The sums of all heartbeats, and of those that a loss report has answered. */
+  #announced = { bytes: 0, packets: 0, blocksUnrepaired: 0 };
+  #counted = this.#announced;
+  #isAcknowledgementDue = false;
+  #isClosed = false;
+
+  constructor(deps: StreamReceiverDeps) {
+    const { clock, counts, fec } = deps;
+    this.#deps = deps;
+    this.#udp = fec && { code: new BlockCode(fec), cipher: new PacketCipher(fec) };
+    this.#meter = new LinkMeter(clock, counts);
+    this.#requestAlarm = new Alarm(clock);
+    this.#lossAlarm = new Alarm(clock);
+    if (fec === null) counts.lossShare = 0;
+  }
+
+  /** Tells the sender the length of the durable prefix, once in each turn. */
+  acknowledge(lengthBytes: number): void {
+    if (this.#isClosed || lengthBytes <= this.#acknowledgedBytes) return;
+    this.#meter.addBytes(lengthBytes - this.#acknowledgedBytes);
+    this.#acknowledgedBytes = lengthBytes;
+    if (this.#isAcknowledgementDue) return;
+    this.#isAcknowledgementDue = true;
+    this.#deps.clock.soon(() => this.#sendAcknowledgement());
+  }
+
+  takeMessage(type: number, body: Buffer): void {
+    if (this.#isClosed) return;
+    const message = readLinkMessage(type, body);
+    const [offsetBytes = 0, packets = 0, blocks = 0] = message?.numbers ?? [];
+    if (message?.kind === "data") this.#takeData(offsetBytes, message.bytes);
+    else if (message?.kind === "heartbeat") this.#takeHeartbeat(offsetBytes, packets, blocks);
+    else this.#fail(`sent a message of type ${type} and ${body.length} bytes, which no sender has`);
+  }
+
+  /** Anybody may have sent the packet. Nothing changes unless it is authentic and new. */
+  takePacket(packet: Buffer): void {
+    if (this.#isClosed || this.#udp === null) return;
+    const { code, cipher } = this.#udp;
+    const header = cipher.readHeader(packet, this.#deliveredBytes);
+    if (header === null) return;
+    const { offsetBytes, lengthBytes, index } = header;
+    if (offsetBytes < this.#counted.bytes || offsetBytes + lengthBytes > this.#windowEnd()) return;
+    const known = this.#uncounted.get(offsetBytes);
+    if (known === undefined && (lengthBytes > code.blockBytesMax || this.#isFull())) return;
+    if (known !== undefined && (known.lengthBytes !== lengthBytes || !known.lacks(index))) return;
+    const payload = cipher.open(header, packet);
+    if (payload === null) return;
+    const block = known ?? this.#addBlock(offsetBytes, new BlockAssembly(code, lengthBytes));
+    if (block.lacks(index)) block.add(index, payload);
+    this.#deliverBlocks();
+    this.#learnOf(offsetBytes);
+  }
+
+  /** An acknowledgement that is due still goes out. */
+  close(): void {
+    this.#sendAcknowledgement();
+    this.#isClosed = true;
+    this.#requestAlarm.cancel();
+    this.#lossAlarm.cancel();
+    this.#meter.close();
+  }
+
+  #fail(what: string): void {
+    this.close();
+    this.#deps.failed(`the other site ${what}`);
+  }
+
+  #sendAcknowledgement(): void {
+    if (!this.#isAcknowledgementDue) return;
+    this.#isAcknowledgementDue = false;
+    sendLinkMessage(this.#deps.send, "acknowledge", [this.#acknowledgedBytes]);
+  }
+
+  #windowEnd(): number {
+    return this.#acknowledgedBytes + this.#deps.windowBytes;
+  }
+
+  /** A packet that finds no room is dropped, and TCP brings its block. */
+  #isFull(): boolean {
+    const costBytes = this.#undeliveredCostBytes + this.#uncounted.size * blockCostBytes;
+    return costBytes > 2 * this.#deps.windowBytes;
+  }
+
+  #addBlock(offsetBytes: number, block: BlockAssembly): BlockAssembly {
+    this.#uncounted.set(offsetBytes, block);
+    if (offsetBytes < this.#deliveredBytes) block.discard();
+    else {
+      this.#undelivered.set(offsetBytes, block);
+      this.#undeliveredCostBytes += costOf(block);
+    }
+    return block;
+  }
+
+  #takeData(offsetBytes: number, bytes: Buffer): void {
+    const endBytes = offsetBytes + bytes.length;
+    // Late packets may have completed the block meanwhile.
+    if (endBytes <= this.#deliveredBytes) return;
+    if (offsetBytes !== this.#deliveredBytes || endBytes > this.#windowEnd()) {
+      const range = `${this.#deliveredBytes} to at most ${this.#windowEnd()}`;
+      this.#fail(`sent bytes ${offsetBytes} to ${endBytes} of the stream, not ${range}`);
+      return;
+    }
+    this.#deliver(bytes);
+    this.#deliverBlocks();
+  }
+
+  #deliverBlocks(): void {
+    for (;;) {
+      const block = this.#undelivered.get(this.#deliveredBytes);
+      if (this.#isClosed || block === undefined || !block.isComplete) return;
+      this.#deliver(block.restore());
+    }
+  }
+
+  #deliver(bytes: Buffer): void {
+    const block = this.#undelivered.get(this.#deliveredBytes);
+    if (block !== undefined) {
+      this.#undelivered.delete(this.#deliveredBytes);
+      this.#undeliveredCostBytes -= costOf(block);
+      block.discard();
+    }
+    this.#deliveredBytes += bytes.length;
+    this.#deps.received(bytes);
+  }
+
+  #takeHeartbeat(bytes: number, packets: number, blocks: number): void {
+    const before = this.#announced;
+    const blocksUnrepaired = before.blocksUnrepaired + blocks;
+    const isPossible = packets <= (bytes - before.bytes) * blockPacketsMax;
+    if (!isPossible || Math.max(bytes, blocksUnrepaired) > this.#windowEnd()) {
+      const range = `${before.bytes} to ${this.#windowEnd()} bytes`;
+      this.#fail(`announced ${bytes} bytes in ${packets} packets, but the window is ${range}`);
+      return;
+    }
+    this.#announced = { bytes, packets: before.packets + packets, blocksUnrepaired };
+    this.#deps.counts.blocksUnrepaired += blocks;
+    this.#learnOf(bytes);
+    this.#reportLossLater();
+  }
+
+  #learnOf(knownBytes: number): void {
+    this.#knownBytes = Math.max(this.#knownBytes, knownBytes);
+    const toBytes = this.#knownBytes;
+    if (this.#isClosed || toBytes <= Math.max(this.#deliveredBytes, this.#requestedBytes)) return;
+    this.#requestAlarm.set(reorderMs, () => {
+      this.#requestMissing(toBytes);
+      this.#learnOf(toBytes);
+    });
+  }
+
+  #requestMissing(toBytes: number): void {
+    let fromBytes = Math.max(this.#deliveredBytes, this.#requestedBytes);
+    this.#requestedBytes = toBytes;
+    const present = [...this.#undelivered]
+      .filter(([offset, block]) => offset >= fromBytes && offset < toBytes && block.isComplete)
+      .map(([offset, block]) => [offset, offset + block.lengthBytes] as const)
+      .sort(([a], [b]) => a - b);
+    for (const [start, end] of [...present, [toBytes, toBytes] as const]) {
+      if (fromBytes < start) sendLinkMessage(this.#deps.send, "resend", [fromBytes, start]);
+      fromBytes = end;
+    }
+  }
+
+  #reportLossLater(): void {
+    const announced = this.#announced;
+    if (this.#isClosed || announced.packets === this.#counted.packets) return;
+    this.#lossAlarm.set(lateMs, () => {
+      const packets = announced.packets - this.#counted.packets;
+      this.#counted = announced;
+      let lost = packets;
+      for (const [offsetBytes, block] of this.#uncounted) {
+        if (offsetBytes >= announced.bytes) continue;
+        lost = Math.max(0, lost - block.arrivedCount);
+        this.#uncounted.delete(offsetBytes);
+      }
+      this.#meter.addPackets(packets, lost);
+      sendLinkMessage(this.#deps.send, "loss", [packets, lost]);
+      this.#reportLossLater();
+    });
+  }
+}
+
+function costOf({ lengthBytes }: BlockAssembly): number {
+  return lengthBytes + blockCostBytes + shapeOf(lengthBytes).dataCount * packetCostBytes;
+}
