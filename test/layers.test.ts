@@ -137,6 +137,7 @@ const layers = [
   "tools/bench/snapshots",
   "tools/bench/backup",
   "tools/bench/peerstripe",
+  "tools/bench/smoke-and-mirrors",
   "tools/bench/film",
   "tools/bench",
 ] as const;

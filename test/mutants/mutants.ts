@@ -6,6 +6,7 @@ import { cutMutants } from "./cut-mutants.ts";
 import { deletionMutants } from "./deletion-mutants.ts";
 import { hostileStoreMutants } from "./hostile-store-mutants.ts";
 import { machineMutants } from "./machine-mutants.ts";
+import { mirrorLinkMutants } from "./mirror-link-mutants.ts";
 import { moduleMutants } from "./module-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { oldDataMutants } from "./old-data-mutants.ts";
@@ -54,6 +55,7 @@ export const mutants: readonly Mutant[] = [
   ...portMutants,
   ...repositoryUseMutants,
   ...moduleMutants,
+  ...mirrorLinkMutants,
   ...raftMutants,
   ...verbMutants,
   ...deletionMutants,

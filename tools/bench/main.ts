@@ -5,6 +5,7 @@ import { addBackup } from "./backup/backup.ts";
 import { addFloor } from "./floor/floor.ts";
 import { addNetwork } from "./floor/network.ts";
 import { addJobs } from "./jobs/jobs-command.ts";
+import { addSmokeAndMirrors } from "./smoke-and-mirrors/smoke-and-mirrors.ts";
 import { addSnapshots } from "./snapshots/snapshots.ts";
 import { addColdStart } from "./start-up/cold-start.ts";
 import { addStartUp } from "./start-up/start-up.ts";
@@ -19,6 +20,7 @@ addStartUp(bench);
 addColdStart(bench);
 addSnapshots(bench);
 addBackup(bench);
+addSmokeAndMirrors(bench);
 bench.addHelpText("after", "\n`npm run bench -- jobs --help` lists the options of jobs.");
 
 try {

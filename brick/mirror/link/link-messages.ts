@@ -5,8 +5,8 @@
 export const linkMessages = {
   /** From the sender: the offset of the bytes that follow. */
   data: { type: 100, numberCount: 1 },
-  /** From the sender: up to where packets have left; new packets; new unrepaired blocks. */
-  heartbeat: { type: 101, numberCount: 3 },
+  /** From the sender: up to where packets have left, and how many they are. */
+  heartbeat: { type: 101, numberCount: 2 },
   /** From the receiver: the length of the durable prefix. */
   acknowledge: { type: 102, numberCount: 1 },
   /** From the receiver: the start and the end of a missing range. */

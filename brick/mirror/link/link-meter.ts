@@ -7,7 +7,7 @@ export interface LinkCounts {
   /** UDP packets that were sent, and those of them that did not arrive. */
   packets: number;
   packetsLost: number;
-  /** FEC blocks that lost more than their repair packets restore, and went by TCP again. */
+  /** FEC blocks that went by TCP: they lost more than repair packets restore, or UDP is blocked. */
   blocksUnrepaired: number;
   /** Not counters: the stream's bytes in the last second, and the share of packets lost lately. */
   bytesPerSecond: number;

@@ -45,8 +45,8 @@ export class StreamReceiver {
   #deliveredBytes = 0;
   #requestedBytes = 0;
   #knownBytes = 0;
-  /** The sums of all heartbeats, and of those that a loss report has answered. */
-  #announced = { bytes: 0, packets: 0, blocksUnrepaired: 0 };
+  /** The last heartbeat, and the last one that a loss report has answered. */
+  #announced = { bytes: 0, packets: 0 };
   #counted = this.#announced;
   #isAcknowledgementDue = false;
   #isClosed = false;
@@ -74,9 +74,9 @@ export class StreamReceiver {
   takeMessage(type: number, body: Buffer): void {
     if (this.#isClosed) return;
     const message = readLinkMessage(type, body);
-    const [offsetBytes = 0, packets = 0, blocks = 0] = message?.numbers ?? [];
+    const [offsetBytes = 0, packets = 0] = message?.numbers ?? [];
     if (message?.kind === "data") this.#takeData(offsetBytes, message.bytes);
-    else if (message?.kind === "heartbeat") this.#takeHeartbeat(offsetBytes, packets, blocks);
+    else if (message?.kind === "heartbeat") this.#takeHeartbeat(offsetBytes, packets);
     else this.#fail(`sent a message of type ${type} and ${body.length} bytes, which no sender has`);
   }
 
@@ -141,6 +141,7 @@ export class StreamReceiver {
 
   #takeData(offsetBytes: number, bytes: Buffer): void {
     const endBytes = offsetBytes + bytes.length;
+    if (this.#udp !== null) this.#deps.counts.blocksUnrepaired += 1;
     // Late packets may have completed the block meanwhile.
     if (endBytes <= this.#deliveredBytes) return;
     if (offsetBytes !== this.#deliveredBytes || endBytes > this.#windowEnd()) {
@@ -171,17 +172,15 @@ export class StreamReceiver {
     this.#deps.received(bytes);
   }
 
-  #takeHeartbeat(bytes: number, packets: number, blocks: number): void {
-    const before = this.#announced;
-    const blocksUnrepaired = before.blocksUnrepaired + blocks;
-    const isPossible = packets <= (bytes - before.bytes) * blockPacketsMax;
-    if (!isPossible || Math.max(bytes, blocksUnrepaired) > this.#windowEnd()) {
-      const range = `${before.bytes} to ${this.#windowEnd()} bytes`;
+  #takeHeartbeat(bytes: number, packets: number): void {
+    const newPackets = packets - this.#announced.packets;
+    const newPacketsMax = (bytes - this.#announced.bytes) * blockPacketsMax;
+    if (newPackets < 0 || newPackets > newPacketsMax || bytes > this.#windowEnd()) {
+      const range = `${this.#announced.bytes} to ${this.#windowEnd()} bytes`;
       this.#fail(`announced ${bytes} bytes in ${packets} packets, but the window is ${range}`);
       return;
     }
-    this.#announced = { bytes, packets: before.packets + packets, blocksUnrepaired };
-    this.#deps.counts.blocksUnrepaired += blocks;
+    this.#announced = { bytes, packets };
     this.#learnOf(bytes);
     this.#reportLossLater();
   }

@@ -79,9 +79,9 @@ export class StreamSender {
   #packetsInSocket = 0;
   /** Until this much is acknowledged, the receiver may have a gap that FEC cannot fill. */
   #gapEndBytes = 0;
-  /** What the next heartbeat announces, and the announced packets without a loss report. */
-  #news = { packets: 0, blocksUnrepaired: 0 };
-  #packetsAnnounced = 0;
+  /** The packets that have left, and those of them that loss reports have covered. */
+  #packetsDeparted = 0;
+  #packetsReported = 0;
   #lineFreeMs = 0;
   #probeAtMs = 0;
   #rateShare = 1;
@@ -163,18 +163,16 @@ export class StreamSender {
   #resendUpTo(toBytes: number): void {
     for (const { endBytes, bytes } of takeUpTo(this.#kept, toBytes)) {
       this.#sendByTcp(endBytes - bytes.length, [bytes], endBytes);
-      this.#deps.counts.blocksUnrepaired += 1;
-      this.#news.blocksUnrepaired += 1;
-      this.#announce();
     }
   }
 
   #takeLoss(packets: number, lost: number): void {
-    if (lost > packets || packets > this.#packetsAnnounced) {
-      this.#fail(`lost ${lost} of ${packets} packets, but ${this.#packetsAnnounced} were sent`);
+    const sent = this.#packetsDeparted - this.#packetsReported;
+    if (lost > packets || packets > sent) {
+      this.#fail(`lost ${lost} of ${packets} packets, but ${sent} were sent`);
       return;
     }
-    this.#packetsAnnounced -= packets;
+    this.#packetsReported += packets;
     this.#meter.addPackets(packets, lost);
   }
 
@@ -208,8 +206,11 @@ export class StreamSender {
     while (this.#departures[0]?.unreportedCount === 0 && this.#departures[0].carriedMs <= nowMs) {
       const { endBytes, packets } = this.#departures.shift()!;
       this.#departedBytes = endBytes;
-      this.#news.packets += packets.length;
-      this.#announce();
+      this.#packetsDeparted += packets.length;
+      // Without a heartbeat, the receiver would not miss the last blocks.
+      this.#heartbeatAlarm.set(heartbeatMs, () =>
+        sendLinkMessage(this.#deps.send, "heartbeat", [this.#departedBytes, this.#packetsDeparted]),
+      );
     }
     const next = this.#departures[0];
     const wakeMs = Math.min(
@@ -284,6 +285,7 @@ export class StreamSender {
   #sendByTcp(offsetBytes: number, parts: readonly Buffer[], endBytes: number): void {
     this.#gapEndBytes = Math.max(this.#gapEndBytes, endBytes);
     this.#occupyLine(endBytes - offsetBytes);
+    if (this.#udp !== null) this.#deps.counts.blocksUnrepaired += 1;
     sendLinkMessage(this.#deps.send, "data", [offsetBytes], parts);
   }
 
@@ -304,20 +306,6 @@ export class StreamSender {
     const before = this.sentBytes;
     this.sentBytes = Math.max(before, this.acknowledgedBytes, isTrusted ? this.#departedBytes : 0);
     return this.sentBytes > before;
-  }
-
-  /** Without a heartbeat, the receiver would not miss the last blocks. */
-  #announce(): void {
-    this.#heartbeatAlarm.set(heartbeatMs, () => {
-      const { packets, blocksUnrepaired } = this.#news;
-      this.#news = { packets: 0, blocksUnrepaired: 0 };
-      this.#packetsAnnounced += packets;
-      sendLinkMessage(this.#deps.send, "heartbeat", [
-        this.#departedBytes,
-        packets,
-        blocksUnrepaired,
-      ]);
-    });
   }
 }
 
