@@ -6,9 +6,8 @@ export const mirrorLinkMutants: readonly Mutant[] = [
     {
       name: "mirror link: network-sync answers before the last repair packet is sent",
       file: "brick/mirror/link/stream-sender.ts",
-      text: "while (this.#departures[0]?.unreportedCount === 0 &&",
-      instead:
-        "while (this.#departures[0] !== undefined && this.#departures[0].unreportedCount <= 1 &&",
+      text: "const unreportedCount = packets.length;",
+      instead: "const unreportedCount = packets.length - 1;",
       scenario: "a write is sent only when the kernel has taken its last repair packet",
     },
     {

@@ -3,7 +3,7 @@ import { blockPacketsMax, type Fec, payloadBytesMax, shapeOf } from "./packet.ts
 
 /**
  * A lost packet must be restored without its sender, which may be gone. So the stream travels in
- * FEC blocks. A block's data packets form groups of at most r, and each group gets c repair packets.
+ * FEC blocks. A block's data packets form groups of at most r, and each gets c repair packets.
  * Packet i belongs to group i modulo the number of groups, which spreads a burst over all of them.
  */
 

@@ -34,6 +34,7 @@ test("doubled, reordered and replayed packets are delivered and counted once", (
   const shuffled = [...packets, ...packets, ...packets]
     .map((packet) => ({ packet, rank: prng.unit() }))
     .sort((a, b) => a.rank - b.rank);
+  take([packets[0]!, packets[0]!, packets[0]!]);
   take(shuffled.map(({ packet }) => packet));
   tell("heartbeat", [20_000, 30]);
   clock.runFor(200);

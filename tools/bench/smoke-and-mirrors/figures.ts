@@ -12,7 +12,7 @@ import type { CongestionControl } from "./line.ts";
 import type { LinkOptions } from "./simulated-link.ts";
 import { failedRunsMax, lossText } from "./targets.ts";
 
-/** Figures 6 to 11 of the paper. What the paper found is taken from its text, not from its plots. */
+/** Figures 6 to 11 of the paper. Its findings are taken from its text, not from its plots. */
 
 export interface Figure {
   readonly number: number;
