@@ -16,7 +16,7 @@ import type { MirrorRecord } from "./mirrors.ts";
 import type { OrphanedSession } from "./orphans.ts";
 import type { RestoreRecord } from "./restore.ts";
 import type { SecretRecord } from "./secret-record.ts";
-import type { SiteRecord } from "./sites.ts";
+import type { SiteRecord, SiteTokenRecord } from "./sites.ts";
 
 /**
  * Bricks must agree on which bricks, volumes and shards exist, and which brick is responsible for
@@ -68,6 +68,8 @@ export interface ClusterState {
   /** The paired sites and the mirrors to and from them, by id. */
   readonly sites: { readonly [id: string]: SiteRecord };
   readonly mirrors: { readonly [id: string]: MirrorRecord };
+  /** One-time tokens for pairing, by the id that the pairing will have. */
+  readonly siteTokens: { readonly [id: string]: SiteTokenRecord };
   /** The results of audits for lost data. Absent if no loss was ever suspected. */
   readonly audit?: AuditRecord;
   /** iSCSI sessions whose volume was deleted or renamed while they used it, oldest first. */
@@ -129,6 +131,8 @@ export interface BrickRecord {
   readonly peerAddress: string;
   readonly portalAddress: string;
   readonly apiAddress: string;
+  /** Where other sites reach the brick. Absent if its site port is closed. */
+  readonly siteAddress?: string;
   /** The failure domain named by the operator, such as a rack. If empty, it is the machine. */
   readonly domain: string;
   /** The machine the brick runs on. Until it is reported, the brick counts as alone on one. */

@@ -1,3 +1,8 @@
+import type { Made } from "./accounts.ts";
+
+/** The most site ports of one site that another site is told of. */
+export const siteAddressesMax = 8;
+
 /** Another END cluster that this one is paired with, for mirrors in either direction. */
 export interface SiteRecord {
   /** The pairing's id: 32 hex digits, the same at both sites. */
@@ -10,4 +15,25 @@ export interface SiteRecord {
   readonly mayTakeOver: boolean;
   /** The most that the volumes which the other site mirrors to this one may add up to; 0: any. */
   readonly quotaBytes: number;
+  /** The other site's cluster id, as it has claimed it. */
+  readonly clusterId: string;
+  /** 1 if this cluster made the token, and 2 if it used it. */
+  readonly side: 1 | 2;
+  /** The pairing's secret, sealed with the cluster's secret. */
+  readonly sealed: string;
+}
+
+/** A token with which one site can pair. Its secret is derived from the cluster's secret. */
+export interface SiteTokenRecord extends Made {
+  /** The name that the other site will get here. If absent, it is named after its cluster id. */
+  readonly name?: string;
+  /** In cluster time. */
+  readonly endsMs: number;
+}
+
+export function siteNamed(
+  { sites }: { readonly sites: { readonly [id: string]: SiteRecord } },
+  name: string,
+): SiteRecord | undefined {
+  return Object.values(sites).find((site) => site.name === name);
 }

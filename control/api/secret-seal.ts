@@ -3,6 +3,7 @@ import type { CertificateRecord } from "../../brick/cluster/accounts.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import type { ChapRecord, SealedSecret } from "../../brick/cluster/initiator-records.ts";
 import { secretOf } from "../../brick/cluster/secret-record.ts";
+import type { SiteRecord } from "../../brick/cluster/sites.ts";
 import {
   type ClusterSecrets,
   secretIdDigits,
@@ -69,6 +70,20 @@ export function openCertificateKey(
   return key === null ? null : key.toString("utf8");
 }
 
+/** Encrypts the secret of a pairing, so that it decrypts only for the site with this id. */
+export function sealSiteSecret(
+  clusterSecret: Buffer,
+  id: string,
+  secret: Buffer,
+  iv: Buffer,
+): string {
+  return seal(clusterSecret, "site", Buffer.from(id), secret, iv);
+}
+
+export function openSiteSecret(clusterSecret: Buffer, { id, sealed }: SiteRecord): Buffer | null {
+  return open(clusterSecret, "site", Buffer.from(id), sealed);
+}
+
 /** Encrypts the previous cluster secret under the one that replaces it. */
 export function sealPrevious(clusterSecret: Buffer, previous: Buffer, iv: Buffer): string {
   return seal(clusterSecret, "previous", Buffer.alloc(0), previous, iv);
@@ -123,12 +138,18 @@ export function resealCertificateKey(
   return sealCertificateKey(to, { chain: certificate.chain, key }, random(sealIvBytes));
 }
 
+export function resealSiteSecret({ from, to, random }: Resealing, site: SiteRecord): string {
+  const secret = openSiteSecret(from, site);
+  if (secret === null) return relabelled(to, site.sealed);
+  return sealSiteSecret(to, site.id, secret, random(sealIvBytes));
+}
+
 /** A text that could not be opened stays unusable, but must not hold up the rotation. */
 function relabelled(clusterSecret: Buffer, sealed: string): string {
   return secretIdOf(clusterSecret) + sealed.slice(secretIdDigits);
 }
 
-type Purpose = "seal" | "fingerprint" | "certificate" | "previous";
+type Purpose = "seal" | "fingerprint" | "certificate" | "previous" | "site";
 
 /** Encrypts the secret with `about` as associated data, and returns the result in hex. */
 function seal(

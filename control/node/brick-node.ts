@@ -7,6 +7,7 @@ import type { ClusterSecrets } from "../../brick/crypt/cluster-secrets.ts";
 import { KeyService } from "../../brick/crypt/key-service.ts";
 import { Keyring } from "../../brick/crypt/keyring.ts";
 import type { Host, Inquiries } from "../../brick/host/host.ts";
+import type { SiteNetwork } from "../../brick/host/site-network.ts";
 import { MapService } from "../../brick/map/map-service.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../brick/memory/memory-budget.ts";
 import { LoopDelay } from "../../brick/metrics/loop-delay.ts";
@@ -40,6 +41,7 @@ import { refuseIfExpelled } from "../membership/expulsion.ts";
 import { LineageGuard } from "../membership/lineage-guard.ts";
 import type { MembershipTiming } from "../membership/membership.ts";
 import { openRaft } from "../raft/raft-driver.ts";
+import { noSiteNetwork, Sites } from "../site/sites.ts";
 import { snapshotNotTaken } from "../snapshots.ts";
 import type { Command } from "../state/commands.ts";
 import { askStats, serveStats } from "./brick-stats.ts";
@@ -100,6 +102,8 @@ export interface NodeOptions {
   readonly backups?: BackupSource;
   readonly keys: KeyOptions;
   readonly inquiries: Inquiries;
+  /** The network to other sites. If omitted, this brick cannot reach or serve any. */
+  readonly siteNetwork?: SiteNetwork;
   /** Restarts the process at once. Called when its data turns out to be an older disk copy. */
   restart(): void;
   /** Exits without a restart. Called when the same brick is running elsewhere. */
@@ -259,6 +263,9 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   const changed = (): void => volumes.onState(state());
   const keys = new KeyService({ ...deps, keyring, clusterSecret, random, changed });
   keys.onState(state());
+  const network = options.siteNetwork ?? noSiteNetwork;
+  const sites = new Sites({ ...deps, clock: host.clock, network, control, secrets, random });
+  sites.onState(state());
   const audit = new Audit(deps);
   const suspect = (key: Buffer) => audit.suspect(key);
   const { chunkCacheBytes, readAheadBytes, mapCacheGrainsMax, mapCacheCellsMax } = memory.parts;
@@ -321,6 +328,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   // and healing are not among them, because they close after the control plane.
   const services = {
     keys,
+    sites,
     volumes,
     splitter,
     defrag,

@@ -11,7 +11,12 @@ import { brickCommands, brickFacts, newBrick } from "./brick-commands.ts";
 import { cloneCommands } from "./clone-commands.ts";
 import { type Applied, type CommandResult, done, refuse } from "./command-result.ts";
 import { addingCommand, type CommandIn, counter, id128, leaderCommand } from "./command-row.ts";
-import { credentialCommands, makerRefusal, withoutUsedJoinTokens } from "./credential-commands.ts";
+import {
+  credentialCommands,
+  makerRefusal,
+  withoutExpiredTokens,
+  withoutUsedJoinTokens,
+} from "./credential-commands.ts";
 import { deletionCommands, withoutStaleOrphans } from "./deletion-commands.ts";
 import { forceCommands } from "./force-commands.ts";
 import { gcCommands } from "./gc-commands.ts";
@@ -26,6 +31,7 @@ import { restoreCommands } from "./restore-commands.ts";
 import { scheduleCommands } from "./schedule-commands.ts";
 import { secretCommands } from "./secret-commands.ts";
 import { shardCommands, withShortage } from "./shard-commands.ts";
+import { siteCommands } from "./site-commands.ts";
 import { snapshotCommands } from "./snapshot-commands.ts";
 import { afterPowerLoss, unitCommands } from "./unit-commands.ts";
 import { volumeCommands } from "./volume-commands.ts";
@@ -58,6 +64,7 @@ export const emptyClusterState: ClusterState = {
   backedUp: [],
   sites: {},
   mirrors: {},
+  siteTokens: {},
   orphans: [],
   branchNext: 1,
   attachments: {},
@@ -121,6 +128,7 @@ export const commandTable = {
   ...scheduleCommands,
   ...secretCommands,
   ...shardCommands,
+  ...siteCommands,
   ...snapshotCommands,
   ...unitCommands,
   ...volumeCommands,
@@ -156,15 +164,10 @@ export function advanceTime(state: ClusterState, toMs: number, wallMs = 0): Clus
   if (state.version === 0 || toMs < state.clusterTimeMs) return state;
   // The date goes on while the cluster's time waits for the voters (membership/cluster-clock.ts).
   if (toMs === state.clusterTimeMs && wallMs <= state.wallTimeMs) return state;
-  const live = Object.entries(state.joinTokens).filter(([, token]) => token.endsMs > toMs);
-  const joinTokens =
-    live.length === Object.keys(state.joinTokens).length
-      ? state.joinTokens
-      : Object.fromEntries(live);
-  const kept = withoutStaleOrphans(withoutStaleKeys(state, toMs), toMs);
+  const kept = withoutExpiredTokens(withoutStaleOrphans(withoutStaleKeys(state, toMs), toMs), toMs);
   const isKnown = wallMs > 0 || state.wallTimeMs === 0;
   const wallTimeMs = isKnown ? wallMs : state.wallTimeMs + toMs - state.clusterTimeMs;
-  return { ...kept, version: state.version + 1, clusterTimeMs: toMs, wallTimeMs, joinTokens };
+  return { ...kept, version: state.version + 1, clusterTimeMs: toMs, wallTimeMs };
 }
 
 function finish(before: ClusterState, applied: Applied): Applied {

@@ -57,8 +57,8 @@ export function withoutOrphanedCredentials(state: ClusterState): ClusterState {
 
 /**
  * Anybody who had the old cluster secret could make credentials. Login links are easy to make
- * again, and join tokens are derived from the secret, so all of them end. Programs depend on API
- * tokens, so those that were made with the secret end only on request.
+ * again, and join and site tokens are derived from the secret, so all of them end. Programs depend
+ * on API tokens, so those that were made with the secret end only on request.
  */
 export function withoutOldSecretCredentials(
   state: ClusterState,
@@ -66,7 +66,13 @@ export function withoutOldSecretCredentials(
 ): ClusterState {
   const tokens = kept(state.accounts.tokens, ({ maker }) => !revokesTokens || maker !== undefined);
   const accounts = { ...state.accounts, tokens, links: {} };
-  return withoutOrphanedCredentials({ ...state, accounts, joinTokens: {} });
+  return withoutOrphanedCredentials({ ...state, accounts, joinTokens: {}, siteTokens: {} });
+}
+
+export function withoutExpiredTokens(state: ClusterState, nowMs: number): ClusterState {
+  const joinTokens = kept(state.joinTokens, ({ endsMs }) => endsMs > nowMs);
+  const siteTokens = kept(state.siteTokens, ({ endsMs }) => endsMs > nowMs);
+  return { ...state, joinTokens, siteTokens };
 }
 
 /** A used join token serves only its brick's retries. It ends when that brick starts or leaves. */
@@ -86,6 +92,7 @@ export function revokedBetween(before: ClusterState, after: ClusterState): strin
     ...gone(({ accounts }) => accounts.tokens).map((key) => `API token ${tokens[key]!.name}`),
     ...gone(({ accounts }) => accounts.links).map((key) => `login link ${credentialIdOf(key)}`),
     ...gone(({ joinTokens }) => joinTokens).map((key) => `join token ${key}`),
+    ...gone(({ siteTokens }) => siteTokens).map((key) => `site token ${credentialIdOf(key)}`),
   ];
 }
 
@@ -110,9 +117,10 @@ function withCredentials(
   const links = kept(old.links, isKept);
   const sessions = kept(old.sessions, isKept);
   const joinTokens = kept(state.joinTokens, isKept);
+  const siteTokens = kept(state.siteTokens, isKept);
   const isSame = tokens === old.tokens && links === old.links && sessions === old.sessions;
-  if (isSame && joinTokens === state.joinTokens) return state;
-  return { ...state, accounts: { ...old, tokens, links, sessions }, joinTokens };
+  if (isSame && joinTokens === state.joinTokens && siteTokens === state.siteTokens) return state;
+  return { ...state, accounts: { ...old, tokens, links, sessions }, joinTokens, siteTokens };
 }
 
 function kept<Value>(

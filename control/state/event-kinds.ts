@@ -79,6 +79,7 @@ export const eventKinds = {
     "backup_resumed",
     "backup_given_up",
   ],
+  sites: ["site_token_made", "site_paired", "site_changed", "site_removed"],
   SCSI: [
     "reservations_preempted",
     "unit_reset",

@@ -17,6 +17,7 @@ import { brickEvents } from "./event-rules-bricks.ts";
 import { lossEvents } from "./event-rules-losses.ts";
 import { secretEvents } from "./event-rules-secret.ts";
 import { shardEvents } from "./event-rules-shards.ts";
+import { siteEvents } from "./event-rules-sites.ts";
 import { snapshotEvents } from "./event-rules-snapshots.ts";
 import type { EventDraft, Severity } from "./events.ts";
 import { snapshotsOf } from "./snapshot-commands.ts";
@@ -38,6 +39,7 @@ export function eventsOf(
     ...lossEvents(before, after, command),
     ...levelEvents(before, after),
     ...secretEvents(before, after, command),
+    ...siteEvents(before, after, command),
     ...tokenEvents(before, after, command),
     ...accountEvents(before, after, command),
     ...volumeEvents(before, after, command),

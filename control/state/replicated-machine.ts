@@ -128,8 +128,14 @@ function refused(code: CommandFault["code"], message: string): { result: Command
   return { result: { ok: false, fault: { code, message } } };
 }
 
+/** Older snapshots lack these tables, so an empty one is stored as an absent one. */
+const laterTables = { sites: {}, mirrors: {}, siteTokens: {} };
+
 export function encodeSnapshot(machine: ReplicatedMachine): Buffer {
-  const body = toStoredJson(machine);
+  const stored = Object.entries(machine.cluster).filter(
+    ([name, value]) => !(name in laterTables) || Object.keys(value).length > 0,
+  );
+  const body = toStoredJson({ ...machine, cluster: Object.fromEntries(stored) });
   const checksum = crc32(body);
   return Buffer.from(
     JSON.stringify({ format: "endisk-cluster", version: snapshotVersion, checksum, body }),
@@ -149,7 +155,8 @@ export function decodeSnapshot(bytes: Buffer): SnapshotDecode {
     if (typeof outer.body !== "string" || crc32(outer.body) !== outer.checksum) {
       return { ok: false, message: "the cluster snapshot's checksum is wrong" };
     }
-    return { ok: true, machine: fromStoredJson(outer.body) as ReplicatedMachine };
+    const machine = fromStoredJson(outer.body) as ReplicatedMachine;
+    return { ok: true, machine: { ...machine, cluster: { ...laterTables, ...machine.cluster } } };
   } catch (error) {
     return { ok: false, message: `the cluster snapshot is no JSON: ${String(error)}` };
   }

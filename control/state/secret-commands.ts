@@ -12,7 +12,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { chap, initiatorName } from "./access-schema.ts";
 import { sealedKey } from "./account-schema.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import { brickNumber, type CommandIn, plainCommand } from "./command-row.ts";
+import { brickNumber, type CommandIn, id128, plainCommand } from "./command-row.ts";
 import { bricksText, isAre } from "./counted-text.ts";
 import { withoutOldSecretCredentials } from "./credential-commands.ts";
 
@@ -26,6 +26,8 @@ const exposedByMax = 8;
 const listedBricksMax = 1024;
 
 const secretId = z.string().regex(/^[0-9a-f]{16}$/, "16 lower-case hex digits");
+/** A sealed secret of 32 bytes (api/secret-seal.ts). */
+export const sealedSecret = z.string().regex(/^[0-9a-f]{136}$/, "136 lower-case hex digits");
 const bricks = z.array(brickNumber).max(listedBricksMax).readonly();
 
 export const secretCommands = {
@@ -39,7 +41,7 @@ export const secretCommands = {
   /** Brings the drawn secret into force. Every recipient has stored it. */
   switchSecret: plainCommand(switchSecret, {
     id: secretId,
-    previous: z.string().regex(/^[0-9a-f]{136}$/, "136 lower-case hex digits"),
+    previous: sealedSecret,
   }),
   /** Replaces records that are sealed with the previous secret. A null `name` is discovery. */
   reseal: plainCommand(reseal, {
@@ -49,6 +51,11 @@ export const secretCommands = {
       .max(resealedMax)
       .readonly(),
     sealedKey: sealedKey.nullable(),
+    sites: z
+      .array(z.object({ id: id128, sealed: sealedSecret }))
+      .max(resealedMax)
+      .readonly()
+      .optional(),
   }),
   /** Records that a brick has the secret in force, and accepts no older one. */
   confirmSecret: plainCommand(confirmSecret, { id: secretId, number: brickNumber }),
@@ -119,7 +126,11 @@ function reseal(state: ClusterState, command: CommandOf<"reseal">): Applied {
   if (command.sealedKey !== null && isSealedBefore(state, certificate?.sealedKey)) {
     certificate = { ...certificate!, sealedKey: command.sealedKey };
   }
-  return done(withoutUnusedPrevious({ ...state, initiators, discoveryChap, certificate }));
+  const sites = { ...state.sites };
+  for (const { id, sealed } of command.sites ?? []) {
+    if (isSealedBefore(state, sites[id]?.sealed)) sites[id] = { ...sites[id]!, sealed };
+  }
+  return done(withoutUnusedPrevious({ ...state, initiators, discoveryChap, certificate, sites }));
 }
 
 function confirmSecret(state: ClusterState, { id, number }: CommandOf<"confirmSecret">): Applied {
@@ -206,7 +217,9 @@ export function credentialsToReseal(
 
 function withoutUnusedPrevious(state: ClusterState): ClusterState {
   const isUsed =
-    credentialsToReseal(state).length > 0 || isSealedBefore(state, state.certificate?.sealedKey);
+    credentialsToReseal(state).length > 0 ||
+    isSealedBefore(state, state.certificate?.sealedKey) ||
+    Object.values(state.sites).some(({ sealed }) => isSealedBefore(state, sealed));
   return isUsed ? state : withSecret(state, { previous: null });
 }
 

@@ -13,7 +13,13 @@ import { scsiStatus } from "../../iscsi/scsi/sense.ts";
 import { someCommand } from "../fuzz/cdb-source.ts";
 import { type SimCluster, volumeName } from "./sim-cluster.ts";
 import { withAnyValues } from "./testing/any-request.ts";
-import { type Example, examplesOf, routeNames, signInRoutes } from "./verbs/every-verb.ts";
+import {
+  type Example,
+  exampleSites,
+  examplesOf,
+  routeNames,
+  signInRoutes,
+} from "./verbs/every-verb.ts";
 import { beginOperating, type Operator } from "./verbs/operator.ts";
 
 /** Regression seeds. REQUEST_SEEDS=1000 adds 1000 more seeds, and SEED=N runs only seed N. */
@@ -122,7 +128,7 @@ class Fuzzer {
 
 for (const seed of [...seeds, ...Array.from({ length: more }, (_, at) => 1000 + at)]) {
   test(`any request is carried out or refused, and no brick crashes: seed ${seed}`, async () => {
-    const fuzzer = new Fuzzer(seed, await beginOperating(seed, "another brick"));
+    const fuzzer = new Fuzzer(seed, await beginOperating(seed, "another brick", exampleSites));
     const { cluster } = fuzzer;
     await fuzzer.create();
     for (let at = 0; at < requests; at += 1) {

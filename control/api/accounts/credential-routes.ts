@@ -51,8 +51,9 @@ export function makerText({ maker }: Made): string | undefined {
 }
 
 function credentialsOf(admin: Admin): Credential[] {
-  const { accounts, joinTokens, clusterTimeMs, wallTimeMs } = admin.state;
+  const { accounts, joinTokens, siteTokens, clusterTimeMs, wallTimeMs } = admin.state;
   const nowMs = admin.wallMs();
+  const wallMsAt = (timeMs: number) => (wallTimeMs || nowMs) + timeMs - clusterTimeMs;
   const roleOf = (user: string | undefined) => own(accounts.users, user ?? "")?.role;
   const view = (key: string, made: Made, endsMs: number) => {
     return { id: credentialIdOf(key), madeBy: makerText(made), validUntil: knownTime(endsMs) };
@@ -71,8 +72,12 @@ function credentialsOf(admin: Admin): Credential[] {
     });
   // A join token leads to the cluster secret, so it is worth as much as the role admin.
   const joins = Object.entries(joinTokens).map(([key, token]): Credential => {
-    const endsMs = (wallTimeMs || nowMs) + token.endsMs - clusterTimeMs;
-    return { ...view(key, token, endsMs), kind: "join token", role: "admin" };
+    return { ...view(key, token, wallMsAt(token.endsMs)), kind: "join token", role: "admin" };
+  });
+  // A paired site can create volumes for its mirrors, as an operator can.
+  const sites = Object.entries(siteTokens).map(([key, token]): Credential => {
+    const shown = view(key, token, wallMsAt(token.endsMs));
+    return { ...shown, kind: "site token", name: token.name, role: "operator" };
   });
   const sessions = Object.entries(accounts.sessions)
     .filter(([, session]) => isSessionLive(session, nowMs))
@@ -81,5 +86,5 @@ function credentialsOf(admin: Admin): Credential[] {
       const shown = { name, role: roleOf(name)!, from, validUntil: timeOf(sessionEndMs(session)) };
       return { id: credentialIdOf(key), kind: "session", madeBy: `user ${name}`, ...shown };
     });
-  return [...tokens, ...links, ...joins, ...sessions];
+  return [...tokens, ...links, ...joins, ...sites, ...sessions];
 }

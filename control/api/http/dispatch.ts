@@ -197,6 +197,7 @@ const hiddenFields: ReadonlySet<unknown> = new Set([
   "password",
   "newPassword",
   "code",
+  "token",
   "key",
   "secretAccessKey",
 ]);

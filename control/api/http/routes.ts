@@ -7,6 +7,7 @@ import { brickRoutes } from "../bricks/brick-routes.ts";
 import { secretRoutes } from "../bricks/secret-routes.ts";
 import { clusterRoutes } from "../cluster/cluster-routes.ts";
 import { hostRoutes } from "../hosts/host-routes.ts";
+import { siteRoutes } from "../sites/site-routes.ts";
 import { snapshotDataRoutes } from "../snapshots/snapshot-data-routes.ts";
 import { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
 import { volumeRoutes } from "../volumes/volume-routes.ts";
@@ -22,6 +23,7 @@ export const routes = {
   ...snapshotDataRoutes,
   ...repositoryRoutes,
   ...backupRoutes,
+  ...siteRoutes,
   ...brickRoutes,
   ...secretRoutes,
   ...hostRoutes,

@@ -334,7 +334,7 @@ const madeBy = about(z.string().optional(), "it ends with this account; absent: 
 export const credential = z
   .object({
     id: z.string(),
-    kind: z.enum(["API token", "login link", "join token", "session"]),
+    kind: z.enum(["API token", "login link", "join token", "site token", "session"]),
     name: about(z.string().optional(), "the API token's name, or the user that it is for"),
     role: about(z.enum(roles), "what its holder can do"),
     madeBy,

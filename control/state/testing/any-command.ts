@@ -27,6 +27,7 @@ const nexus = { initiatorPort: `${host},i,0x00023d000001`, targetPort: 1 };
 const by = { brick: 1, boot: 1 };
 const digest = "a".repeat(64);
 const secretId = "ab".repeat(8);
+const site = { addresses: ["10.1.0.1:3280"], sealed: "ab".repeat(68) };
 const password = { salt: "d".repeat(32), hash: digest };
 const chap = {
   user: "host",
@@ -58,6 +59,16 @@ const examples: Examples = {
   switchSecret: [{ type: "switchSecret", id: secretId, previous: "ab".repeat(68) }],
   reseal: [{ type: "reseal", id: secretId, credentials: [{ name: host, chap }], sealedKey: "ab" }],
   confirmSecret: [{ type: "confirmSecret", id: secretId, number: 1 }],
+  setSiteAddress: [{ type: "setSiteAddress", number: 1, siteAddress: "10.0.0.1:3280" }],
+  addSiteToken: [{ type: "addSiteToken", id: uuid(80), name: "oslo", lifeMs: 60_000 }],
+  addSite: [
+    { type: "addSite", ...site, id: uuid(80), name: "oslo", clusterId: uuid(82), side: 1 },
+    { type: "addSite", ...site, id: uuid(81), name: "rome", clusterId: uuid(83), side: 2 },
+  ],
+  changeSite: [
+    { type: "changeSite", id: uuid(81), name: "bern", quotaBytes: 2 ** 30, mayTakeOver: false },
+  ],
+  removeSite: [{ type: "removeSite", id: uuid(81) }],
   useSpare: [{ type: "useSpare", number: 3 }],
   brickGrown: [{ type: "brickGrown", number: 3 }],
   dataMoved: [{ type: "dataMoved", number: 3 }],

@@ -4,7 +4,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { MiB } from "../../../brick/sizes.ts";
 import type { RouteName } from "../../../control/api/client/api-call.ts";
 import type { SimCluster } from "../sim-cluster.ts";
-import { type Example, examplesOf, independentRoutes, orderedRoutes } from "./every-verb.ts";
+import {
+  type Example,
+  exampleSites,
+  examplesOf,
+  independentRoutes,
+  orderedRoutes,
+} from "./every-verb.ts";
 import { beginOperating, type Operator, roles } from "./operator.ts";
 
 /** The failure of one brick must not stop the operator, so every route is tried during one. */
@@ -42,7 +48,7 @@ async function inRealTime<Reply>({ world }: SimCluster, asked: Promise<Reply>): 
 for (const role of roles) {
   for (const fate of ["killed", "frozen"]) {
     test(`every route works while ${role} is ${fate}`, async () => {
-      const scene = await beginOperating(1 + roles.indexOf(role), role);
+      const scene = await beginOperating(1 + roles.indexOf(role), role, 2 * exampleSites);
       const { cluster, operator } = scene;
       const { world } = cluster;
       const first = await world.complete(examplesOf(operator, independentRoutes));

@@ -137,6 +137,14 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
     everySeconds: 86_400,
     keep,
   }),
+  "POST /v1/site-tokens": async (has) => ({ name: has.name(), minutes: 10 }),
+  "POST /v1/sites": async (has) => ({ name: has.name(), token: await has.siteToken() }),
+  "GET /v1/sites": none,
+  "POST /v1/sites/{name}/set": async (has) => ({
+    ...{ name: await has.site(), to: has.name() },
+    ...{ addresses: ["10.9.0.1:3290"], quotaBytes: sizeBytes, mayTakeOver: false },
+  }),
+  "POST /v1/sites/{name}/remove": async (has) => ({ name: await has.site() }),
   "GET /v1/bricks": none,
   "GET /v1/bricks/{number}": ofBrick(),
   "POST /v1/bricks/{number}/use": ofBrick(),
@@ -179,6 +187,9 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
     return { chain, key: keys.privateKey.export({ type: "pkcs8", format: "pem" }) };
   },
 };
+
+/** How many other sites the examples of all routes use up (`beginOperating`). */
+export const exampleSites = 3;
 
 export interface Example {
   readonly route: RouteName;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../../brick/host/prng.ts";
 import { oddText } from "../testing/odd-text.ts";
-import { examplesOf, independentRoutes } from "./every-verb.ts";
+import { exampleSites, examplesOf, independentRoutes } from "./every-verb.ts";
 import { beginOperating } from "./operator.ts";
 
 /**
@@ -29,7 +29,7 @@ function withOddValue(prng: Prng, value: unknown): unknown {
 }
 
 test("every route accepts a boundary value, or refuses it without leaking internal names", async () => {
-  const { cluster, operator } = await beginOperating(seed, "another brick");
+  const { cluster, operator } = await beginOperating(seed, "another brick", exampleSites);
   const { world } = cluster;
   const prng = new Prng(seed);
   const wrong: string[] = [];

@@ -15,6 +15,8 @@ import { type Job, job } from "../../../control/api/resources/cluster-resources.
 import { serveActivity } from "../../../control/node/activity.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { TrafficMeter } from "../../../control/node/traffic.ts";
+import { type EventOwner, SimClock } from "../host/sim-clock.ts";
+import { SimSiteNetwork } from "../host/sim-site-network.ts";
 import { pause } from "../scene.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { apiAt, resultOf } from "../testing/sim-api.ts";
@@ -28,6 +30,8 @@ export const password = "a long password";
 export class Operator {
   /** The brick that a test may kill or freeze. */
   readonly absent: BrickNumber;
+  /** Clusters of one brick each, on the same clock, that are not paired with this one yet. */
+  readonly otherSites: SimCluster[] = [];
   readonly #cluster: SimCluster;
   readonly #node: BrickNode;
   readonly #gateway: BrickNumber;
@@ -146,6 +150,21 @@ export class Operator {
     return { repository, backup: made()!.digest };
   }
 
+  /** Makes a token at one of the other sites. */
+  async siteToken(): Promise<string> {
+    const other = this.otherSites.pop()!.nodes.get(1)!;
+    const reply = await this.api(other)("POST /v1/site-tokens", {});
+    assert.ok(reply.ok, JSON.stringify(reply));
+    return reply.value.token;
+  }
+
+  /** Pairs with one of the other sites, and returns its name. */
+  async site(): Promise<string> {
+    const name = this.name();
+    await this.order("POST /v1/sites", { name, token: await this.siteToken() });
+    return name;
+  }
+
   async loginCode(): Promise<string> {
     const { links } = await this.order("POST /v1/login-links");
     return links[0]!.split("#")[1]!;
@@ -172,8 +191,9 @@ export const roles = ["the leader", "the gateway's brick", "another brick"] as c
 /**
  * Starts a three-brick cluster. The brick with `role` is the one that a test may kill
  * (`operator.absent`). `store.pauseMs` is how long each step of a backup, restore or verify takes.
+ * The examples of every-verb.ts need `otherSites`.
  */
-export async function beginOperating(seed: number, role: (typeof roles)[number]) {
+export async function beginOperating(seed: number, role: (typeof roles)[number], otherSites = 0) {
   const repositories = new MemoryRepositories();
   const store = { repositories, pauseMs: 0 };
   const step = async (): Promise<void> => {
@@ -181,8 +201,24 @@ export async function beginOperating(seed: number, role: (typeof roles)[number])
   };
   const backupWorker = () => new MemoryWorker(repositories, step);
   const sizes = { bricks: 3, shardCount: 4, volumeBytes: 64 * MiB, copies: 2 };
-  const cluster: SimCluster = new SimCluster({ seed, ...sizes, backupWorker });
+  const link = new SimSiteNetwork(new SimClock(), new Prng(seed));
+  const siteOf = (number: number) => ({
+    clock: link.clock,
+    clusterId: String(number).padStart(6, "0").padEnd(32, "c"),
+    plug: (owner: EventOwner) =>
+      link.plug(`${number}`, owner, `10.${number}.0.${owner.brick}:3290`),
+  });
+  const site = otherSites > 0 && { site: siteOf(0) };
+  const cluster: SimCluster = new SimCluster({ seed, ...sizes, backupWorker, ...site });
   await cluster.create();
+  const others = Array.from({ length: otherSites }, (_, at) => {
+    const alone = { ...sizes, bricks: 1, shardCount: 1, copies: 1 };
+    return new SimCluster({ seed: seed + at + 1, ...alone, site: siteOf(at + 1) });
+  });
+  for (const other of others) {
+    await other.createBricks();
+    await other.world.runUntil(() => other.anyNode()!.sites.addressOf(1) !== null);
+  }
   for (const { calls } of cluster.nodes.values()) {
     serveActivity(calls, { meter: new TrafficMeter(), hosts: () => [] });
   }
@@ -193,6 +229,7 @@ export async function beginOperating(seed: number, role: (typeof roles)[number])
   const absent = [leader, gateway, other][roles.indexOf(role)]!;
   const asked = absent === other ? leader : other;
   const operator = new Operator(cluster, { asked, gateway, absent });
+  operator.otherSites.push(...others);
   const { world } = cluster;
   /** Runs the simulation until a request has succeeded. */
   const order = <Name extends RouteName>(route: Name, ...fields: FieldsOf<Name>) =>

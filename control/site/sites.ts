@@ -1,0 +1,262 @@
+import { isDeepStrictEqual } from "node:util";
+import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
+import { pauseFor } from "../../brick/host/pause.ts";
+import type {
+  Pairing,
+  SiteConnection,
+  SiteHandlers,
+  SiteNetwork,
+} from "../../brick/host/site-network.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
+import { secretInForce } from "../api/secret-seal.ts";
+import type { CommandFault } from "../state/command-result.ts";
+import { type Dialed, dialAny } from "./dial-any.ts";
+import { awaitOffer, ownAddresses, type PairingDeps, pairingOf, pairWith } from "./pairing.ts";
+import { askOnce, greeting } from "./site-messages.ts";
+import { type SiteToken, tokenPairing } from "./site-token.ts";
+
+/**
+ * A brick's connections to the paired sites. It decides who may connect, and ends the connections
+ * of a site that is removed. Bricks come and go at both sites, so the leader greets each site now
+ * and then, and both learn the other's addresses.
+ */
+
+const stepEveryMs = 1000;
+const greetEveryMs = 30_000;
+/** A site can make a brick commit new addresses only this often. */
+const learnEveryMs = 5000;
+
+/** The network of a brick that was given none. */
+export const noSiteNetwork: SiteNetwork = {
+  address: null,
+  receiveBufferBytes: 0,
+  dial: () => Promise.reject(new Error("this brick has no network to other sites")),
+  listen: () => {},
+  sendPacket: (_address, _packet, sent) => sent?.(false),
+  onPacket: () => {},
+};
+
+/** What this brick remembers about a site. */
+interface Contact {
+  /** The address that answered last, which is tried first. */
+  address?: string;
+  learnedMs: number;
+  greetedMs: number;
+  /** This cluster's addresses at the last greeting. */
+  told: readonly string[] | null;
+  /** For each open connection, a function that ends it. */
+  readonly ends: Set<() => void>;
+}
+
+export class Sites {
+  readonly network: SiteNetwork;
+  readonly #deps: PairingDeps;
+  readonly #self: BrickNumber;
+  readonly #contacts = new Map<string, Contact>();
+  #accept = (_siteId: string, connection: SiteConnection) => {
+    connection.handle({ message: () => connection.close(), closed: () => {} });
+  };
+  #pairings: { readonly state: ClusterState; readonly all: readonly Pairing[] } | null = null;
+  #isRunning = false;
+  #closed = false;
+
+  constructor(deps: PairingDeps & { readonly self: BrickNumber }) {
+    this.#deps = deps;
+    this.#self = deps.self;
+    this.network = deps.network;
+    this.network.listen(
+      () => this.#acceptedPairings(),
+      (connection, pairing) => this.#takeConnection(connection, pairing),
+    );
+  }
+
+  /** Tries `address`, or else the site's addresses in turn. Rejects with a message for operators. */
+  async connect(siteId: string, address?: string): Promise<Dialed> {
+    const pairing = pairingOf(this.#deps, siteId);
+    if (pairing === null) throw new Error("this cluster is not paired with the site");
+    const { addresses } = this.#deps.control.state().sites[siteId]!;
+    const contact = this.#contactOf(siteId);
+    const inTurn = new Set([
+      ...addresses.filter((known) => known === contact.address),
+      ...addresses,
+    ]);
+    const dialed = await dialAny(
+      this.#deps,
+      address === undefined ? [...inTurn] : [address],
+      pairing,
+    );
+    if (this.#closed || this.#contacts.get(siteId) !== contact) {
+      dialed.connection.close();
+      throw new Error("the site has been removed, or this brick is stopping");
+    }
+    contact.address = dialed.address;
+    return { ...dialed, connection: this.#watched(siteId, dialed.connection, false) };
+  }
+
+  /** Sets the receiver of paired sites' connections. Some close without sending it a message. */
+  onConnection(accept: (siteId: string, connection: SiteConnection) => void): void {
+    this.#accept = accept;
+  }
+
+  /** The site port of a brick of this cluster, or null if it is closed or the brick is not up. */
+  addressOf(number: BrickNumber): string | null {
+    const brick = brickOf(this.#deps.control.state(), number);
+    return isReachable(brick) ? (brick?.siteAddress ?? null) : null;
+  }
+
+  /** Uses another site's token, and returns the fault, if any. It is safe to repeat. */
+  async pair(name: string, token: SiteToken, by?: string): Promise<CommandFault | null> {
+    const isKnown = this.#deps.control.state().sites[token.id]?.name === name;
+    if (isKnown && (await this.greet(token.id)) === null) return null;
+    return pairWith(this.#deps, { name, token, by });
+  }
+
+  /** Exchanges addresses with the site. Returns why that has failed, or null. */
+  async greet(siteId: string): Promise<string | null> {
+    const { clock, control } = this.#deps;
+    const dialed = await this.connect(siteId).catch((error: Error) => error.message);
+    if (typeof dialed === "string") return dialed;
+    const addresses = ownAddresses(control.state());
+    const reply = await askOnce(clock, dialed.connection, greeting, { addresses });
+    if (reply === null) return `${dialed.address} accepts connections, but does not answer`;
+    this.#learn(siteId, reply.addresses);
+    return null;
+  }
+
+  onState(state: ClusterState): void {
+    for (const siteId of this.#contacts.keys()) {
+      if (!(siteId in state.sites)) this.#forget(siteId);
+    }
+    if (!this.#isRunning) void this.#run();
+  }
+
+  close(): void {
+    this.#closed = true;
+    for (const siteId of this.#contacts.keys()) this.#forget(siteId);
+  }
+
+  async #run(): Promise<void> {
+    const { clock, control } = this.#deps;
+    const [number, siteAddress] = [this.#self, this.network.address];
+    const isRecorded = () =>
+      (brickOf(control.state(), number)?.siteAddress ?? null) === siteAddress;
+    this.#isRunning = true;
+    while (!this.#closed && (!isRecorded() || Object.keys(control.state().sites).length > 0)) {
+      if (!isRecorded() && control.isStateKnown()) {
+        await control.submit({ type: "setSiteAddress", number, siteAddress });
+      }
+      if (control.leader() === number) this.#greetDueSites();
+      await pauseFor(clock, control.isStateKnown() ? stepEveryMs : stepEveryMs / 10);
+    }
+    this.#isRunning = false;
+  }
+
+  #greetDueSites(): void {
+    const [state, nowMs] = [this.#deps.control.state(), this.#deps.clock.nowMs()];
+    const told = ownAddresses(state);
+    for (const siteId of Object.keys(state.sites)) {
+      const contact = this.#contactOf(siteId);
+      const everyMs = isDeepStrictEqual(contact.told, told) ? greetEveryMs : learnEveryMs;
+      if (nowMs - contact.greetedMs < everyMs) continue;
+      Object.assign(contact, { greetedMs: nowMs, told });
+      void this.greet(siteId);
+    }
+  }
+
+  #learn(siteId: string, addresses: readonly string[] | null): void {
+    const { clock, control } = this.#deps;
+    const site = control.state().sites[siteId];
+    if (site === undefined || addresses === null || isDeepStrictEqual(site.addresses, addresses))
+      return;
+    const contact = this.#contactOf(siteId);
+    if (clock.nowMs() - contact.learnedMs < learnEveryMs) return;
+    contact.learnedMs = clock.nowMs();
+    void control.submit({ type: "changeSite", id: siteId, addresses });
+  }
+
+  /** A brick that has just started replays old states, whose tokens and sites may be gone. */
+  #acceptedPairings(): readonly Pairing[] {
+    const { clock, control, secrets } = this.#deps;
+    const state = control.state();
+    if (this.#closed || !control.isStateKnown()) return [];
+    if (this.#pairings?.state !== state) {
+      const sites = Object.keys(state.sites).flatMap((id) => pairingOf(this.#deps, id) ?? []);
+      const tokens = Object.keys(state.siteTokens).map((id) =>
+        tokenPairing(secretInForce(secrets, state), id),
+      );
+      this.#pairings = { state, all: [...sites, ...tokens] };
+    }
+    // The state drops an expired token only with its next command.
+    const clusterNowMs = state.clusterTimeMs + clock.wallMs() - state.wallTimeMs;
+    const hasExpired = (id: string) =>
+      id in state.siteTokens && state.siteTokens[id]!.endsMs <= clusterNowMs;
+    return this.#pairings.all.filter(({ id }) => !hasExpired(id));
+  }
+
+  #takeConnection(connection: SiteConnection, { id, secret }: Pairing): void {
+    // A token has the id of its pairing, and may have been used during this very handshake.
+    const isPaired = pairingOf(this.#deps, id)?.secret.equals(secret) === true;
+    if (this.#closed) connection.close();
+    else if (isPaired) this.#accept(id, this.#watched(id, connection, true));
+    else if (id in this.#deps.control.state().siteTokens) awaitOffer(this.#deps, id, connection);
+    else connection.close();
+  }
+
+  /** Makes the connection end with its site. An accepted one also answers a greeting. */
+  #watched(siteId: string, connection: SiteConnection, isAccepted: boolean): SiteConnection {
+    const { ends } = this.#contactOf(siteId);
+    const why = "the site has been removed";
+    let handlers: SiteHandlers | null = null;
+    let hasEnded = false;
+    const close = () => {
+      ends.delete(end);
+      connection.close();
+    };
+    const end = () => {
+      hasEnded = true;
+      close();
+      if (!this.#closed) handlers?.closed(why);
+    };
+    ends.add(end);
+    const filter: SiteHandlers = {
+      message: (type, body) => {
+        if (isAccepted && type === greeting.type) this.#answerGreeting(siteId, connection, body);
+        else handlers?.message(type, body);
+      },
+      closed: (why) => {
+        ends.delete(end);
+        handlers?.closed(why);
+      },
+    };
+    const handle = (given: SiteHandlers) => {
+      if (hasEnded && handlers === null) this.#deps.clock.soon(() => given.closed(why));
+      handlers = given;
+      connection.handle(filter);
+    };
+    return { send: (type, body) => connection.send(type, body), handle, close };
+  }
+
+  #answerGreeting(siteId: string, connection: SiteConnection, body: Buffer): void {
+    this.#learn(siteId, greeting.request.decode(body)?.addresses ?? null);
+    const addresses = ownAddresses(this.#deps.control.state());
+    connection.send(greeting.type, greeting.reply.encode({ addresses }));
+  }
+
+  #contactOf(siteId: string): Contact {
+    const never = Number.NEGATIVE_INFINITY;
+    const contact = this.#contacts.get(siteId) ?? {
+      learnedMs: never,
+      greetedMs: never,
+      told: null,
+      ends: new Set(),
+    };
+    this.#contacts.set(siteId, contact);
+    return contact;
+  }
+
+  #forget(siteId: string): void {
+    const { ends } = this.#contactOf(siteId);
+    this.#contacts.delete(siteId);
+    for (const end of ends) end();
+  }
+}
