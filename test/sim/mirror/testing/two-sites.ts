@@ -47,6 +47,17 @@ export class TwoSites {
     return sites;
   }
 
+  /** Pairs the sites as operators do, and returns the pairing's id. */
+  async pair(): Promise<string> {
+    const { bern, oslo } = this;
+    const hasPorts = ({ state }: SimSite) =>
+      Object.values(state.bricks).every(({ siteAddress }) => siteAddress !== undefined);
+    await this.until(() => hasPorts(bern) && hasPorts(oslo));
+    const { token } = await oslo.order((api) => api("POST /v1/site-tokens", { name: "bern" }));
+    await bern.order((api) => api("POST /v1/sites", { name: "oslo", token }));
+    return Object.keys(bern.state.sites)[0]!;
+  }
+
   otherThan(site: SimSite): SimSite {
     return site === this.bern ? this.oslo : this.bern;
   }
@@ -113,7 +124,7 @@ export class SimSite {
     return this.cluster.nodes.size > 0;
   }
 
-  /** Starts work at a brick. Resolves to null if the brick stops, or does not answer in a minute. */
+  /** Starts work at a brick. Resolves to null if the brick stops, or is silent for a minute. */
   async start<T>(work: (node: BrickNode) => Promise<T>, node = this.node): Promise<T | null> {
     const working = work(node).catch((error: unknown) => {
       if (error instanceof BrickStopped) return null;
