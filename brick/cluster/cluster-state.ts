@@ -342,6 +342,8 @@ export interface VolumeRecord {
   readonly origins: readonly Point[];
   /** Present while the volume is still being restored from a backup. */
   readonly restore?: RestoreRecord;
+  /** The id of the site whose mirror created the volume. It counts towards that site's quota. */
+  readonly createdBySite?: string;
   /** No initiator may write to it. */
   readonly readOnly: boolean;
   /** The number of the volume's encryption key, 1 to 65535. Absent if it is not encrypted. */
@@ -392,9 +394,9 @@ export interface SnapshotVolume extends Point {
 
 /**
  * A snapshot is named by an operator, taken by a schedule, kept by a journal as an unnamed recovery
- * point, or taken by a backup run to read from.
+ * point, or taken by a backup run or a mirror to read from.
  */
-export const snapshotKinds = ["named", "scheduled", "recoveryPoint", "backup"] as const;
+export const snapshotKinds = ["named", "scheduled", "recoveryPoint", "backup", "mirror"] as const;
 export type SnapshotKind = (typeof snapshotKinds)[number];
 
 /** A snapshot in progress: not all shards of its volumes have frozen their data yet. */

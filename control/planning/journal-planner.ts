@@ -8,6 +8,7 @@ import { isSpaceComing } from "../../brick/cluster/space-freed.ts";
 import type { CommandOf } from "../state/commands.ts";
 import { earlyFreeShareMin, isShortOfSpace } from "../state/free-space.ts";
 import { thinned } from "../state/journal-commands.ts";
+import { isInconsistent } from "../state/mirror-rules.ts";
 import { snapshotObstacle } from "../state/snapshot-commands.ts";
 
 /** Decides when journals get recovery points, and when they are shortened to free space. */
@@ -27,6 +28,7 @@ export function recoveryPointsDue(
   const due = Object.entries(state.journals).filter(([uuid, journal]) => {
     const volume = volumeByUuid(state, uuid);
     if (volume === undefined || snapshotObstacle(state, volume) !== null) return false;
+    if (isInconsistent(state, uuid)) return false;
     const newest = newestRecoveryPoint(journal);
     if (newest === null) return true;
     const intervalOf = (ms: number) => Math.floor(ms / journal.everyMs);

@@ -7,9 +7,11 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
+import { mirrorOf } from "../../brick/cluster/mirrors.ts";
 import { lineSummary } from "../../brick/cluster/recovery-points.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { addingCommand, type CommandIn, id128, plainCommand } from "./command-row.ts";
+import { withNewSession } from "./mirror-rules.ts";
 import { restoreObstacle } from "./restore-commands.ts";
 import { snapshotObstacle, snapshotsOf, withoutPendingSnapshots } from "./snapshot-commands.ts";
 import { point } from "./snapshot-schema.ts";
@@ -66,7 +68,7 @@ function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume">): Ap
   }
   const branch = state.branchNext;
   const { sizeBytes } = past;
-  const { pin: _pin, formerName: _former, ...same } = source!;
+  const { pin: _pin, formerName: _former, createdBySite: _site, ...same } = source!;
   const clone: VolumeRecord = {
     ...same,
     name,
@@ -92,6 +94,11 @@ function rollbackVolume(state: ClusterState, command: CommandOf<"rollbackVolume"
     return refuse(state, "unknown", `cannot roll back volume ${uuid}: there is none`);
   }
   const action = `cannot roll back volume ${volume.name}`;
+  const mirror = mirrorOf(state, uuid);
+  if (mirror !== undefined && mirror.role !== "primary") {
+    const message = `${action}: this site is not the primary of its mirror ${mirror.name}; clone the snapshot instead`;
+    return refuse(state, "not_now", message);
+  }
   const past = pastOf(state, volume, to);
   if (past === null) {
     const message = `${action}: that snapshot or recovery point no longer exists; choose another snapshot or time`;
@@ -101,17 +108,28 @@ function rollbackVolume(state: ClusterState, command: CommandOf<"rollbackVolume"
     const message = `${action}: no snapshot was taken of its present state, so this could not be undone`;
     return refuse(state, "not_now", message);
   }
-  const origins = originsFrom(past, volume);
-  if (origins.length > originsMax) return tooDeep(state, `roll back volume ${volume.name}`);
-  // Abort a pending recovery point of the journal.
-  const uncut = withoutPendingSnapshots(state, uuid, ["recoveryPoint"]);
+  if (originsFrom(past, volume).length > originsMax) {
+    return tooDeep(state, `roll back volume ${volume.name}`);
+  }
+  // Abort a pending recovery point of the journal, or snapshot of the mirror.
+  const uncut = withoutPendingSnapshots(state, uuid, ["recoveryPoint", "mirror"]);
   const obstacle = snapshotObstacle(uncut, volume);
   if (obstacle !== null) return refuse(state, "not_now", `${action}: ${obstacle}`);
+  const unprotected = withNewSession(uncut, uuid, { isProtected: false });
+  return done(withRollback(unprotected, volume, past), state.branchNext);
+}
+
+export function withRollback(
+  state: ClusterState,
+  volume: VolumeRecord,
+  past: SnapshotVolume,
+): ClusterState {
   const branch = state.branchNext;
+  const origins = originsFrom(past, volume);
   // A rollback never shrinks: growing later would expose the snapshot's data beyond the end.
   const sizeBytes = Math.max(volume.sizeBytes, past.sizeBytes);
-  const after = withVolume(uncut, { ...volume, branch, origins, sizeBytes });
-  return done({ ...rolledBackUnit(after, uuid), branchNext: branch + 1 }, branch);
+  const after = withVolume(state, { ...volume, branch, origins, sizeBytes });
+  return { ...rolledBackUnit(after, volume.uuid), branchNext: branch + 1 };
 }
 
 /** The volume's metadata as of `point`, or null if no snapshot or recovery point is there. */

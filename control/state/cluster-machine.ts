@@ -25,6 +25,8 @@ import { journalCommands } from "./journal-commands.ts";
 import { keyCommands } from "./key-commands.ts";
 import { levelCommands } from "./levels.ts";
 import { lossCommands } from "./loss-commands.ts";
+import { mirrorCommands } from "./mirror-commands.ts";
+import { mirrorSessionCommands } from "./mirror-session-commands.ts";
 import { withoutStaleKeys } from "./pending-keys.ts";
 import { pinCommands } from "./pin-commands.ts";
 import { restoreCommands } from "./restore-commands.ts";
@@ -123,6 +125,8 @@ export const commandTable = {
   ...keyCommands,
   ...levelCommands,
   ...lossCommands,
+  ...mirrorCommands,
+  ...mirrorSessionCommands,
   ...pinCommands,
   ...restoreCommands,
   ...scheduleCommands,

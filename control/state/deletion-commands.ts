@@ -16,6 +16,7 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import { type CommandIn, counter, id128, plainCommand } from "./command-row.ts";
 import { counted } from "./counted-text.ts";
 import { isShortageCertain, isShortOfSpace } from "./free-space.ts";
+import { mirrorObstacle } from "./mirror-rules.ts";
 import {
   lockText,
   snapshotsOf,
@@ -72,7 +73,7 @@ function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): 
   if (volume === undefined) {
     return refuse(state, "unknown", `cannot delete volume ${uuid}: it does not exist`);
   }
-  const kept = snapshotsInTheWay(state, uuid, keepMs);
+  const kept = mirrorObstacle(state, uuid) ?? snapshotsInTheWay(state, uuid, keepMs);
   if (kept !== null) {
     return refuse(state, "not_now", `cannot delete volume ${volume.name}: ${kept}`);
   }

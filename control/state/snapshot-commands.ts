@@ -12,6 +12,7 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
+import { mirrorOf } from "../../brick/cluster/mirrors.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { runReading, withoutBackupsOf } from "./backup-snapshots.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
@@ -26,9 +27,16 @@ import {
 } from "./command-row.ts";
 import { counted } from "./counted-text.ts";
 import { withRecoveryPoints } from "./journal-commands.ts";
+import {
+  consistentParts,
+  firstCopyObstacle,
+  isInconsistent,
+  mirrorUsing,
+  withMirror,
+} from "./mirror-rules.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
 import { snapshotIdsMax } from "./snapshot-schema.ts";
-import { backupPrefix, scheduledPrefix, snapshotName } from "./values.ts";
+import { backupPrefix, mirrorPrefix, scheduledPrefix, snapshotName } from "./values.ts";
 
 /**
  * A snapshot takes two commands. `beginSnapshot` records a pending snapshot in `cuts`, and the
@@ -112,11 +120,13 @@ function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">)
   for (const uuid of new Set(uuids)) {
     const volume = volumeByUuid(state, uuid);
     if (volume === undefined) return refused("unknown", `there is no volume ${uuid}`);
-    const obstacle = snapshotObstacle(state, volume);
+    const uncopied = kind === "mirror" ? null : firstCopyObstacle(state, uuid);
+    const obstacle = uncopied ?? snapshotObstacle(state, volume);
     if (obstacle !== null) return refused("not_now", obstacle);
     volumes.push(volume);
   }
-  if (kind !== "recoveryPoint") {
+  // A mirror has at most two snapshots, and a failover must not depend on a limit.
+  if (kind !== "recoveryPoint" && kind !== "mirror") {
     const full = limitReached(state, volumes);
     if (full !== null) return refused("limit", full);
     const twin = volumes.find(({ uuid }) => snapshotNamed(state, uuid, name) !== undefined);
@@ -153,21 +163,29 @@ function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot">): Ap
   }
   const after = { ...state, cuts };
   if (!ok) return done(after);
-  if (cut.kind === "recoveryPoint") return done(withRecoveryPoints(after, cut));
+  if (cut.kind === "recoveryPoint") {
+    const parts = Object.entries(cut.volumes).filter(([uuid]) => !isInconsistent(state, uuid));
+    return done(withRecoveryPoints(after, { ...cut, volumes: Object.fromEntries(parts) }));
+  }
   // The backup run was abandoned meanwhile, so nothing would ever delete its snapshot.
   if (cut.kind === "backup" && runReading(state, id) === undefined) return done(after);
   const scheduled = cut.kind === "scheduled";
-  const takenMs = state.wallTimeMs;
-  const { name, volumes } = cut;
+  const { name } = cut;
+  const { volumes, takenMs } = consistentParts(state, cut);
   const snapshot: SnapshotRecord = { id, name, scheduled, takenMs, lockedUntilMs: 0, volumes };
+  const snapshots = [...state.snapshots, snapshot];
+  if (cut.kind === "mirror") {
+    const mirror = mirrorOf(state, Object.keys(volumes)[0]!);
+    return done(mirror ? withMirror({ ...after, snapshots }, { ...mirror, snapshot: id }) : after);
+  }
   const schedules = !scheduled
     ? state.schedules
     : state.schedules.map((schedule) =>
         schedule.uuids.some((uuid) => volumes[uuid] !== undefined)
-          ? { ...schedule, takenMs }
+          ? { ...schedule, takenMs: state.wallTimeMs }
           : schedule,
       );
-  return done({ ...after, schedules, snapshots: [...state.snapshots, snapshot] });
+  return done({ ...after, schedules, snapshots });
 }
 
 function deleteSnapshots(state: ClusterState, { ids, why }: CommandOf<"deleteSnapshots">): Applied {
@@ -180,7 +198,9 @@ function deleteSnapshots(state: ClusterState, { ids, why }: CommandOf<"deleteSna
     const isOwn = why === "space" ? snapshot.name.startsWith(backupPrefix) : snapshot.scheduled;
     const isTheirs = why !== "asked" && !isOwn;
     const isRead = runReading(state, id) !== undefined;
-    const inUse = isRead ? "it is being backed up" : lockText(state, snapshot);
+    const inUse = isRead
+      ? "it is being backed up"
+      : (mirrorText(state, id) ?? lockText(state, snapshot));
     const kept = isTheirs ? "it was taken manually" : inUse;
     if (kept !== null) {
       return refuse(state, "not_now", `cannot delete snapshot ${snapshot.name}: ${kept}`);
@@ -200,6 +220,8 @@ function lockSnapshot(state: ClusterState, { id, untilMs }: CommandOf<"lockSnaps
   }
   const refused = (code: "not_now" | "no_change" | "bad_value", why: string) =>
     refuse(state, code, `cannot lock snapshot ${snapshot.name}: ${why}`);
+  const mirrored = mirrorText(state, id);
+  if (mirrored !== null) return refused("not_now", mirrored);
   if (state.wallTimeMs === 0) return refused("not_now", "the cluster does not know the date yet");
   const forMs = untilMs - state.wallTimeMs;
   if (forMs <= 0) return refused("bad_value", "that time is in the past; give a later one");
@@ -224,6 +246,11 @@ function lockSnapshot(state: ClusterState, { id, untilMs }: CommandOf<"lockSnaps
   const longer = { ...snapshot, lockedUntilMs };
   const snapshots = state.snapshots.map((known) => (known === snapshot ? longer : known));
   return done({ ...state, snapshots });
+}
+
+function mirrorText(state: ClusterState, id: string): string | null {
+  const mirror = mirrorUsing(state, id);
+  return mirror === undefined ? null : `mirror ${mirror.name} uses it, and deletes it by itself`;
 }
 
 /** Describes the snapshot's lock, or returns null if it is not locked. */
@@ -300,7 +327,11 @@ function snapshotNamed(
 function wrongName(name: string, kind: SnapshotKind): string | null {
   if (kind === "recoveryPoint") return name === "" ? null : "recovery points have no name";
   if (name === "") return "it needs a name";
-  const owners = { [scheduledPrefix]: "scheduled", [backupPrefix]: "backup" } as const;
+  const owners = {
+    [scheduledPrefix]: "scheduled",
+    [backupPrefix]: "backup",
+    [mirrorPrefix]: "mirror",
+  } as const;
   const reserved = Object.entries(owners).find(([prefix]) => name.startsWith(prefix));
   if ((reserved?.[1] ?? "named") === kind) return null;
   return `names that begin with ${Object.keys(owners).join(" or ")} are reserved; choose another`;

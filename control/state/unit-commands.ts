@@ -7,6 +7,7 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
+import { mirrorOf } from "../../brick/cluster/mirrors.ts";
 import {
   changeUnit as decide,
   type UnitChange,
@@ -54,13 +55,14 @@ function changeUnit(state: ClusterState, { uuid, change }: CommandOf<"changeUnit
 }
 
 /**
- * Whether snapshots, recovery points or clones share the volume's data, or a restore is still
- * reading it from a backup. A sanitize could not erase such data.
+ * Whether snapshots, recovery points, clones or a mirror share the volume's data, or a restore is
+ * still reading it from a backup. A sanitize could not erase such data.
  */
 function isShared(state: ClusterState, { uuid, family, restore }: VolumeRecord): boolean {
   const isIn = ({ volumes }: Pick<SnapshotRecord, "volumes">) => volumes[uuid] !== undefined;
   return (
     restore !== undefined ||
+    mirrorOf(state, uuid) !== undefined ||
     state.snapshots.some(isIn) ||
     Object.values(state.cuts).some(isIn) ||
     (state.journals[uuid]?.lines.length ?? 0) > 0 ||

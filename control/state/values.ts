@@ -26,6 +26,8 @@ export const volumeName = z
 export const scheduledPrefix = "auto-";
 /** The name prefix that is reserved for the snapshots that backups take. */
 export const backupPrefix = "archive-";
+/** The name prefix that is reserved for the snapshots that mirrors take. */
+export const mirrorPrefix = "mirror-";
 
 export const snapshotName = z
   .string()

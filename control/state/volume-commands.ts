@@ -12,6 +12,7 @@ import {
   volumeCalled,
   volumeNamed,
 } from "../../brick/cluster/cluster-state.ts";
+import { mirrorOf, uuidsOf } from "../../brick/cluster/mirrors.ts";
 import { backedUpPoint } from "../../brick/cluster/restore.ts";
 import { newWwn } from "../../brick/cluster/wwn.ts";
 import { commonName } from "./access.ts";
@@ -27,9 +28,11 @@ import {
   keyDomain,
   leaderCommand,
   plainCommand,
+  uuids,
 } from "./command-row.ts";
 import { counted } from "./counted-text.ts";
 import { isShardStranded } from "./loss-commands.ts";
+import { mirrorObstacle, withAttachments, withNewEpoch, withNewSession } from "./mirror-rules.ts";
 import { pendingUnknown, takePending } from "./pending-keys.ts";
 import { clientId, volumeName, wrongCopies, wrongVolumeSize } from "./values.ts";
 
@@ -66,7 +69,10 @@ export const volumeCommands = {
   }),
   /** Records that all of the volume's data now has this many copies. */
   copiesMade: leaderCommand(copiesMade, { uuid: id128, copies: counter }),
-  /** Attaches the volume to a brick, if its attachment epoch is `expectEpoch` (0 if detached). */
+  /**
+   * Attaches the volume to a brick, if its attachment epoch is `expectEpoch` (0 if detached). The
+   * other volumes of its mirror move with it.
+   */
   attach: plainCommand(attach, {
     uuid: id128,
     brick: brickNumber,
@@ -74,6 +80,8 @@ export const volumeCommands = {
     expectEpoch: counter,
     /** The requesting brick. The brick that has the attachment may hand it to another. */
     by: asker,
+    /** In a handover: the volumes that the holder has stopped serving. */
+    stopped: uuids.optional(),
   }),
   detach: plainCommand(detach, { uuid: id128, epoch: counter }),
 };
@@ -151,11 +159,14 @@ function resizeVolume(state: ClusterState, command: CommandOf<"resizeVolume">): 
   if (sizeBytes === volume.sizeBytes) {
     return refuse(state, "no_change", `volume ${name} has ${sizeBytes} bytes already`);
   }
+  const mirrored = sizeBytes < volume.sizeBytes ? mirrorObstacle(state, volume.uuid) : null;
+  if (mirrored !== null)
+    return refuse(state, "not_now", `cannot shrink volume ${name}: ${mirrored}`);
   if (sizeBytes < volume.sizeBytes && !shrink) {
     const message = `cannot shrink volume ${name} from ${volume.sizeBytes} to ${sizeBytes} bytes: the data beyond the new end would be lost; confirm with --shrink, or give a larger size`;
     return refuse(state, "bad_value", message);
   }
-  return done(withVolume(state, { ...volume, sizeBytes }));
+  return done(withNewSession(withVolume(state, { ...volume, sizeBytes }), volume.uuid));
 }
 
 function protectVolume(state: ClusterState, command: CommandOf<"protectVolume">): Applied {
@@ -233,9 +244,15 @@ function attach(state: ClusterState, command: CommandOf<"attach">): Applied {
     const message = `volume ${volume.name} is attached to brick ${held.brick}, which is up; ask it to hand the volume over`;
     return refuse(state, "not_now", message);
   }
-  const epoch = state.attachmentEpochNext;
-  const attachments = { ...state.attachments, [uuid]: { brick: number, boot, epoch } };
-  return done({ ...state, attachments, attachmentEpochNext: epoch + 1 }, epoch);
+  const mirror = mirrorOf(state, uuid);
+  const { stopped } = command;
+  if (mirror && stopped && uuidsOf(mirror).some((moved) => !stopped.includes(moved))) {
+    return refuse(state, "stale", `mirror ${mirror.name} has gained a volume; try again`);
+  }
+  const after = mirror
+    ? withNewEpoch(state, mirror, command)
+    : withAttachments(state, [uuid], command);
+  return done(after, after.attachments[uuid]!.epoch);
 }
 
 function detach(state: ClusterState, { uuid, epoch }: CommandOf<"detach">): Applied {
@@ -244,6 +261,9 @@ function detach(state: ClusterState, { uuid, epoch }: CommandOf<"detach">): Appl
     const message = `volume ${uuid} is attached under epoch ${held?.epoch ?? 0}, not ${epoch}; try again`;
     return refuse(state, "stale", message);
   }
+  const mirrored = mirrorObstacle(state, uuid);
+  if (mirrored !== null)
+    return refuse(state, "not_now", `cannot detach volume ${uuid}: ${mirrored}`);
   const { [uuid]: _detached, ...attachments } = state.attachments;
   return done({ ...state, attachments });
 }

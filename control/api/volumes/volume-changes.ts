@@ -1,6 +1,7 @@
 import { volumeCalled, volumeNamed } from "../../../brick/cluster/cluster-state.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import type { CommandOf } from "../../state/commands.ts";
+import { mirrorObstacle } from "../../state/mirror-rules.ts";
 import { wrongCopies, wrongVolumeSize } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, replyOf, unwrap } from "../admin/refusal.ts";
@@ -86,7 +87,9 @@ export async function resizeVolume(
   if (!shrink) return admin.changeVolume(command);
   const record = await admin.freshVolume(name);
   const { uuid } = record;
-  if (record.sizeBytes <= sizeBytes) return admin.changeVolume({ ...command, uuid });
+  // The command refuses a mirrored volume, and must do so before any data is unmapped.
+  const isMirrored = mirrorObstacle(admin.state, uuid) !== null;
+  if (record.sizeBytes <= sizeBytes || isMirrored) return admin.changeVolume({ ...command, uuid });
   await checkUse(admin.node, "shrink", record, force);
   const volume = admin.node.volumes.open(record.name);
   if (volume?.info.uuid !== uuid) {

@@ -1,4 +1,5 @@
 import fc from "fast-check";
+import { mirrorSettingsDefault } from "../../../brick/cluster/mirrors.ts";
 import { reservationType } from "../../../brick/logical-unit/unit-record.ts";
 import type { Command, CommandOf } from "../commands.ts";
 import { announcement, facts, uuid } from "./test-cluster.ts";
@@ -36,6 +37,12 @@ const chap = {
   mutual: null,
 } as const;
 
+const mirror = { id: uuid(70), name: "db", site: uuid(71), settings: mirrorSettingsDefault };
+const member = { id: uuid(72), isRemoteSync: false };
+const served = { id: mirror.id, epoch: 1 };
+const withSnapshot = { ...served, revision: 1, snapshot: uuid(73) };
+const session = [1, 1] as const;
+
 type Examples = { readonly [Type in Command["type"]]: readonly CommandOf<Type>[] };
 
 const examples: Examples = {
@@ -49,6 +56,36 @@ const examples: Examples = {
       ...facts(1, 1),
     },
   ],
+  setMirror: [
+    {
+      type: "setMirror",
+      ...mirror,
+      members: [{ ...member, uuid: exampleVolume.uuid }],
+      compareAll: false,
+    },
+  ],
+  followMirror: [{ type: "followMirror", ...mirror, term: 1, session, members: [member] }],
+  createMirrorVolume: [
+    {
+      type: "createMirrorVolume",
+      mirror: mirror.id,
+      session,
+      member,
+      volume: { name: "copy", uuid: uuid(74), sizeBytes: 2 ** 30, copies: 2, degradedWrites: true },
+    },
+  ],
+  setMirrorTask: [{ type: "setMirrorTask", id: mirror.id, task: "handOver", term: 1 }],
+  noteSplitBrain: [{ type: "noteSplitBrain", id: mirror.id, term: 2, isServing: true }],
+  deleteMirror: [{ type: "deleteMirror", id: mirror.id }],
+  beginResync: [{ type: "beginResync", ...withSnapshot, session }],
+  endResync: [{ type: "endResync", ...served, session, syncedMs: 1000 }],
+  advanceBookmark: [
+    { type: "advanceBookmark", ...withSnapshot, isProtected: true, syncedMs: 1000 },
+  ],
+  unprotectMirror: [{ type: "unprotectMirror", ...served, revision: 1 }],
+  dropMirrorSnapshot: [{ type: "dropMirrorSnapshot", ...served, dropped: uuid(73) }],
+  promoteMirror: [{ type: "promoteMirror", ...withSnapshot }],
+  demoteMirror: [{ type: "demoteMirror", ...withSnapshot, isHandedOver: true }],
   advanceTime: [{ type: "advanceTime", toMs: 1000 }],
   addJoinToken: [{ type: "addJoinToken", id: "token", hash: digest, lifeMs: 60_000 }],
   joinBrick: [
