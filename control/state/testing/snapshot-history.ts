@@ -13,7 +13,7 @@ import {
 import { decodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts";
 import { wantedKey } from "../../../brick/crypt/key-domains.ts";
 import { GiB, MiB } from "../../../brick/sizes.ts";
-import { backupPrefix, scheduledPrefix } from "../values.ts";
+import { backupPrefix, mirrorPrefix, scheduledPrefix } from "../values.ts";
 import { exampleRepository } from "./any-command.ts";
 import { deletion, TestCluster, uuid } from "./test-cluster.ts";
 
@@ -194,6 +194,7 @@ export class SnapshotHistory {
       scheduled: `${scheduledPrefix}${name}`,
       recoveryPoint: "",
       backup: `${backupPrefix}${name}`,
+      mirror: `${mirrorPrefix}${name}`,
     };
     const by = { brick: 1, boot: 1 };
     const id = uuid(this.#next++);
