@@ -1,6 +1,7 @@
 # Prometheus alerting rules for END. Every brick serves /metrics on its API port; scrape them all as
 # one job, here "endisk". Each brick reports its own view of the cluster-wide metrics, such as
-# endisk_bricks_down, so the rules take the maximum. The label `problem` is the code under which
+# endisk_bricks_down, so the rules take the maximum. Each mirror is counted by one brick alone, so
+# their rules take the sum. The label `problem` is the code under which
 # `endisk status` explains what to do (docs/reference/problems.md).
 groups:
   - name: endisk
@@ -181,6 +182,50 @@ groups:
         annotations:
           summary: "the last good backup of a volume is older than twice its backup interval"
           action: "`endisk backup status` shows which volume, and why"
+      - alert: EndiskMirrorSplitBrain
+        expr: sum(endisk_mirrors_split_brain) > 0
+        labels:
+          severity: critical
+          problem: mirror_split_brain
+        annotations:
+          summary: "{{ $value }} mirrors have had two primaries, and mirror nothing"
+          action: "run `endisk mirror demote` at the site whose writes you give up"
+      - alert: EndiskMirrorStopped
+        expr: sum(endisk_mirrors_stopped) > 0
+        for: 5m
+        labels:
+          severity: warning
+          problem: mirror_stopped
+        annotations:
+          summary: "{{ $value }} mirrors have no primary, or have not completed a failover, demotion or deletion"
+          action: "`endisk status` at both sites says what to do"
+      - alert: EndiskMirrorFailing
+        expr: sum(endisk_mirrors_failing) > 0
+        for: 5m
+        labels:
+          severity: warning
+          problem: mirror_failing
+        annotations:
+          summary: "{{ $value }} mirrors cannot work with their other site"
+          action: "`endisk mirror status` shows why"
+      - alert: EndiskMirrorUnprotected
+        expr: sum(endisk_mirrors_unprotected) > 0
+        for: 1m
+        labels:
+          severity: warning
+          problem: mirror_unprotected
+        annotations:
+          summary: "{{ $value }} synchronous mirrors answer hosts without their secondary"
+          action: "`endisk mirror status` shows the fault, or how far the resync is"
+      - alert: EndiskMirrorBehind
+        expr: sum(endisk_mirrors_behind) > 0
+        for: 1m
+        labels:
+          severity: warning
+          problem: mirror_behind
+        annotations:
+          summary: "{{ $value }} mirrors lag by more than their RPO"
+          action: "check the link and the other site; `endisk mirror status` shows which mirrors"
       - alert: EndiskFlushSlow
         expr: >-
           histogram_quantile(0.99, sum by (brick, le)

@@ -16,6 +16,7 @@ import { shareBytesOf } from "../state/growth.ts";
 import { backupJobs } from "./backup-status.ts";
 import { type CopyLimit, repairLimit } from "./copy-limit.ts";
 import { type HealthInput, notedAt } from "./health-input.ts";
+import { resyncJobs } from "./mirror-status.ts";
 import { pinnedCopyOf } from "./pinned-copy.ts";
 import { isCounted } from "./safety.ts";
 
@@ -31,6 +32,7 @@ export function jobsOf(facts: HealthInput): Job[] {
     ...erasures(facts),
     ...backupJobs(facts),
     ...restores(facts),
+    ...resyncJobs(facts),
   ];
   const started = startedJobs(facts.stats).filter(({ state }) => state === "running");
   return [...jobs, ...missingCopies(facts), ...ofVolumes, ...started];

@@ -58,6 +58,15 @@ export const problemTable = {
   backup_old: ["warning", "A volume's last good backup is older than twice its interval."],
   backups_damaged: ["warning", "A check of a repository found damaged backups."],
   recovery_key_unconfirmed: ["warning", "A repository's recovery key may not have been saved."],
+  mirror_split_brain: ["critical", "Both sites have been a mirror's primary; demote one of them."],
+  mirror_pending: ["warning", "A mirror's failover, demotion or deletion is not complete."],
+  mirror_stopped: ["warning", "A mirror is fenced or has no primary, so it serves no hosts."],
+  mirror_failing: ["warning", "A mirror's session with the other site has failed."],
+  mirror_packet_loss: ["warning", "A mirror loses more than 5 % of its UDP packets."],
+  mirror_unprotected: ["warning", "A synchronous mirror answers hosts without its secondary."],
+  mirror_behind: ["warning", "A mirror's lag is above its RPO."],
+  mirror_first_copy: ["info", "The secondary does not have all volumes of a mirror yet."],
+  mirror_buffer_small: ["warning", "The kernel grants mirrors a UDP buffer of less than 4 MiB."],
   certificate_ends: ["warning", "The certificate expires within 30 days, or is unreadable."],
 } as const satisfies Record<string, readonly [Severity, string]>;
 

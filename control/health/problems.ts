@@ -11,6 +11,7 @@ import type { Finding, HealthInput } from "./health-input.ts";
 import { linkProblems } from "./link-problems.ts";
 import { doubtProblems, lossProblems } from "./loss-problems.ts";
 import { mapProblems } from "./map-problems.ts";
+import { mirrorProblems } from "./mirror-problems.ts";
 import { problemSeverity } from "./problem-codes.ts";
 import { unreachableProblems } from "./safety.ts";
 import { secretProblems } from "./secret-problems.ts";
@@ -46,6 +47,7 @@ export function problemsOf(facts: HealthInput): Problem[] {
     ...serviceProblems(facts),
     ...snapshotProblems(facts),
     ...backupProblems(facts),
+    ...mirrorProblems(facts),
     ...secretProblems(facts),
     ...certificateProblems(facts),
     ...skippedProblems(facts),

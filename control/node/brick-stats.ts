@@ -5,6 +5,7 @@ import { writableBytesOn } from "../../brick/cluster/fill-weights.ts";
 import type { KeyService } from "../../brick/crypt/key-service.ts";
 import type { Host } from "../../brick/host/host.ts";
 import type { MapService } from "../../brick/map/map-service.ts";
+import type { MirrorReport } from "../../brick/mirror/mirror-report.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import type { LevelRange } from "../../brick/rpc/feature-level.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
@@ -23,6 +24,19 @@ import { type StartedJobs, startedJobsMax } from "./started-jobs.ts";
 /** The most volumes that a report lists as missing their encryption keys. */
 const keysNamedMax = 8;
 const count = z.number().min(0);
+
+const mirrorReport: z.ZodType<MirrorReport> = z.object({
+  id: z.string(),
+  isConnected: z.boolean(),
+  fault: z.string(),
+  lagMs: z.number().nullable(),
+  resync: z.object({ doneBytes: count, totalBytes: count, elapsedMs: count }).nullable(),
+  queuedBytes: count,
+  link: z.object({
+    ...{ streamBytes: count, packets: count, packetsLost: count, blocksUnrepaired: count },
+    ...{ bytesPerSecond: count, lossShare: count },
+  }),
+});
 
 /** What a brick reports about itself for `endisk status`. */
 const statsSchema = z.object({
@@ -126,6 +140,10 @@ const statsSchema = z.object({
       }),
     }),
   ),
+  /** The mirrors that this brick serves. */
+  mirrors: z.array(mirrorReport),
+  /** The UDP receive buffer of the site port, or 0 if that port is closed. */
+  siteBufferBytes: count,
   /** The space that snapshots and recovery points hold in the shards that this brick leads. */
   past: z.object({
     shards: z.array(count),
@@ -166,6 +184,8 @@ interface StatsSources {
   readonly control: Control;
   readonly keys: KeyService;
   readonly backups: Pick<Backups, "reports" | "troubles">;
+  readonly mirrors: { reports(): MirrorReport[] };
+  readonly sites: { readonly network: { readonly receiveBufferBytes: number } };
   readonly loopDelay: { readonly isStarved: boolean };
   readonly levels: LevelRange;
   readonly build: string;
@@ -225,6 +245,8 @@ export function brickStats(node: StatsSources): BrickStats {
     jobs: node.jobs.list(),
     storeTroubles: node.backups.troubles,
     backups: [...node.backups.reports],
+    mirrors: node.mirrors.reports(),
+    siteBufferBytes: node.sites.network.receiveBufferBytes,
     past: pastStats(node.gc.pastSpace()),
   };
 }

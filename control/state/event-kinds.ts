@@ -80,6 +80,16 @@ export const eventKinds = {
     "backup_given_up",
   ],
   sites: ["site_token_made", "site_paired", "site_changed", "site_removed"],
+  mirrors: [
+    "mirror_created",
+    "mirror_changed",
+    "mirror_copied",
+    "mirror_protected",
+    "mirror_unprotected",
+    "mirror_role_changed",
+    "mirror_split_brain",
+    "mirror_deleted",
+  ],
   SCSI: [
     "reservations_preempted",
     "unit_reset",

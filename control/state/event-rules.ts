@@ -15,6 +15,7 @@ import { accountEvents } from "./event-rules-accounts.ts";
 import { backupEvents } from "./event-rules-backups.ts";
 import { brickEvents } from "./event-rules-bricks.ts";
 import { lossEvents } from "./event-rules-losses.ts";
+import { mirrorEvents } from "./event-rules-mirrors.ts";
 import { secretEvents } from "./event-rules-secret.ts";
 import { shardEvents } from "./event-rules-shards.ts";
 import { siteEvents } from "./event-rules-sites.ts";
@@ -45,6 +46,7 @@ export function eventsOf(
     ...volumeEvents(before, after, command),
     ...snapshotEvents(before, after, command),
     ...backupEvents(before, after, command),
+    ...mirrorEvents(before, after),
     ...deletionEvents(before, after, command),
     ...attachmentEvents(before, after),
     ...accessEvents(before, after, command),

@@ -34,6 +34,7 @@ const places = [
   "/bricks",
   "/hosts",
   "/backups",
+  "/mirrors",
   "/events",
   "/access",
   "/audit",
@@ -115,6 +116,7 @@ test("only an admin is offered bricks, repositories, users and the audit log", a
   const buttons = [
     ["/bricks", "Add brick", "Rebalancing"],
     ["/backups", "Add repository", "Schedule backups"],
+    ["/mirrors", "Create mirror", "Protected"],
     ["/access", "Add user", "terraform"],
   ] as const;
   for (const role of ["operator", "admin"] as const) {
@@ -217,6 +219,49 @@ test("a running backup is cancelled from its row", async () => {
   await page.getByRole("button", { name: "Stop backing up" }).click();
   await page.getByRole("dialog").waitFor({ state: "detached" });
   assert.deepEqual(asked, { volumes: ["postgres-main"], repository: "offsite" });
+  await context.close();
+});
+
+test("a forced failover says what it loses, and needs the mirror's name", async () => {
+  const { page, context } = await visit(browser, desk);
+  let asked: unknown = null;
+  await page.route("**/v1/mirrors/billing/failover", (route) => {
+    asked = route.request().postDataJSON();
+    return route.fulfill({ json: {} });
+  });
+  await page.goto(`${server.url}/mirrors`);
+  await page.getByRole("button", { name: "More for billing" }).click();
+  await page.getByRole("button", { name: "Force a failover" }).click();
+  await page.getByText("This loses the writes of the last 42 min.").waitFor();
+  const confirm = page.getByRole("button", { name: "Force failover" });
+  assert.ok(await confirm.isDisabled());
+  await page.getByLabel("Type billing").fill("billing");
+  await confirm.click();
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  assert.deepEqual(asked, { force: true });
+  await context.close();
+});
+
+test("the form for a mirror sends only settings that belong to the chosen mode", async () => {
+  const { page, context } = await visit(browser, desk);
+  let asked: unknown = null;
+  await page.route("**/v1/mirrors", (route) => {
+    asked = route.request().postDataJSON() ?? asked;
+    return route.request().method() === "POST" ? route.fulfill({ json: {} }) : route.fallback();
+  });
+  await page.goto(`${server.url}/mirrors`);
+  await page.getByRole("button", { name: "Create mirror" }).click();
+  await page.getByLabel("Name").fill("vms");
+  await page.getByLabel("vm-store").check();
+  await page.getByLabel("Every, s").fill("60");
+  await page.getByLabel("Rate, MB/s").fill("12.5");
+  await page.getByLabel("Mode").selectOption("network-sync");
+  await page.getByLabel("Strict").check();
+  assert.deepEqual(await accessibilityFaults(page), []);
+  await page.getByRole("button", { name: "Save" }).click();
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  const settings = { mode: "network-sync", bytesPerSecondMax: 12_500_000, strict: true };
+  assert.deepEqual(asked, { name: "vms", to: "oslo", volumes: ["vm-store"], ...settings });
   await context.close();
 });
 

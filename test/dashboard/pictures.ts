@@ -29,6 +29,7 @@ const pictures: readonly Picture[] = [
   { name: "bricks", path: "/bricks" },
   { name: "hosts", path: "/hosts" },
   { name: "backups", path: "/backups" },
+  { name: "mirrors", path: "/mirrors" },
   { name: "events", path: "/events" },
   { name: "users", path: "/access" },
   { name: "sign-in", path: "/", of: sampleSignedOut },

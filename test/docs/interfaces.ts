@@ -1,6 +1,8 @@
 import type { Command } from "commander";
 import { LatencyHistogram } from "../../brick/metrics/latency-histogram.ts";
 import { StageTimes } from "../../brick/metrics/stage-times.ts";
+import { newLinkCounts } from "../../brick/mirror/mirror-report.ts";
+import { sampleMirrors } from "../../control/dashboard/testing/sample-mirrors.ts";
 import { metricsText } from "../../tools/endisk/server/metrics/metrics.ts";
 
 /** Lists END's commands and metrics as users see them, to generate and test the reference docs. */
@@ -41,6 +43,7 @@ export async function scrapedMetrics() {
     latencies: new Map([["read", new LatencyHistogram()]]),
     stages: new StageTimes({ nowMs: () => 0 }),
     backupStatuses: () => [{ volume: "disk0", repository: "usb", lastGoodMs: 1, sentBytes: 1 }],
+    mirrors: () => [{ ...sampleMirrors[1]!, counts: newLinkCounts() }],
   })({ withNames: true });
   return [...text.matchAll(/^# HELP (endisk_\w+) (.*)\n# TYPE \w+ (\w+)\n(.*)/gm)]
     .map(([, name, help, type, sample]) => {

@@ -17,6 +17,7 @@ import { addInit } from "./commands/init.ts";
 import { addJob } from "./commands/job.ts";
 import { addJoinToken } from "./commands/join-token.ts";
 import { addLogin } from "./commands/login.ts";
+import { addMirror } from "./commands/mirror.ts";
 import { addRebalance } from "./commands/rebalance.ts";
 import { addRepository } from "./commands/repository.ts";
 import { addRescue } from "./commands/rescue.ts";
@@ -62,6 +63,8 @@ export function endiskCommands(): Command {
   addRepository(endisk);
   addBackup(endisk);
   addBackupServer(endisk);
+  endisk.commandsGroup("Mirror volumes to a second site:");
+  addMirror(endisk);
   endisk.commandsGroup("Let people and programs in:");
   addLogin(endisk);
   addUser(endisk);

@@ -7,6 +7,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { copiesLeft } from "../../../brick/cluster/losses.ts";
 import { machineName } from "../../../brick/cluster/machines.ts";
+import { mirrorOf } from "../../../brick/cluster/mirrors.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import { pinnedCopyOf } from "../../health/pinned-copy.ts";
@@ -73,6 +74,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
     const allowed = Object.entries(volume.access)
       .map(([host, { lun }]) => ({ host, lun: lun ?? undefined }))
       .sort((a, b) => (a.host < b.host ? -1 : 1));
+    const mirror = mirrorOf(state, uuid);
     const named = allowed.length === 0 ? "nobody" : "named";
     return {
       name,
@@ -87,6 +89,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
       copies,
       copiesMade: copiesLeft(state, volume),
       pin: pinnedCopyOf({ state, stats }, volume),
+      mirror: mirror && { name: mirror.name, role: mirror.role },
       encrypted: volume.keyDomain !== undefined,
       readOnly,
       source: sourceOf(volume),

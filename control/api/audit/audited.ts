@@ -24,12 +24,15 @@ interface Answer {
 
 /** Text is recorded only from these fields, so a new field with a secret is safe by default. */
 export const recordedTexts: ReadonlySet<string> = new Set([
+  "add",
   "address",
   "as",
   "backup",
   "id",
   "mode",
   "name",
+  "remoteSync",
+  "remove",
   "repository",
   "role",
   "since",

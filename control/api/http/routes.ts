@@ -8,6 +8,7 @@ import { secretRoutes } from "../bricks/secret-routes.ts";
 import { clusterRoutes } from "../cluster/cluster-routes.ts";
 import { hostRoutes } from "../hosts/host-routes.ts";
 import { siteRoutes } from "../sites/site-routes.ts";
+import { mirrorRoutes } from "../mirrors/mirror-routes.ts";
 import { snapshotDataRoutes } from "../snapshots/snapshot-data-routes.ts";
 import { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
 import { volumeRoutes } from "../volumes/volume-routes.ts";
@@ -24,6 +25,7 @@ export const routes = {
   ...repositoryRoutes,
   ...backupRoutes,
   ...siteRoutes,
+  ...mirrorRoutes,
   ...brickRoutes,
   ...secretRoutes,
   ...hostRoutes,

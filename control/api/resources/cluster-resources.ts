@@ -7,6 +7,7 @@ import { severities } from "../../state/events.ts";
 import { type AdminFaultCode, statusOfFault } from "../api.ts";
 import { backup } from "./backup-resources.ts";
 import { about, brickNumber, bytes, count, progressFields, rate, time } from "./fields.ts";
+import { mirrorRole } from "./mirror-resources.ts";
 
 /**
  * The API's replies, one schema for each resource. openapi.ts publishes them, and clients take
@@ -67,9 +68,9 @@ export const job = z
     kind: about(
       z.enum([
         ...(["repair", "drain", "rebalance", "erase", "replicate", "pin"] as const),
-        ...(["backup", "restore", "prune", "verify", "digest"] as const),
+        ...(["backup", "restore", "prune", "verify", "digest", "resync"] as const),
       ]),
-      "repair: missing copies are rebuilt; erase: a host sanitizes a volume; replicate: a volume gets more copies; pin: a pinned copy catches up",
+      "repair: missing copies are rebuilt; erase: a host sanitizes a volume; replicate: a volume gets more copies; pin: a pinned copy catches up; resync: a mirror compares its sites",
     ),
     state: z.enum(["running", "done", "failed"]),
     what: about(z.string(), "a sentence for people"),
@@ -177,6 +178,10 @@ export const volume = z
         })
         .optional(),
       "its pinned copy: a full copy on one brick",
+    ),
+    mirror: about(
+      z.object({ name: z.string(), role: mirrorRole }).optional(),
+      "its mirror, if any",
     ),
     encrypted: z.boolean(),
     readOnly: z.boolean(),

@@ -15,6 +15,7 @@ import { type Carried, Page, type PageContext } from "./frame/page-context.ts";
 import { type Place, placeOf } from "./frame/places.ts";
 import { HostsPage } from "./hosts/hosts-page.ts";
 import { LoginPage } from "./login/login-page.ts";
+import { MirrorsPage } from "./mirrors/mirrors-page.ts";
 import { OverviewPage } from "./overview/overview-page.ts";
 import { emptyPanel, loadingRows } from "./parts/empty.ts";
 import { html } from "./parts/html.ts";
@@ -98,6 +99,8 @@ function shown(place: Place, { newHost }: Carried) {
       return html`<${HostsPage} />`;
     case "backups":
       return html`<${BackupsPage} />`;
+    case "mirrors":
+      return html`<${MirrorsPage} />`;
     case "events":
       return html`<${EventsPage} />`;
     case "access":

@@ -13,6 +13,7 @@ import {
   host,
   live,
 } from "../../api/resources/cluster-resources.ts";
+import { mirror } from "../../api/resources/mirror-resources.ts";
 import {
   sampleBackupSchedules,
   sampleBackupStatuses,
@@ -26,6 +27,7 @@ import {
   sampleOfNothing,
   sampleRepair,
 } from "./sample-cluster.ts";
+import { sampleMirrors } from "./sample-mirrors.ts";
 
 test("the sample data matches the schemas of the API", () => {
   const all = [sampleCluster(), sampleRepair(), sampleOfManyVolumes(100), sampleOfNothing()];
@@ -39,5 +41,6 @@ test("the sample data matches the schemas of the API", () => {
   z.array(repository).parse(sampleRepositories);
   z.array(backupStatus).parse(sampleBackupStatuses);
   z.array(backupSchedule).parse(sampleBackupSchedules);
+  z.array(mirror).parse(sampleMirrors);
   z.array(backup).parse(sampleBackups);
 });

@@ -17,6 +17,7 @@ import {
   sampleTokens,
   sampleUsers,
 } from "./sample-cluster.ts";
+import { sampleMirrors } from "./sample-mirrors.ts";
 
 /** Serves the dashboard with a read-only sample cluster. */
 
@@ -81,6 +82,8 @@ async function answer(
     "/v1/backup-status": () => ({ items: sampleBackupStatuses }),
     "/v1/backup-schedules": () => ({ items: sampleBackupSchedules }),
     "/v1/backups": () => ({ items: sampleBackups }),
+    "/v1/mirrors": () => ({ items: live.volumes.media ? sampleMirrors : [] }),
+    "/v1/sites": () => ({ items: live.volumes.media ? [{ name: "oslo" }] : [] }),
     "/v1/users": () => ({ items: sampleUsers }),
     "/v1/api-tokens": () => ({ items: sampleTokens }),
     "/v1/credentials": () => ({ items: sampleCredentials }),

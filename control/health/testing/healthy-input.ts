@@ -64,6 +64,8 @@ export const stats: BrickStats = {
   mappedGuesses: [],
   jobs: [],
   backups: [],
+  mirrors: [],
+  siteBufferBytes: 0,
   storeTroubles: [],
   past: { shards: [], branches: [] },
 };

@@ -17,7 +17,7 @@ export const exitCodeMeanings: Record<keyof typeof exitCode, string> = {
   failed: "the command began and failed; its last line says why",
   usage: "an option or argument is wrong; nothing was done",
   unavailable: "the cluster is unavailable; retry, unless the change may have been carried out",
-  notFound: "there is no such brick, volume, snapshot, host, repository or backup",
+  notFound: "there is no such brick, volume, snapshot, host, repository, backup or mirror",
   conflict: "it exists already, or the present state forbids the change",
   refused: "a secret or token is wrong, missing, used up or expired, or others can read its file",
   inUse: "the data directory or an address is in use",

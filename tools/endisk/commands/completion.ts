@@ -7,6 +7,7 @@ import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
+import { mirrorModeNames } from "../../../control/api/resources/mirror-resources.ts";
 import { type ClusterOptions, findCluster } from "../client/find-cluster-io.ts";
 import { type Candidate, completionOf, type ValuePlace } from "../command-line/completion.ts";
 import { parseOption } from "../command-line/options.ts";
@@ -57,6 +58,7 @@ function shellOf(given: string): Shell {
 const fixed: Readonly<Record<string, readonly string[]>> = {
   "--weakest": chapAlgorithms,
   "--role": roles,
+  "--mode": mirrorModeNames,
   "rebalance MODE": rebalanceModes,
   "completion SHELL": shells,
 };
@@ -116,6 +118,11 @@ const sources: Readonly<Record<string, Source | null>> = {
   "repository NAME": repositoryNames,
   "repository create NAME": null,
   "backup restore NAME": null,
+  "mirror NAME": source(
+    (api) => api("GET /v1/mirrors"),
+    ({ name, role }) => [name, role],
+  ),
+  "mirror create NAME": null,
   HOST: hostNames,
   "host NAME": hostNames,
   "host add NAME": null,

@@ -211,6 +211,7 @@ export function volumesText(volumes: readonly Volume[]): string {
   if (volumes.length === 0) return "no volumes";
   // Show the column of pinned copies only if there are any: the table is wide already.
   const hasPins = volumes.some(({ pin }) => pin !== undefined);
+  const hasMirrors = volumes.some(({ mirror }) => mirror !== undefined);
   const rows = volumes.map((volume) => [
     volume.name,
     exactSizeText(volume.sizeBytes),
@@ -218,12 +219,14 @@ export function volumesText(volumes: readonly Volume[]): string {
     volume.usedKnown ? sizeText(volume.freeBytes) : "unknown",
     copiesWord(volume),
     ...(hasPins ? [pinWord(volume)] : []),
+    ...(hasMirrors ? [volume.mirror ? `${volume.mirror.name}, ${volume.mirror.role}` : "-"] : []),
     volume.encrypted ? "yes" : "no",
     volume.servedBy === undefined ? "-" : `brick ${volume.servedBy}`,
     accessWord(volume),
     volume.target,
   ]);
   const heads = ["volume", "size", "used", "free", "copies", ...(hasPins ? ["pinned"] : [])];
+  if (hasMirrors) heads.push("mirror");
   return table([...heads, "encrypted", "attached", "access", "target"], rows);
 }
 

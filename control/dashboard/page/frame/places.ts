@@ -11,6 +11,7 @@ export type Place =
         | "bricks"
         | "hosts"
         | "backups"
+        | "mirrors"
         | "events"
         | "access"
         | "audit";
@@ -34,6 +35,7 @@ export function placeOf(path: string): Place {
     "bricks",
     "hosts",
     "backups",
+    "mirrors",
     "events",
     "access",
     "audit",
@@ -65,6 +67,7 @@ export const navigation: readonly NavigationItem[] = [
   { path: "/bricks", text: "Bricks", picture: "brick", key: "b", places: ["bricks"] },
   { path: "/hosts", text: "Hosts", picture: "host", key: "h", places: ["hosts"] },
   { path: "/backups", text: "Backups", picture: "backup", key: "k", places: ["backups"] },
+  { path: "/mirrors", text: "Mirrors", picture: "copy", key: "m", places: ["mirrors"] },
   { path: "/events", text: "Events", picture: "event", key: "e", places: ["events"] },
 ];
 
@@ -74,5 +77,6 @@ export function subjectPath(subject: string): string | null {
   if (kind === "volume" && name !== undefined) return volumePath(name);
   if (kind === "brick") return "/bricks";
   if (kind === "repository") return "/backups";
+  if (kind === "mirror") return "/mirrors";
   return kind === "initiator" || kind === "host" ? "/hosts" : null;
 }

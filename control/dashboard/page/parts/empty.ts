@@ -3,7 +3,7 @@ import { type Children, html } from "./html.ts";
 import { refusalNotice } from "./notice.ts";
 
 /** The panel that replaces an empty list. */
-export function emptyPanel(title: string, text: string, action?: Children) {
+export function emptyPanel(title: string, text: Children, action?: Children) {
   return html`<section class="panel empty">
     ${logo()}
     <h2>${title}</h2>

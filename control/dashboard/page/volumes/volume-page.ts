@@ -62,12 +62,13 @@ export function VolumePage({ name }: { name: string }) {
   </div>`;
 }
 
-function tagsOf({ connected, copies, copiesMade, encrypted, readOnly }: Volume) {
+function tagsOf({ connected, copies, copiesMade, encrypted, readOnly, mirror }: Volume) {
   const hosts = new Set(connected.map(({ host }) => host)).size;
   return [
     hosts > 0
       ? tag("good", `${counted(hosts, "host")} connected`, "check")
       : tag("plain", "Not in use"),
+    mirror && tag("plain", `Mirror ${mirror.name}: ${mirror.role}`, "copy"),
     readOnly && tag("plain", "Read-only"),
     encrypted && tag("plain", "Encrypted", "lock"),
     tag("plain", copies === 1 ? "1 copy" : `${copies} copies`),

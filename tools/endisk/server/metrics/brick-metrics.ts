@@ -7,6 +7,7 @@ import type { BrickNode } from "../../../../control/node/brick-node.ts";
 import { liveMembers, replicasNow } from "../../../../control/state/shard-commands.ts";
 import type { CommandCounters } from "./command-counters.ts";
 import type { BackupFigures, MetricName, MetricSources } from "./metrics.ts";
+import { mirrorFigures, mirrorGauges } from "./mirror-metrics.ts";
 
 /** Metrics of the whole cluster, from this brick's copy of the cluster state. */
 export function clusterGauges(state: ClusterState) {
@@ -131,6 +132,7 @@ export function brickMetrics(parts: {
         endisk_full: space.full ? 1 : 0,
         endisk_lease_valid: control.leaseValid(node.host.clock.nowMs()) ? 1 : 0,
         ...clusterGauges(control.state()),
+        ...mirrorGauges(mirrorFigures(node)),
         endisk_sessions: commands.sessionCount,
         endisk_backups_old: oldBackups(control.state(), node.host.clock.wallMs()).length,
         endisk_shards_led: shards.filter((shard) => shard.primary === node.number).length,
@@ -139,6 +141,7 @@ export function brickMetrics(parts: {
       };
     },
     backupStatuses: () => backupFigures(node),
+    mirrors: () => mirrorFigures(node),
     commands: () => commands,
     latencies: new Map([...latencies, ["flush", store.flushLatency]]),
     stages: store.stages,

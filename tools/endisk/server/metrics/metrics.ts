@@ -1,6 +1,7 @@
 import { collectDefaultMetrics, type Metric, Registry } from "@prometheus-io/client";
 import type { LatencyHistogram } from "../../../../brick/metrics/latency-histogram.ts";
 import { type StageTimes, stageTable } from "../../../../brick/metrics/stage-times.ts";
+import { type MirrorFigures, mirrorMetricTable } from "./mirror-metrics.ts";
 
 /**
  * Exports a brick's metrics to Prometheus. The brick's parts keep plain numbers that are read at
@@ -90,6 +91,11 @@ export const metricTable = {
   endisk_shards_short: ["gauge", "Map shards that are under-replicated"],
   endisk_replicas_damaged: ["gauge", "Damaged replicas of map shards"],
   endisk_backups_old: ["gauge", "Scheduled backups with no success for two intervals"],
+  endisk_mirrors_split_brain: ["gauge", "Mirrors with a split brain"],
+  endisk_mirrors_stopped: ["gauge", "Mirrors that lack a primary, or change roles, or are deleted"],
+  endisk_mirrors_failing: ["gauge", "Mirrors whose last session failed"],
+  endisk_mirrors_unprotected: ["gauge", "Synchronous mirrors that are unprotected"],
+  endisk_mirrors_behind: ["gauge", "Mirrors whose lag is above their RPO"],
   endisk_sessions: ["gauge", "iSCSI sessions"],
   endisk_shards_led: ["gauge", "Map shards led by this brick"],
   endisk_raft_leader: ["gauge", "1 while this brick leads the control plane"],
@@ -126,6 +132,7 @@ export interface MetricSources {
   stages: StageTimes;
   /** If omitted, no backup metrics are exported. */
   backupStatuses?(): BackupFigures[];
+  mirrors?(): MirrorFigures[];
 }
 
 interface Sample {
@@ -168,6 +175,15 @@ export function metricsText(brick: number, sources: MetricSources): MetricsText 
   const named = new Registry();
   named.setDefaultLabels({ brick: String(brick) });
   registerBackups(named, () => sources.backupStatuses?.() ?? []);
+  let mirrors: MirrorFigures[] = [];
+  for (const [name, [help, pick]] of Object.entries(mirrorMetricTable)) {
+    const type = name.endsWith("_total") ? "counter" : "gauge";
+    register(named, `endisk_mirror_${name}`, type, help, () =>
+      mirrors
+        .filter((mirror) => pick(mirror) !== undefined)
+        .map((mirror) => ({ labels: { mirror: mirror.name }, value: Number(pick(mirror)) })),
+    );
+  }
   const latencyName = "endisk_latency_seconds";
   register(registry, latencyName, "histogram", "Latency of operations, by kind", () =>
     [...sources.latencies].flatMap(([kind, histogram]) =>
@@ -182,6 +198,7 @@ export function metricsText(brick: number, sources: MetricSources): MetricsText 
   );
   return async (shown) => {
     values = sources.values();
+    mirrors = sources.mirrors?.() ?? [];
     const text = await registry.metrics();
     return shown?.withNames ? `${text}\n${await named.metrics()}` : text;
   };

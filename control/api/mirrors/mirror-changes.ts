@@ -1,0 +1,74 @@
+import { isSynchronous, type MirrorSettings } from "../../../brick/cluster/mirrors.ts";
+import { optionsOf } from "../../health/mirror-status.ts";
+import type { MirrorWanted } from "../../mirror/mirror-admin.ts";
+import { mirrorSettings } from "../../state/mirror-schema.ts";
+import type { Admin } from "../admin/admin.ts";
+import { Refusal } from "../admin/refusal.ts";
+import type { MirrorOptions } from "../resources/mirror-resources.ts";
+
+/** Applies a request's fields to a mirror, and refuses those that mean nothing in its mode. */
+
+type Given<Fields> = { readonly [Field in keyof Fields]?: Fields[Field] | undefined };
+
+/** The command line's option for each setting that can be out of range. */
+const optionNames: Readonly<Record<string, string>> = {
+  everyMs: "--every",
+  timeoutMs: "--timeout",
+  rpoMs: "--rpo",
+  rateBytes: "--rate",
+};
+
+export function changedSettings(before: MirrorSettings, given: Given<MirrorOptions>) {
+  const msOf = (seconds: number | undefined) => seconds && 1000 * seconds;
+  const mode = given.mode ?? before.mode;
+  const settings: MirrorSettings = {
+    ...before,
+    ...given.fec,
+    mode,
+    everyMs: msOf(given.everySeconds) ?? before.everyMs,
+    timeoutMs: msOf(given.timeoutSeconds) ?? before.timeoutMs,
+    isStrict: isSynchronous(mode) && (given.strict ?? before.isStrict),
+    rpoMs: msOf(given.rpoSeconds) ?? before.rpoMs,
+    rateBytes: given.bytesPerSecondMax ?? before.rateBytes,
+  };
+  const meant = optionsOf(settings);
+  for (const field of ["everySeconds", "timeoutSeconds", "strict", "fec"] as const) {
+    if (given[field] === undefined || field in meant) continue;
+    const where = `in mode ${mode}${settings.isStrict ? " with --strict" : ""}`;
+    throw new Refusal(
+      "invalid",
+      `--${field.replace("Seconds", "")} means nothing ${where}; leave it out`,
+    );
+  }
+  const issue = mirrorSettings.safeParse(settings).error?.issues[0];
+  if (issue === undefined) return settings;
+  throw new Refusal("invalid", `${optionNames[String(issue.path[0])] ?? "--fec"} ${issue.message}`);
+}
+
+export function changedMembers(
+  admin: Admin,
+  before: MirrorWanted["volumes"],
+  { mode }: MirrorSettings,
+  given: Given<Record<"add" | "remove" | "remoteSync", readonly string[]>>,
+): MirrorWanted["volumes"] {
+  const uuidsOf = (names: readonly string[] = []) => names.map((name) => admin.volume(name).uuid);
+  const uuids = new Set([...before.map(({ uuid }) => uuid), ...uuidsOf(given.add)]);
+  for (const uuid of uuidsOf(given.remove)) uuids.delete(uuid);
+  if (uuids.size === 0) {
+    throw new Refusal("invalid", "a mirror needs a volume; `endisk mirror delete` ends it");
+  }
+  for (const name of given.remoteSync ?? []) {
+    if (mode !== "network-sync") {
+      throw new Refusal("invalid", `--remote-sync means nothing in mode ${mode}; leave it out`);
+    }
+    if (!uuids.has(admin.volume(name).uuid)) {
+      throw new Refusal("invalid", `--remote-sync ${name} is not one of the mirror's volumes`);
+    }
+  }
+  const waiting = given.remoteSync
+    ? uuidsOf(given.remoteSync)
+    : before.filter(({ isRemoteSync }) => isRemoteSync).map(({ uuid }) => uuid);
+  return [...uuids].map((uuid) => {
+    return { uuid, isRemoteSync: mode === "network-sync" && waiting.includes(uuid) };
+  });
+}

@@ -1,0 +1,81 @@
+import { z } from "zod";
+import { type MirrorMode, mirrorModes } from "../../../brick/cluster/mirrors.ts";
+import { about, brickNumber, bytes, count, progressFields, rate, time } from "./fields.ts";
+
+export const mirrorModeNames = Object.keys(mirrorModes) as MirrorMode[];
+
+export const mirrorRole = about(
+  z.enum(["primary", "secondary", "fenced"]),
+  "hosts can use only the primary; fenced: a primary that serves no hosts",
+);
+
+/** A mirror's settings. Those that mean nothing in its mode are absent. */
+export const mirrorOptions = z.object({
+  mode: z.enum(mirrorModeNames, `is none of ${mirrorModeNames.join(", ")}`),
+  everySeconds: about(z.int().optional(), "async: from the start of one resync to the next"),
+  timeoutSeconds: about(
+    z.int().optional(),
+    "synchronous modes: how long an answer waits before the mirror becomes unprotected",
+  ),
+  strict: about(z.boolean().optional(), "synchronous modes: no timeout; hosts get BUSY instead"),
+  rpoSeconds: about(z.int().optional(), "a longer lag is a problem; 0 chooses one by the mode"),
+  bytesPerSecondMax: about(bytes.optional(), "the rate on the line; 0, no limit, only without FEC"),
+  fec: about(
+    z.object({ dataPackets: z.int(), repairPackets: z.int() }).optional(),
+    "modes with FEC: how many repair packets each group of data packets gets",
+  ),
+});
+export type MirrorOptions = z.infer<typeof mirrorOptions>;
+
+export const mirror = z
+  .object({
+    id: about(z.string(), "the same at both sites"),
+    name: z.string(),
+    site: about(z.string(), "the other site"),
+    role: mirrorRole,
+    term: about(count, "raised by each failover"),
+    state: about(
+      z.enum([
+        ...(["failing over", "handing over", "demoting", "deleting", "split brain"] as const),
+        ...(["fenced", "no primary", "failing", "first copy", "unprotected", "behind"] as const),
+        ...(["resyncing", "ok"] as const),
+      ]),
+      "the first of these that applies",
+    ),
+    pending: about(z.boolean(), "a failover, demotion or deletion is not complete yet"),
+    settings: mirrorOptions,
+    volumes: z.array(
+      z.object({
+        name: z.string(),
+        remoteSync: about(z.boolean(), "its writes wait as in remote-sync"),
+        copied: about(z.boolean(), "its first copy is complete"),
+      }),
+    ),
+    servedBy: about(brickNumber.optional(), "absent while no brick serves it"),
+    connected: about(z.boolean(), "an async mirror is not connected between two resyncs"),
+    protected: about(
+      z.boolean().optional(),
+      "at the primary of a synchronous mirror: the guarantee of its mode holds",
+    ),
+    lagSeconds: about(
+      rate.optional(),
+      "the age of the oldest write that a failover would lose; absent before the first copy",
+    ),
+    syncedAt: about(time.optional(), "the secondary has all writes from before this time"),
+    atRisk: about(z.string(), "what a forced failover would lose, in words"),
+    resync: about(z.object(progressFields).optional(), "the progress of a running resync"),
+    link: about(
+      z
+        .object({
+          bytesPerSecond: rate,
+          queuedBytes: about(bytes, "not yet acknowledged by the secondary"),
+          lossShare: about(rate, "the share of UDP packets that were lost lately, from 0 to 1"),
+          blocksUnrepaired: about(count, "FEC blocks that had to be sent again by TCP"),
+        })
+        .optional(),
+      "absent while no brick reports on the mirror",
+    ),
+    fault: about(z.string().optional(), "why the last session between the sites failed"),
+  })
+  .meta({ id: "Mirror" });
+export type Mirror = z.infer<typeof mirror>;
