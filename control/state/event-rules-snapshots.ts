@@ -10,7 +10,7 @@ import type { Command } from "./commands.ts";
 import { counted, listText } from "./counted-text.ts";
 import type { EventKind } from "./event-kinds.ts";
 import type { EventDraft, Severity } from "./events.ts";
-import { backupPrefix } from "./values.ts";
+import { backupPrefix, mirrorPrefix } from "./values.ts";
 
 const spaceReason = "; the bricks are nearly full, so the next backup reads the whole volume";
 
@@ -26,8 +26,8 @@ export function snapshotEvents(
   switch (command.type) {
     case "endSnapshot": {
       const snapshot = snapshotById(after, command.id);
-      const isAutomatic = snapshot?.scheduled || snapshot?.name.startsWith(backupPrefix);
-      if (snapshot === undefined || isAutomatic) return [];
+      const isOwn = [backupPrefix, mirrorPrefix].some((own) => snapshot?.name.startsWith(own));
+      if (snapshot === undefined || snapshot.scheduled || isOwn) return [];
       const text = `snapshot ${snapshot.name} taken of ${volumesText(after, Object.keys(snapshot.volumes))}`;
       return [event("snapshot_taken", `snapshot ${snapshot.name}`, text)];
     }

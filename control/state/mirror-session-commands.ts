@@ -19,6 +19,7 @@ import { withMirror, withNewEpoch } from "./mirror-rules.ts";
 import { sessionId } from "./mirror-schema.ts";
 import { withoutPendingSnapshots } from "./snapshot-commands.ts";
 import { rolledBackUnit } from "./unit-commands.ts";
+import { demotionPrefix } from "./values.ts";
 
 /**
  * The commands of the brick that serves a mirror. They may be applied long after they were sent, so
@@ -162,7 +163,7 @@ function demoteMirror(
     ...(isHandedOver && { syncedMs: state.wallTimeMs }),
   };
   const taken = snapshotById(state, mirror.snapshot!)!;
-  const kept: SnapshotRecord = { ...taken, name: `before-demotion-${taken.id.slice(0, 8)}` };
+  const kept: SnapshotRecord = { ...taken, name: `${demotionPrefix}${taken.id.slice(0, 8)}` };
   const after = withNewEpoch(state, demoted, holderOf(state, mirror));
   return { ...after, snapshots: [...after.snapshots, kept] };
 }

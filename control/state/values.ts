@@ -28,6 +28,8 @@ export const scheduledPrefix = "auto-";
 export const backupPrefix = "archive-";
 /** The name prefix that is reserved for the snapshots that mirrors take. */
 export const mirrorPrefix = "mirror-";
+/** Begins the name of the snapshot that a primary keeps when it becomes a secondary. */
+export const demotionPrefix = "before-demotion-";
 
 export const snapshotName = z
   .string()

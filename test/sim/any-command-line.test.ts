@@ -30,6 +30,8 @@ const usualValues: Readonly<Record<string, readonly string[]>> = {
   RULE: ["hourly=48,daily=14"],
   BACKUP: ["60c5cc2c"],
   SHARE: ["5%"],
+  MODE: ["network-sync", "idle"],
+  R: ["8,3"],
   "K+M": ["8+8"],
   N: ["2"],
   NUMBER: ["2"],

@@ -27,6 +27,9 @@ const ofRepository =
 const ofBrick =
   (more: object = {}): Fields =>
   async (has) => ({ number: has.absent, ...more });
+const ofMirror =
+  (more: object = {}): Fields =>
+  async (has) => ({ name: await has.mirror(), ...more });
 const ofSnapshot: Fields = (has) => has.snapshot();
 const ofHost: Fields = async (has) => ({ name: await has.host() });
 const ofBackup: Fields = (has) => has.backup();
@@ -145,6 +148,22 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
     ...{ addresses: ["10.9.0.1:3290"], quotaBytes: sizeBytes, mayTakeOver: false },
   }),
   "POST /v1/sites/{name}/remove": async (has) => ({ name: await has.site() }),
+  "GET /v1/mirrors": none,
+  "POST /v1/mirrors": async (has) => ({
+    ...{ name: has.name(), volumes: [await has.volume()], to: await has.mirrorSite() },
+    ...{ everySeconds: 600, id: has.id() },
+  }),
+  "GET /v1/mirrors/{name}": ofMirror(),
+  "POST /v1/mirrors/{name}/set": ofMirror({
+    ...{ mode: "network-sync", bytesPerSecondMax: 20 * MiB, timeoutSeconds: 5, rpoSeconds: 90 },
+    ...{ fec: { dataPackets: 8, repairPackets: 2 }, compareAll: true },
+  }),
+  "POST /v1/mirrors/{name}/failover": async (has) => ({
+    name: await has.secondaryMirror(),
+    force: true,
+  }),
+  "POST /v1/mirrors/{name}/demote": ofMirror(),
+  "POST /v1/mirrors/{name}/delete": ofMirror({ force: false }),
   "GET /v1/bricks": none,
   "GET /v1/bricks/{number}": ofBrick(),
   "POST /v1/bricks/{number}/use": ofBrick(),
@@ -189,7 +208,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
 };
 
 /** How many other sites the examples of all routes use up (`beginOperating`). */
-export const exampleSites = 3;
+export const exampleSites = 4;
 
 export interface Example {
   readonly route: RouteName;

@@ -38,6 +38,7 @@ export class Operator {
   readonly #prng = new Prng(1);
   #session: { user: string; hash: string } | null = null;
   #count = 0;
+  #mirrorSite: Promise<{ name: string; api: Api }> | null = null;
 
   /** `gateway`: the brick that serves all volumes. */
   constructor(cluster: SimCluster, bricks: Record<"asked" | "gateway" | "absent", BrickNumber>) {
@@ -163,6 +164,39 @@ export class Operator {
     const name = this.name();
     await this.order("POST /v1/sites", { name, token: await this.siteToken() });
     return name;
+  }
+
+  /** The name of the one other site that all mirrors share. */
+  async mirrorSite(): Promise<string> {
+    return (await this.#pairedForMirrors()).name;
+  }
+
+  /** Creates a mirror of a new volume, and returns its name. */
+  async mirror(): Promise<string> {
+    const [name, to] = [this.name(), await this.mirrorSite()];
+    await this.order("POST /v1/mirrors", { name, to, volumes: [await this.volume()] });
+    return name;
+  }
+
+  /** Makes the other site mirror a volume to this one, and waits for the first copy. */
+  async secondaryMirror(): Promise<string> {
+    const [name, { api }] = [this.name(), await this.#pairedForMirrors()];
+    await api("POST /v1/volumes", { name, sizeBytes: MiB, copies: 1 });
+    const made = await api("POST /v1/mirrors", { name, to: "here", volumes: [name] });
+    assert.ok(made.ok, JSON.stringify(made));
+    await this.#until(() => Boolean(this.#node.control.state().mirrors[made.value.id]?.syncedMs));
+    return name;
+  }
+
+  #pairedForMirrors(): Promise<{ name: string; api: Api }> {
+    this.#mirrorSite ??= (async () => {
+      const [name, api] = [this.name(), this.api(this.otherSites.pop()!.nodes.get(1)!)];
+      const reply = await api("POST /v1/site-tokens", { name: "here" });
+      assert.ok(reply.ok, JSON.stringify(reply));
+      await this.order("POST /v1/sites", { name, token: reply.value.token });
+      return { name, api };
+    })();
+    return this.#mirrorSite;
   }
 
   async loginCode(): Promise<string> {
