@@ -40,6 +40,7 @@ import { type Bootstrap, Control } from "../control.ts";
 import { refuseIfExpelled } from "../membership/expulsion.ts";
 import { LineageGuard } from "../membership/lineage-guard.ts";
 import type { MembershipTiming } from "../membership/membership.ts";
+import { noMirrors } from "../mirror/no-mirrors.ts";
 import { openRaft } from "../raft/raft-driver.ts";
 import { noSiteNetwork, Sites } from "../site/sites.ts";
 import { snapshotNotTaken } from "../snapshots.ts";
@@ -336,6 +337,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     pins,
     repair,
     backups,
+    mirrors: noMirrors,
     jobs,
     auditLog,
     rotation,
