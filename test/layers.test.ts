@@ -39,6 +39,7 @@ const layers = [
   "brick/memory",
   "brick/chunk",
   "brick/rpc",
+  "brick/site",
   "brick/cluster",
   "brick/machine",
   "brick/metrics",

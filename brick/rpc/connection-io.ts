@@ -51,6 +51,12 @@ type ConnectionFault =
   /** The bytes were altered in transit. */
   | { code: "tls_record" };
 
+interface Accepted {
+  readonly accepted: net.Socket;
+  /** For a port with several identities: chooses one by the hello, or null to keep the default. */
+  readonly identityFor?: ((hello: Buffer) => HandshakeIdentity | null) | undefined;
+}
+
 /** One TCP connection to a peer: first the handshake, then frames both ways. */
 export class Connection {
   /** For an accepted connection, 0 until the peer has proved its number. */
@@ -68,7 +74,8 @@ export class Connection {
   readonly remoteAddress: string;
   /** Its groups for eviction. A connection that this brick has dialed is never evicted. */
   readonly groups: readonly string[];
-  readonly #identity: HandshakeIdentity;
+  #identity: HandshakeIdentity;
+  #identityFor: Accepted["identityFor"];
   readonly #events: ConnectionEvents;
   readonly #reader = new FrameReader();
   readonly #onread: OnRead = {
@@ -92,9 +99,10 @@ export class Connection {
   constructor(
     identity: HandshakeIdentity,
     events: ConnectionEvents,
-    end: { peer: BrickNumber; host: string; port: number } | { accepted: net.Socket },
+    end: { peer: BrickNumber; host: string; port: number } | Accepted,
   ) {
     this.#identity = identity;
+    this.#identityFor = "peer" in end ? undefined : end.identityFor;
     this.#events = events;
     this.dialed = "peer" in end;
     this.peer = "peer" in end ? end.peer : 0;
@@ -113,7 +121,8 @@ export class Connection {
       "peer" in end
         ? net.connect({ host: end.host, port: end.port, noDelay: true, onread })
         : adoptSocket(end.accepted, onread);
-    this.#deadline = setTimeout(() => this.close({ code: "deadline" }), handshakeDeadlineMs);
+    const { deadlineMs = handshakeDeadlineMs } = identity;
+    this.#deadline = setTimeout(() => this.close({ code: "deadline" }), deadlineMs);
     this.#watch(this.#socket);
     if (this.dialed) {
       const handshake = this.#handshake;
@@ -127,6 +136,11 @@ export class Connection {
 
   get usable(): boolean {
     return this.authenticated && !this.#closed && !this.#ending;
+  }
+
+  /** The IP address of the other end, while the connection is open. */
+  get remoteIp(): string | undefined {
+    return this.#socket.remoteAddress;
   }
 
   /** Bytes written to the socket that the kernel has not taken yet. */
@@ -199,6 +213,12 @@ export class Connection {
     while (this.#handshake !== null) {
       const record = this.#reader.takeBytes(handshakeRecordBytes);
       if (record === null) return;
+      const chosen = this.#identityFor?.(record);
+      this.#identityFor = undefined;
+      if (chosen) {
+        this.#identity = chosen;
+        this.#handshake = new Handshake(chosen, randomBytes(nonceBytes), null);
+      }
       if (!this.#takeHandshakeRecord(this.#handshake, record)) return;
     }
     while (!this.#closed) {

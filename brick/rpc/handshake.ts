@@ -99,6 +99,8 @@ export interface HandshakeIdentity {
   encrypt: boolean;
   /** True for a one-off, single-request connection, which must not replace the regular one. */
   isInquiry?: boolean;
+  /** Replaces the time limit of the handshake, for a long link. */
+  deadlineMs?: number;
   /** Lets tests override the frame versions that this build supports. */
   frames?: FrameVersions;
 }
@@ -314,6 +316,11 @@ export class Handshake {
     assert(at === handshakeRecordBytes);
     return record;
   }
+}
+
+/** Whether the hello was made with this secret. It proves nothing: it may be a recorded one. */
+export function isHelloWith(secret: Buffer, hello: Buffer): boolean {
+  return timingSafeEqual(hello.subarray(64, 64 + tagBytes), tagOf(secret, hello.subarray(32, 64)));
 }
 
 function tagOf(secret: Buffer, nonce: Buffer): Buffer {

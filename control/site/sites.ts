@@ -205,7 +205,7 @@ export class Sites {
   /** Makes the connection end with its site. An accepted one also answers a greeting. */
   #watched(siteId: string, connection: SiteConnection, isAccepted: boolean): SiteConnection {
     const { ends } = this.#contactOf(siteId);
-    const why = "the site has been removed";
+    let why = "the site has been removed";
     let handlers: SiteHandlers | null = null;
     let hasEnded = false;
     const close = () => {
@@ -220,8 +220,10 @@ export class Sites {
     ends.add(end);
     const filter: SiteHandlers = {
       message: (type, body) => {
-        if (isAccepted && type === greeting.type) this.#answerGreeting(siteId, connection, body);
-        else handlers?.message(type, body);
+        if (!isAccepted || type !== greeting.type) return handlers?.message(type, body);
+        this.#answerGreeting(siteId, connection, body);
+        why = "the other site has only greeted";
+        end();
       },
       closed: (why) => {
         ends.delete(end);

@@ -1,3 +1,5 @@
+import { randomBytes } from "node:crypto";
+import { createSocket } from "node:dgram";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { parseAddress } from "../../brick/rpc/address.ts";
@@ -19,6 +21,8 @@ export interface Target {
   readonly api: string;
   readonly portal: string;
   readonly listen: string;
+  /** The site port, and in hex a hello that was recorded on the way to it. */
+  readonly site: { readonly address: string; readonly hello: string };
   /** The API token of a viewer. */
   readonly token: string;
   /** The path of the page's largest file. */
@@ -39,8 +43,9 @@ interface Flood {
 
 const tickMs = 500;
 const addressCount = 40;
+const packetsPerSecond = 10_000;
 
-function floodsOf({ api, portal, listen, token, script }: Target): Flood[] {
+function floodsOf({ api, portal, listen, site, token, script }: Target): Flood[] {
   const head = (line: string, more = "") => `${line} HTTP/1.1\r\nHost: ${api}\r\n${more}\r\n`;
   const post = (path: string, more: string) =>
     head(`POST ${path}`, `content-type: application/json\r\n${more}\r\n`);
@@ -84,6 +89,9 @@ function floodsOf({ api, portal, listen, token, script }: Target): Flood[] {
     ...onApi.map((flood) => ({ ...flood, isTls: true as const })),
     { to: listen, connections: 100, first: "" },
     { to: listen, connections: 10, first: Buffer.alloc(2 ** 20, 1) },
+    { to: site.address, connections: 100, first: "" },
+    { to: site.address, connections: 10, first: Buffer.alloc(2 ** 20, 1) },
+    { to: site.address, connections: 100, first: Buffer.from(site.hello, "hex"), drip: " " },
     { to: portal, connections: 700, first: "" },
     { to: portal, connections: 50, first: Buffer.alloc(headerBytes), drip: " " },
     {
@@ -116,10 +124,23 @@ function open({ to, isTls, first, next }: Flood, localAddress: string): Socket {
   });
 }
 
+function floodWithPackets(address: string): void {
+  const { host, port } = parseAddress(address);
+  const socket = createSocket("udp4").on("error", () => {});
+  const packets = [0, 1, 40, 1400].map((size) => randomBytes(size));
+  setInterval(() => {
+    for (let at = 0; at < packetsPerSecond / 50; at += 1) {
+      socket.send(packets[at % packets.length]!, port, host);
+    }
+  }, 1000 / 50);
+}
+
 process.stdin.on("end", () => process.exit(0));
 process.stdin.once("data", (line) => {
   let count = 0;
-  for (const flood of floodsOf(JSON.parse(String(line)))) {
+  const target: Target = JSON.parse(String(line));
+  floodWithPackets(target.site.address);
+  for (const flood of floodsOf(target)) {
     for (let at = 0; at < flood.connections; at += 1) {
       const address = `127.0.9.${1 + (count++ % addressCount)}`;
       let socket = open(flood, address);

@@ -1,11 +1,16 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import type { Pairing } from "../../brick/host/site-network.ts";
 import { memoryBytesDefault } from "../../brick/memory/memory-budget.ts";
 import { parseAddress } from "../../brick/rpc/address.ts";
+import { Handshake, type HandshakeIdentity, nonceBytes } from "../../brick/rpc/handshake.ts";
+import { RealSiteNetwork } from "../../brick/site/site-network-io.ts";
 import { KiB, MiB } from "../../brick/sizes.ts";
+import { parseSiteToken } from "../../control/site/site-token.ts";
 import { endProcess } from "../../tools/harness/end-process-io.ts";
 import { Initiator } from "../../tools/harness/load/initiator-io.ts";
 import { type RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
@@ -28,18 +33,19 @@ export function floodScenario(volumeCount: number): Scenario {
     about: "strangers and a viewer flood all ports of the brick that is logged in to",
     rounds: 3,
     promised: { ...unharmed, pauseMsMax: 1000 },
-    begin: plainly({}, async (stage) => {
+    begin: plainly({ siteHost: "127.0.0.1" }, async (stage) => {
       const { cluster } = stage;
       if ((await cluster.callApi("GET /v1/users")).items.length === 0)
         await populate(cluster, volumeCount);
       const brick = await stage.gateway();
       const target = await targetAt(cluster, brick);
+      const pairing = await newPairing(cluster);
       return stage.round([brick], async () => {
         const flood = spawn(process.execPath, [flooder], { stdio: ["pipe", "inherit", "inherit"] });
         flood.stdin.write(JSON.stringify(target));
         try {
           await sleep(floodMs / 2);
-          await Promise.all([letOthersIn(cluster, brick), sleep(floodMs / 2)]);
+          await Promise.all([letOthersIn(cluster, brick, pairing), sleep(floodMs / 2)]);
           assert.equal(flood.exitCode, null, "the flood has ended early");
         } finally {
           await endProcess(flood, "SIGTERM");
@@ -69,11 +75,25 @@ async function targetAt(cluster: RealCluster, brick: number): Promise<Target> {
   const api = cluster.api(brick);
   const page = await (await fetch(`http://${api}/`)).text();
   const script = `/${/page\/\w+\/main\.ts/.exec(page)![0]}`;
-  return { api, portal: cluster.portal(brick), listen: cluster.listen(brick), token, script };
+  const [portal, listen] = [cluster.portal(brick), cluster.listen(brick)];
+  const hello = new Handshake(await siteIdentity(cluster), randomBytes(nonceBytes), 1).hello();
+  const site = { address: cluster.siteListen(brick), hello: hello.toString("hex") };
+  return { api, portal, listen, site, token, script };
 }
 
-/** An admin signs in, the command line gets an answer, and a further host logs in. */
-async function letOthersIn(cluster: RealCluster, brick: number): Promise<void> {
+/** Makes a site token, and returns the pairing that it opens. */
+async function newPairing(cluster: RealCluster): Promise<Pairing> {
+  const { id, secret } = parseSiteToken((await cluster.callApi("POST /v1/site-tokens")).token)!;
+  return { id, secret: Buffer.from(secret, "hex"), side: 2 };
+}
+
+async function siteIdentity(cluster: RealCluster): Promise<HandshakeIdentity> {
+  const { id, secret, side } = await newPairing(cluster);
+  return { self: side, clusterId: `site ${id}`, secret, encrypt: true };
+}
+
+/** An admin signs in, the command line gets an answer, a host logs in, and a site connects. */
+async function letOthersIn(cluster: RealCluster, brick: number, pairing: Pairing): Promise<void> {
   // A starved brick accepts connections slowly, so an attempt may time out.
   const retried = (what: string, attempt: () => Promise<unknown>) =>
     cluster.waitFor(what, hangMsMax, () =>
@@ -93,6 +113,9 @@ async function letOthersIn(cluster: RealCluster, brick: number): Promise<void> {
     }),
     retried("a command gets an answer", () => cluster.endisk("brick", "list", "--api", api)),
     retried("a host logs in", async () => (await Initiator.connect(login)).logout()),
+    retried("a site connects", async () => {
+      (await new RealSiteNetwork(null).dial(cluster.siteListen(brick), pairing)).close();
+    }),
   ]);
   assert.equal(status, 200, "the admin cannot sign in");
 }

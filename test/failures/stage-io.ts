@@ -18,6 +18,8 @@ export interface StageOptions {
   /** The workload fails over after a portal has been silent this long. By default it waits. */
   silentMsMax?: number;
   areaBytes?: number;
+  /** Opens the site ports at this host. */
+  siteHost?: string;
 }
 
 const areaBytesDefault = 32 * 1024 * 1024;
@@ -50,11 +52,12 @@ export class Stage {
   #awayPauseMs: number | null = null;
 
   constructor(options: StageOptions, seed: number, log: (line: string) => void) {
-    const { bricks, copies, capacity, machines, silentMsMax } = options;
+    const { bricks, copies, capacity, machines, silentMsMax, siteHost } = options;
     this.cluster = new RealCluster({
       bricks,
       volumes: [`disk0:1TiB:${copies}`],
       ...(capacity !== undefined && { capacity }),
+      ...(siteHost !== undefined && { siteHost }),
       ...(machines !== undefined && { machines }),
     });
     this.bricks = Array.from({ length: bricks }, (_, at) => at + 1);

@@ -22,6 +22,7 @@ import { addRebalance } from "./commands/rebalance.ts";
 import { addRepository } from "./commands/repository.ts";
 import { addRescue } from "./commands/rescue.ts";
 import { addSecret } from "./commands/secret.ts";
+import { addSite } from "./commands/site.ts";
 import { addSnapshot } from "./commands/snapshot.ts";
 import { addStatus } from "./commands/status.ts";
 import { addUp } from "./commands/up.ts";
@@ -64,6 +65,7 @@ export function endiskCommands(): Command {
   addBackup(endisk);
   addBackupServer(endisk);
   endisk.commandsGroup("Mirror volumes to a second site:");
+  addSite(endisk);
   addMirror(endisk);
   endisk.commandsGroup("Let people and programs in:");
   addLogin(endisk);

@@ -27,6 +27,7 @@ interface PortPlan {
   portal: number;
   api: number;
   listen: number;
+  site: number;
 }
 
 const portRange = 10;
@@ -57,6 +58,8 @@ export interface RealClusterOptions {
   portalHost?: string;
   /** Runs the bricks on separate addresses. By default all of them use loopback. */
   machines?: Machines;
+  /** Opens the site ports. Other sites are told to use the same port numbers at this host. */
+  siteHost?: string;
   /** The path of another build's `endisk`, to run instead of this one. */
   program?: string;
 }
@@ -130,7 +133,7 @@ export class RealCluster {
     if (peerEncryption !== undefined) args.push("--peer-encryption", peerEncryption);
     for (const volume of volumes ?? ["disk0:1TiB"]) args.push("--volume", volume);
     if (restart === false) args.push("--no-restart");
-    args.push(...(options.upArgs ?? []));
+    args.push(...this.#siteArgs(1), ...(options.upArgs ?? []));
     const up = spawn(this.#program, args, { stdio: ["ignore", "pipe", "pipe"], env: this.#env() });
     this.#up = up;
     await new Promise<void>((resolve, reject) => {
@@ -182,6 +185,17 @@ export class RealCluster {
     return `${this.#machines.host(number)}:${this.#ports!.listen + number - 1}`;
   }
 
+  siteListen(number: number): string {
+    return `127.0.0.1:${this.#ports!.site + number - 1}`;
+  }
+
+  #siteArgs(number: number): string[] {
+    const { siteHost } = this.#options;
+    if (siteHost === undefined) return [];
+    const listen = this.siteListen(number);
+    return ["--site-listen", listen, "--site-advertise", listen.replace("127.0.0.1", siteHost)];
+  }
+
   #newBrickArgs(number: number): string[] {
     const capacity = this.#options.capacity ?? "4GiB";
     return [...this.#addressArgs(number), "--capacity", capacity];
@@ -194,6 +208,7 @@ export class RealCluster {
 
   #spawnBrick(number: number, args: readonly string[]): void {
     const [program, ...rest] = [...this.#machines.command(number), this.#program, "brick", ...args];
+    rest.push(...this.#siteArgs(number));
     const brick = spawn(program!, rest, { stdio: ["ignore", "pipe", "pipe"], env: this.#env() });
     this.#keepLines(brick, () => {});
     this.#extra.push(brick);
@@ -420,11 +435,12 @@ export function targetOf(volume: string): string {
 
 async function freePorts(): Promise<PortPlan> {
   for (let attempt = 0; attempt < 50; attempt += 1) {
-    const base = 10_000 + Math.floor(Math.random() * 700) * 3 * portRange;
-    const ports = Array.from({ length: 3 * portRange }, (_, index) => base + index);
+    const base = 10_000 + Math.floor(Math.random() * 550) * 4 * portRange;
+    const ports = Array.from({ length: 4 * portRange }, (_, index) => base + index);
     const free = await Promise.all(ports.map(isFree));
     if (free.every(Boolean)) {
-      return { portal: base, api: base + portRange, listen: base + 2 * portRange };
+      const [api, listen, site] = [base + portRange, base + 2 * portRange, base + 3 * portRange];
+      return { portal: base, api, listen, site };
     }
   }
   throw new Error("no free ports found");

@@ -106,7 +106,10 @@ async function sendToBrick(
 
 function deadlineMsOf(route: string): number {
   if (/ \/v1\/backups|^POST \/v1\/repositories/.test(route)) return storeDeadlineMs;
-  return route.startsWith("POST") ? changeDeadlineMs : callDeadlineMsDefault;
+  // Listing sites may call each of them.
+  return route.startsWith("POST") || route === "GET /v1/sites"
+    ? changeDeadlineMs
+    : callDeadlineMsDefault;
 }
 
 /** Describes a rejected secret. It names the folder, which may be left from an older cluster. */

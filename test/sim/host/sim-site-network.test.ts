@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../../brick/host/prng.ts";
 import { type Pairing, siteSilenceMsMax } from "../../../brick/host/site-network.ts";
+import { testSiteNetwork } from "../../../brick/site/testing/site-network-suite.ts";
 import { SimWorld } from "./sim-host.ts";
 import { SimSiteNetwork } from "./sim-site-network.ts";
 
@@ -71,4 +72,21 @@ test("UDP packets are lost if they exceed the MTU or UDP is blocked", async () =
   near.sendPacket("host2:1", Buffer.alloc(1));
   await world.runFor(100);
   assert.deepEqual(lengths, [1472]);
+});
+
+testSiteNetwork("simulated", async () => {
+  const world = new SimWorld(1);
+  const link = new SimSiteNetwork(world.clock, new Prng(1));
+  const plug = (brick: number, address: string | null) => {
+    world.host(brick);
+    return link.plug(`site${brick}`, world.network.ownerOf(brick)!, address);
+  };
+  return {
+    near: plug(1, null),
+    far: plug(2, "host2:1"),
+    nowhere: "host3:1",
+    until: (holds) => world.runUntil(holds),
+    run: (durationMs) => world.runFor(durationMs),
+    cut: () => Object.assign(link.dials, { isCut: true }),
+  };
 });

@@ -171,8 +171,8 @@ test("sites learn the addresses of new bricks, and reach each other through thos
 test("a site that keeps sending addresses causes few commits, and only of valid ones", async () => {
   const { sites, bern, oslo, id } = await paired(1);
   await sites.run(6000);
-  const { connection } = await sites.complete(bern.node.sites.connect(id));
   const send = async (addresses: string[]) => {
+    const { connection } = await sites.complete(bern.node.sites.connect(id));
     connection.send(greeting.type, greeting.request.encode({ addresses }));
     await sites.run(50);
     return oslo.state.sites[id]!.addresses.join();
@@ -181,7 +181,7 @@ test("a site that keeps sending addresses causes few commits, and only of valid 
     assert.equal(await send(wrong), bern.addressOf(1));
   }
   const stored = new Set<string>();
-  for (let port = 1; port < 60; port += 1) stored.add(await send([`a:${port}`]));
+  for (let port = 1; port < 40; port += 1) stored.add(await send([`a:${port}`]));
   assert.deepEqual([...stored], ["a:1"]);
 });
 

@@ -1,6 +1,7 @@
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { isLoopback } from "../../../control/state/access.ts";
 import type { ReverseProxy } from "./proxy-options.ts";
+import type { SitePort } from "./site-options.ts";
 
 /** Options of one brick, from the command line or the supervisor. */
 export interface BrickOptions {
@@ -16,6 +17,8 @@ export interface BrickOptions {
    */
   api: string | null;
   proxy?: ReverseProxy;
+  /** The port for other sites, which is closed if this is absent. */
+  site?: SitePort | undefined;
   /** Space offered to the cluster; null keeps the old value, or takes 80 % of the free space. */
   capacityBytes: number | null;
   /** Memory budget of the process. */

@@ -25,6 +25,12 @@ import {
   reverseProxyOf,
   trustedProxyOption,
 } from "../command-line/proxy-options.ts";
+import {
+  type SitePortOptions,
+  siteAdvertiseOption,
+  siteListenOption,
+  sitePortOf,
+} from "../command-line/site-options.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { saveCompiledCode } from "../runtime/compiled-code-io.js";
 import { collectWhenIdle } from "../runtime/idle-memory.ts";
@@ -39,7 +45,7 @@ import { waitForJob } from "./wait-for-job.ts";
 
 const tokenLookEveryMs = 20;
 
-export interface BrickCommandOptions extends ProxyOptions {
+export interface BrickCommandOptions extends ProxyOptions, SitePortOptions {
   data?: string;
   listen?: string;
   portal?: string;
@@ -119,6 +125,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
     announce: parseOptional("--announce", given.announce, addressSchema),
     api: parseOptional("--api", given.api, addressSchema),
     proxy: reverseProxyOf(given),
+    site: sitePortOf(given),
     capacityBytes: parseOptional("--capacity", given.capacity, capacitySchema),
     memoryBytes: parseOption("--memory", given.memory, memorySchema),
     domain: parseOptional("--domain", given.domain, failureDomain),
@@ -161,6 +168,8 @@ export function addBrick(endisk: Command): void {
     .option(...peerEncryptionOption)
     .option(...publicUrlOption)
     .option(...trustedProxyOption)
+    .option(...siteListenOption)
+    .option(...siteAdvertiseOption)
     .option("--join <HOST:PORT>", "API address of any brick of the cluster to join")
     .option("--token-file <FILE>", "file with a token that `endisk join-token` printed")
     .option("--spare", "stay empty until another brick is lost, then take its place")

@@ -88,6 +88,10 @@ const repositoryNames = source(
   (api) => api("GET /v1/repositories"),
   ({ name, address }) => [name, address],
 );
+const siteNames = source(
+  (api) => api("GET /v1/sites"),
+  ({ name, addresses }) => [name, addresses[0]!],
+);
 const hostNames = source(
   (api) => api("GET /v1/hosts"),
   ({ name, chapUser }) => [name, chapUser === undefined ? "" : `CHAP user ${chapUser}`],
@@ -123,6 +127,9 @@ const sources: Readonly<Record<string, Source | null>> = {
     ({ name, role }) => [name, role],
   ),
   "mirror create NAME": null,
+  SITE: siteNames,
+  "site NAME": siteNames,
+  "site add NAME": null,
   HOST: hostNames,
   "host NAME": hostNames,
   "host add NAME": null,

@@ -23,6 +23,7 @@ import {
   type ReverseProxy,
   reverseProxyOf,
 } from "../command-line/proxy-options.ts";
+import { type SitePort, type SitePortOptions, sitePortOf } from "../command-line/site-options.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import type { WantedVolume } from "../up/wanted-volumes-io.ts";
 
@@ -32,7 +33,7 @@ export const bricksDefault = 3;
 /** Default distance between the ports of --listen and --api. */
 export const listenPortDistance = 20;
 
-export interface UpCommandOptions extends ProxyOptions {
+export interface UpCommandOptions extends ProxyOptions, SitePortOptions {
   data: string;
   bricks?: string;
   portal: string;
@@ -57,6 +58,7 @@ export interface UpPlan {
   api: Address;
   proxy: ReverseProxy;
   listen: Address;
+  site: SitePort | undefined;
   capacityBytes: number | null;
   memoryBytes: number;
   volumes: WantedVolume[];
@@ -79,7 +81,10 @@ export function upPlan(given: UpCommandOptions): UpPlan {
     parseOptional("--listen", given.listen, reachedEndpointSchema) ??
     listenBeside(endpointHere(api), portal, brickCount);
   const announce = parseOptional("--announce", given.announce, endpointSchema) ?? portal;
-  checkPorts(brickCount, { "--portal": portal, "--api": api, "--listen": listen });
+  const site = sitePortOf(given);
+  const sitePort = site && { "--site-listen": site.listen };
+  checkPorts(brickCount, { "--portal": portal, "--api": api, "--listen": listen, ...sitePort });
+  if (site !== undefined) checkPorts(brickCount, { "--site-advertise": site.advertise });
   const specs = given.volume ?? ["disk0:1TiB"];
   return {
     folder: given.data,
@@ -89,6 +94,7 @@ export function upPlan(given: UpCommandOptions): UpPlan {
     api,
     proxy: reverseProxyOf(given),
     listen,
+    site,
     capacityBytes: parseOptional("--capacity", given.capacity, capacitySchema),
     memoryBytes: parseOption("--memory", given.memory, memorySchema),
     volumes: specs.map((spec) => volumeSpecOption("--volume", spec, sayNote)),

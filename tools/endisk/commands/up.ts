@@ -19,6 +19,11 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { endpointAfter, memoryDefault, outerHost } from "../command-line/options.ts";
 import { sayLine as say } from "../command-line/output-io.ts";
 import { proxyArgs, publicUrlOption, trustedProxyOption } from "../command-line/proxy-options.ts";
+import {
+  siteAdvertiseOption,
+  siteListenOption,
+  sitePortArgs,
+} from "../command-line/site-options.ts";
 import { establishIdentity, offeredBytes, readIdentity } from "../data-folder/brick-identity-io.ts";
 import { requireFree } from "../data-folder/free-address-io.ts";
 import { isNewCluster, markNewCluster, unmarkNewCluster } from "../data-folder/new-cluster-io.ts";
@@ -107,6 +112,8 @@ export function addUp(endisk: Command): void {
     .option(...peerEncryptionOption)
     .option(...publicUrlOption)
     .option(...trustedProxyOption)
+    .option(...siteListenOption)
+    .option(...siteAdvertiseOption)
     .option("--no-restart", "do not restart bricks that die")
     .addOption(new Option("--supervised").hideHelp())
     .addHelpText("after", upHelp)
@@ -153,7 +160,7 @@ async function bricksGone(plan: UpPlan): Promise<void> {
  * this machine lacks is an error for a new brick. An existing brick waits for it to appear.
  */
 async function checkFree(plan: UpPlan, mayWait: boolean): Promise<void> {
-  for (const range of [plan.portal, plan.api, plan.listen]) {
+  for (const range of [plan.portal, plan.api, plan.listen, plan.site?.listen ?? []].flat()) {
     for (let by = 0; by < plan.brickCount; by += 1) {
       await requireFree(endpointAfter(range, by)).catch((error) => {
         if (!mayWait || !isNotYetThere(error)) throw error;
@@ -267,6 +274,7 @@ function brickArgs(plan: UpPlan, number: number, capacityBytes: number | null): 
   args.push("--portal", addressOf(plan.portal, number));
   args.push("--announce", addressOf(plan.announce, number));
   args.push("--memory", `${plan.memoryBytes}B`, ...proxyArgs(plan.proxy));
+  args.push(...sitePortArgs(plan.site, number - 1));
   if (plan.masterKeyFile !== null) args.push("--master-key-file", plan.masterKeyFile);
   if (plan.encryptPeers !== null) {
     args.push("--peer-encryption", plan.encryptPeers ? "on" : "off");

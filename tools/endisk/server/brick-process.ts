@@ -6,8 +6,9 @@ import { WrongMasterKeyError } from "../../../brick/crypt/keyring.ts";
 import { openRealHost } from "../../../brick/machine/host-io.ts";
 import { memoryParts } from "../../../brick/memory/memory-budget.ts";
 import { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
-import { parseAddress } from "../../../brick/rpc/address.ts";
+import { addressText, parseAddress } from "../../../brick/rpc/address.ts";
 import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts";
+import { RealSiteNetwork } from "../../../brick/site/site-network-io.ts";
 import type { ApiFront } from "../../../control/api/api-front-io.ts";
 import { openSecrets } from "../../../control/api/api-secret-io.ts";
 import { startApiServer } from "../../../control/api/api-server-io.ts";
@@ -93,6 +94,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   const latencies = new Map<string, LatencyHistogram>();
   for (const kind of ["read", "write", "unmap", "copy"])
     latencies.set(kind, new LatencyHistogram());
+  const sites = await openSiteNetwork(options);
   const node = await openBrickNode(host, {
     self,
     build: buildVersion,
@@ -108,6 +110,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     machine: ownMachine(options.machine ?? ""),
     keys: { masterKey: master.bytes, secrets, random: randomBytes },
     inquiries: network,
+    siteNetwork: sites.network,
     restart: () => replaceProcess(),
     refuse: (why) => {
       log(why);
@@ -209,8 +212,17 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
       await api.close();
       await node.close();
       await peers?.close();
+      await sites.close();
     },
   };
+}
+
+/** A brick whose site port is closed can still call other sites. */
+async function openSiteNetwork({ site, log }: BrickOptions) {
+  const network = new RealSiteNetwork(site ? addressText(site.advertise) : null);
+  const open = async () => (site ? network.openPort(addressText(site.listen)) : network);
+  const listener = await LateListener.open({ what: "--site-listen", open, log });
+  return { network, close: () => listener.close() };
 }
 
 interface PortalDeps {

@@ -1,0 +1,152 @@
+import { existsSync, readFileSync } from "node:fs";
+import type { Command } from "commander";
+import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { parseAddress } from "../../../brick/rpc/address.ts";
+import { writePrivateFile } from "../../../control/api/api-secret-io.ts";
+import type { Site } from "../../../control/api/sites/site-routes.ts";
+import { isLoopback } from "../../../control/state/access.ts";
+import { siteName } from "../../../control/state/values.ts";
+import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { timeText } from "../command-line/health-text.ts";
+import { withExamples } from "../command-line/help.ts";
+import {
+  parseOption,
+  parseOptional,
+  reachedAddressSchema,
+  sizeSchema,
+  tokenMinutesSchema,
+  UsageError,
+} from "../command-line/options.ts";
+import { sayNote } from "../command-line/output-io.ts";
+import { table } from "../command-line/table.ts";
+import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "./admin.ts";
+
+type TokenOptions = AdminOptions & { out?: string; name?: string; minutes: string };
+type SetOptions = AdminOptions & {
+  name?: string;
+  address?: string[];
+  quota?: string;
+  takeover?: boolean;
+};
+
+export function addSite(endisk: Command): void {
+  const site = withExamples(
+    endisk.command("site").description("Pair this cluster with other clusters, for mirroring"),
+    ["endisk site token --out oslo.token --name bern", "in Oslo"],
+    ["endisk site add oslo --token-file oslo.token", "in Bern"],
+  );
+  withClusterOptions(
+    site.command("token").description("Write a token with which one other site can pair"),
+  )
+    .option("--out <FILE>", "new file for the token, or - for standard output (required)")
+    .option(
+      "--name <NEW>",
+      "name for the site that uses it (default: site- and 6 digits of its id)",
+    )
+    .option("--minutes <N>", "minutes until the token expires", "60")
+    .action(writeToken);
+  withClusterOptions(
+    site.command("add <NAME>").description("Pair with the site that wrote a token"),
+  )
+    .option(
+      "--token-file <FILE>",
+      "file that `endisk site token` wrote, or - for standard input (required)",
+    )
+    .action(async (given: string, options: AdminOptions & { tokenFile?: string }) => {
+      const name = parseOption("NAME", given, siteName);
+      if (options.tokenFile === undefined) throw new UsageError("--token-file FILE is missing");
+      const token = readFileSync(options.tokenFile === "-" ? 0 : options.tokenFile, "utf8");
+      await askAndPrint(
+        options,
+        "POST /v1/sites",
+        { name, token },
+        ({ addresses }) =>
+          `paired with site ${name} at ${addresses.join(", ")}; the token is worthless now`,
+      );
+    });
+  withClusterOptions(
+    site.command("list").description("List the sites, and whether they answer"),
+  ).action((options: AdminOptions) =>
+    askAndPrint(options, "GET /v1/sites", { check: true }, ({ items }) => sitesText(items)),
+  );
+  withClusterOptions(
+    site.command("set <NAME>").description("Change a site's name, address or rights"),
+  )
+    .option("--name <NEW>", "its new name in this cluster")
+    .option("--address <HOST:PORT...>", "its site ports, if all of them have changed at once")
+    .option("--quota <SIZE>", "limit for the sizes of the volumes that it mirrors to here, or none")
+    .option("--takeover", "let a failover there stop this site's primaries (default)")
+    .option("--no-takeover", "do not let it")
+    .action(set);
+  withClusterOptions(
+    site.command("remove <NAME>").description("End the pairing with a site that has no mirrors"),
+  ).action(async (given: string, options: AdminOptions) => {
+    const name = parseOption("NAME", given, siteName);
+    await askAndPrint(
+      options,
+      "POST /v1/sites/{name}/remove",
+      { name },
+      () => `site ${name} is removed; run \`endisk site remove\` there too`,
+    );
+  });
+}
+
+async function writeToken(options: TokenOptions): Promise<void> {
+  const { out } = options;
+  if (out === undefined) throw new UsageError("--out FILE is missing; - is standard output");
+  if (out !== "-" && existsSync(out)) {
+    throw new CommandError(exitCode.conflict, `${out} exists: delete it, or choose another name`);
+  }
+  const name = parseOptional("--name", options.name, siteName) ?? undefined;
+  const minutes = parseOption("--minutes", options.minutes, tokenMinutesSchema);
+  const { token, ...about } = await ask(options, "POST /v1/site-tokens", { name, minutes });
+  if (about.addresses.every((address) => isLoopback(parseAddress(address).host))) {
+    sayNote("the site ports are on loopback, so only a cluster on this machine can pair");
+  }
+  if (out === "-") return print(options, { token, ...about }, () => token);
+  writePrivateFile(out, `${token}\n`);
+  const next = `Keep it secret, copy it to the other site, and run there:\n  endisk site add NAME --token-file ${out}`;
+  print(
+    options,
+    about,
+    () => `${out} pairs one site, until ${timeText(about.validUntil)}. ${next}`,
+  );
+}
+
+async function set(given: string, options: SetOptions): Promise<void> {
+  const { quota } = options;
+  const changes = {
+    to: parseOptional("--name", options.name, siteName) ?? undefined,
+    addresses: options.address?.map((text) => parseOption("--address", text, reachedAddressSchema)),
+    quotaBytes: quota === "none" ? 0 : (parseOptional("--quota", quota, sizeSchema) ?? undefined),
+    mayTakeOver: options.takeover,
+  };
+  if (Object.values(changes).every((value) => value === undefined)) {
+    throw new UsageError("give --name, --address, --quota, --takeover or --no-takeover");
+  }
+  const name = parseOption("NAME", given, siteName);
+  await askAndPrint(options, "POST /v1/sites/{name}/set", { name, ...changes }, (site) =>
+    sitesText([site]),
+  );
+}
+
+function sitesText(sites: readonly Site[]): string {
+  if (sites.length === 0) return "no sites; `endisk site token` begins a pairing";
+  const rows = sites.map(({ name, answers, mirrors, quotaBytes, mayTakeOver, addresses }) => [
+    name,
+    answers === undefined ? "-" : yesOrNo(answers),
+    mirrors.length,
+    quotaBytes === 0 ? "none" : sizeText(quotaBytes),
+    yesOrNo(mayTakeOver),
+    addresses.join(" "),
+  ]);
+  const faults = sites.flatMap(({ name, fault }) => (fault ? `\nsite ${name}: ${fault}` : []));
+  return [
+    table(["name", "answers", "mirrors", "quota", "takeover", "addresses"], rows),
+    ...faults,
+  ].join("\n");
+}
+
+function yesOrNo(isSo: boolean): string {
+  return isSo ? "yes" : "no";
+}
