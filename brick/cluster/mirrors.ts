@@ -128,6 +128,11 @@ export function mirrorOf({ mirrors }: ClusterState, uuid: string): MirrorRecord 
   return index.get(uuid);
 }
 
+/** Whether hosts must keep off the volume, because this site is not the primary of its mirror. */
+export function isClosedToHosts(state: ClusterState, uuid: string): boolean {
+  return (mirrorOf(state, uuid)?.role ?? "primary") !== "primary";
+}
+
 export function uuidsOf({ members }: MirrorRecord): string[] {
   return members.map(({ uuid }) => uuid);
 }

@@ -51,11 +51,11 @@ export class VolumeCipher {
   }
 
   #sealPiece(piece: Piece): Piece {
-    if (piece.group !== undefined) return { ...piece, group: this.seal(piece.group) };
+    if (piece.group !== undefined) return { ...piece, group: this.seal(piece.group), plain: piece };
     if (piece.data === null) return piece;
     const firstSector = piece.grain * sectorsPerGrain + piece.firstSector;
     const data = [this.#xts.encrypt(firstSector, piece.data)];
-    return { ...piece, data, keyDomain: this.domain };
+    return { ...piece, data, keyDomain: this.domain, plain: piece };
   }
 
   /**

@@ -51,6 +51,8 @@ export interface MemoryParts {
   /** Bytes that may queue for one peer, and for the log, before more is refused. */
   readonly sendQueueBytes: number;
   readonly logQueueBytes: number;
+  /** Records that mirrors have yet to get acknowledged, and as much for those that they receive. */
+  readonly mirrorBufferBytes: number;
   /** Memory of idle initiator connections: a limit against abuse, far above ordinary use. */
   readonly connectionBytes: number;
 }
@@ -78,6 +80,7 @@ const cellBytes = 64;
 const grainBytes = 2 * 13;
 /** The smallest queue limit. The largest log record, message or grain must still fit. */
 const queueBytesMin = 8 * MiB;
+export const mirrorBufferBytesMin = 4 * MiB;
 const cellsMin = 1024;
 /** A larger memtable gains nothing, however large the budget. */
 const kvMemtableBytesMax = 64 * MiB;
@@ -124,6 +127,7 @@ export function memoryParts(memoryBytes: number): MemoryParts {
     stampBytes: share(shares.stamps, stampBytesMax),
     sendQueueBytes: Math.max(queueBytesMin, share(1 / 8, sendQueueBytesMax)),
     logQueueBytes: Math.max(queueBytesMin, share(1 / 4, logQueueBytesMax)),
+    mirrorBufferBytes: Math.max(mirrorBufferBytesMin, share(1 / 11, sendQueueBytesMax / 2)),
     connectionBytes: share(1 / 2),
   };
 }

@@ -22,6 +22,8 @@ export interface Piece {
   renewals?: number;
   /** Identifies the key that the data is encrypted with (crypt/volume-cipher.ts). */
   keyDomain?: number;
+  /** For an encrypted piece: the piece as the host wrote it. */
+  plain?: Piece;
   /** Pieces that commit atomically. If set, `grain` is their first grain. */
   group?: readonly Piece[];
 }

@@ -76,6 +76,8 @@ export interface Volume {
   moveTo(targetPort: number): Promise<VolumeDone>;
   /** The space available to the volume, for thin-provisioning thresholds. */
   space(): VolumeSpace;
+  /** True while reads and writes fail with `not_primary`. */
+  isClosedToHosts?(): boolean;
 }
 
 export type UnitWatcher = (unit: UnitRecord) => Promise<void>;
@@ -194,7 +196,9 @@ export type VolumeFault =
   /** COMPARE AND WRITE found a difference at this byte of the range, and wrote nothing. */
   | { code: "miscompare"; offsetBytes: number }
   /** The unit is being sanitized, or its last sanitize failed. */
-  | { code: "sanitizing" };
+  | { code: "sanitizing" }
+  /** The volume is in a mirror of which this site is not the primary. */
+  | { code: "not_primary" };
 
 export type VolumeRead =
   /** The caller may call `release` once, when done with the buffers, so that they are reused. */

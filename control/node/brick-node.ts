@@ -40,12 +40,12 @@ import { type Bootstrap, Control } from "../control.ts";
 import { refuseIfExpelled } from "../membership/expulsion.ts";
 import { LineageGuard } from "../membership/lineage-guard.ts";
 import type { MembershipTiming } from "../membership/membership.ts";
-import { noMirrors } from "../mirror/no-mirrors.ts";
+import { Mirrors } from "../mirror/mirrors.ts";
 import { openRaft } from "../raft/raft-driver.ts";
 import { noSiteNetwork, Sites } from "../site/sites.ts";
 import { snapshotNotTaken } from "../snapshots.ts";
 import type { Command } from "../state/commands.ts";
-import { askStats, serveStats } from "./brick-stats.ts";
+import { askAllStats, askStats, mappedBytes, serveStats } from "./brick-stats.ts";
 import { serveForceQuorum } from "./force-quorum.ts";
 import { SecretRotation } from "./secret-rotation.ts";
 import { StartedJobs } from "./started-jobs.ts";
@@ -272,6 +272,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   const { chunkCacheBytes, readAheadBytes, mapCacheGrainsMax, mapCacheCellsMax } = memory.parts;
   const caches = { chunkCacheBytes, readAheadBytes, mapCacheGrainsMax, mapCacheCellsMax };
   let backups: Backups | null = null;
+  let mirrors: Mirrors | null = null;
   const volumes = new Volumes({
     ...deps,
     stages: store.stages,
@@ -284,6 +285,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
       const stats = await askStats(calls, brick);
       return stats === null ? null : new Map(stats.mapped);
     },
+    mirrorGateOf: (uuid) => mirrors?.gateOf(uuid) ?? null,
     options: { ...caches, ...options.volumeOptions },
     hooks: { ...(options.hooks ?? noHooks), chunkLost: suspect },
     backups: options.backups ?? {
@@ -291,6 +293,15 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     },
   });
   volumes.onState(state());
+  mirrors = new Mirrors({
+    ...deps,
+    ...{ volumes, sites, keys, random },
+    clock: host.clock,
+    boot: store.superblock.boot,
+    bufferBytes: memory.parts.mirrorBufferBytes,
+    refresh: () => control.refresh(),
+    mappedBytes: async () => mappedBytes(await askAllStats(calls, state())),
+  });
   const upkeep = { ...deps, servedBytes: () => volumes.stats.readBytes + volumes.stats.writeBytes };
   const repair = new Repair({
     ...upkeep,
@@ -331,13 +342,13 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     keys,
     sites,
     volumes,
+    mirrors,
     splitter,
     defrag,
     audit,
     pins,
     repair,
     backups,
-    mirrors: noMirrors,
     jobs,
     auditLog,
     rotation,

@@ -122,6 +122,8 @@ export function faultResult(fault: VolumeFault): ScsiResult {
       return withStatus(scsiStatus.reservationConflict);
     case "miscompare":
       return refused(miscompare(fault.offsetBytes));
+    case "not_primary":
+      return refused(sense.notPrimary);
     case "sanitizing":
       return refused(sense.sanitizeInProgress);
     default:

@@ -81,6 +81,8 @@ export const sense = {
   setPortGroupsFailed: { key: senseKey.hardwareError, asc: 0x67, ascq: 0x0a },
   accessStateChanged: { key: unitAttention, asc: 0x2a, ascq: 0x06, onlyAfter: "portGroups" },
   softThresholdReached: { ...toHosts, asc: 0x38, ascq: 0x07 },
+  /** MANUAL INTERVENTION REQUIRED: hosts neither wait for such a unit, nor try to start it. */
+  notPrimary: { key: senseKey.notReady, asc: 0x04, ascq: 0x03 },
   sanitizeInProgress: { key: senseKey.notReady, asc: 0x04, ascq: 0x1b },
   sanitizeFailed: { key: senseKey.mediumError, asc: 0x31, ascq: 0x03 },
   invalidRelease: { key: illegalRequest, asc: 0x26, ascq: 0x04 },

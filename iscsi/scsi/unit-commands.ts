@@ -15,8 +15,8 @@ import { encodeSense, invalidFieldInCdb, sanitizeSense, sense } from "./sense.ts
 /** Each logical block is a physical block: it can be written without reading others. */
 const physicalBlockExponent = 0;
 
-export function testUnitReady(): ScsiResult {
-  return good;
+export function testUnitReady({ unit }: ScsiCommand): ScsiResult {
+  return unit.volume.isClosedToHosts?.() === true ? refused(sense.notPrimary) : good;
 }
 
 export function requestSense(command: ScsiCommand): ScsiResult {

@@ -7,6 +7,7 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../cluster/cluster-state.ts";
+import { mirrorOf, uuidsOf } from "../../cluster/mirrors.ts";
 import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { Calls } from "../../rpc/calls.ts";
@@ -26,6 +27,8 @@ export interface AttachCommand {
   readonly boot: number;
   readonly expectEpoch: number;
   readonly by: { readonly brick: BrickNumber; readonly boot: number };
+  /** In a handover: the volumes that this brick has stopped serving, all those of a mirror. */
+  readonly stopped?: readonly string[];
 }
 
 export interface AttachmentsDeps {
@@ -254,28 +257,33 @@ export class Attachments {
     }
   }
 
-  /** Stops accepting commands, drains those in flight, and moves the attachment. */
+  /** Stops accepting commands, drains those in flight, and moves the attachment. A mirror moves whole. */
   async #handOver(uuid: string, to: BrickNumber): Promise<void> {
     if (this.#handingOver.has(uuid) || this.#closed) return;
-    this.#handingOver.add(uuid);
+    const mirror = mirrorOf(this.#deps.state(), uuid);
+    const stopped = mirror === undefined ? [uuid] : uuidsOf(mirror);
+    if (stopped.some((moving) => this.#handingOver.has(moving))) return;
+    for (const moving of stopped) this.#handingOver.add(moving);
     const { clock } = this.#deps.host;
     const untilMs = clock.nowMs() + handOverMsMax;
-    while (this.#gateways.get(uuid)?.isIdle() === false && clock.nowMs() < untilMs) {
-      await pauseFor(clock, handOverPollMs);
-    }
-    const held = this.#deps.state().attachments[uuid];
+    const isBusy = () => stopped.some((moving) => this.#gateways.get(moving)?.isIdle() === false);
+    while (isBusy() && clock.nowMs() < untilMs) await pauseFor(clock, handOverPollMs);
+    const { attachments } = this.#deps.state();
+    const held = attachments[uuid];
     const successor = brickOf(this.#deps.state(), to);
     if (held !== undefined && this.#isMine(held, held.epoch) && isReachable(successor)) {
       const { brick, boot, epoch: expectEpoch } = held;
       const by = { brick, boot };
-      const there = { brick: to, boot: successor!.boot };
+      const there = { brick: to, boot: successor!.boot, stopped };
       const moved = await this.#deps.submit({ type: "attach", uuid, ...there, expectEpoch, by });
       // Unless the move was definitely refused, the successor may already serve the volume, even if
       // this brick's state does not show it yet.
-      if (moved.ok || moved.fault.code === "unavailable") this.onFenced(expectEpoch);
+      if (moved.ok || moved.fault.code === "unavailable") {
+        for (const moving of stopped) this.onFenced(attachments[moving]?.epoch ?? expectEpoch);
+      }
       await pauseFor(clock, attachAgainMs);
     }
-    this.#handingOver.delete(uuid);
+    for (const moving of stopped) this.#handingOver.delete(moving);
     this.#deps.wake();
   }
 

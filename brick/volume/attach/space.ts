@@ -9,7 +9,7 @@ import type { VolumeSpace } from "../volume.ts";
 /** Computes the space available to a volume from the bricks' usage in the cluster state. */
 export function spaceOf(
   state: ClusterState,
-  { copies }: VolumeRecord,
+  { copies }: Pick<VolumeRecord, "copies">,
   usedBytes: number,
 ): VolumeSpace {
   let poolBytes = 0;

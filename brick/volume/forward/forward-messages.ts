@@ -198,6 +198,7 @@ const faultCodes: readonly ForwardFault["code"][] = [
   "miscompare",
   "sanitizing",
   "elsewhere",
+  "not_primary",
 ];
 
 export function decodeForwardReply(body: Buffer): ForwardReply | null {

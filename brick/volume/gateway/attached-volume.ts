@@ -6,6 +6,7 @@ import {
   type VolumeRecord,
 } from "../../cluster/cluster-state.ts";
 import { isShardLost } from "../../cluster/losses.ts";
+import { isClosedToHosts } from "../../cluster/mirrors.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import type { Host, TimerHandle } from "../../host/host.ts";
 import type { UnitRecord } from "../../logical-unit/unit-record.ts";
@@ -20,6 +21,7 @@ import { type CommandKind, stalledAfterMs, type VolumeStats } from "../stats.ts"
 import type { VolumeDone, VolumeFault } from "../volume.ts";
 import { AnswerHold } from "./answer-hold.ts";
 import { MapCache } from "./map-cache.ts";
+import type { MirrorGate } from "./mirror-gate.ts";
 import { type EndReason, type Operation, unavailable } from "./operation.ts";
 import { RangeLock } from "./range-lock.ts";
 import type { ReadAheadBudget } from "./read-ahead-budget.ts";
@@ -48,6 +50,7 @@ export interface GatewayDeps {
   fenced(epoch: number): void;
   /** Starts restoring the backup that the volume's record names. */
   restore(attached: AttachedVolume): Restoring;
+  mirrorGateOf(uuid: string): MirrorGate | null;
   /** Reads a range of another volume, to force its restore from a backup if one is running. */
   readElsewhere(uuid: string, offsetBytes: number, lengthBytes: number): Promise<VolumeDone>;
 }
@@ -79,6 +82,8 @@ export class AttachedVolume implements ShardLinkDeps {
   restoring: Restoring | null;
   /** The SCSI state shared by all portals. Null until an initiator first changes it. */
   unit: UnitRecord | null;
+  /** Null if the volume is in no mirror. */
+  mirror: MirrorGate | null;
   readonly #deps: GatewayDeps;
   readonly #links = new Map<number, ShardLink>();
   readonly #operations = new LinkedSet<Operation>();
@@ -109,6 +114,7 @@ export class AttachedVolume implements ShardLinkDeps {
     this.record = record;
     this.cipher = deps.cipherOf(record);
     this.unit = this.#unitNow();
+    this.mirror = deps.mirrorGateOf(record.uuid);
     this.restoring = record.restore === undefined ? null : deps.restore(this);
   }
 
@@ -128,6 +134,7 @@ export class AttachedVolume implements ShardLinkDeps {
     // Only a sanitize changes the key, while nobody reads or writes.
     if (record.keyDomain !== this.record.keyDomain) this.cipher = this.cipherOf(record);
     this.record = record;
+    this.mirror = this.#deps.mirrorGateOf(record.uuid);
     const unit = this.#unitNow();
     if (unit !== this.unit) {
       this.unit = unit;
@@ -268,6 +275,9 @@ export class AttachedVolume implements ShardLinkDeps {
       // The initiator may since have failed over to another portal and written there.
       if (isGone || brick!.boot > portal.boot) {
         return unavailable("its portal was away since it began");
+      }
+      if (this.mirror !== null && isClosedToHosts(this.state(), this.record.uuid)) {
+        return { code: "not_primary" };
       }
     }
     return this.unit === null ? null : refusalUnder(this.unit, task, access);

@@ -40,7 +40,8 @@ const retryEveryMs = 100;
  * Copies by reading and writing, where the target can't refer to the source's chunks:
  *
  * - from or to an encrypted volume, because ciphertext is bound to its address;
- * - where the target's pinned brick lacks a chunk, because it needs all acknowledged data.
+ * - where the target's pinned brick lacks a chunk, because it needs all acknowledged data;
+ * - where a mirror streams the target's writes, because the other site has none of these chunks.
  */
 export class CopyCarrier {
   readonly #attached: AttachedVolume;
@@ -56,7 +57,8 @@ export class CopyCarrier {
 
   /** Whether these source extents must be copied as data instead of by reference. */
   isNeededFor(found: CopyStep["found"]): boolean {
-    const { cipher, record } = this.#attached;
+    const { cipher, record, mirror } = this.#attached;
+    if (mirror?.isActive === true) return true;
     if (cipher !== null || this.#source.keyDomain !== undefined) return true;
     const pin = openPin(this.#attached.state(), record);
     if (pin === null) return false;

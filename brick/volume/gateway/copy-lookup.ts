@@ -1,4 +1,5 @@
 import { shardOf, type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
+import { isClosedToHosts } from "../../cluster/mirrors.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import { grainBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { VolumeFault } from "../volume.ts";
@@ -86,6 +87,7 @@ export class ForeignLookup implements CopyLookup {
     const volume = volumeByUuid(this.#attached.state(), uuid);
     if (volume === undefined) return { code: "deleted" };
     if (volume.branch !== branch) return unavailable("the source was rolled back meanwhile");
+    if (isClosedToHosts(this.#attached.state(), uuid)) return { code: "not_primary" };
     const unit = units[uuid];
     return unit === undefined ? null : sourceRefusal(unit, this.#command.task);
   }

@@ -9,6 +9,7 @@ import type { AttachedVolume } from "./attached-volume.ts";
 import { type ChunkReceiver, ChunkSources } from "./chunk-sources.ts";
 import type { CrossShardWrites } from "./cross-shard-writes.ts";
 import type { MapFill } from "./map-cache.ts";
+import type { MirrorGate } from "./mirror-gate.ts";
 import { Operation, type Origin, unavailable } from "./operation.ts";
 import type { HeldRange } from "./range-lock.ts";
 import { ReadAhead } from "./read-ahead.ts";
@@ -54,6 +55,7 @@ class ReadOperation extends Operation implements Reading {
   sequential = false;
   /** The range lock that a read of several grains holds until it is answered. */
   range: HeldRange | null = null;
+  #hasPassedMirror = false;
   readonly #attached: AttachedVolume;
 
   constructor(
@@ -81,6 +83,11 @@ class ReadOperation extends Operation implements Reading {
 
   answer(result: VolumeRead): void {
     if (this.answered) return;
+    const { mirror } = this.#attached;
+    if (result.ok && mirror?.isActive === true && !this.#hasPassedMirror) {
+      this.#answerAfterMirror(mirror, result);
+      return;
+    }
     if (result.ok && this.#tellsOfHeldWrite()) {
       const { hold } = this.#attached;
       hold.answer(() => this.#attached.whenLeased(() => this.answer(result)));
@@ -90,6 +97,31 @@ class ReadOperation extends Operation implements Reading {
     if (this.task !== null) this.task.inFlight = null;
     this.#attached.recordAnswer(this, "read", result.ok ? null : result.fault, this.lengthBytes);
     this.resolve(result);
+    this.#unlock();
+  }
+
+  /**
+   * The read may have seen a later write that the other site lacks, and a host could act on that
+   * data. So it waits for the writes that overlap it now, and for whatever their answers wait for.
+   */
+  #answerAfterMirror(mirror: MirrorGate, result: VolumeRead): void {
+    const attached = this.#attached;
+    this.#hasPassedMirror = true;
+    // An atomic write may be waiting for this read.
+    this.#unlock();
+    const isOver = () => this.answered || mirror.mayAnswer(attached.record.uuid, null);
+    const pass = () =>
+      mirror.wait(this, isOver, () => attached.whenLeased(() => this.answer(result)));
+    const isFree = attached.ranges.read(
+      this.offsetBytes,
+      this.offsetBytes + this.lengthBytes,
+      pass,
+    );
+    if (isFree === null) this.fail(unavailable("too many commands are under way"));
+    else if (isFree) pass();
+  }
+
+  #unlock(): void {
     const { range } = this;
     this.range = null;
     if (range !== null) this.#attached.ranges.release(range);

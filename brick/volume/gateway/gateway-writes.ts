@@ -7,6 +7,7 @@ import type { VolumeDone, VolumeFault } from "../volume.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import type { Change } from "./change.ts";
 import type { CrossShardWrites } from "./cross-shard-writes.ts";
+import { MirroredWrite } from "./mirror-gate.ts";
 import { Operation, type Origin, unavailable } from "./operation.ts";
 import { type PieceOwner, PieceWrite } from "./piece-write.ts";
 import type { HeldRange } from "./range-lock.ts";
@@ -70,7 +71,8 @@ export class Writes {
  *     writing ──cancel, when every piece has begun──▶ finishing ──▶ settled
  *     waiting, writing, taking ──cancel before that──▶ cancelling ──▶ settled
  *
- * A finishing command still succeeds if all its pieces commit. A cancelling one has failed.
+ * A finishing command still succeeds if all its pieces commit. A cancelling one has failed. In a
+ * synchronous mirror, a settled command waits for the other site before it is answered.
  */
 class WriteOperation extends Operation implements PieceOwner {
   readonly attached: AttachedVolume;
@@ -96,6 +98,8 @@ class WriteOperation extends Operation implements PieceOwner {
   #underReplicated: readonly LandedPiece[] = noneLanded;
   #fault: VolumeFault | null = null;
   #listNode: ListNode<WriteOperation> | null = null;
+  #mirrored: MirroredWrite | null = null;
+  #awaitsMirror = false;
 
   constructor(
     { attached, crossShardWrites, unsettled }: Writes,
@@ -180,6 +184,7 @@ class WriteOperation extends Operation implements PieceOwner {
       return;
     }
     this.#state = "writing";
+    this.#mirroredNow()?.begin();
     const { stages } = this.attached.stats;
     stages.took(stage.writeWait, stages.sample(stage.writeWait, this.startMs));
     this.#startPieces();
@@ -190,11 +195,21 @@ class WriteOperation extends Operation implements PieceOwner {
     while (this.#state === "writing" && this.#inFlight.length < piecesInFlightMax) {
       if (this.#pieceNext === this.#pieces.length) this.#takePieces();
       if (this.#pieceNext === this.#pieces.length) break;
-      this.#startedCount += 1;
       const piece = this.#pieces[this.#pieceNext]!;
+      if (this.#mirroredNow()?.reserve(piece, () => this.#startPieces()) === false) break;
+      this.#startedCount += 1;
       this.#pieceNext += 1;
       this.#startPiece(piece);
     }
+  }
+
+  /** A mirror may begin to stream at any time, also while this command is under way. */
+  #mirroredNow(): MirroredWrite | null {
+    const { mirror, record } = this.attached;
+    if (mirror?.isActive === true && this.#mirrored?.isFor(mirror) !== true) {
+      this.#mirrored = new MirroredWrite(mirror, record.uuid, this);
+    }
+    return this.#mirrored;
   }
 
   #startPiece(piece: Piece): void {
@@ -233,6 +248,7 @@ class WriteOperation extends Operation implements PieceOwner {
 
   pieceLanded(write: PieceWrite, copies: number): void {
     this.#landedCount += 1;
+    this.#mirroredNow()?.send(write.piece, this.#change.locks.whole === true);
     if (copies < this.attached.record.copies) {
       this.#underReplicated = [...this.#underReplicated, { piece: write.piece, copies }];
     }
@@ -281,6 +297,8 @@ class WriteOperation extends Operation implements PieceOwner {
   /** Fails the command: starts no more pieces, and asks the shards to cancel those in flight. */
   fail(fault: VolumeFault): void {
     this.#fault ??= fault;
+    // The write may have landed, so the answer must not say that it was cancelled.
+    if (this.#awaitsMirror) this.answer(unavailable("the other site has not confirmed the write"));
     if (this.isCancelled() || this.#state === "settled") return;
     this.#state = this.#haveAllBegun() ? "finishing" : "cancelling";
     this.#change.source.abandon();
@@ -308,12 +326,35 @@ class WriteOperation extends Operation implements PieceOwner {
     if (this.#listNode !== null) this.#unsettled.leave(this.#listNode);
     if (landed) this.attached.stats.degradedWrites += this.#underReplicated.length;
     if (this.#isCrossing) this.attached.hold.endCrossing();
-    this.attached.hold.answer(() => {
-      // Answer before unlocking, so that waiting commands cannot overtake the answer.
-      this.answer(landed ? null : this.#fault);
-      for (const range of this.#ranges) this.attached.ranges.release(range);
-      this.memory?.release();
-    });
+    const fault = landed ? null : this.#fault;
+    const mirrored = this.#mirroredNow();
+    if (mirrored !== null) this.#answerAfterMirror(mirrored, fault);
+    else {
+      this.attached.hold.answer(() => {
+        // Answer before unlocking, so that waiting commands cannot overtake the answer.
+        this.answer(fault);
+        this.#unlock();
+      });
+    }
+  }
+
+  #answerAfterMirror(mirrored: MirroredWrite, fault: VolumeFault | null): void {
+    const { attached } = this;
+    // An error promises nothing, except that a miscompare tells the host about the data.
+    if (fault !== null && fault.code !== "miscompare")
+      attached.hold.answer(() => this.answer(fault));
+    else this.#awaitsMirror = true;
+    if (attached.isEnded()) this.fail(attached.endFault());
+    mirrored.settle(
+      // Without the lease, another brick may have begun a session whose resync lacks this write.
+      () => attached.whenLeased(() => attached.hold.answer(() => this.answer(fault))),
+      () => attached.hold.answer(() => this.#unlock()),
+    );
+  }
+
+  #unlock(): void {
+    for (const range of this.#ranges) this.attached.ranges.release(range);
+    this.memory?.release();
   }
 
   /**

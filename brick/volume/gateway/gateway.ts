@@ -1,6 +1,7 @@
 import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
+import { pauseFor } from "../../host/pause.ts";
 import { sectorBytes } from "../../sizes.ts";
-import type { VolumeDone, VolumeFault } from "../volume.ts";
+import type { VolumeDone, VolumeFault, VolumeRead } from "../volume.ts";
 import {
   type CopyCommand,
   commandBytes,
@@ -14,11 +15,13 @@ import { AttachedVolume, type GatewayDeps } from "./attached-volume.ts";
 import { atomicWriteOf, type Change, copyOf, unmapOf, writeOf } from "./change.ts";
 import { CrossShardWrites } from "./cross-shard-writes.ts";
 import { Allocations } from "./gateway-allocation.ts";
-import { Reads } from "./gateway-reads.ts";
+import { type Abandonable, Reads } from "./gateway-reads.ts";
 import { Writes } from "./gateway-writes.ts";
 import { type EndReason, type Origin, unavailable } from "./operation.ts";
 import { refusalUnder } from "./unit-check.ts";
 import { VolumeCut } from "./volume-cut.ts";
+
+const settledPollMs = 2;
 
 /**
  * Turns a volume's block commands into chunk and map operations. A write first stores its chunks,
@@ -70,6 +73,53 @@ export class Gateway extends VolumeCommands<Origin> {
     const fault = this.#rangeFault(offsetBytes, lengthBytes);
     if (fault !== null) return Promise.resolve({ ok: false, fault });
     return this.#writes.run(unmapOf(offsetBytes, lengthBytes, "erase"), ours);
+  }
+
+  /**
+   * Reads a range while no write can change it, so that a mirror can stream the data in order with the
+   * writes of hosts. `locked` runs after all earlier writes, and `take` before all later ones.
+   */
+  readBetweenWrites(
+    offsetBytes: number,
+    lengthBytes: number,
+    locked: () => void,
+    take: (read: VolumeRead) => void,
+  ): void {
+    const { ranges, host, options } = this.attached;
+    let isOver = false;
+    const finish = (read: VolumeRead) => {
+      if (isOver) return;
+      isOver = true;
+      timer.cancel();
+      reading?.abandon();
+      take(read);
+      if (range !== null) ranges.release(range);
+    };
+    const fail = () =>
+      finish({ ok: false, fault: unavailable("the range cannot be read in time") });
+    let reading: Abandonable | undefined;
+    const begin = () =>
+      this.#crossShardWrites.whenClear([{ offsetBytes, lengthBytes }], () => {
+        if (isOver) return;
+        locked();
+        reading = this.#reads.runLocked(offsetBytes, lengthBytes, finish);
+      });
+    const timer = host.clock.after(options.operationDeadlineMs, fail);
+    const range = ranges.write(offsetBytes, offsetBytes + lengthBytes, begin);
+    if (range === null) fail();
+    else if (range.blockers === 0) begin();
+  }
+
+  /**
+   * Waits until the writes that are under way now have landed or never can. Resolves to false if
+   * the attachment has ended, because then a write may have landed unnoticed.
+   */
+  async writesSettled(): Promise<boolean> {
+    const earlier = new Set(this.#writes.unsettled);
+    const isWaiting = () => [...this.#writes.unsettled].some((write) => earlier.has(write));
+    while (!this.attached.isEnded() && isWaiting())
+      await pauseFor(this.attached.host.clock, settledPollMs);
+    return !this.attached.isEnded();
   }
 
   /** Whether no command is in flight, and no timed-out write can still commit. */

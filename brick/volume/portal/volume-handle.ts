@@ -41,6 +41,7 @@ export interface VolumeHandleDeps {
   refresh(): Promise<boolean>;
   space(volume: VolumeRecord): VolumeSpace;
   isOpen(uuid: string): boolean;
+  isClosedToHosts(uuid: string): boolean;
 }
 
 /** A portal's handle for one volume, whether the volume's gateway is on this brick or another. */
@@ -138,6 +139,10 @@ export class VolumeHandle extends VolumeCommands<VolumeTask> implements Volume {
 
   space(): VolumeSpace {
     return this.#deps.space(this.record);
+  }
+
+  isClosedToHosts(): boolean {
+    return this.#deps.isClosedToHosts(this.record.uuid);
   }
 }
 

@@ -7,6 +7,7 @@ import {
   volumeByUuid,
   volumeNamed,
 } from "../../cluster/cluster-state.ts";
+import { isClosedToHosts } from "../../cluster/mirrors.ts";
 import { portalAddressOf } from "../../cluster/portal-address.ts";
 import { type CipherSource, noKeys } from "../../crypt/volume-cipher.ts";
 import { ChangeWaits } from "../../host/change-waits.ts";
@@ -31,6 +32,7 @@ import { ForwardClient } from "../forward/forward-client.ts";
 import { ForwardService } from "../forward/forward-service.ts";
 import type { GatewayDeps } from "../gateway/attached-volume.ts";
 import { Gateway } from "../gateway/gateway.ts";
+import type { MirrorGate } from "../gateway/mirror-gate.ts";
 import type { PortalStamp } from "../gateway/operation.ts";
 import { ReadAheadBudget } from "../gateway/read-ahead-budget.ts";
 import { type VolumeOptions, volumeOptionsDefault } from "../options.ts";
@@ -74,6 +76,8 @@ export interface VolumesDeps {
   readonly keys?: CipherSource;
   /** If absent, this brick cannot read backups and serves only data that is already restored. */
   readonly backups?: BackupSource;
+  /** The gate of the volume's mirror, or null if it is in none. Asked only at the serving brick. */
+  mirrorGateOf?(uuid: string): MirrorGate | null;
   readonly options?: Partial<VolumeOptions>;
   readonly hooks?: VolumeHooks;
   readonly stages?: StageTimes;
@@ -85,7 +89,7 @@ const forwardSlackMs = 2000;
 const noBackups: BackupSource = {
   open: () => Promise.reject(new Error("this brick cannot read backups")),
 };
-/** The interval for retrying the attachment of an unserved volume that is being restored. */
+/** The interval for retrying the attachment of a volume that must be served without a host. */
 const serveAgainMs = 1000;
 
 /**
@@ -219,23 +223,28 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       }
     }
     this.#sanitizer.onState(state);
-    this.#serveRestored();
+    this.#serveUnasked();
     this.forward.onState();
     this.#changes.changed();
   }
 
-  /** Attaches the volumes being restored, so that restores proceed without any initiator. */
-  #serveRestored(): void {
+  /** Attaches volumes so that restores and mirrors proceed without any initiator. */
+  #serveUnasked(): void {
     if (this.#closed) return;
-    const restored = Object.values(this.#deps.state().volumes).filter(
-      ({ restore }) => restore !== undefined,
+    const { volumes, mirrors } = this.#deps.state();
+    const restored = Object.values(volumes).filter(({ restore }) => restore !== undefined);
+    // An idle secondary is attached by the brick that the other site calls.
+    const mirrored = Object.values(mirrors)
+      .filter(({ role, task }) => role !== "secondary" || task !== null)
+      .flatMap(({ members }) => members.slice(0, 1));
+    const away = [...restored, ...mirrored].filter(
+      ({ uuid }) => this.attachments.locateOrAttach(uuid) === null,
     );
-    const away = restored.filter(({ uuid }) => this.attachments.locateOrAttach(uuid) === null);
     if (away.length === 0 || this.#isServingLater) return;
     this.#isServingLater = true;
     this.#deps.host.clock.after(serveAgainMs, () => {
       this.#isServingLater = false;
-      this.#serveRestored();
+      this.#serveUnasked();
     });
   }
 
@@ -295,6 +304,10 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     return !this.#closed && this.#handles.has(uuid);
   }
 
+  isClosedToHosts(uuid: string): boolean {
+    return isClosedToHosts(this.#deps.state(), uuid);
+  }
+
   /** Resolves when the cluster state or an attachment may have changed, or at the deadline. */
   changed(deadlineMs: number): Promise<void> {
     return this.#changes.next(Math.min(attachAgainMs, deadlineMs - this.nowMs()));
@@ -326,6 +339,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       cipherOf: (volume) => keys.cipherOf(volume),
       fenced: (epoch) => this.attachments.onFenced(epoch),
       restore: (attached) => new VolumeRestore({ gateway: gatewayDeps, backups, submit }, attached),
+      mirrorGateOf: (uuid) => deps.mirrorGateOf?.(uuid) ?? null,
       readElsewhere: (uuid, offset, length) => this.#read(uuid, offset, length),
     };
     return gatewayDeps;

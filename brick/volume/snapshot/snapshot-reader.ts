@@ -8,6 +8,7 @@ import {
   snapshotById,
   type VolumeRecord,
 } from "../../cluster/cluster-state.ts";
+import type { Bookmark } from "../../cluster/mirrors.ts";
 import type { CipherSource, VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { Extent } from "../../map/table/grain.ts";
@@ -39,8 +40,8 @@ export interface SnapshotReaderDeps {
 export interface SnapshotChoice {
   readonly snapshot: string;
   readonly volume: string;
-  /** An older snapshot of the volume to compare with, or "" for none. */
-  readonly older: string;
+  /** An older snapshot of the volume or a bookmark to compare with, or "" for none. */
+  readonly older: string | Bookmark;
 }
 
 /**
@@ -66,7 +67,8 @@ export class SnapshotReader implements SnapshotSource {
     const part = partOf(state, choice.snapshot, choice.volume);
     const volume = keptVolume(state, choice.volume);
     if (part === undefined || volume === undefined) return null;
-    const older = partOf(state, choice.older, choice.volume);
+    const older =
+      typeof choice.older === "string" ? partOf(state, choice.older, choice.volume) : choice.older;
     return new SnapshotReader(deps, choice, volume, part, older);
   }
 
@@ -75,7 +77,7 @@ export class SnapshotReader implements SnapshotSource {
     choice: SnapshotChoice,
     { family }: VolumeRecord,
     part: SnapshotVolume,
-    older: SnapshotVolume | undefined,
+    older: Bookmark | undefined,
   ) {
     const { context, chunks, reader } = deps;
     const { clock } = context.host;
@@ -215,7 +217,7 @@ function partOf(state: ClusterState, id: string, uuid: string): SnapshotVolume |
  * Whether the map can compute the changes between the two snapshots. A rollback starts a new
  * branch, after which all data counts as changed.
  */
-function isEarlier(older: SnapshotVolume, newer: SnapshotVolume): boolean {
+function isEarlier(older: Bookmark, newer: SnapshotVolume): boolean {
   return older.branch === newer.branch && older.generation <= newer.generation;
 }
 

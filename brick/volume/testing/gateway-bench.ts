@@ -71,6 +71,7 @@ export function makeBench(
     cipherOf,
     fenced: (fencedEpoch) => fencedEpochs.push(fencedEpoch),
     restore: () => assert.fail("no volume here is made from a backup"),
+    mirrorGateOf: () => null,
     readElsewhere: () => assert.fail("no volume here is made from a backup"),
   };
   const gateway = new Gateway(parts, cluster.state.volumes[name]!, epoch);

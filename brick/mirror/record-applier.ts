@@ -1,0 +1,173 @@
+import { ChangeWaits } from "../host/change-waits.ts";
+import type { Clock } from "../host/host.ts";
+import type { Gateway } from "../volume/gateway/gateway.ts";
+import type { VolumeDone } from "../volume/volume.ts";
+import { faultText, MirrorFault } from "./mirror-session.ts";
+import {
+  dataBytesOf,
+  decodeRecordHeader,
+  type RecordHeader,
+  recordHeaderBytes,
+} from "./records.ts";
+
+/** The most records between the durable prefix and the newest one that has started. */
+const startedMax = 256;
+/** What a waiting buffer costs besides its bytes, so that tiny ones cannot fill the memory. */
+const bufferCostBytes = 256;
+
+export interface RecordApplierDeps {
+  readonly clock: Clock;
+  /** The gateways of the session's volumes. */
+  readonly gateways: readonly Gateway[];
+  /** Marks the secondary consistent, as of this time in the session. */
+  endResync(sessionMs: number): Promise<void>;
+  /** A prefix of the stream is durable. `sessionMs` is null until the resync is over. */
+  stored(lengthBytes: number, sessionMs: number | null): void;
+  failed(why: string): void;
+}
+
+interface Started {
+  readonly header: RecordHeader;
+  readonly endBytes: number;
+  isStored: boolean;
+}
+
+/**
+ * Writes the stream of one session at the secondary. Records start in order, each once all that it
+ * depends on is durable. So the secondary works as concurrently as the primary did, and wherever it
+ * stops, its volumes are in a state in which the primary could have crashed.
+ */
+export class RecordApplier {
+  readonly #deps: RecordApplierDeps;
+  readonly #changes: ChangeWaits;
+  /** Received bytes that no record has taken yet. */
+  readonly #waiting: Buffer[] = [];
+  #waitingBytes = 0;
+  #nextHeader: RecordHeader | null = null;
+  readonly #started: Started[] = [];
+  #startedBytes = 0;
+  #storedBytes = 0;
+  #inFlightCount = 0;
+  #sessionMs: number | null = null;
+  #hasResyncEnded = false;
+  #hasFailed = false;
+
+  constructor(deps: RecordApplierDeps) {
+    this.#deps = deps;
+    this.#changes = new ChangeWaits(deps.clock);
+  }
+
+  get queuedBytes(): number {
+    const startedBytes = this.#hasFailed ? 0 : this.#startedBytes - this.#storedBytes;
+    return startedBytes + this.#waitingBytes + this.#waiting.length * bufferCostBytes;
+  }
+
+  receive(bytes: Buffer): void {
+    if (this.#hasFailed) return;
+    this.#waiting.push(bytes);
+    this.#waitingBytes += bytes.length;
+    this.#startRecords();
+  }
+
+  /** Stores every whole record that has arrived, and waits until no write can land any more. */
+  async drain(): Promise<void> {
+    while (this.#inFlightCount > 0) await this.#changes.next(1000);
+    // A write that has timed out may still land. After its gateway's end, the next one fences it.
+    for (const gateway of this.#deps.gateways) await gateway.writesSettled();
+  }
+
+  #startRecords(): void {
+    while (!this.#hasFailed && this.#started.length < startedMax) {
+      const header = this.#nextHeader ?? this.#takeHeader();
+      this.#nextHeader = header;
+      if (header === null || header.after > this.#storedBytes) return;
+      if (this.#waitingBytes < dataBytesOf(header)) return;
+      this.#nextHeader = null;
+      const data = this.#takeBytes(dataBytesOf(header));
+      this.#startedBytes += recordHeaderBytes + data.length;
+      const record = { header, endBytes: this.#startedBytes, isStored: false };
+      this.#started.push(record);
+      this.#store(record, data);
+    }
+  }
+
+  #takeHeader(): RecordHeader | null {
+    if (this.#waitingBytes < recordHeaderBytes) return null;
+    const header = decodeRecordHeader(this.#takeBytes(recordHeaderBytes));
+    const isValid =
+      header !== null &&
+      header.member < this.#deps.gateways.length &&
+      header.after <= this.#startedBytes &&
+      (header.kind !== "endOfResync" ||
+        (header.after === this.#startedBytes && !this.#hasResyncEnded));
+    if (!isValid) this.#fail(`the record at byte ${this.#startedBytes} of the stream is malformed`);
+    return isValid ? header : null;
+  }
+
+  /** Copies the bytes, because a gateway's caches may keep them. */
+  #takeBytes(count: number): Buffer {
+    const bytes = Buffer.allocUnsafe(count);
+    for (let at = 0; at < count; ) {
+      const first = this.#waiting[0]!;
+      const copied = first.copy(bytes, at);
+      at += copied;
+      if (copied === first.length) this.#waiting.shift();
+      else this.#waiting[0] = first.subarray(copied);
+    }
+    this.#waitingBytes -= count;
+    return bytes;
+  }
+
+  async #store(record: Started, data: Buffer): Promise<void> {
+    this.#inFlightCount += 1;
+    try {
+      await this.#apply(record.header, data);
+      record.isStored = true;
+      this.#advance();
+    } catch (error) {
+      this.#fail(faultText(error));
+    }
+    this.#inFlightCount -= 1;
+    if (this.#inFlightCount === 0) this.#changes.changed();
+  }
+
+  async #apply({ kind, member, offset, lengthBytes }: RecordHeader, data: Buffer): Promise<void> {
+    const gateway = this.#deps.gateways[member]!;
+    if (kind === "write") checkStored(gateway, await gateway.write(offset, [data]));
+    if (kind === "atomicWrite") checkStored(gateway, await gateway.writeAtomic(offset, [data]));
+    if (kind === "unmap") checkStored(gateway, await gateway.unmap(offset, lengthBytes));
+    if (kind !== "endOfResync") return;
+    this.#hasResyncEnded = true;
+    await this.#deps.endResync(offset);
+  }
+
+  #advance(): void {
+    if (this.#started[0]?.isStored !== true) return;
+    while (this.#started[0]?.isStored === true) {
+      const { header, endBytes } = this.#started.shift()!;
+      this.#storedBytes = endBytes;
+      const tellsTime = header.kind === "time" && this.#sessionMs !== null;
+      if (tellsTime || header.kind === "endOfResync") this.#sessionMs = header.offset;
+    }
+    this.#deps.stored(this.#storedBytes, this.#sessionMs);
+    this.#startRecords();
+  }
+
+  #fail(why: string): void {
+    this.#hasFailed = true;
+    this.#waiting.length = this.#waitingBytes = 0;
+    this.#deps.failed(why);
+  }
+}
+
+/** Throws a `MirrorFault` unless the secondary's gateway has stored the change. */
+export function checkStored({ attached }: Gateway, done: VolumeDone): void {
+  if (done.ok) return;
+  const { fault } = done;
+  const why = fault.code === "unavailable" ? fault.reason : fault.code.replaceAll("_", " ");
+  const advice =
+    fault.code === "no_space" ? "; add a brick to the secondary, or free space there" : "";
+  throw new MirrorFault(
+    `the secondary cannot write volume ${attached.record.name}: ${why}${advice}`,
+  );
+}

@@ -1,0 +1,123 @@
+import type { Clock } from "../host/host.ts";
+import { zeros } from "../memory/zero-block.ts";
+import { grainBytes, sectorBytes } from "../sizes.ts";
+import type { Piece } from "../volume/piece.ts";
+import type { StreamSender } from "./link/stream-sender.ts";
+import type { MirrorSession } from "./mirror-session.ts";
+import { encodeRecord, type RecordHeader } from "./records.ts";
+
+/**
+ * The memory for the records of all mirrors of a brick. A stream may use what the others leave, and
+ * always its equal share, so that a mirror whose secondary has stalled does not starve the rest.
+ */
+export class SharedBuffer {
+  readonly sizeBytes: number;
+  readonly users = new Set<{ readonly queuedBytes: number }>();
+
+  constructor(sizeBytes: number) {
+    this.sizeBytes = sizeBytes;
+  }
+
+  get usedBytes(): number {
+    let usedBytes = 0;
+    for (const { queuedBytes } of this.users) usedBytes += queuedBytes;
+    return usedBytes;
+  }
+
+  limitFor({ queuedBytes }: { readonly queuedBytes: number }): number {
+    const othersBytes = this.usedBytes - queuedBytes;
+    return Math.max(this.sizeBytes / this.users.size, this.sizeBytes - othersBytes);
+  }
+}
+
+export interface RecordSenderDeps {
+  readonly clock: Clock;
+  readonly session: MirrorSession;
+  readonly link: StreamSender;
+  readonly buffer: SharedBuffer;
+  /** The most unacknowledged bytes that the secondary accepts. */
+  readonly windowBytes: number;
+}
+
+/** The primary's end of one session's stream of records. */
+export class RecordSender {
+  readonly link: StreamSender;
+  readonly session: MirrorSession;
+  /** The length of the stream up to and including "end of resync". */
+  resyncEndBytes = Number.POSITIVE_INFINITY;
+  /** The number of records that change data. */
+  changeCount = 0;
+  readonly #deps: RecordSenderDeps;
+  readonly #begunMs: number;
+
+  constructor(deps: RecordSenderDeps) {
+    this.#deps = deps;
+    this.link = deps.link;
+    this.session = deps.session;
+    this.#begunMs = deps.clock.nowMs();
+    deps.buffer.users.add(this);
+    deps.session.whenEnded(() => {
+      deps.buffer.users.delete(this);
+      deps.link.close();
+    });
+  }
+
+  get queuedBytes(): number {
+    return this.link.lengthBytes - this.link.acknowledgedBytes;
+  }
+
+  /** Whether the secondary has stored the whole resync. */
+  get isInSync(): boolean {
+    return this.link.acknowledgedBytes >= this.resyncEndBytes;
+  }
+
+  /** Senders that can wait use half of the buffer. The rest is for those that could not. */
+  hasRoom(bytes: number, reservedBytes = 0): boolean {
+    const usedBytes = this.queuedBytes + reservedBytes;
+    return usedBytes === 0 || usedBytes + bytes <= this.#limitBytes() / 2;
+  }
+
+  /** Whether the stream has outgrown the buffer. `isPaced` streams never outgrow their share. */
+  isOverflowing(bytes: number, isPaced: boolean): boolean {
+    const limitBytes = isPaced ? this.#deps.windowBytes : this.#limitBytes();
+    return this.queuedBytes > 0 && this.queuedBytes + bytes > limitBytes;
+  }
+
+  /** Appends a plaintext piece of the volume with index `member`. */
+  appendPiece(member: number, piece: Piece, after: number, isAtomic = false): void {
+    const parts = piece.group ?? [piece];
+    const offset = parts[0]!.grain * grainBytes + parts[0]!.firstSector * sectorBytes;
+    const range = { member, offset, lengthBytes: piece.lengthBytes, after };
+    this.changeCount += 1;
+    if (piece.data === null && piece.group === undefined) {
+      this.#append({ kind: "unmap", ...range }, []);
+      return;
+    }
+    const data = parts.flatMap((part) => part.data ?? [zeros.subarray(0, part.lengthBytes)]);
+    this.#append({ kind: isAtomic ? "atomicWrite" : "write", ...range }, data);
+  }
+
+  /** Without streaming, the resync has only the writes from before the session. */
+  endResync(isStreaming: boolean): void {
+    this.#appendMark("endOfResync", isStreaming, this.link.lengthBytes);
+    this.resyncEndBytes = this.link.lengthBytes;
+  }
+
+  /** Tells the secondary how current it is, also while hosts write nothing. */
+  appendTime(): void {
+    this.#appendMark("time", true, 0);
+  }
+
+  #appendMark(kind: RecordHeader["kind"], isCurrent: boolean, after: number): void {
+    const offset = isCurrent ? Math.floor(this.#deps.clock.nowMs() - this.#begunMs) : 0;
+    this.#append({ kind, member: 0, lengthBytes: 0, offset, after }, []);
+  }
+
+  #append(header: RecordHeader, data: readonly Buffer[]): void {
+    if (this.session.endReason === null) this.link.append(encodeRecord(header, data));
+  }
+
+  #limitBytes(): number {
+    return Math.min(this.#deps.windowBytes, this.#deps.buffer.limitFor(this));
+  }
+}

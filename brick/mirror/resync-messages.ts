@@ -1,0 +1,83 @@
+import { deflateRawSync, inflateRawSync } from "node:zlib";
+import { grainState } from "../backup/backup-data.ts";
+import { outboardOf } from "../chunk/outboard.ts";
+import { grainsPerShardRun } from "../cluster/cluster-state.ts";
+import { grainBytes } from "../sizes.ts";
+import type { SnapshotReader } from "../volume/snapshot/snapshot-reader.ts";
+import { MirrorFault, sessionMessage } from "./mirror-session.ts";
+
+/**
+ * How the primary asks about the secondary's snapshot in a resync. Both requests have one layout,
+ * version 1, big-endian: volume[1] isFull[1], and then numbers of 6 bytes each.
+ *
+ * - `look` lists runs of 1,024 grains. The reply has a `grainState` for each grain, deflated.
+ * - `hash` lists grains. The reply has the sixteen slice hashes of each (chunk/outboard.ts).
+ */
+
+/** The most runs or grains in one request. */
+export const askedMax = 128;
+const numberBytes = 6;
+/** The most grains that are held in memory at once. */
+export const readGrainsMax = 16;
+
+export function encodeRequest(member: number, numbers: readonly number[], isFull = false): Buffer {
+  const body = Buffer.alloc(2 + numbers.length * numberBytes);
+  let at = body.writeUInt8(Number(isFull), body.writeUInt8(member, 0));
+  for (const number of numbers) at = body.writeUIntBE(number, at, numberBytes);
+  return body;
+}
+
+/** Replies to a request at the secondary. `snapshots` has a reader for each volume. */
+export async function replyTo(
+  type: number,
+  body: Buffer,
+  snapshots: readonly SnapshotReader[],
+): Promise<Buffer> {
+  const count = (body.length - 2) / numberBytes;
+  const snapshot = snapshots[body[0] ?? -1];
+  const isKnown = type === sessionMessage.look || type === sessionMessage.hash;
+  if (!isKnown || snapshot === undefined || !Number.isInteger(count) || count > askedMax) {
+    throw new MirrorFault("a request of the resync is malformed");
+  }
+  const numbers = Array.from({ length: count }, (_, at) =>
+    body.readUIntBE(2 + at * numberBytes, numberBytes),
+  );
+  const unitBytes = type === sessionMessage.look ? grainsPerShardRun * grainBytes : grainBytes;
+  if (numbers.some((number) => number * unitBytes >= snapshot.sizeBytes)) {
+    throw new MirrorFault("a request of the resync is beyond the end of its volume");
+  }
+  if (type === sessionMessage.look)
+    return deflateRawSync(await lookAt(snapshot, numbers, body[1] === 1));
+  const hashes: Buffer[] = [];
+  for (let at = 0; at < count; at += readGrainsMax) {
+    const grains = await snapshot.read(numbers.slice(at, at + readGrainsMax));
+    hashes.push(...grains.map((grain) => outboardOf(grain)));
+  }
+  return Buffer.concat(hashes);
+}
+
+/** The state of every grain of the runs. Grains beyond the end of the volume count as `same`. */
+export async function lookAt(
+  snapshot: SnapshotReader,
+  runs: readonly number[],
+  isFull: boolean,
+): Promise<Buffer> {
+  const states = Buffer.alloc(runs.length * grainsPerShardRun, grainState.same);
+  for (const [at, run] of runs.entries()) {
+    const first = run * grainsPerShardRun;
+    const count = Math.min(grainsPerShardRun, snapshot.sizeBytes / grainBytes - first);
+    states.set(await snapshot.look(first, count, isFull), at * grainsPerShardRun);
+  }
+  return states;
+}
+
+/** Returns null if the reply to a `look` is malformed. */
+export function decodeStates(reply: Buffer, runCount: number): Buffer | null {
+  const maxOutputLength = runCount * grainsPerShardRun;
+  try {
+    const states = inflateRawSync(reply, { maxOutputLength });
+    return states.length === maxOutputLength ? states : null;
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,238 @@
+import { grainState } from "../backup/backup-data.ts";
+import { hashSliceBytes, outboardBytes, outboardOf } from "../chunk/outboard.ts";
+import { grainsPerShardRun } from "../cluster/cluster-state.ts";
+import { zeros } from "../memory/zero-block.ts";
+import { grainBytes } from "../sizes.ts";
+import type { Gateway } from "../volume/gateway/gateway.ts";
+import { groupStored, isZero, splitWrite } from "../volume/gateway/split.ts";
+import type { SnapshotReader } from "../volume/snapshot/snapshot-reader.ts";
+import { MirrorFault, sessionMessage } from "./mirror-session.ts";
+import type { RecordSender } from "./record-sender.ts";
+import { askedMax, decodeStates, encodeRequest, lookAt, readGrainsMax } from "./resync-messages.ts";
+
+const runBytes = grainsPerShardRun * grainBytes;
+const grainHashBytes = outboardBytes(grainBytes);
+const sliceHashBytes = outboardBytes(hashSliceBytes);
+const zeroGrain = zeros.subarray(0, grainBytes);
+/** Candidates are collected from many runs, so that scattered changes take few round trips. */
+const candidatesMax = 4096;
+const allSame = Buffer.alloc(grainsPerShardRun, grainState.same);
+
+export interface VolumeResyncDeps {
+  readonly stream: RecordSender;
+  /** The volume's index in the session. */
+  readonly member: number;
+  /** The primary's snapshot, compared with its bookmark. */
+  readonly snapshot: SnapshotReader;
+  /** Whether the secondary has a bookmark, and so may have changes of its own. */
+  readonly hasOwnChanges: boolean;
+  /** The volume's gateway if the hosts' writes are streamed, and otherwise null. */
+  readonly streamed: Gateway | null;
+  /** The volume is compared up to this offset. */
+  progress(doneBytes: number): void;
+}
+
+/** A grain that may differ between the sites. */
+interface Candidate {
+  readonly grain: number;
+  readonly isEmptyHere: boolean;
+  readonly isEmptyThere: boolean;
+}
+
+/** Neighbouring slices that differ, as the primary's snapshot has them. */
+interface Difference {
+  readonly offsetBytes: number;
+  readonly isZero: boolean;
+  readonly slices: Buffer[];
+}
+
+/**
+ * Sends the 4 KiB slices of one volume that differ between the sites. Only grains that have changed
+ * since either site's bookmark are compared, by their hashes. So the first copy, the catch-up after
+ * an outage and a failback are the same thing, and an interrupted one sends nothing twice.
+ */
+export class VolumeResync {
+  readonly #deps: VolumeResyncDeps;
+  /** The end of the resync's newest record in the stream. */
+  #sentBytes = 0;
+
+  constructor(deps: VolumeResyncDeps) {
+    this.#deps = deps;
+  }
+
+  async run(): Promise<void> {
+    const { snapshot, progress } = this.#deps;
+    const runCount = Math.ceil(snapshot.sizeBytes / runBytes);
+    for (let first = 0; first < runCount; first += askedMax) {
+      const runs = Array.from(
+        { length: Math.min(askedMax, runCount - first) },
+        (_, at) => first + at,
+      );
+      this.#deps.stream.session.check();
+      await this.#compareRuns(runs);
+      progress(Math.min(snapshot.sizeBytes, (first + askedMax) * runBytes));
+    }
+    await this.#confirm();
+  }
+
+  /** The runs must be consecutive. */
+  async #compareRuns(all: readonly number[]): Promise<void> {
+    const { snapshot, hasOwnChanges } = this.#deps;
+    const [ours, theirs] = await this.#lookAtBoth(all, false, hasOwnChanges);
+    const changesIn = (run: number) =>
+      [ours, theirs].map((states) => partOf(states, run - all[0]!));
+    const runs = all.filter((run) => changesIn(run).some((states) => !states.equals(allSame)));
+    if (runs.length === 0) return;
+    const [here, there] = await this.#lookAtBoth(runs, true, true);
+    // A deleted snapshot may look empty, and no later resync would undo the unmaps that follow.
+    await this.#confirm();
+    const candidates: Candidate[] = [];
+    for (const [at, run] of runs.entries()) {
+      const [oursNow, theirsNow] = changesIn(run) as [Buffer, Buffer];
+      const first = run * grainsPerShardRun;
+      const count = Math.min(grainsPerShardRun, snapshot.sizeBytes / grainBytes - first);
+      for (let index = 0; index < count; index += 1) {
+        // `empty` is all that a look says of an unmapped grain, so it may be a change too.
+        if (oursNow[index] === grainState.same && theirsNow[index] === grainState.same) continue;
+        const isEmptyHere = here[at * grainsPerShardRun + index] === grainState.empty;
+        const isEmptyThere = there![at * grainsPerShardRun + index] === grainState.empty;
+        if (!isEmptyHere || !isEmptyThere)
+          candidates.push({ grain: first + index, isEmptyHere, isEmptyThere });
+      }
+      if (candidates.length >= candidatesMax) await this.#compare(candidates.splice(0));
+    }
+    await this.#compare(candidates);
+  }
+
+  async #lookAtBoth(runs: readonly number[], isFull: boolean, asksSecondary: boolean) {
+    const { stream, member, snapshot } = this.#deps;
+    const reply =
+      asksSecondary && stream.session.ask(sessionMessage.look, encodeRequest(member, runs, isFull));
+    const ours = await lookAt(snapshot, runs, isFull);
+    const theirs = reply ? decodeStates(await reply(), runs.length) : null;
+    if (reply && theirs === null)
+      throw new MirrorFault("the secondary's list of changes is malformed");
+    return [ours, theirs] as const;
+  }
+
+  async #confirm(): Promise<void> {
+    if (!(await this.#deps.snapshot.confirm())) throw new MirrorFault("its snapshot was deleted");
+  }
+
+  /** The secondary hashes one batch while the primary sends the batch before it. */
+  async #compare(candidates: readonly Candidate[]): Promise<void> {
+    let next = this.#askForHashes(candidates.slice(0, askedMax));
+    for (let first = 0; first < candidates.length; first += askedMax) {
+      const hashes = await next();
+      next = this.#askForHashes(candidates.slice(first + askedMax, first + 2 * askedMax));
+      const end = Math.min(candidates.length, first + askedMax);
+      for (let at = first; at < end; at += readGrainsMax) {
+        const batch = candidates.slice(at, at + readGrainsMax);
+        await this.#whenRoom();
+        await this.#send(await this.#differencesIn(batch, hashes));
+        this.#deps.progress(batch.at(-1)!.grain * grainBytes);
+      }
+    }
+  }
+
+  #askForHashes(batch: readonly Candidate[]): () => Promise<Map<number, Buffer>> {
+    const { stream, member } = this.#deps;
+    const grains = batch
+      .filter((one) => !one.isEmptyHere && !one.isEmptyThere)
+      .map(({ grain }) => grain);
+    if (grains.length === 0) return async () => new Map();
+    const reply = stream.session.ask(sessionMessage.hash, encodeRequest(member, grains));
+    return async () => {
+      const hashes = await reply();
+      if (hashes.length !== grains.length * grainHashBytes)
+        throw new MirrorFault("the secondary's hashes are malformed");
+      return new Map(grains.map((grain, at) => [grain, hashes.subarray(at * grainHashBytes)]));
+    };
+  }
+
+  async #differencesIn(
+    batch: readonly Candidate[],
+    hashes: ReadonlyMap<number, Buffer>,
+  ): Promise<Difference[]> {
+    const filled = batch.filter(({ isEmptyHere }) => !isEmptyHere).map(({ grain }) => grain);
+    const read = await this.#deps.snapshot.read(filled);
+    const differences: Difference[] = [];
+    for (const { grain, isEmptyHere, isEmptyThere } of batch) {
+      const bytes = isEmptyHere ? zeroGrain : read.shift()!;
+      const theirs = hashes.get(grain);
+      const ours = theirs && outboardOf(bytes);
+      for (
+        let at = 0, hashAt = 0;
+        at < grainBytes;
+        at += hashSliceBytes, hashAt += sliceHashBytes
+      ) {
+        const slice = bytes.subarray(at, at + hashSliceBytes);
+        const hashEnd = hashAt + sliceHashBytes;
+        const isEqual = ours
+          ? ours.compare(theirs, hashAt, hashEnd, hashAt, hashEnd) === 0
+          : isEmptyThere && isZero(slice);
+        if (!isEqual) addSlice(differences, grain * grainBytes + at, slice);
+      }
+    }
+    return differences;
+  }
+
+  async #whenRoom(): Promise<void> {
+    const { stream } = this.#deps;
+    // One batch may always be on its way, or busy hosts could keep the resync from ever ending.
+    const hasRoom = () =>
+      stream.hasRoom(readGrainsMax * grainBytes) ||
+      stream.link.acknowledgedBytes >= this.#sentBytes;
+    await stream.session.until(hasRoom);
+    stream.session.check();
+  }
+
+  async #send(differences: readonly Difference[]): Promise<void> {
+    const { streamed } = this.#deps;
+    if (streamed === null) {
+      for (const { offsetBytes, slices } of differences) this.#append(offsetBytes, slices, 0);
+    } else await Promise.all(differences.map((difference) => this.#refresh(streamed, difference)));
+  }
+
+  /** Sends what the range holds now. The snapshot's data could overwrite a newer, streamed write. */
+  #refresh(gateway: Gateway, { offsetBytes, slices }: Difference): Promise<void> {
+    const { link, session } = this.#deps.stream;
+    let after = 0;
+    const locked = () => {
+      after = link.lengthBytes;
+    };
+    return new Promise((resolve) => {
+      gateway.readBetweenWrites(offsetBytes, slices.length * hashSliceBytes, locked, (read) => {
+        if (read.ok) {
+          this.#append(offsetBytes, read.buffers, after);
+          read.release?.();
+        } else
+          session.end(
+            `byte ${offsetBytes} of volume ${gateway.attached.record.name} cannot be read: ${read.fault.code}`,
+          );
+        resolve();
+      });
+    });
+  }
+
+  #append(offsetBytes: number, data: readonly Buffer[], after: number): void {
+    const { stream, member } = this.#deps;
+    for (const piece of groupStored(splitWrite(offsetBytes, data), grainBytes))
+      stream.appendPiece(member, piece, after);
+    this.#sentBytes = stream.link.lengthBytes;
+  }
+}
+
+/** The states of one run in the reply to a look. A site that was not asked has changed nothing. */
+function partOf(states: Buffer | null, at: number): Buffer {
+  return states?.subarray(at * grainsPerShardRun, (at + 1) * grainsPerShardRun) ?? allSame;
+}
+
+function addSlice(differences: Difference[], offsetBytes: number, slice: Buffer): void {
+  const last = differences.at(-1);
+  const next = { offsetBytes, isZero: isZero(slice), slices: [slice] };
+  const follows =
+    last !== undefined && last.offsetBytes + last.slices.length * hashSliceBytes === offsetBytes;
+  if (follows && last.isZero === next.isZero) last.slices.push(slice);
+  else differences.push(next);
+}

@@ -1,0 +1,225 @@
+import {
+  brickOf,
+  type ClusterState,
+  isHeld,
+  keptVolumes,
+  type VolumeRecord,
+  volumeByUuid,
+} from "../../brick/cluster/cluster-state.ts";
+import type { MirrorRecord } from "../../brick/cluster/mirrors.ts";
+import type { KeyService } from "../../brick/crypt/key-service.ts";
+import { sizeText } from "../../brick/metrics/size-text.ts";
+import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
+import { spaceOf } from "../../brick/volume/attach/space.ts";
+import { holderOf, identityFault, mirrorCommands } from "../state/mirror-commands.ts";
+import { siteVolumesMax } from "../state/mirror-schema.ts";
+import { takenName } from "../state/volume-commands.ts";
+import { type Answer, type Description, decodeJson, type Follow, greeting } from "./greeting.ts";
+import { acceptSession } from "./secondary-session.ts";
+import { commit, refresh, type ServedMirror, type ServingDeps } from "./served-mirror.ts";
+
+export interface FollowerDeps extends ServingDeps {
+  readonly self: BrickNumber;
+  readonly keys: KeyService;
+  /** The mirror, if this brick serves it. */
+  served(id: string): ServedMirror | undefined;
+}
+
+/** How long a greeting waits for the mirror's volumes to be attached to a brick with a site port. */
+const attachMsMax = 10_000;
+
+/**
+ * Answers the greetings of other sites. A site is trusted with nothing but its own mirrors: it may
+ * create volumes within its quota and write them, and it learns nothing about any other volume.
+ */
+export class Follower {
+  readonly #deps: FollowerDeps;
+  /** The mirrors for which a session is being opened, or a failover is being carried out. */
+  readonly #busy = new Set<string>();
+
+  constructor(deps: FollowerDeps) {
+    this.#deps = deps;
+  }
+
+  /** Runs `work` unless the mirror is busy. It must not overlap with the start of a session. */
+  async exclusively<Value>(id: string, work: () => Promise<Value>): Promise<Value> {
+    if (this.#busy.has(id))
+      throw new MirrorFault("the secondary is still busy with an earlier call");
+    this.#busy.add(id);
+    return work().finally(() => this.#busy.delete(id));
+  }
+
+  /** Rejects with a `MirrorFault`, which the other site gets to see. */
+  async answer(site: string, session: MirrorSession, body: Buffer): Promise<Answer> {
+    const deps = this.#deps;
+    const asked = decodeJson(greeting, body);
+    const { id } = asked;
+    // An old state could say "secondary", and the other site would take over beside this one.
+    await refresh(deps);
+    const known = deps.state().mirrors[id];
+    if (known !== undefined && known.site !== site)
+      throw new MirrorFault("the mirror's id is taken");
+    const isFollowing = (known?.role ?? "secondary") === "secondary";
+    let more: Partial<Answer> = {};
+    if (asked.ask === "check") this.#check(site, asked, asked.newBytes);
+    else if (asked.ask === "follow" && isFollowing) {
+      more = await this.exclusively(id, () => this.#follow(site, session, asked));
+    } else if (asked.ask === "follow" && asked.term > known!.term) {
+      // A greeting with a lower term may be a late one, from before a planned failover.
+      await commit(deps, {
+        type: "noteSplitBrain",
+        id,
+        term: asked.term,
+        isServing: asked.isServing,
+      });
+    } else if (asked.ask === "handOver" && !isFollowing) {
+      await commit(deps, { type: "setMirrorTask", id, task: "handOver", term: asked.term });
+    } else if (asked.ask === "release" && known?.role === "secondary" && known.task === null) {
+      await commit(deps, { type: "deleteMirror", id });
+    }
+    const { mirrors, sites } = deps.state();
+    const { role = null, term = 1 } = mirrors[id] ?? {};
+    return { role, term, mayTakeOver: sites[site]?.mayTakeOver ?? false, ...more };
+  }
+
+  async #follow(site: string, session: MirrorSession, asked: Follow): Promise<Partial<Answer>> {
+    const deps = this.#deps;
+    const { id, name, settings, term } = asked;
+    const members = asked.volumes.map(({ id, isRemoteSync }) => ({ id, isRemoteSync }));
+    const command = {
+      type: "followMirror",
+      id,
+      name,
+      site,
+      settings,
+      term,
+      members,
+      session: asked.session,
+    } as const;
+    // A late greeting must not end the session that has replaced it.
+    const { result } = mirrorCommands.followMirror.apply(deps.state(), command);
+    if (!result.ok) throw new MirrorFault(result.fault.message);
+    const before = await this.#whenServed(id, session);
+    if (typeof before === "string") return { redirect: before };
+    await before?.drain();
+    this.#check(site, asked, 0);
+    await commit(deps, command);
+    for (const volume of asked.volumes) await this.#provide(asked, volume);
+    const served = await this.#whenServed(id, session);
+    if (typeof served === "string") return { redirect: served };
+    if (served === undefined) throw new MirrorFault("the mirror was deleted meanwhile");
+    return { welcome: await acceptSession(served, session, asked) };
+  }
+
+  /** The mirror as it is served here, or else the site port at which it is. Undefined if it is new. */
+  async #whenServed(
+    id: string,
+    session: MirrorSession,
+  ): Promise<ServedMirror | string | undefined> {
+    const { clock, state, volumes, sites, self } = this.#deps;
+    const deadlineMs = clock.nowMs() + attachMsMax;
+    for (;;) {
+      session.check();
+      const mirror = state().mirrors[id];
+      const uuid = mirror?.members[0]?.uuid;
+      if (uuid === undefined) return undefined;
+      const holder = holderOf(state(), mirror!);
+      const isElsewhere = holder !== undefined && holder.brick !== self && isHeld(state(), holder);
+      const address = isElsewhere ? sites.addressOf(holder.brick) : null;
+      if (address !== null) return address;
+      if (isElsewhere && brickOf(state(), self)?.status === "up")
+        volumes.attachments.moveOn(uuid, self);
+      const found = volumes.attachments.locateOrAttach(uuid);
+      const served = found !== null && "gateway" in found && this.#deps.served(id);
+      if (served) return served;
+      if (clock.nowMs() >= deadlineMs)
+        throw new MirrorFault("no brick with a site port can serve the mirror");
+      await volumes.changed(deadlineMs);
+    }
+  }
+
+  /** Creates the volume, or lets it grow. */
+  async #provide(
+    { id: mirror, session }: Follow,
+    wanted: Description["volumes"][number],
+  ): Promise<void> {
+    const deps = this.#deps;
+    const { id, isRemoteSync, name, sizeBytes, copies, isEncrypted } = wanted;
+    const known = volumeOf(deps.state(), deps.state().mirrors[mirror], id);
+    if (known !== undefined) {
+      if (known.sizeBytes >= sizeBytes) return;
+      return commit(deps, {
+        type: "resizeVolume",
+        name: known.name,
+        uuid: known.uuid,
+        sizeBytes,
+        shrink: false,
+      });
+    }
+    const uuid = deps.random(16).toString("hex");
+    const key = isEncrypted ? await deps.keys.make(uuid, copies) : null;
+    if (key?.ok === false)
+      throw new MirrorFault(`cannot create volume ${name} encrypted: ${key.reason}`);
+    const volume = {
+      name,
+      uuid,
+      sizeBytes,
+      copies,
+      degradedWrites: true,
+      ...(key && { keyDomain: key.domain }),
+    };
+    await commit(deps, {
+      type: "createMirrorVolume",
+      mirror,
+      session,
+      member: { id, isRemoteSync },
+      volume,
+    });
+  }
+
+  /** Throws unless this site can take the mirror, and `newBytes` of data in its new volumes. */
+  #check(site: string, wanted: Description, newBytes: number): void {
+    const state = this.#deps.state();
+    const fault = identityFault(state, { ...wanted, site });
+    if (fault !== null) throw new MirrorFault(fault.message);
+    const mirror = state.mirrors[wanted.id];
+    const added = wanted.volumes.filter(({ id }) => volumeOf(state, mirror, id) === undefined);
+    const taken = added.find(({ name }) => takenName(state, name) !== null);
+    if (taken !== undefined) {
+      throw new MirrorFault(
+        `there is a volume ${taken.name} here already; rename it at one of the sites, or delete it here`,
+      );
+    }
+    const created = keptVolumes(state).filter(({ createdBySite }) => createdBySite === site);
+    if (added.length > 0 && created.length + added.length > siteVolumesMax) {
+      throw new MirrorFault(`one site may create at most ${siteVolumesMax} volumes here`);
+    }
+    const growthOf = ({ id, sizeBytes }: Description["volumes"][number]) =>
+      Math.max(0, sizeBytes - (volumeOf(state, mirror, id)?.sizeBytes ?? 0));
+    const growthBytes = wanted.volumes.reduce((sum, volume) => sum + growthOf(volume), 0);
+    const totalBytes = created.reduce((sum, { sizeBytes }) => sum + sizeBytes, growthBytes);
+    const { quotaBytes } = state.sites[site]!;
+    if (quotaBytes > 0 && growthBytes > 0 && totalBytes > quotaBytes) {
+      const sizes = `${sizeText(totalBytes)}, and its quota is ${sizeText(quotaBytes)}`;
+      throw new MirrorFault(
+        `the primary's volumes here would have ${sizes}; raise it here with \`endisk site set --quota\``,
+      );
+    }
+    const copies = Math.max(1, ...added.map((volume) => volume.copies));
+    const { freeBytes } = spaceOf(state, { copies }, 0);
+    if (newBytes > freeBytes) {
+      throw new MirrorFault(
+        `the volumes hold ${sizeText(newBytes)}, and only ${sizeText(freeBytes)} fit here; add a brick`,
+      );
+    }
+  }
+}
+
+function volumeOf(
+  state: ClusterState,
+  mirror: MirrorRecord | undefined,
+  memberId: string,
+): VolumeRecord | undefined {
+  return volumeByUuid(state, mirror?.members.find(({ id }) => id === memberId)?.uuid ?? "");
+}

@@ -1,0 +1,156 @@
+import { z } from "zod";
+import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
+import type { MirrorRecord } from "../../brick/cluster/mirrors.ts";
+import type { Clock } from "../../brick/host/host.ts";
+import { mirrorBufferBytesMin } from "../../brick/memory/memory-budget.ts";
+import { MirrorFault, MirrorSession, sessionMessage } from "../../brick/mirror/mirror-session.ts";
+import type { Sites } from "../site/sites.ts";
+import { counter, id128 } from "../state/command-row.ts";
+import { claimedTerm, mirrorName, mirrorSettings, sessionId } from "../state/mirror-schema.ts";
+import { snapshotVolumesMax } from "../state/snapshot-schema.ts";
+import { address, volumeName, wrongCopies, wrongVolumeSize } from "../state/values.ts";
+
+/** The first request on each connection between two sites' mirrors, and its answer, as JSON. */
+
+const hex = (bytes: number) => z.string().regex(new RegExp(`^[0-9a-f]{${2 * bytes}}$`));
+
+const description = z.object({
+  id: id128,
+  name: mirrorName,
+  settings: mirrorSettings,
+  volumes: z
+    .array(
+      z.object({
+        /** `MirrorMember.id`. */
+        id: id128,
+        isRemoteSync: z.boolean(),
+        name: volumeName,
+        sizeBytes: counter.refine((bytes) => wrongVolumeSize(bytes) === null),
+        copies: counter.refine((copies) => wrongCopies(copies) === null),
+        isEncrypted: z.boolean(),
+      }),
+    )
+    .min(1)
+    .max(snapshotVolumesMax)
+    .refine((volumes) => new Set(volumes.map(({ id }) => id)).size === volumes.length),
+});
+export type Description = z.infer<typeof description>;
+
+export const greeting = z.discriminatedUnion("ask", [
+  /** Begins a session. */
+  description.extend({
+    ask: z.literal("follow"),
+    term: claimedTerm,
+    isServing: z.boolean(),
+    session: sessionId,
+    /** The key and the tag of the session's UDP packets, if the mode has FEC. */
+    fec: z.object({ key: hex(32), tag: hex(8) }).nullable(),
+  }),
+  /** Asks whether a session would be accepted, with this much new data to store. */
+  description.extend({ ask: z.literal("check"), newBytes: counter }),
+  /** Asks for the role alone, for a planned failover, or that the secondary delete its record. */
+  z.object({ ask: z.enum(["role", "handOver", "release"]), id: id128, term: claimedTerm }),
+]);
+export type Greeting = z.infer<typeof greeting>;
+export type Follow = Extract<Greeting, { ask: "follow" }>;
+
+const answer = z.object({
+  /** Null if the site has no such mirror. */
+  role: z.enum(["primary", "secondary", "fenced"]).nullable(),
+  term: claimedTerm,
+  mayTakeOver: z.boolean(),
+  /** The site port of the brick that serves the mirror, if that is another one. */
+  redirect: address.optional(),
+  /** Present if the session has begun. The volumes are in the greeting's order. */
+  welcome: z
+    .object({
+      windowBytes: counter.min(mirrorBufferBytesMin),
+      volumes: z.array(z.object({ hasBookmark: z.boolean(), isCopied: z.boolean() })),
+    })
+    .optional(),
+});
+export type Answer = z.infer<typeof answer>;
+
+export function describe(
+  state: ClusterState,
+  {
+    id,
+    name,
+    settings,
+    members,
+  }: Pick<MirrorRecord, "id" | "name" | "settings"> & {
+    readonly members: readonly { id: string; uuid: string; isRemoteSync: boolean }[];
+  },
+): Description {
+  const volumes = members.map(({ id, uuid, isRemoteSync }) => {
+    const { name, sizeBytes, copies, keyDomain } = volumeByUuid(state, uuid)!;
+    return { id, isRemoteSync, name, sizeBytes, copies, isEncrypted: keyDomain !== undefined };
+  });
+  return { id, name, settings, volumes };
+}
+
+export function decodeJson<Value>(schema: z.ZodType<Value>, body: Buffer): Value {
+  try {
+    return schema.parse(JSON.parse(body.toString("utf8")));
+  } catch {
+    throw new MirrorFault("a message is malformed; do both sites run the same version of END?");
+  }
+}
+
+export interface CallerDeps {
+  readonly clock: Clock;
+  readonly sites: Sites;
+  state(): ClusterState;
+}
+
+/**
+ * Greets the other site, at the brick that serves the mirror if it names one. `opened` gets each
+ * session before the answer has come, so that the caller can end it. Rejects with a `MirrorFault`.
+ */
+export async function callSite(
+  deps: CallerDeps,
+  site: string,
+  asked: Greeting,
+  opened: (session: MirrorSession) => void,
+): Promise<{ session: MirrorSession; answer: Answer; address: string }> {
+  const greet = async (at?: string) => {
+    const { connection, address } = await deps.sites.connect(site, at).catch((error: Error) => {
+      throw new MirrorFault(`the other site cannot be reached: ${error.message}`);
+    });
+    const session = new MirrorSession(connection, deps.clock).open();
+    opened(session);
+    const reply = await session.ask(sessionMessage.greeting, Buffer.from(JSON.stringify(asked)))();
+    return { session, address, answer: decodeJson(answer, reply) };
+  };
+  const first = await greet();
+  const { redirect } = first.answer;
+  if (redirect === undefined) return first;
+  first.session.end("");
+  if (deps.state().sites[site]?.addresses.includes(redirect) === true) return greet(redirect);
+  throw new MirrorFault(`the other site names ${redirect}, which is not among its addresses`);
+}
+
+/** How long a question may take for which the other site has little to do. */
+const askMsMax = 15_000;
+
+/** Asks the other site a question that begins no session. Rejects with a `MirrorFault`. */
+export async function askSite(deps: CallerDeps, site: string, asked: Greeting): Promise<Answer> {
+  const sessions: MirrorSession[] = [];
+  try {
+    const called = await callSite(deps, site, asked, (session) => {
+      sessions.push(session);
+      const timer = deps.clock.after(askMsMax, () => session.end("the other site does not reply"));
+      session.whenEnded(() => timer.cancel());
+    });
+    return called.answer;
+  } finally {
+    for (const session of sessions) session.end("");
+  }
+}
+
+/** The settings of a session's UDP packets, or null if it has none. */
+export function fecOf({ fec, settings: { dataPackets, repairPackets } }: Follow) {
+  if (fec === null) return null;
+  const [key, tag] = [Buffer.from(fec.key, "hex"), Buffer.from(fec.tag, "hex")];
+  return { key, tag, dataPackets, repairPackets };
+}

@@ -1,0 +1,250 @@
+import {
+  isSynchronous,
+  type MirrorRecord,
+  mirrorModes,
+  uuidsOf,
+  voidBookmark,
+} from "../../brick/cluster/mirrors.ts";
+import { StreamSender } from "../../brick/mirror/link/stream-sender.ts";
+import {
+  faultText,
+  MirrorFault,
+  type MirrorSession,
+  stallMsMax,
+} from "../../brick/mirror/mirror-session.ts";
+import { RecordSender } from "../../brick/mirror/record-sender.ts";
+import { VolumeResync } from "../../brick/mirror/resync.ts";
+import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
+import { type Answer, callSite, describe, type Follow, fecOf } from "./greeting.ts";
+import { commit, type ServedMirror } from "./served-mirror.ts";
+
+/** After writes, the bookmark advances this often, or sooner after this many records. */
+const bookmarkEveryMs = 10_000;
+const bookmarkEveryRecords = 4096;
+const bookmarkEveryMsMin = 1000;
+const watchEveryMs = 1000;
+
+type Welcome = NonNullable<Answer["welcome"]>;
+
+/**
+ * One session as the primary runs it (docs/internals/mirroring.md):
+ *
+ * 1. Greet the secondary, which takes a snapshot and becomes inconsistent.
+ * 2. Begin to stream the hosts' writes, and only then take a snapshot here.
+ * 3. Send what differs between the two snapshots.
+ * 4. In a synchronous mode, make answers wait. Then append "end of resync".
+ * 5. When the secondary has all writes of the snapshot, make that the bookmark.
+ * 6. While streaming, go on to advance the bookmark, so that the next resync is short.
+ */
+export class PrimarySession {
+  readonly #served: ServedMirror;
+  /** The record when the session began. A new revision ends the session. */
+  readonly #mirror: MirrorRecord;
+  readonly #gateways: readonly Gateway[];
+  readonly #isStreaming: boolean;
+  readonly #named;
+  /** How many of the stream's changes came before the newest bookmark. */
+  #bookmarkedCount = 0;
+
+  constructor(served: ServedMirror) {
+    const mirror = served.current();
+    this.#served = served;
+    this.#mirror = mirror;
+    this.#named = { ...served.named, revision: mirror.revision };
+    this.#gateways = served.gatewaysOf(uuidsOf(mirror));
+    // Without streaming a resync ends however fast hosts write, so the recovery point advances.
+    const isNearlyCurrent =
+      !served.hasFallenBehind && mirror.members.every(({ isCopied }) => isCopied);
+    const mayStream = isNearlyCurrent && served.deps.clock.nowMs() >= served.holdOffEndMs;
+    this.#isStreaming =
+      mirror.role === "primary" &&
+      mirror.settings.mode !== "async" &&
+      (mayStream || mirror.isProtected);
+  }
+
+  /** Resolves after a complete resync that streams nothing. Rejects with a `MirrorFault`. */
+  async run(): Promise<void> {
+    const served = this.#served;
+    const { deps } = served;
+    const asked = this.#greeting();
+    const { session, answer, address } = await callSite(
+      deps,
+      this.#mirror.site,
+      asked,
+      (opened) => {
+        served.session = opened;
+        served.sessionRevision = this.#mirror.revision;
+        if (served.isClosed || served.record()?.revision !== this.#mirror.revision) opened.end("");
+      },
+    );
+    if (answer.welcome === undefined) return this.#meetOtherPrimary(answer);
+    session.check();
+    const stream = this.#openStream(session, asked, answer.welcome, address);
+    if (this.#isStreaming) served.gate.streamTo(stream);
+    const syncedMs = Math.floor(deps.clock.wallMs());
+    const snapshot = await served.takeSnapshot();
+    await this.#resync(stream, snapshot, answer.welcome);
+    if (this.#isProtecting()) served.gate.promise(this.#mirror.revision);
+    stream.endResync(this.#isStreaming);
+    await this.#whenStored(stream);
+    served.resync = null;
+    served.fault = "";
+    served.hasFallenBehind = false;
+    const { task } = served.current();
+    if (task === "handOver" || task === "demote") {
+      return commit(deps, { type: "demoteMirror", ...this.#named, snapshot, isHandedOver: true });
+    }
+    await this.#advanceBookmark(snapshot, syncedMs);
+    while (this.#isStreaming) await this.#followWrites(stream);
+  }
+
+  #isProtecting(): boolean {
+    return this.#isStreaming && isSynchronous(this.#mirror.settings.mode);
+  }
+
+  #greeting(): Follow {
+    const served = this.#served;
+    const { random, state } = served.deps;
+    const { term, role, epoch, settings } = this.#mirror;
+    served.sessionCount += 1;
+    const newFec = () => ({ key: random(32).toString("hex"), tag: random(8).toString("hex") });
+    return {
+      ask: "follow",
+      ...describe(state(), this.#mirror),
+      term,
+      isServing: role === "primary",
+      session: [epoch, served.sessionCount],
+      fec: mirrorModes[settings.mode].hasFec ? newFec() : null,
+    };
+  }
+
+  async #meetOtherPrimary({ role, term }: Answer): Promise<void> {
+    const served = this.#served;
+    if (role !== "primary" && role !== "fenced") {
+      throw new MirrorFault("the mirror is moving to another brick of the other site");
+    }
+    if (this.#mirror.task === "demote") {
+      const snapshot = await served.takeSnapshot();
+      return commit(served.deps, {
+        type: "demoteMirror",
+        ...this.#named,
+        snapshot,
+        isHandedOver: false,
+      });
+    }
+    const { id } = this.#mirror;
+    await commit(served.deps, { type: "noteSplitBrain", id, term, isServing: role === "primary" });
+    throw new MirrorFault("the other site is no secondary either");
+  }
+
+  #openStream(
+    session: MirrorSession,
+    asked: Follow,
+    { windowBytes }: Welcome,
+    address: string,
+  ): RecordSender {
+    const served = this.#served;
+    const { clock, sites, sendBuffer } = served.deps;
+    const fec = fecOf(asked);
+    const link = new StreamSender({
+      clock,
+      send: session.send,
+      counts: served.counts,
+      rateBytes: asked.settings.rateBytes,
+      fec: fec && {
+        ...fec,
+        sendPacket: (packet, sent) => sites.network.sendPacket(address, packet, sent),
+      },
+      changed: () => {
+        served.gate.review();
+        session.changed();
+      },
+      failed: (why) => session.end(why),
+    });
+    session.onStreamMessage = (type, body) => link.takeMessage(type, body);
+    const stream = new RecordSender({ clock, session, link, buffer: sendBuffer, windowBytes });
+    served.queuedBytes = () => (session.endReason === null ? stream.queuedBytes : 0);
+    this.#watch(stream, { acknowledgedBytes: 0, atMs: clock.nowMs() });
+    return stream;
+  }
+
+  /** Keeps the lag current at both sites, and ends a session whose secondary stores nothing. */
+  #watch(stream: RecordSender, before: { acknowledgedBytes: number; atMs: number }): void {
+    const { clock } = this.#served.deps;
+    const { link, session } = stream;
+    if (session.endReason !== null) return;
+    const { acknowledgedBytes } = link;
+    const nowMs = clock.nowMs();
+    const isStalled = stream.queuedBytes > 0 && acknowledgedBytes === before.acknowledgedBytes;
+    if (isStalled && nowMs - before.atMs >= stallMsMax) session.end("the secondary stores nothing");
+    if (this.#isStreaming && stream.isInSync) {
+      this.#served.syncedMs = clock.wallMs() - (nowMs - (link.oldestUnacknowledgedMs ?? nowMs));
+      if (stream.hasRoom(0)) stream.appendTime();
+    }
+    const last = isStalled ? before : { acknowledgedBytes, atMs: nowMs };
+    clock.after(watchEveryMs, () => this.#watch(stream, last));
+  }
+
+  async #resync(stream: RecordSender, snapshotId: string, { volumes }: Welcome): Promise<void> {
+    const served = this.#served;
+    const { members } = served.current();
+    stream.session.check();
+    if (volumes.length !== members.length) throw new MirrorFault("the secondary has other volumes");
+    // A secondary that was deleted and created anew lacks more than the changes since the bookmark.
+    const snapshots = members.map(({ uuid, bookmark }, at) =>
+      served.openSnapshot(snapshotId, uuid, volumes[at]!.isCopied ? bookmark : voidBookmark),
+    );
+    const totalBytes = snapshots.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+    const shown = { doneBytes: 0, totalBytes, begunMs: served.deps.clock.nowMs() };
+    served.resync = shown;
+    for (const [member, snapshot] of snapshots.entries()) {
+      const beforeBytes = shown.doneBytes;
+      await new VolumeResync({
+        ...{ stream, member, snapshot },
+        hasOwnChanges: volumes[member]!.hasBookmark,
+        streamed: this.#isStreaming ? this.#gateways[member]! : null,
+        progress: (doneBytes) => {
+          shown.doneBytes = beforeBytes + doneBytes;
+        },
+      }).run();
+    }
+  }
+
+  /** Waits until the secondary has every write that a snapshot taken before now can hold. */
+  async #whenStored({ link, session }: RecordSender): Promise<void> {
+    // A write may be in the snapshot before its gateway has heard that it has landed.
+    const gateways = this.#isStreaming ? this.#gateways : [];
+    const settled = await Promise.all(gateways.map((gateway) => gateway.writesSettled()));
+    if (settled.includes(false)) throw new MirrorFault("the mirror is moving to another brick");
+    // After the end of the session, writes have landed without being streamed.
+    if (this.#isStreaming) session.check();
+    const { lengthBytes } = link;
+    await session.until(() => link.acknowledgedBytes >= lengthBytes);
+  }
+
+  #advanceBookmark(snapshot: string, syncedMs: number): Promise<void> {
+    const synced = { snapshot, syncedMs, isProtected: this.#isProtecting() };
+    return commit(this.#served.deps, { type: "advanceBookmark", ...this.#named, ...synced });
+  }
+
+  async #followWrites(stream: RecordSender): Promise<void> {
+    const { clock } = this.#served.deps;
+    const [sinceMs, countBefore] = [clock.nowMs(), this.#bookmarkedCount];
+    await stream.session.until(() => {
+      const count = stream.changeCount - countBefore;
+      const everyMs = count >= bookmarkEveryRecords ? bookmarkEveryMsMin : bookmarkEveryMs;
+      return count > 0 && clock.nowMs() - sinceMs >= everyMs;
+    });
+    stream.session.check();
+    const [syncedMs, count] = [Math.floor(clock.wallMs()), stream.changeCount];
+    try {
+      const snapshot = await this.#served.takeSnapshot();
+      await this.#whenStored(stream);
+      await this.#advanceBookmark(snapshot, syncedMs);
+      this.#bookmarkedCount = count;
+    } catch (error) {
+      // The stream is still good, and an old bookmark only makes the next resync longer.
+      faultText(error);
+    }
+  }
+}

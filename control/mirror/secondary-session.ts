@@ -1,0 +1,130 @@
+import { pauseFor } from "../../brick/host/pause.ts";
+import { StreamReceiver } from "../../brick/mirror/link/stream-receiver.ts";
+import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
+import { checkStored, RecordApplier } from "../../brick/mirror/record-applier.ts";
+import { replyTo } from "../../brick/mirror/resync-messages.ts";
+import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
+import { type Answer, type Follow, fecOf } from "./greeting.ts";
+import { commit, type ServedMirror } from "./served-mirror.ts";
+
+/** While writes are streamed, the time up to which the secondary has them is committed this often. */
+const noteEveryMs = 60_000;
+/** How long UDP packets may trail the news that their session has ended. */
+const lastPacketsMs = 100;
+
+/**
+ * Begins a session at the secondary: takes a snapshot, becomes inconsistent, and then stores the
+ * stream and answers the resync's requests. The last session must have been drained.
+ */
+export async function acceptSession(
+  served: ServedMirror,
+  session: MirrorSession,
+  asked: Follow,
+): Promise<NonNullable<Answer["welcome"]>> {
+  const { deps, named } = served;
+  const mirror = served.current();
+  const members = asked.volumes.flatMap(
+    ({ id }) => mirror.members.find((member) => member.id === id) ?? [],
+  );
+  const gateways = served.gatewaysOf(members.map(({ uuid }) => uuid));
+  const snapshot = await served.takeSnapshot();
+  session.check();
+  const { revision } = mirror;
+  await commit(deps, { type: "beginResync", ...named, revision, snapshot, session: asked.session });
+  served.session = session;
+  session.whenEnded(() => {
+    if (session.endReason !== "") served.fault = session.endReason!;
+  });
+  served.drain = receiveStream(served, session, asked, gateways);
+  for (const [at, gateway] of gateways.entries()) {
+    // This volume may have grown in a split brain. What the primary lacks has to go.
+    const { sizeBytes } = asked.volumes[at]!;
+    const excessBytes = gateway.attached.record.sizeBytes - sizeBytes;
+    if (excessBytes > 0) checkStored(gateway, await gateway.unmap(sizeBytes, excessBytes));
+  }
+  const snapshots = members.map(({ uuid, bookmark }) =>
+    served.openSnapshot(snapshot, uuid, bookmark),
+  );
+  session.onRequest = (type, body) => replyTo(type, body, snapshots);
+  served.current();
+  return {
+    windowBytes: deps.receiveBuffer.sizeBytes,
+    volumes: members.map(({ bookmark, isCopied }) => ({
+      hasBookmark: bookmark !== null,
+      isCopied,
+    })),
+  };
+}
+
+/**
+ * Stores the stream, and returns the function that drains it. Packets are taken until then, even if
+ * the connection has broken: `network-sync` has answered the writes that they carry.
+ */
+function receiveStream(
+  served: ServedMirror,
+  session: MirrorSession,
+  asked: Follow,
+  gateways: readonly Gateway[],
+): () => Promise<void> {
+  const { deps, named, counts } = served;
+  const { clock, receiveBuffer, packetTakers } = deps;
+  const tag = asked.fec?.tag ?? "";
+  if (packetTakers.has(tag)) throw new MirrorFault("another session has the same tag");
+  // The primary counts from the moment when it has the answer, which is later than this one.
+  const begunMs = clock.wallMs();
+  const endResync = (sessionMs: number) => {
+    const syncedMs = Math.floor(Math.min(begunMs + sessionMs, clock.wallMs()));
+    return { type: "endResync", ...named, session: asked.session, syncedMs } as const;
+  };
+  let [storedMs, notedMs] = [0, 0];
+  const note = () => {
+    notedMs = storedMs;
+    return deps.submit(endResync(storedMs));
+  };
+  const failed = (why: string) => {
+    link.close();
+    session.end(why);
+  };
+  const applier = new RecordApplier({
+    ...{ clock, gateways, failed },
+    endResync: async (sessionMs) => {
+      await commit(deps, endResync(sessionMs));
+      storedMs = notedMs = sessionMs;
+      served.fault = "";
+    },
+    stored: (lengthBytes, sessionMs) => {
+      link.acknowledge(lengthBytes);
+      if (sessionMs === null || sessionMs === storedMs) return;
+      storedMs = sessionMs;
+      served.syncedMs = endResync(sessionMs).syncedMs;
+      if (clock.wallMs() >= begunMs + notedMs + noteEveryMs && storedMs - notedMs >= noteEveryMs)
+        void note();
+    },
+  });
+  const link = new StreamReceiver({
+    ...{ clock, counts, failed },
+    send: session.send,
+    fec: fecOf(asked),
+    windowBytes: receiveBuffer.sizeBytes,
+    received: (bytes) => {
+      applier.receive(bytes);
+      const isOverflowing =
+        applier.queuedBytes > 2 * receiveBuffer.limitFor(applier) + receiveBuffer.sizeBytes / 4;
+      if (isOverflowing) failed("the secondary's brick has more to store than its memory holds");
+    },
+  });
+  receiveBuffer.users.add(applier);
+  served.queuedBytes = () => applier.queuedBytes;
+  session.onStreamMessage = (type, body) => link.takeMessage(type, body);
+  if (asked.fec !== null) packetTakers.set(tag, (packet) => link.takePacket(packet));
+  let drained: Promise<void> | null = null;
+  const drain = async () => {
+    if (asked.fec !== null) await pauseFor(clock, lastPacketsMs);
+    failed("");
+    packetTakers.delete(tag);
+    await applier.drain();
+    receiveBuffer.users.delete(applier);
+    if (storedMs > notedMs) await note();
+  };
+  return () => (drained ??= drain());
+}

@@ -1,0 +1,157 @@
+import { type Bookmark, type MirrorRecord, uuidsOf } from "../../brick/cluster/mirrors.ts";
+import { AnswerGate } from "../../brick/mirror/answer-gate.ts";
+import { type MirrorReport, newLinkCounts } from "../../brick/mirror/mirror-report.ts";
+import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
+import type { SharedBuffer } from "../../brick/mirror/record-sender.ts";
+import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
+import type { Volumes } from "../../brick/volume/portal/volumes.ts";
+import type { SnapshotReader } from "../../brick/volume/snapshot/snapshot-reader.ts";
+import type { CommandResult } from "../state/command-result.ts";
+import type { Command } from "../state/commands.ts";
+import { mirrorPrefix } from "../state/values.ts";
+import type { CallerDeps } from "./greeting.ts";
+
+/** What the mirrors of one brick share. */
+export interface ServingDeps extends CallerDeps {
+  readonly volumes: Volumes;
+  readonly sendBuffer: SharedBuffer;
+  readonly receiveBuffer: SharedBuffer;
+  /** The receivers of UDP packets, by their session's tag. */
+  readonly packetTakers: Map<string, (packet: Buffer) => void>;
+  submit(command: Command): Promise<CommandResult>;
+  /** Brings `state` up to date. Resolves to false if the control plane is unreachable. */
+  refresh(): Promise<boolean>;
+  /** Returns secure random bytes. */
+  random(bytes: number): Buffer;
+}
+
+/** After each timeout in a row, the mirror waits twice as long before it holds up hosts again. */
+const holdOffMsMax = 300_000;
+
+/** Commits a command and waits until this brick has applied it. Rejects with a `MirrorFault`. */
+export async function commit(deps: ServingDeps, command: Command): Promise<void> {
+  const result = await deps.submit(command);
+  if (!result.ok && result.fault.code !== "no_change") throw new MirrorFault(result.fault.message);
+  await refresh(deps);
+}
+
+export async function refresh(deps: ServingDeps): Promise<void> {
+  if (!(await deps.refresh())) throw new MirrorFault("the cluster has no quorum");
+}
+
+/** What a brick knows of a mirror while it serves it, under one epoch and so in one role. */
+export class ServedMirror {
+  readonly deps: ServingDeps;
+  /** Names the mirror and this epoch in commands. */
+  readonly named: { readonly id: string; readonly epoch: number };
+  readonly gate: AnswerGate;
+  readonly counts = newLinkCounts();
+  session: MirrorSession | null = null;
+  /** At a primary: the revision that the session, or the last complete resync, has begun with. */
+  sessionRevision = 0;
+  sessionCount = 0;
+  /** At a secondary: stores what the last session has brought, and lets nothing more arrive. */
+  drain = async (): Promise<void> => {};
+  queuedBytes = (): number => 0;
+  fault = "";
+  resync: { doneBytes: number; totalBytes: number; begunMs: number } | null = null;
+  /** Like `MirrorRecord.syncedMs`, but newer. */
+  syncedMs = 0;
+  /** Hosts have outrun the stream, so the next resync runs without it. */
+  hasFallenBehind = false;
+  /** No writes are streamed before this time, or a faulty secondary could stall hosts for ever. */
+  holdOffEndMs = 0;
+  isClosed = false;
+  #holdOffMs = 0;
+  #isUnprotecting = false;
+
+  constructor(deps: ServingDeps, { id, epoch }: MirrorRecord) {
+    this.deps = deps;
+    this.named = { id, epoch };
+    this.gate = new AnswerGate({
+      clock: deps.clock,
+      record: () => this.record(),
+      timedOut: () => this.#unprotect(),
+      overflowed: () => {
+        this.hasFallenBehind = true;
+      },
+    });
+  }
+
+  /** Undefined once the mirror is deleted, or has another epoch. */
+  record(): MirrorRecord | undefined {
+    const mirror = this.deps.state().mirrors[this.named.id];
+    return mirror?.epoch === this.named.epoch ? mirror : undefined;
+  }
+
+  current(): MirrorRecord {
+    const mirror = this.record();
+    if (mirror === undefined || this.isClosed)
+      throw new MirrorFault("the mirror has moved or changed");
+    return mirror;
+  }
+
+  gatewaysOf(uuids: readonly string[]): Gateway[] {
+    this.current();
+    return uuids.map((uuid) => {
+      const found = this.deps.volumes.attachments.locateOrAttach(uuid);
+      if (found !== null && "gateway" in found) return found.gateway;
+      throw new MirrorFault("a volume is moving to another brick, or this brick lacks its key");
+    });
+  }
+
+  /** Takes a snapshot of all volumes, which replaces the last one, and returns its id. */
+  async takeSnapshot(): Promise<string> {
+    const id = this.deps.random(16).toString("hex");
+    const name = `${mirrorPrefix}${id.slice(0, 8)}`;
+    const uuids = uuidsOf(this.current());
+    const taken = await this.deps.volumes.snapshots.take({ id, name, kind: "mirror", uuids });
+    if (!taken.ok) throw new MirrorFault(taken.fault.message);
+    await refresh(this.deps);
+    return id;
+  }
+
+  openSnapshot(snapshot: string, volume: string, bookmark: Bookmark | null): SnapshotReader {
+    const reader = this.deps.volumes.openSnapshot({ snapshot, volume, older: bookmark ?? "" });
+    if (reader === null) throw new MirrorFault("its snapshot was deleted");
+    return reader;
+  }
+
+  report(): MirrorReport {
+    const { clock } = this.deps;
+    const { isProtected = false, syncedMs: committedMs = 0 } = this.record() ?? {};
+    const syncedMs = Math.max(this.syncedMs, committedMs);
+    const { doneBytes = 0, totalBytes = 0, begunMs = 0 } = this.resync ?? {};
+    return {
+      id: this.named.id,
+      isConnected: this.session?.endReason === null,
+      fault: this.fault,
+      lagMs: isProtected ? 0 : syncedMs === 0 ? null : Math.max(0, clock.wallMs() - syncedMs),
+      resync: this.resync && { doneBytes, totalBytes, elapsedMs: clock.nowMs() - begunMs },
+      queuedBytes: this.queuedBytes(),
+      link: { ...this.counts },
+    };
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.session?.end("");
+    void this.drain();
+  }
+
+  /** Waiting commands go on when this brick has applied the command, and not before. */
+  async #unprotect(): Promise<void> {
+    if (this.#isUnprotecting) return;
+    const { revision, settings } = this.record()!;
+    const nowMs = this.deps.clock.nowMs();
+    if (nowMs - this.holdOffEndMs > holdOffMsMax) this.#holdOffMs = 0;
+    this.holdOffEndMs = nowMs + this.#holdOffMs;
+    this.#holdOffMs = Math.min(holdOffMsMax, Math.max(2 * this.#holdOffMs, 2 * settings.timeoutMs));
+    this.hasFallenBehind = true;
+    this.fault ||= "the secondary has kept hosts waiting for the whole timeout";
+    this.#isUnprotecting = true;
+    await this.deps.submit({ type: "unprotectMirror", ...this.named, revision });
+    await this.deps.refresh();
+    this.#isUnprotecting = false;
+  }
+}
