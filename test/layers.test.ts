@@ -141,6 +141,7 @@ const layers = [
   "tools/bench/start-up",
   "tools/bench/snapshots",
   "tools/bench/backup",
+  "tools/bench/mirror",
   "tools/bench/peerstripe",
   "tools/bench/smoke-and-mirrors",
   "tools/bench/film",

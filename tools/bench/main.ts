@@ -5,6 +5,7 @@ import { addBackup } from "./backup/backup.ts";
 import { addFloor } from "./floor/floor.ts";
 import { addNetwork } from "./floor/network.ts";
 import { addJobs } from "./jobs/jobs-command.ts";
+import { addMirror } from "./mirror/mirror.ts";
 import { addSmokeAndMirrors } from "./smoke-and-mirrors/smoke-and-mirrors.ts";
 import { addSnapshots } from "./snapshots/snapshots.ts";
 import { addColdStart } from "./start-up/cold-start.ts";
@@ -20,6 +21,7 @@ addStartUp(bench);
 addColdStart(bench);
 addSnapshots(bench);
 addBackup(bench);
+addMirror(bench);
 addSmokeAndMirrors(bench);
 bench.addHelpText("after", "\n`npm run bench -- jobs --help` lists the options of jobs.");
 

@@ -1,5 +1,5 @@
 import { brickOf, isReachable } from "../../../../brick/cluster/cluster-state.ts";
-import type { LinkCounts } from "../../../../brick/mirror/mirror-report.ts";
+import type { LinkCounts } from "../../../../brick/mirror/link/link-meter.ts";
 import type { Mirror } from "../../../../control/api/resources/mirror-resources.ts";
 import { mirrorRules } from "../../../../control/health/mirror-problems.ts";
 import { mirrorViews, servingBrick } from "../../../../control/health/mirror-status.ts";
