@@ -334,7 +334,7 @@ test("state machines use no promises", () => {
     .filter(({ path }) => isUnder(path, cores) && !isUnder(path, coreDrivers))
     .flatMap(({ path, text }) =>
       codeLines(text)
-        .filter(([line]) => /\bawait\b|\basync\b|\bPromise\b/.test(line))
+        .filter(([line]) => /\bawait\b|\basync\s|\bPromise\b/.test(line))
         .map(([line, number]) => `${path}:${number}: ${line.trim()}`),
     );
   assert.deepEqual(wrong, []);

@@ -194,7 +194,7 @@ export class VolumeResync {
     } else await Promise.all(differences.map((difference) => this.#refresh(streamed, difference)));
   }
 
-  /** Sends what the range holds now. The snapshot's data could overwrite a newer, streamed write. */
+  /** Sends what the range holds now. The snapshot's data could overwrite a newer write. */
   #refresh(gateway: Gateway, { offsetBytes, slices }: Difference): Promise<void> {
     const { link, session } = this.#deps.stream;
     let after = 0;

@@ -26,7 +26,7 @@ export interface FollowerDeps extends ServingDeps {
   served(id: string): ServedMirror | undefined;
 }
 
-/** How long a greeting waits for the mirror's volumes to be attached to a brick with a site port. */
+/** How long a greeting waits until a brick with a site port serves the mirror. */
 const attachMsMax = 10_000;
 
 /**
@@ -112,7 +112,7 @@ export class Follower {
     return { welcome: await acceptSession(served, session, asked) };
   }
 
-  /** The mirror as it is served here, or else the site port at which it is. Undefined if it is new. */
+  /** The mirror if it is served here, or else the site port to call. Undefined if it is new. */
   async #whenServed(
     id: string,
     session: MirrorSession,

@@ -38,8 +38,8 @@ const unstreamedEveryMs = 5000;
 const greetingMsMax = 10_000;
 
 /**
- * A brick's mirrors. For each one whose volumes are attached here, a loop does what the record calls
- * for: sessions at a primary, and the tasks that operators have set. Everything that a step has
+ * A brick's mirrors. For each one that is served here, a loop does what the record calls for:
+ * sessions at a primary, and the tasks that operators have set. Everything that a step has
  * achieved is in the cluster state, so after a crash another brick's loop goes on from there.
  */
 export class Mirrors extends MirrorAdmin {

@@ -7,7 +7,7 @@ import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
 import { type Answer, type Follow, fecOf } from "./greeting.ts";
 import { commit, type ServedMirror } from "./served-mirror.ts";
 
-/** While writes are streamed, the time up to which the secondary has them is committed this often. */
+/** The time up to which the secondary has the streamed writes is committed this often. */
 const noteEveryMs = 60_000;
 /** How long UDP packets may trail the news that their session has ended. */
 const lastPacketsMs = 100;

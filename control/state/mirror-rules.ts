@@ -52,7 +52,7 @@ export function withAttachments(
   return { ...state, attachments, attachmentEpochNext: first + uuids.length };
 }
 
-/** Stores the mirror under a new epoch. That ends its gateways and its session, wherever they are. */
+/** Stores the mirror under a new epoch. That ends its gateways and its session. */
 export function withNewEpoch(
   state: ClusterState,
   mirror: MirrorRecord,

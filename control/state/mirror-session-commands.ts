@@ -73,7 +73,7 @@ export const mirrorSessionCommands = {
     isProtected: z.boolean(),
     syncedMs: counter,
   }),
-  /** Lets the primary answer without the secondary. The new revision refuses a late `isProtected`. */
+  /** Lets the primary answer without the secondary. The revision refuses a late `isProtected`. */
   unprotectMirror: plainCommand(
     whileCurrent((state, mirror) =>
       withMirror(state, { ...mirror, isProtected: false, revision: mirror.revision + 1 }),

@@ -250,7 +250,9 @@ function lockSnapshot(state: ClusterState, { id, untilMs }: CommandOf<"lockSnaps
 
 function mirrorText(state: ClusterState, id: string): string | null {
   const mirror = mirrorUsing(state, id);
-  return mirror === undefined ? null : `mirror ${mirror.name} uses it, and deletes it by itself`;
+  return mirror === undefined
+    ? null
+    : `mirror ${mirror.name} uses it, and deletes it automatically`;
 }
 
 /** Describes the snapshot's lock, or returns null if it is not locked. */

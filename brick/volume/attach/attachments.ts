@@ -257,7 +257,7 @@ export class Attachments {
     }
   }
 
-  /** Stops accepting commands, drains those in flight, and moves the attachment. A mirror moves whole. */
+  /** Stops accepting commands, drains those in flight, and moves the volume or its mirror. */
   async #handOver(uuid: string, to: BrickNumber): Promise<void> {
     if (this.#handingOver.has(uuid) || this.#closed) return;
     const mirror = mirrorOf(this.#deps.state(), uuid);

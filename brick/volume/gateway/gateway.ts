@@ -76,8 +76,8 @@ export class Gateway extends VolumeCommands<Origin> {
   }
 
   /**
-   * Reads a range while no write can change it, so that a mirror can stream the data in order with the
-   * writes of hosts. `locked` runs after all earlier writes, and `take` before all later ones.
+   * Reads a range while no write can change it, so that a mirror can stream the data in order with
+   * the writes of hosts. `locked` runs after all earlier writes, and `take` before all later ones.
    */
   readBetweenWrites(
     offsetBytes: number,

@@ -58,7 +58,7 @@ export class MirroredWrite {
     this.#begun = this.#gate.position();
   }
 
-  /** Reserves space for the piece in the send buffer. If there is none, `again` runs when there is. */
+  /** Reserves the piece's space in the send buffer. If there is none, `again` runs later. */
   reserve(piece: Piece, again: () => void): boolean {
     if (this.#isWaitingForRoom) return false;
     const bytes = sentBytesOf(piece);
