@@ -1,5 +1,3 @@
-import type { ClusterState, Point } from "./cluster-state.ts";
-
 /**
  * A mirror is a consistency group of volumes at two sites. Hosts use the primary site, and the
  * secondary site follows it. Each site keeps its own record (docs/internals/mirroring.md).
@@ -58,7 +56,9 @@ export interface MirrorMember {
 }
 
 /** Where a snapshot was. Like a bookmark of ZFS, it keeps no data, but changes can be listed. */
-export interface Bookmark extends Point {
+export interface Bookmark {
+  readonly branch: number;
+  readonly generation: number;
   readonly sizeBytes: number;
 }
 
@@ -114,11 +114,16 @@ export const mirrorSettingsDefault: MirrorSettings = {
   repairPackets: 3,
 };
 
+/** The part of the cluster state that holds the mirrors, by id. */
+interface WithMirrors {
+  readonly mirrors: { readonly [id: string]: MirrorRecord };
+}
+
 /** Caches a uuid index for each table of mirrors. The tables are immutable, so it stays valid. */
-const indexes = new WeakMap<ClusterState["mirrors"], ReadonlyMap<string, MirrorRecord>>();
+const indexes = new WeakMap<WithMirrors["mirrors"], ReadonlyMap<string, MirrorRecord>>();
 
 /** The mirror that the volume with this uuid belongs to. */
-export function mirrorOf({ mirrors }: ClusterState, uuid: string): MirrorRecord | undefined {
+export function mirrorOf({ mirrors }: WithMirrors, uuid: string): MirrorRecord | undefined {
   let index = indexes.get(mirrors);
   if (index === undefined) {
     const all = Object.values(mirrors);
@@ -129,7 +134,7 @@ export function mirrorOf({ mirrors }: ClusterState, uuid: string): MirrorRecord 
 }
 
 /** Whether hosts must keep off the volume, because this site is not the primary of its mirror. */
-export function isClosedToHosts(state: ClusterState, uuid: string): boolean {
+export function isClosedToHosts(state: WithMirrors, uuid: string): boolean {
   return (mirrorOf(state, uuid)?.role ?? "primary") !== "primary";
 }
 
