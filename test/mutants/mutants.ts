@@ -22,6 +22,7 @@ import { ruleMutants } from "./rule-mutants.ts";
 import { scaleMutants } from "./scale-mutants.ts";
 import { secretMutants } from "./secret-mutants.ts";
 import { shardPlaceMutants } from "./shard-place-mutants.ts";
+import { siteMutants } from "./site-mutants.ts";
 import { snapshotMutants } from "./snapshot-mutants.ts";
 import { spaceMutants } from "./space-mutants.ts";
 import { statusMutants } from "./status-mutants.ts";
@@ -72,6 +73,7 @@ export const mutants: readonly Mutant[] = [
   ...accessMutants,
   ...scaleMutants,
   ...secretMutants,
+  ...siteMutants,
   ...backupStateMutants,
   {
     name: "the log answers before it has flushed",

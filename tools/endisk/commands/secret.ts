@@ -25,7 +25,7 @@ the command names them. --revoke-tokens ends them.
 A brick that is left out returns once you copy cluster.secret from a running brick into its folder.`;
 
 const notTakenBack =
-  "An old folder still has its data, volume keys, CHAP secrets, TLS key and repository credentials. If one is in other hands, replace those too.";
+  "An old folder still has its data, volume keys, CHAP secrets, site secrets, TLS key and repository credentials. If one is in other hands, replace those too.";
 
 export function addSecret(endisk: Command): void {
   const secret = endisk.command("secret").description("Manage the cluster's secret");
