@@ -68,6 +68,18 @@ test("the receiver asks once for each range that is still missing after 20 ms", 
   assert.ok(Buffer.concat(received).equals(stream));
 });
 
+test("packets that a busy brick reads long after their heartbeat do not count as lost", () => {
+  const { take, received, clock, tell, said } = loneReceiver();
+  tell("heartbeat", [20_000, 30]);
+  for (const packet of [0, 4000, 8000, 12_000, 16_000].flatMap(packetsAt)) {
+    clock.runFor(15);
+    take([packet]);
+  }
+  clock.runFor(1000);
+  assert.equal(received.length, 5);
+  assert.deepEqual([said("resend"), said("loss")], [[], [[30, 0]]]);
+});
+
 test("packets that complete a block after it was asked for do not deliver it twice", () => {
   const { take, received, clock, tell, said, failures } = loneReceiver();
   take(packetsAt(4000));

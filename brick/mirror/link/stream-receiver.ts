@@ -24,7 +24,7 @@ export interface StreamReceiverDeps {
 
 /** How long a range may be missing after a later one is known, since packets are reordered. */
 const reorderMs = 20;
-/** How long after its heartbeat a packet counts as lost. A busy brick reads its socket late. */
+/** How long after its heartbeat a packet counts as lost. */
 const lateMs = 100;
 /** Estimates of the memory for bookkeeping, which is what tiny blocks cost. */
 const blockCostBytes = 1024;
@@ -48,6 +48,9 @@ export class StreamReceiver {
   /** The last heartbeat, and the last one that a loss report has answered. */
   #announced = { bytes: 0, packets: 0 };
   #counted = this.#announced;
+  /** How many packets were accepted, and the highest offset among them. */
+  #packetCount = 0;
+  #newestPacketBytes = 0;
   #isAcknowledgementDue = false;
   #isClosed = false;
 
@@ -95,6 +98,8 @@ export class StreamReceiver {
     if (payload === null) return;
     const block = known ?? this.#addBlock(offsetBytes, new BlockAssembly(code, lengthBytes));
     if (block.lacks(index)) block.add(index, payload);
+    this.#packetCount += 1;
+    this.#newestPacketBytes = Math.max(this.#newestPacketBytes, offsetBytes);
     this.#deliverBlocks();
     this.#learnOf(offsetBytes);
   }
@@ -189,15 +194,29 @@ export class StreamReceiver {
     this.#knownBytes = Math.max(this.#knownBytes, knownBytes);
     const toBytes = this.#knownBytes;
     if (this.#isClosed || toBytes <= Math.max(this.#deliveredBytes, this.#requestedBytes)) return;
-    this.#requestAlarm.set(reorderMs, () => {
-      this.#requestMissing(toBytes);
+    this.#waitForPackets(this.#requestAlarm, reorderMs, (readBytes) => {
+      this.#requestMissing(Math.min(toBytes, readBytes));
       this.#learnOf(toBytes);
     });
   }
 
+  /**
+   * Node reads only 32 packets in a turn, so at a busy brick heartbeats overtake the packets in the
+   * socket. While packets keep coming, `action` is told how far they have got.
+   */
+  #waitForPackets(alarm: Alarm, delayMs: number, action: (readBytes: number) => void): void {
+    const countBefore = this.#packetCount;
+    const act = () => {
+      if (this.#isClosed) return;
+      action(this.#packetCount > countBefore ? this.#newestPacketBytes : Infinity);
+    };
+    // Timers run before sockets are read, and `soon` runs after.
+    alarm.set(delayMs, () => this.#deps.clock.soon(act));
+  }
+
   #requestMissing(toBytes: number): void {
     let fromBytes = Math.max(this.#deliveredBytes, this.#requestedBytes);
-    this.#requestedBytes = toBytes;
+    this.#requestedBytes = Math.max(this.#requestedBytes, toBytes);
     const present = [...this.#undelivered]
       .filter(([offset, block]) => offset >= fromBytes && offset < toBytes && block.isComplete)
       .map(([offset, block]) => [offset, offset + block.lengthBytes] as const)
@@ -211,19 +230,23 @@ export class StreamReceiver {
   #reportLossLater(): void {
     const announced = this.#announced;
     if (this.#isClosed || announced.packets === this.#counted.packets) return;
-    this.#lossAlarm.set(lateMs, () => {
-      const packets = announced.packets - this.#counted.packets;
-      this.#counted = announced;
-      let lost = packets;
-      for (const [offsetBytes, block] of this.#uncounted) {
-        if (offsetBytes >= announced.bytes) continue;
-        lost = Math.max(0, lost - block.arrivedCount);
-        this.#uncounted.delete(offsetBytes);
-      }
-      this.#meter.addPackets(packets, lost);
-      sendLinkMessage(this.#deps.send, "loss", [packets, lost]);
+    this.#waitForPackets(this.#lossAlarm, lateMs, (readBytes) => {
+      if (readBytes >= announced.bytes) this.#reportLoss(announced);
       this.#reportLossLater();
     });
+  }
+
+  #reportLoss(announced: { bytes: number; packets: number }): void {
+    const packets = announced.packets - this.#counted.packets;
+    this.#counted = announced;
+    let lost = packets;
+    for (const [offsetBytes, block] of this.#uncounted) {
+      if (offsetBytes >= announced.bytes) continue;
+      lost = Math.max(0, lost - block.arrivedCount);
+      this.#uncounted.delete(offsetBytes);
+    }
+    this.#meter.addPackets(packets, lost);
+    sendLinkMessage(this.#deps.send, "loss", [packets, lost]);
   }
 }
 
