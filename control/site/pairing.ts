@@ -44,7 +44,7 @@ export const noSitePort: CommandFault = {
     "no brick of this cluster has a site port; both sites need one, so start the bricks with --site-listen HOST:PORT",
 };
 
-/** The site ports that other sites are told of, or null if there is none. Running bricks go first. */
+/** The site ports that other sites are told of, those of running bricks first. Null if none. */
 export function ownAddresses({ bricks }: ClusterState): string[] | null {
   const addresses = Object.values(bricks)
     .filter(({ status }) => status !== "removed")

@@ -70,7 +70,7 @@ export class Sites {
     );
   }
 
-  /** Tries `address`, or else the site's addresses in turn. Rejects with a message for operators. */
+  /** Tries `address`, or else the site's addresses in turn. Errors are worded for operators. */
   async connect(siteId: string, address?: string): Promise<Dialed> {
     const pairing = pairingOf(this.#deps, siteId);
     if (pairing === null) throw new Error("this cluster is not paired with the site");
