@@ -40,6 +40,8 @@ export const noSiteNetwork: SiteNetwork = {
 interface Contact {
   /** The address that answered last, which is tried first. */
   address?: string;
+  greeting?: Promise<string | null>;
+  nextGreeting?: Promise<string | null>;
   learnedMs: number;
   greetedMs: number;
   /** This cluster's addresses at the last greeting. */
@@ -98,10 +100,12 @@ export class Sites {
     this.#accept = accept;
   }
 
-  /** The site port of a brick of this cluster, or null if it is closed or the brick is not up. */
+  /** A brick's site port. Null if the brick is not up, or other sites are not told of its port. */
   addressOf(number: BrickNumber): string | null {
-    const brick = brickOf(this.#deps.control.state(), number);
-    return isReachable(brick) ? (brick?.siteAddress ?? null) : null;
+    const state = this.#deps.control.state();
+    const brick = brickOf(state, number);
+    if (!isReachable(brick)) return null;
+    return ownAddresses(state)?.find((address) => address === brick?.siteAddress) ?? null;
   }
 
   /** Uses another site's token, and returns the fault, if any. It is safe to repeat. */
@@ -112,7 +116,19 @@ export class Sites {
   }
 
   /** Exchanges addresses with the site. Returns why that has failed, or null. */
-  async greet(siteId: string): Promise<string | null> {
+  greet(siteId: string): Promise<string | null> {
+    // Callers share a greeting, or a viewer could use up this cluster's connections at the site.
+    // It is the next one, since a greeting that is under way may fail for an outdated reason.
+    const contact = this.#contactOf(siteId);
+    contact.nextGreeting ??= Promise.resolve(contact.greeting).then(() => {
+      delete contact.nextGreeting;
+      contact.greeting = this.#greet(siteId);
+      return contact.greeting;
+    });
+    return contact.nextGreeting;
+  }
+
+  async #greet(siteId: string): Promise<string | null> {
     const { clock, control } = this.#deps;
     const dialed = await this.connect(siteId).catch((error: Error) => error.message);
     if (typeof dialed === "string") return dialed;

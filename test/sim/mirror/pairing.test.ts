@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isRotating, secretOf } from "../../../brick/cluster/secret-record.ts";
+import { siteAddressesMax } from "../../../brick/cluster/sites.ts";
 import type { SiteConnection } from "../../../brick/host/site-network.ts";
 import { askOnce, greeting, offer } from "../../../control/site/site-messages.ts";
 import { parseSiteToken, siteTokenText } from "../../../control/site/site-token.ts";
 import { apiAt } from "../testing/sim-api.ts";
+import { beginOperating } from "../verbs/operator.ts";
 import { type SimSite, TwoSites } from "./testing/two-sites.ts";
 
 async function begin(seed = 1, bricks = 2) {
@@ -166,6 +168,46 @@ test("sites learn the addresses of new bricks, and reach each other through thos
   assert.equal(oslo.node.sites.addressOf(1), null);
   oslo.crash();
   assert.match((await list(bern))[0]!.fault!, /cannot connect to oslo-3/);
+});
+
+test("a brick names no port that other sites are not told of", async () => {
+  const sites = await TwoSites.begin({ bricks: 1, oslo: { bricks: siteAddressesMax + 1 } });
+  await sites.run(1500);
+  const { oslo } = sites;
+  const named = oslo.cluster.bricks.flatMap((brick) => oslo.node.sites.addressOf(brick) ?? []);
+  assert.deepEqual(named, parseSiteToken(await tokenOf(oslo))!.addresses);
+});
+
+test("many checks of a site at once share one connection", async () => {
+  const { sites, bern, oslo, id } = await paired(1);
+  await sites.run(2000);
+  let count = 0;
+  oslo.node.sites.onConnection((_id, accepted) => {
+    count += 1;
+    accepted.handle({ message: () => {}, closed: () => {} });
+  });
+  const faults = await sites.complete(Promise.all([1, 2, 3].map(() => bern.node.sites.greet(id))));
+  assert.deepEqual([faults, count], [[null, null, null], 1]);
+});
+
+test("a cluster without a site port can neither make a token nor use one", async () => {
+  const { cluster, refusal } = await beginOperating(1, "another brick");
+  const fields = { id: "1".repeat(32), ...thief, endsMs: 8e15 };
+  assert.match(await refusal("POST /v1/site-tokens", {}), /--site-listen/);
+  assert.match(
+    await refusal("POST /v1/sites", { name: "oslo", token: siteTokenText(fields) }),
+    /--site-listen/,
+  );
+  const { sites, siteTokens } = cluster.anyNode()!.control.state();
+  assert.deepEqual([sites, siteTokens], [{}, {}]);
+});
+
+test("a site cannot be removed while it has a mirror", async () => {
+  const { bern } = await paired();
+  await bern.createVolume("data");
+  await bern.order((api) => api("POST /v1/mirrors", { name: "db", volumes: ["data"], to: "oslo" }));
+  const reply = await bern.ask((api) => api("POST /v1/sites/{name}/remove", { name: "oslo" }));
+  assert.match(reply.ok ? "" : reply.fault.message, /it has mirrors \(db\)/);
 });
 
 test("a site that keeps sending addresses causes few commits, and only of valid ones", async () => {
