@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { after, before, describe, type TestContext, test } from "node:test";
 import { writePrivateFile } from "../../control/api/api-secret-io.ts";
 import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
+import { RealSites } from "../../tools/harness/real-sites-io.ts";
 import { buildGuest, type Guest, type GuestRun, runGuest } from "./guest-io.ts";
 
 /** The Linux kernel's initiator, in a guest, against portals of real clusters. */
@@ -118,6 +119,32 @@ async function insist(cluster: RealCluster, ...args: string[]): Promise<void> {
     }
   }
 }
+
+describe("a database on a file system that spans two mirrored volumes", () => {
+  const volumes = ["first:256MiB", "second:32MiB"];
+  const sites = new RealSites({ bricks: 2, volumes, delayMs: 10, lossChance: 0.01 });
+  const { bern, oslo } = sites;
+  before(() => sites.start());
+  after(() => sites.dispose());
+
+  test("it opens clean at the secondary, with every commit, after its site is lost", async (context) => {
+    await sites.pair();
+    const mirror = ["--volume", "first", "second", "--to", "oslo", "--mode", "network-sync"];
+    await bern.endisk("mirror", "create", "db", ...mirror, "--rate", "20MiB", "--strict", "--wait");
+    const failures: unknown[] = [];
+    const disaster = async () => {
+      await bern.killAll(sites.bricks);
+      await oslo.endisk("mirror", "failover", "db", "--force");
+      await oslo.endisk("volume", "create", "failed-over", "--size", "1MiB");
+    };
+    const run = await runGuest({
+      ...{ scenarios: ["mirror"], portals: [bern.portal(1), oslo.portal(1)], targets, lastsMsMax },
+      asked: () => void disaster().catch((error) => failures.push(error)),
+    });
+    assert.deepEqual(failures, []);
+    assertDone(context, run);
+  });
+});
 
 describe("a cluster whose bricks stay dead until they are started", () => {
   const cluster = new RealCluster({ restart: false, volumes: ["disk0:16GiB"] });

@@ -2,48 +2,7 @@
 # taken while it is written; each one opens like a machine that lost power: the file systems are
 # clean, and both files have the same transactions, with all that were committed before.
 
-# attach_volume NAME: logs in, and sets `device`.
-attach_volume() {
-  iqn=$targets$1
-  login 1
-}
-
-detach_volume() {
-  iqn=$targets$1
-  logout 1
-}
-
-. /scenarios/snapshots-open.sh
-
-make_database() {
-  for volume in first second; do
-    mkdir -p "/mnt/$volume" && attach_volume "$volume" && make_fs ext4 &&
-      mount -t ext4 "$device" "/mnt/$volume" || return 1
-  done
-  for file in main second; do
-    sql "create table $file.t(n integer primary key, data);" || return 1
-  done
-}
-
-# Commits numbers until told to stop, and notes the last one.
-write_database() {
-  n=1
-  echo 0 >/tmp/committed
-  while [ ! -e /tmp/stop ]; do
-    sql "
-      begin;
-      insert into main.t values($n, randomblob(3000));
-      insert into second.t values($n, randomblob(3000));
-      commit;" || break
-    echo "$n" >/tmp/committed.new && mv /tmp/committed.new /tmp/committed
-    n=$((n + 1))
-  done
-  echo "stopped at $n" >/tmp/stopped
-}
-
-has_committed() {
-  [ "$(cat /tmp/committed)" -ge "$1" ]
-}
+. /scenarios/database.sh
 
 is_offered() {
   iscsiadm -m discovery -t sendtargets -p "$host:$(port_of 1)" -o nonpersistent >/tmp/targets &&
