@@ -77,6 +77,8 @@ test("the lag comes from the serving brick alone, else from the record, and is n
   assert.equal(viewOf(withMirror({}, { lagMs: 0 })).lagSeconds, 0);
   assert.equal(viewOf(withStats(withMirror({}), 1, { mirrors: [report] })).lagSeconds, 30);
   assert.equal(viewOf(withMirror({ syncedMs: wallMs + 5000 })).lagSeconds, 0);
+  const late = { ...withMirror({}, { lagMs: 20 }), wallMs: wallMs + 1500 };
+  assert.equal(Date.parse(viewOf(late).syncedAt!), wallMs - 20, "a slow poll promises no more");
   assert.equal(viewOf(withMirror({ syncedMs: 0 })).lagSeconds, undefined);
 });
 

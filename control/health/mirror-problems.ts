@@ -32,7 +32,7 @@ export const mirrorRules = {
     applies: ({ pending }) => pending,
     words: (mirror) => ({
       what: `mirror ${mirror.name} is ${mirror.state}`,
-      doing: "END keeps trying, also after a restart",
+      doing: "it is retried automatically, also after a restart",
       advice: pendingAdvice(mirror),
     }),
   },
@@ -46,10 +46,10 @@ export const mirrorRules = {
   },
   mirror_failing: {
     applies: ({ fault }) => fault !== undefined,
-    words: ({ name, site, fault }) => ({
-      what: `mirror ${name} cannot work with site ${site}: ${fault}`,
-      doing: "END retries, and then sends only what differs",
-      advice: `check the link, and \`endisk status\` at ${site}`,
+    words: (mirror) => ({
+      what: `mirror ${mirror.name} cannot work with site ${mirror.site}: ${mirror.fault}`,
+      doing: "the primary retries, and then sends only what differs",
+      advice: linkAdvice(mirror),
     }),
   },
   mirror_packet_loss: {
@@ -70,13 +70,10 @@ export const mirrorRules = {
   },
   mirror_behind: {
     applies: isBehind,
-    words: ({ name, site, role, lagSeconds, settings }) => ({
-      what: `mirror ${name} lags by ${durationText(1000 * lagSeconds!)}, more than its RPO of ${durationText(1000 * settings.rpoSeconds!)}`,
+    words: (mirror) => ({
+      what: `mirror ${mirror.name} lags by ${durationText(1000 * mirror.lagSeconds!)}, more than its RPO of ${durationText(1000 * mirror.settings.rpoSeconds!)}`,
       doing: "the next resync sends everything that was written meanwhile",
-      advice:
-        role === "secondary"
-          ? `check the link, and \`endisk status\` at ${site}; if that site is lost, \`endisk mirror failover ${name} --force\``
-          : `if hosts write more than the link carries, raise --rate or --rpo with \`endisk mirror set ${name}\``,
+      advice: `${linkAdvice(mirror)}; if hosts outrun the link, raise --rate or --rpo`,
     }),
   },
   mirror_first_copy: {
@@ -108,6 +105,11 @@ export function mirrorProblems(facts: HealthInput): Finding[] {
     }),
   );
   return [...findings, ...smallBuffers(facts)];
+}
+
+function linkAdvice({ name, site, role }: Mirror): string {
+  const lost = `; if that site is lost, \`endisk mirror failover ${name} --force\``;
+  return `check the link, and \`endisk status\` at ${site}${role === "secondary" ? lost : ""}`;
 }
 
 /** What to do if a failover, demotion or deletion does not end. */

@@ -12,6 +12,7 @@ import type { MirrorReport } from "../../brick/mirror/mirror-report.ts";
 import type { Job } from "../api/resources/cluster-resources.ts";
 import { progressView, timeOf } from "../api/resources/fields.ts";
 import type { Mirror, MirrorOptions } from "../api/resources/mirror-resources.ts";
+import type { BrickStats } from "../node/brick-stats.ts";
 
 /**
  * Joins a mirror's record with the report of the brick that serves it. The API, the command line,
@@ -20,7 +21,7 @@ import type { Mirror, MirrorOptions } from "../api/resources/mirror-resources.ts
 
 export interface MirrorFacts {
   readonly state: ClusterState;
-  readonly stats: ReadonlyMap<number, { readonly mirrors: readonly MirrorReport[] }>;
+  readonly stats: ReadonlyMap<number, Pick<BrickStats, "mirrors" | "wallMs">>;
   readonly wallMs: number;
 }
 
@@ -39,14 +40,12 @@ export function mirrorViews(
   facts: MirrorFacts,
   records: readonly MirrorRecord[] = Object.values(facts.state.mirrors),
 ): Mirror[] {
-  // A brick that has just lost a mirror may still report on it, so the key names the brick.
-  const reports = new Map<string, MirrorReport>();
-  for (const [brick, { mirrors }] of facts.stats) {
-    for (const report of mirrors) reports.set(`${brick} ${report.id}`, report);
-  }
   return records.map((record) => {
-    const brick = servingBrick(facts.state, record);
-    return mirrorView(facts, record, reports.get(`${brick} ${record.id}`));
+    // A brick that has just lost a mirror may still report on it, so only the serving one counts.
+    const { mirrors, wallMs } = facts.stats.get(servingBrick(facts.state, record) ?? 0) ?? {};
+    const report = mirrors?.find(({ id }) => id === record.id);
+    // A reported lag counts from the time of its report.
+    return mirrorView({ ...facts, wallMs: (report && wallMs) ?? facts.wallMs }, record, report);
   });
 }
 

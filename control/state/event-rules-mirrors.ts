@@ -30,7 +30,8 @@ function changesOf(state: ClusterState, old: MirrorRecord, now: MirrorRecord): C
   const chosen = ({ settings, members }: MirrorRecord) =>
     JSON.stringify([settings, members.map(({ uuid, isRemoteSync }) => [uuid, isRemoteSync])]);
   const isCopied = ({ members }: MirrorRecord) => members.every(({ isCopied }) => isCopied);
-  if (chosen(old) !== chosen(now)) {
+  // A secondary creates new volumes one by one, and each of them has an event of its own.
+  if (chosen(old) !== chosen(now) && (now.role !== "secondary" || isCopied(now))) {
     changes.push(["mirror_changed", "info", `changed: ${shapeText(state, now)}`]);
   }
   if (isCopied(now) && !isCopied(old)) {
@@ -56,5 +57,6 @@ function changesOf(state: ClusterState, old: MirrorRecord, now: MirrorRecord): C
 
 function shapeText(state: ClusterState, mirror: MirrorRecord): string {
   const way = `${mirror.role === "secondary" ? "from" : "to"} site ${state.sites[mirror.site]?.name}`;
-  return `${volumesText(state, uuidsOf(mirror))} ${way}, in mode ${mirror.settings.mode}`;
+  const volumes = mirror.members.length === 0 ? "" : `${volumesText(state, uuidsOf(mirror))} `;
+  return `${volumes}${way}, in mode ${mirror.settings.mode}`;
 }

@@ -121,10 +121,15 @@ test("status, events and metrics follow a disaster, the split brain and the fail
 
   bern.crash();
   await sites.run(8000);
-  assert.ok((await until(oslo, "ok")).lagSeconds! < 20, "the lag counts from the last contact");
-  await until(oslo, "behind");
+  assert.ok(
+    (await until(oslo, "failing")).lagSeconds! < 20,
+    "the lag counts from the last contact",
+  );
+  assert.equal(gauge(oslo, "endisk_mirrors_behind"), 0);
+  await sites.run(15_000);
   assert.equal(gauge(oslo, "endisk_mirrors_behind"), 1);
   await order(oslo, failover, { name, force: true });
+  await sites.run(5000);
   assert.equal((await until(oslo, "failing")).role, "primary");
   await bern.restart();
   for (const site of [bern, oslo]) {
@@ -143,7 +148,8 @@ test("status, events and metrics follow a disaster, the split brain and the fail
 
   const events = (await order(oslo, "GET /v1/events")).items;
   const kinds = events.map(({ kind }) => kind).filter((kind) => /mirror|snapshot/.test(kind));
-  const expected = "created changed copied role_changed split_brain protected role_changed deleted";
+  const expected =
+    "created copied role_changed split_brain protected role_changed role_changed deleted";
   assert.deepEqual(
     kinds,
     expected.split(" ").map((kind) => `mirror_${kind}`),

@@ -42,7 +42,7 @@ export function mirrorText(mirror: Mirror): string {
       syncedAt && `${lagText(mirror)}: the secondary has all writes before ${timeText(syncedAt)}`,
     "at risk": `a forced failover would lose ${mirror.atRisk}`,
     resync: resync && progressText(resync),
-    link: mirror.connected ? linkParts.filter(Boolean).join(", ") : "not connected",
+    link: mirror.connected ? linkParts.filter(Boolean).join(", ") : "no session at present",
   };
   return Object.entries(lines)
     .flatMap(([head, text]) => (text ? [`${head.padEnd(9)}${text}`] : []))

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { z } from "zod";
+import { timeOf } from "../../../control/api/resources/fields.ts";
 import { type Mirror, mirrorOptions } from "../../../control/api/resources/mirror-resources.ts";
 import { pendingAdvice } from "../../../control/health/mirror-problems.ts";
 import { isInFirstCopy } from "../../../control/health/mirror-status.ts";
@@ -115,7 +116,9 @@ function addSettings(mirror: Command): void {
         add: volumesOf("--add", options.add),
         remove: volumesOf("--remove", options.remove),
       };
-      await showChanged(options, await ask(options, "POST /v1/mirrors/{name}/set", fields));
+      // A comparison is complete once a resync has ended that began after this time.
+      const since = options.compareAll ? timeOf(Date.now()) : "";
+      await showChanged(options, await ask(options, "POST /v1/mirrors/{name}/set", fields), since);
     });
 }
 
@@ -164,8 +167,9 @@ function volumesOf(option: string, given: readonly string[] | undefined): string
   return given?.map((name) => parseOption(option, name, volumeName));
 }
 
-async function showChanged(options: Options, changed: Mirror): Promise<void> {
-  const isReady = (now: Mirror) => !isInFirstCopy(now) && now.protected !== false && !now.resync;
+async function showChanged(options: Options, changed: Mirror, since = ""): Promise<void> {
+  const isReady: Check = (now) =>
+    !isInFirstCopy(now) && now.protected !== false && !now.resync && now.syncedAt! >= since;
   const mirror = options.wait ? await reach(options, changed, "primary", isReady) : changed;
   print(options, mirror, () => mirrorText(mirror));
 }

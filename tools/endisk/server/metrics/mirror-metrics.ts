@@ -36,8 +36,9 @@ export function mirrorFigures({ number, control, mirrors, host }: BrickNode): Mi
   });
   const reports = mirrors.reports();
   const counts = new Map(reports.map(({ id, link }) => [id, link]));
-  const stats = new Map([[number, { mirrors: reports }]]);
-  const views = mirrorViews({ state, stats, wallMs: host.clock.wallMs() }, own);
+  const wallMs = host.clock.wallMs();
+  const stats = new Map([[number, { mirrors: reports, wallMs }]]);
+  const views = mirrorViews({ state, stats, wallMs }, own);
   return views.map((view) => ({ ...view, counts: counts.get(view.id) }));
 }
 

@@ -1,0 +1,62 @@
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import type { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { RealSites } from "../../tools/harness/real-sites-io.ts";
+import { runTool } from "../../tools/harness/run-tool-io.ts";
+
+/** What `endisk mirror` prints and how it ends, at two real sites of one brick each. */
+
+const volumes = ["data:16MiB", "log:16MiB"];
+const sites = new RealSites({ bricks: 1, delayMs: 0, lossChance: 0, restart: false, volumes });
+const { bern, oslo } = sites;
+after(() => sites.dispose());
+
+const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
+const mirror = (site: RealCluster, line: string) => site.endisk("mirror", ...line.split(" "));
+
+async function refused(site: RealCluster, line: string, exit: number, expected: RegExp) {
+  const { code, output } = await runTool(endisk, [
+    "mirror",
+    ...line.split(" "),
+    "--data",
+    site.data,
+  ]);
+  assert.match(output, expected);
+  assert.equal(code, exit, line);
+}
+
+test("the commands of mirrors wait for their result, and say what an operator must know", async () => {
+  await sites.start();
+  await sites.pair();
+  const create = "create db --volume data --volume log --to oslo";
+  await refused(bern, `${create} --fec 8`, 2, /--fec "8" is not R,C/);
+  await refused(bern, `${create} --mode network-sync`, 2, /--rate/);
+  await refused(bern, "failover db", 4, /there is no mirror db/);
+  const options = "--mode network-sync --rate 20MiB --fec 8,2 --timeout 5s --remote-sync log";
+  const made = await mirror(bern, `${create} ${options} --wait`);
+  assert.match(made, /^state +ok, protected$/m);
+  assert.match(made, /^mode +network-sync, timeout 5 s, RPO 1 min, at most 20MiB\/s, FEC 8,2$/m);
+  assert.match(made, /^volumes +data, log \(remote-sync\)$/m);
+  assert.match(await mirror(oslo, "status"), /^db +secondary +bern +network-sync /m);
+  assert.match(await oslo.endisk("volume", "list"), /^data .* db, secondary /m);
+  await refused(oslo, "delete db", 5, /at the primary site, or use --force/);
+
+  await mirror(bern, "set db --mode async --every 1h --rate off");
+  const askedAt = new Date().toISOString();
+  const compared = JSON.parse(await mirror(bern, "set db --compare-all --wait --json"));
+  assert.ok(compared.syncedAt >= askedAt, "--wait has waited for the comparison");
+  assert.equal(compared.settings.bytesPerSecondMax, 0);
+
+  assert.match(await mirror(bern, "demote db"), /Snapshot before-demotion-\w+ keeps/);
+  assert.match(await bern.endisk("status"), /mirror db has no primary/);
+  assert.doesNotMatch(await mirror(bern, "failover db"), /WARNING/);
+  await mirror(bern, "set db --wait");
+  await bern.killAll([1]);
+  await refused(oslo, "failover db", 5, /cannot be reached.*--force/);
+  const forced = await mirror(oslo, "failover db --force");
+  assert.match(forced, /all that bern wrote before 20\d\d-[\d-]+ [\d:]+Z[\s\S]*WARNING/);
+  assert.match(await mirror(oslo, "status db"), /^mirror +db, primary /);
+  assert.match(await mirror(oslo, "delete db --force"), /is deleted, and its volumes stay/);
+  assert.match(await mirror(oslo, "status"), /^no mirrors/);
+});
