@@ -18,8 +18,8 @@ import { reachableAddress, siteName, tokenValidMsMax } from "./values.ts";
 
 /** The commands that pair this cluster with other sites. site/pairing.ts describes the steps. */
 
-export const sitesMax = 16;
-export const siteTokensMax = 16;
+const sitesMax = 16;
+const siteTokensMax = 16;
 
 export const siteAddresses = z.array(reachableAddress).min(1).max(siteAddressesMax).readonly();
 
