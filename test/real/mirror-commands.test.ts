@@ -40,11 +40,16 @@ test("the commands of mirrors wait for their result, and say what an operator mu
   assert.match(made, /^volumes +data, log \(remote-sync\)$/m);
   assert.match(await mirror(oslo, "status"), /^db +secondary +bern +network-sync /m);
   assert.match(await oslo.endisk("volume", "list"), /^data .* db, secondary /m);
+  const complete = (line: string) =>
+    runTool(endisk, ["complete", "bash", `endisk mirror ${line.replace("DIR", oslo.data)} `]);
+  assert.equal((await complete("failover --data DIR")).output, "db\n");
+  assert.equal((await complete("create x --data DIR --to")).output, "bern\n");
   await refused(oslo, "delete db", 5, /at the primary site, or use --force/);
 
   await mirror(bern, "set db --mode async --every 1h --rate off");
   const askedAt = new Date().toISOString();
-  const compared = JSON.parse(await mirror(bern, "set db --compare-all --wait --json"));
+  await mirror(bern, "set db --compare-all --wait");
+  const compared = JSON.parse(await mirror(bern, "status db --json"));
   assert.ok(compared.syncedAt >= askedAt, "--wait has waited for the comparison");
   assert.equal(compared.settings.bytesPerSecondMax, 0);
 

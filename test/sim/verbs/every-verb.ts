@@ -150,7 +150,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/sites/{name}/remove": async (has) => ({ name: await has.site() }),
   "GET /v1/mirrors": none,
   "POST /v1/mirrors": async (has) => ({
-    ...{ name: has.name(), volumes: [await has.volume()], to: await has.mirrorSite() },
+    ...(await has.newMirror()),
     ...{ everySeconds: 600, id: has.id() },
   }),
   "GET /v1/mirrors/{name}": ofMirror(),

@@ -166,16 +166,18 @@ export class Operator {
     return name;
   }
 
-  /** The name of the one other site that all mirrors share. */
-  async mirrorSite(): Promise<string> {
-    return (await this.#pairedForMirrors()).name;
+  /** The volume stays empty, because the other site has one brick, and no space for two copies. */
+  async newMirror(): Promise<{ name: string; to: string; volumes: string[] }> {
+    const name = this.name();
+    await this.order("POST /v1/volumes", { name, sizeBytes: MiB, copies: 2 });
+    return { name, to: (await this.#pairedForMirrors()).name, volumes: [name] };
   }
 
   /** Creates a mirror of a new volume, and returns its name. */
   async mirror(): Promise<string> {
-    const [name, to] = [this.name(), await this.mirrorSite()];
-    await this.order("POST /v1/mirrors", { name, to, volumes: [await this.volume()] });
-    return name;
+    const mirror = await this.newMirror();
+    await this.order("POST /v1/mirrors", mirror);
+    return mirror.name;
   }
 
   /** Makes the other site mirror a volume to this one, and waits for the first copy. */
@@ -188,6 +190,7 @@ export class Operator {
     return name;
   }
 
+  /** All mirrors share one other site. */
   #pairedForMirrors(): Promise<{ name: string; api: Api }> {
     this.#mirrorSite ??= (async () => {
       const [name, api] = [this.name(), this.api(this.otherSites.pop()!.nodes.get(1)!)];
