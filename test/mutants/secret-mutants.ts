@@ -45,7 +45,7 @@ export const secretMutants: readonly Mutant[] = [
     {
       name: "the previous secret is dropped while the TLS key or a host still needs it",
       file: "control/state/secret-commands.ts",
-      text: "credentialsToReseal(state).length > 0 || ",
+      text: "credentialsToReseal(state).length > 0 ||",
       instead: "",
       scenario:
         "sealed secrets open at every step of a rotation, and afterwards not with the old secret",
