@@ -66,6 +66,8 @@ export interface SimClusterOptions {
     readonly clusterId: string;
     /** Creates the site network of a process. Called at each start of a brick. */
     plug(owner: EventOwner): SiteNetwork;
+    /** Called whenever a brick learns a new cluster state. */
+    onState?(state: ClusterState): void;
   };
 }
 
@@ -364,7 +366,10 @@ export class SimCluster {
         host.network.setBoot(boot);
         host.network.listen(addresses.peerAddress);
       },
-      onState: (state) => this.#noteMembership(brick, state),
+      onState: (state) => {
+        this.#noteMembership(brick, state);
+        site?.onState?.(state);
+      },
       ...(brick === 1 && { bootstrap: this.#bootstrap() }),
     });
     const boot = this.world.machine(brick).bootCount;

@@ -331,7 +331,7 @@ export class SimMachineClock {
 }
 
 /** The wall clock at virtual time 0. */
-const wallStartMs = 1_700_000_000_000;
+export const wallStartMs = 1_700_000_000_000;
 
 function isBefore(a: SimEvent, b: SimEvent): boolean {
   return a.atMs < b.atMs || (a.atMs === b.atMs && a.sequence < b.sequence);

@@ -69,7 +69,7 @@ export class CrashHistory {
   }
 
   /** The target gets whatever the source holds at some time before the copy ends. */
-  copy(source: SectorRange, target: number): Issued {
+  copy(source: SectorRange, target: number): Issued & { failed(): void } {
     const issuedMs = this.nowMs();
     const versions = Array.from({ length: source.count }, (): Version[] => []);
     const copy = { source, target, versions };
@@ -82,6 +82,8 @@ export class CrashHistory {
         this.#copies.delete(copy);
         this.#land(target, versions, issuedMs);
       },
+      // What it has read may still land, but it reads nothing more.
+      failed: () => this.#copies.delete(copy),
     };
   }
 

@@ -2,7 +2,7 @@ import type { Prng } from "../../../../brick/host/prng.ts";
 import { giveBack, LentMemory, lend } from "../../../../brick/memory/lent-memory.ts";
 import { sectorBytes, sectorsPerGrain } from "../../../../brick/sizes.ts";
 import { type Volume, type VolumeFault, VolumeTask } from "../../../../brick/volume/volume.ts";
-import { pause } from "../../scene.ts";
+import { patienceMs, pause } from "../../scene.ts";
 import type { CrashHistory, Image } from "./crash-history.ts";
 import type { SimSite } from "./two-sites.ts";
 
@@ -16,7 +16,7 @@ export interface Area {
 /** The value of a sector that no host has written like this. */
 const garbage = -1;
 const scribble = 0xee;
-const pauseAfterFaultMs = 100;
+const pauseAfterFaultMs = 500;
 
 /** Each sector repeats its value, so that any wrong byte shows. */
 export function bytesOf(values: Image): Buffer {
@@ -69,6 +69,8 @@ export class MirrorLoad {
   readonly counts: Partial<Record<Kind | VolumeFault["code"] | "unanswered", number>> = {};
   readonly violations: string[] = [];
   longestAnswerMs = 0;
+  /** The writes that were answered with GOOD. */
+  readonly written: { readonly issuedMs: number; readonly answeredMs: number }[] = [];
   readonly #deps: LoadDeps;
   readonly #hosts: Promise<void>[];
   #isStopping = false;
@@ -86,14 +88,14 @@ export class MirrorLoad {
 
   async #keepWorking(pauseMsMax: number): Promise<void> {
     const { site, prng } = this.#deps;
-    const { world, nodes } = site.cluster;
+    const { world } = site.cluster;
     for (let isWell = true; ; ) {
       // Half of the commands follow at once, while the mirror still works on the one before.
       const pauseMs = prng.chance(0.5) ? 0 : 2 * prng.unit() * pauseMsMax;
       await pause(site, isWell ? pauseMs : pauseAfterFaultMs);
       if (this.#isStopping) return;
       const place = this.#choosePlace();
-      const awake = [...nodes.values()].filter(({ number }) => !world.machine(number).isFrozen);
+      const { awake } = site;
       const node = awake.length === 0 ? undefined : prng.pick(awake);
       const volume = node?.volumes.open(place.volume);
       isWell = false;
@@ -104,6 +106,7 @@ export class MirrorLoad {
       this.longestAnswerMs = Math.max(this.longestAnswerMs, world.clock.nowMs - startMs);
       const name = outcome === null ? "unanswered" : outcome.ok ? kind : outcome.fault.code;
       this.counts[name] = (this.counts[name] ?? 0) + 1;
+      if (name === "write") this.written.push({ issuedMs: startMs, answeredMs: world.clock.nowMs });
       if (name === "lost") this.violations.push(`data is lost in ${place.volume}`);
       isWell = name === kind || name === "miscompare" || name === "cancelled";
     }
@@ -148,8 +151,10 @@ export class MirrorLoad {
     const count = Math.min(source.count, target.count);
     const issued = history.copy({ first: source.first, count }, target.first);
     const from = { uuid, offsetBytes: source.offsetBytes };
+    site.cluster.world.after(patienceMs, issued.failed);
     const result = await volume.copyFrom(from, target.offsetBytes, count * sectorBytes);
     if (result.ok) issued.answered();
+    else issued.failed();
     return result;
   }
 

@@ -1,11 +1,13 @@
 import assert from "node:assert/strict";
 import type { ClusterState } from "../../../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../../../brick/host/prng.ts";
+import { faultText } from "../../../../brick/mirror/mirror-session.ts";
 import { type BrickNumber, MiB } from "../../../../brick/sizes.ts";
 import type { Volume, VolumeFault } from "../../../../brick/volume/volume.ts";
 import type { AdminReply } from "../../../../control/api/api.ts";
 import type { Api } from "../../../../control/api/client/api-call.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
+import { emptyClusterState } from "../../../../control/state/cluster-machine.ts";
 import { BrickStopped, type EventOwner, SimClock } from "../../host/sim-clock.ts";
 import { SimSiteNetwork } from "../../host/sim-site-network.ts";
 import { patiently } from "../../scene.ts";
@@ -85,6 +87,10 @@ export class SimSite {
   readonly cluster: SimCluster;
   readonly #sites: TwoSites;
   readonly #prng: Prng;
+  /** The newest state that any brick has known, also one that has stopped since. */
+  state = emptyClusterState;
+  /** Called when `state` has changed. */
+  onState: (() => void) | null = null;
 
   constructor(sites: TwoSites, name: string, options: Partial<SimClusterOptions>) {
     this.name = name;
@@ -94,6 +100,11 @@ export class SimSite {
       clock: sites.clock,
       clusterId: this.newId(),
       plug: (owner: EventOwner) => sites.link.plug(name, owner, this.addressOf(owner.brick)),
+      onState: (state: ClusterState) => {
+        if (state.version <= this.state.version) return;
+        this.state = state;
+        this.onState?.();
+      },
     };
     const sizes = { bricks: 3, shardCount: 2, volumeBytes: 128 * MiB, copies: 2 };
     this.cluster = new SimCluster({ ...sizes, ...options, seed: this.#prng.uint32(), site });
@@ -108,20 +119,25 @@ export class SimSite {
     return this.#prng.fill(Buffer.alloc(16)).toString("hex");
   }
 
-  /** The running brick with the newest cluster state. */
+  /** The bricks that run and are not frozen. */
+  get awake(): BrickNode[] {
+    const { nodes, world } = this.cluster;
+    return [...nodes.values()].filter(({ number }) => !world.machine(number).isFrozen);
+  }
+
+  /** The awake brick with the newest cluster state. */
   get node(): BrickNode {
-    const node = this.cluster.anyNode();
+    const versionOf = ({ control }: BrickNode) => control.state().version;
+    const [node] = this.awake.sort((a, b) => versionOf(b) - versionOf(a));
     assert.ok(node !== undefined, `no brick runs in ${this.name}`);
     return node;
   }
 
-  get state(): ClusterState {
-    return this.node.control.state();
-  }
-
-  /** Whether any brick runs. */
-  get isUp(): boolean {
-    return this.cluster.nodes.size > 0;
+  /** Runs work at a brick, once one has the newest state. Gives null as `start` does. */
+  async run<T>(work: (node: BrickNode) => Promise<T>): Promise<T | null> {
+    const isCurrent = ({ control }: BrickNode) => control.state().version === this.state.version;
+    await this.#sites.until(() => this.awake.some(isCurrent));
+    return this.#sites.complete(this.start(work));
   }
 
   /** Starts work at a brick. Resolves to null if the brick stops, or is silent for a minute. */
@@ -137,7 +153,7 @@ export class SimSite {
   /** Sends one request to the API, and waits for its reply. */
   async ask<T>(request: (api: Api) => Promise<AdminReply<T>>): Promise<AdminReply<T>> {
     const prng = this.#prng;
-    const reply = await this.#sites.complete(this.start((node) => request(apiAt(node, { prng }))));
+    const reply = await this.run((node) => request(apiAt(node, { prng })));
     return reply ?? { ok: false, fault: { code: "unavailable", message: "no reply" } };
   }
 
@@ -177,6 +193,19 @@ export class SimSite {
     return Buffer.concat(buffers);
   }
 
+  /** Reads whole grains of a snapshot, which works in any role. */
+  async readSnapshot(snapshot: string, name: string, grains: readonly number[]): Promise<Buffer> {
+    const choice = { snapshot, volume: this.state.volumes[name]!.uuid, older: "" };
+    for (let attempt = 1; ; attempt += 1) {
+      const read = await this.run(({ volumes }) =>
+        volumes.openSnapshot(choice)!.read(grains).catch(faultText),
+      );
+      if (Array.isArray(read)) return Buffer.concat(read);
+      assert.ok(attempt < attemptsMax, `a snapshot of ${name} in ${this.name}: ${read}`);
+      await this.#sites.run(retryAfterMs);
+    }
+  }
+
   /** Cuts the power of these bricks, or of the whole site. */
   crash(bricks = this.cluster.bricks): void {
     for (const brick of bricks) this.cluster.crash(brick);
@@ -193,8 +222,7 @@ export class SimSite {
     command: (volume: Volume) => Promise<T | { ok: false; fault: VolumeFault }>,
   ): Promise<T> {
     for (let attempt = 1; ; attempt += 1) {
-      const started = this.start((node) => command(node.volumes.open(name)!));
-      const result = await this.#sites.complete(started);
+      const result = await this.run((node) => command(node.volumes.open(name)!));
       if (result?.ok === true) return result;
       assert.ok(attempt < attemptsMax, `${name} in ${this.name}: ${JSON.stringify(result)}`);
       await this.#sites.run(retryAfterMs);
