@@ -124,22 +124,12 @@ export function pendingAdvice({ name, site, state }: Mirror): string {
 }
 
 function smallBuffers({ state, stats }: HealthInput): Finding[] {
-  const hasFec = Object.values(state.mirrors).some(
-    ({ settings }) => mirrorModes[settings.mode].hasFec,
-  );
-  const small = [...stats].filter(
-    ([, { siteBufferBytes }]) => siteBufferBytes > 0 && siteBufferBytes < receiveBufferBytesMin,
-  );
-  if (!hasFec || small.length === 0) return [];
-  const bricks = bricksText(small.map(([number]) => number));
-  return [
-    {
-      code: "mirror_buffer_small",
-      subject: "cluster",
-      what: `the UDP receive buffer for mirrors is below ${sizeText(receiveBufferBytesMin)} on ${bricks}`,
-      sinceMs: 0,
-      doing: "packets that overflow it are repaired or sent again, which slows mirrors with FEC",
-      advice: `run \`sysctl -w net.core.rmem_max=${receiveBufferBytesMin}\` there, and restart the bricks`,
-    },
-  ];
+  const modes = Object.values(state.mirrors).map(({ settings }) => mirrorModes[settings.mode]);
+  const isSmall = (bytes: number) => bytes > 0 && bytes < receiveBufferBytesMin;
+  const small = [...stats.keys()].filter((brick) => isSmall(stats.get(brick)!.siteBufferBytes));
+  if (small.length === 0 || !modes.some(({ hasFec }) => hasFec)) return [];
+  const what = `the UDP receive buffer for mirrors is below ${sizeText(receiveBufferBytesMin)} on ${bricksText(small)}`;
+  const doing = "packets that overflow it are repaired or sent again, which slows mirrors with FEC";
+  const advice = `run \`sysctl -w net.core.rmem_max=${receiveBufferBytesMin}\` there, and restart the bricks`;
+  return [{ code: "mirror_buffer_small", subject: "cluster", sinceMs: 0, what, doing, advice }];
 }

@@ -43,6 +43,7 @@ function table(headings: string[], rows: string[][]): string {
 const subjects = [
   ["volumes", "volumes and snapshots", /^(?:volume|deleted-volume|snapshot|schedule|journal)/],
   ["backups", "backups", /^(?:backup|repositor)/],
+  ["mirrors", "sites and mirrors", /^(?:site|mirror)/],
   [
     "access",
     "hosts, users and tokens",

@@ -10,14 +10,6 @@ import type { MirrorOptions } from "../resources/mirror-resources.ts";
 
 type Given<Fields> = { readonly [Field in keyof Fields]?: Fields[Field] | undefined };
 
-/** The command line's option for each setting that can be out of range. */
-const optionNames: Readonly<Record<string, string>> = {
-  everyMs: "--every",
-  timeoutMs: "--timeout",
-  rpoMs: "--rpo",
-  rateBytes: "--rate",
-};
-
 export function changedSettings(before: MirrorSettings, given: Given<MirrorOptions>) {
   const msOf = (seconds: number | undefined) => seconds && 1000 * seconds;
   const mode = given.mode ?? before.mode;
@@ -35,14 +27,16 @@ export function changedSettings(before: MirrorSettings, given: Given<MirrorOptio
   for (const field of ["everySeconds", "timeoutSeconds", "strict", "fec"] as const) {
     if (given[field] === undefined || field in meant) continue;
     const where = `in mode ${mode}${settings.isStrict ? " with --strict" : ""}`;
-    throw new Refusal(
-      "invalid",
-      `--${field.replace("Seconds", "")} means nothing ${where}; leave it out`,
-    );
+    throw new Refusal("invalid", `${optionOf(field)} means nothing ${where}; leave it out`);
   }
   const issue = mirrorSettings.safeParse(settings).error?.issues[0];
   if (issue === undefined) return settings;
-  throw new Refusal("invalid", `${optionNames[String(issue.path[0])] ?? "--fec"} ${issue.message}`);
+  throw new Refusal("invalid", `${optionOf(String(issue.path[0]))} ${issue.message}`);
+}
+
+/** The command line's option for a field: its name without the unit. */
+function optionOf(field: string): string {
+  return field.endsWith("Packets") ? "--fec" : `--${field.replace(/Seconds|Ms|Bytes/, "")}`;
 }
 
 export function changedMembers(

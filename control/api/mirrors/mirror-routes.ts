@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { type MirrorRecord, mirrorSettingsDefault } from "../../../brick/cluster/mirrors.ts";
 import { siteNamed } from "../../../brick/cluster/sites.ts";
-import { mirrorViews } from "../../health/mirror-status.ts";
+import { type MirrorFacts, mirrorViews } from "../../health/mirror-status.ts";
 import type { Submit } from "../../mirror/mirror-admin.ts";
 import type { CommandResult } from "../../state/command-result.ts";
 import { mirrorName } from "../../state/mirror-schema.ts";
@@ -31,7 +31,7 @@ export const mirrorRoutes = {
     commands: ["mirror status"],
     input: z.object({}),
     reply: listOf(mirror),
-    act: async (admin) => ({ items: (await freshViews(admin)).sort(byName) }),
+    act: async (admin) => ({ items: mirrorViews(await factsOf(admin)).sort(byName) }),
   }),
   "POST /v1/mirrors": route({
     summary: "Mirror volumes to a paired site, which creates volumes of the same names",
@@ -127,28 +127,24 @@ export const mirrorRoutes = {
     act: async (admin, { name, force }) => {
       const { id } = await freshMirror(admin, name);
       await carryOut(admin, (submit) => admin.node.mirrors.delete(id, force, submit));
-      return { mirror: (await freshViews(admin)).find((left) => left.id === id) };
+      return { mirror: mirrorViews(await factsOf(admin)).find((left) => left.id === id) };
     },
   }),
 };
 
 async function freshMirror(admin: Admin, name: string): Promise<MirrorRecord> {
-  return oneCalled(name, Object.values((await admin.fresh()).mirrors));
-}
-
-async function showMirror(admin: Admin, name: string): Promise<Mirror> {
-  return oneCalled(name, await freshViews(admin));
-}
-
-function oneCalled<Named extends { name: string }>(name: string, mirrors: Named[]): Named {
-  const found = mirrors.find((mirror) => mirror.name === name);
+  const found = Object.values((await admin.fresh()).mirrors).find((mirror) => mirror.name === name);
   if (found === undefined) throw new Refusal("not_found", `there is no mirror ${name}`);
   return found;
 }
 
-async function freshViews(admin: Admin): Promise<Mirror[]> {
-  await admin.fresh();
-  return mirrorViews({ stats: await admin.stats(), state: admin.state, wallMs: admin.wallMs() });
+async function showMirror(admin: Admin, name: string): Promise<Mirror> {
+  const record = await freshMirror(admin, name);
+  return mirrorViews(await factsOf(admin), [record])[0]!;
+}
+
+async function factsOf(admin: Admin): Promise<MirrorFacts> {
+  return { state: await admin.fresh(), stats: await admin.stats(), wallMs: admin.wallMs() };
 }
 
 /** Makes a change in the caller's name. One without effect succeeds, so it is safe to repeat. */

@@ -1,6 +1,6 @@
 import type { Mirror } from "../../api/resources/mirror-resources.ts";
 
-/** Sample mirrors: a protected one, one in its first copy, and a secondary that has lost its primary. */
+/** Sample mirrors: a secondary that lags, a protected primary, and one in its first copy. */
 
 const gib = 1024 ** 3;
 const link = { bytesPerSecond: 14e6, queuedBytes: 700_000, lossShare: 0.002, blocksUnrepaired: 0 };
