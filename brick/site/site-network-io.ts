@@ -26,9 +26,8 @@ interface Stranger extends Grouped {
   evict(): void;
 }
 
-export class RealSiteNetwork implements SiteNetwork {
+export class RealSiteNetwork extends SitePackets implements SiteNetwork {
   address: string | null;
-  readonly #packets = new SitePackets();
   readonly #turns = new Turns();
   readonly #strangers = new Set<Stranger>();
   /** All connections. An accepted one has the id of its pairing, once it has proved that. */
@@ -40,6 +39,7 @@ export class RealSiteNetwork implements SiteNetwork {
 
   /** `address` is what other sites are told, or null if `openPort` will not be called. */
   constructor(address: string | null) {
+    super();
     this.address = address;
   }
 
@@ -48,7 +48,7 @@ export class RealSiteNetwork implements SiteNetwork {
     const server = net.createServer({ pauseOnConnect: true }, (socket) => this.#admit(socket));
     await once(server.listen(parseAddress(listen)), "listening");
     const { address: host, port } = server.address() as net.AddressInfo;
-    await this.#packets.bind({ host, port }).catch((error: unknown) => {
+    await this.bind({ host, port }).catch((error: unknown) => {
       server.close();
       throw error;
     });
@@ -58,15 +58,11 @@ export class RealSiteNetwork implements SiteNetwork {
     return this;
   }
 
-  get receiveBufferBytes(): number {
-    return this.#packets.receiveBufferBytes;
-  }
-
   dial(address: string, pairing: Pairing): Promise<SiteConnection> {
     return new Promise((resolve, reject) => {
       const events = this.#eventsFor(
         (proven, connection) => {
-          this.#packets.noteIp(address, connection.remoteIp ?? null);
+          if (connection.remoteIp !== undefined) this.noteIp(address, connection.remoteIp);
           resolve(proven);
         },
         (why) => reject(new Error(`cannot connect to ${address}: ${why}`)),
@@ -80,17 +76,9 @@ export class RealSiteNetwork implements SiteNetwork {
     this.#listener = listener;
   }
 
-  sendPacket(address: string, packet: Buffer, sent?: (isTaken: boolean) => void): void {
-    this.#packets.send(address, packet, sent);
-  }
-
-  onPacket(receiver: (packet: Buffer) => void): void {
-    this.#packets.receiver = receiver;
-  }
-
   async close(): Promise<void> {
     this.#server?.close();
-    this.#packets.close();
+    this.closePackets();
     for (const stranger of this.#strangers) stranger.evict();
     for (const connection of this.#connections.keys()) {
       connection.close({ code: "closed", detail: "this brick is stopping" });

@@ -1,6 +1,5 @@
-import type { Socket } from "node:dgram";
+import type { Socket, SocketOptions } from "node:dgram";
 import { once } from "node:events";
-import { isIP } from "node:net";
 import { type Address, parseAddress } from "../rpc/address.ts";
 import { KiB, MiB } from "../sizes.ts";
 
@@ -13,18 +12,18 @@ const destinationsMax = 1024;
 
 /** The UDP half of the network between sites. Its sockets are opened when they are first needed. */
 export class SitePackets {
-  receiver: ((packet: Buffer) => void) | null = null;
   receiveBufferBytes = 0;
-  /** The IP address and port for each HOST:PORT. Null while its host name is being looked up. */
-  readonly #destinations = new Map<string, Address | null>();
+  #receiver: ((packet: Buffer) => void) | null = null;
+  /** The IP address that the last connection to each HOST:PORT has reached. */
+  readonly #destinations = new Map<string, Address>();
   readonly #sockets = new Map<"receiver" | 4 | 6, Socket>();
   #isClosed = false;
 
   /** `host` is an IP address. */
-  async bind({ host, port }: Address): Promise<void> {
+  protected async bind({ host, port }: Address): Promise<void> {
     const socket = newSocket(host, { recvBufferSize: receiveBufferBytesWanted });
     const bound = once(socket, "listening");
-    socket.on("message", (packet) => this.receiver?.(packet)).bind(port, host);
+    socket.on("message", (packet) => this.#receiver?.(packet)).bind(port, host);
     await bound.catch((error: unknown) => {
       socket.close();
       throw error;
@@ -35,36 +34,29 @@ export class SitePackets {
   }
 
   /** Sends later packets for `address` to the machine that a connection to it has reached. */
-  noteIp(address: string, ip: string | null): void {
+  protected noteIp(address: string, ip: string): void {
     const known = this.#destinations;
     known.delete(address);
-    known.set(address, ip === null ? null : { host: ip, port: parseAddress(address).port });
+    known.set(address, { ...parseAddress(address), host: ip });
     if (known.size > destinationsMax) known.delete(known.keys().next().value!);
   }
 
-  send(address: string, packet: Buffer, sent?: (isTaken: boolean) => void): void {
-    if (!this.#destinations.has(address)) this.#resolve(address);
-    const to = this.#destinations.get(address);
-    const socket = to && !this.#isClosed ? this.#senderFor(to.host) : null;
+  sendPacket(address: string, packet: Buffer, sent?: (isTaken: boolean) => void): void {
+    const { host, port } = this.#destinations.get(address) ?? parseAddress(address);
+    const socket = this.#isClosed ? null : this.#senderFor(host);
     if (socket === null || socket.getSendQueueSize() > sendQueueBytesMax)
       setImmediate(() => sent?.(false));
-    else socket.send(packet, to!.port, to!.host, (error) => sent?.(error === null));
+    else socket.send(packet, port, host, (error) => sent?.(error === null));
   }
 
-  close(): void {
+  onPacket(receiver: (packet: Buffer) => void): void {
+    this.#receiver = receiver;
+  }
+
+  protected closePackets(): void {
     this.#isClosed = true;
     for (const socket of this.#sockets.values()) socket.close();
     this.#sockets.clear();
-  }
-
-  /** A name that cannot be looked up stays unknown until a connection to it succeeds. */
-  #resolve(address: string): void {
-    const { host } = parseAddress(address);
-    this.noteIp(address, isIP(host) ? host : null);
-    if (isIP(host)) return;
-    process.getBuiltinModule("node:dns").lookup(host, (error, ip) => {
-      if (error === null) this.noteIp(address, ip);
-    });
   }
 
   #senderFor(ip: string): Socket {
@@ -76,13 +68,7 @@ export class SitePackets {
 }
 
 /** Errors are ignored here: a failed send reports to its callback, and packets may be lost. */
-function newSocket(
-  ip: string,
-  sizes: { recvBufferSize?: number; sendBufferSize?: number },
-): Socket {
-  const type = ip.includes(":") ? "udp6" : "udp4";
-  return process
-    .getBuiltinModule("node:dgram")
-    .createSocket({ type, ...sizes })
-    .on("error", () => {});
+function newSocket(ip: string, sizes: Omit<SocketOptions, "type">): Socket {
+  const { createSocket } = process.getBuiltinModule("node:dgram");
+  return createSocket({ type: ip.includes(":") ? "udp6" : "udp4", ...sizes }).on("error", () => {});
 }

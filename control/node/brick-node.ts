@@ -42,7 +42,7 @@ import { LineageGuard } from "../membership/lineage-guard.ts";
 import type { MembershipTiming } from "../membership/membership.ts";
 import { Mirrors } from "../mirror/mirrors.ts";
 import { openRaft } from "../raft/raft-driver.ts";
-import { noSiteNetwork, Sites } from "../site/sites.ts";
+import { Sites } from "../site/sites.ts";
 import { snapshotNotTaken } from "../snapshots.ts";
 import type { Command } from "../state/commands.ts";
 import { askAllStats, askStats, mappedBytes, serveStats } from "./brick-stats.ts";
@@ -103,8 +103,7 @@ export interface NodeOptions {
   readonly backups?: BackupSource;
   readonly keys: KeyOptions;
   readonly inquiries: Inquiries;
-  /** The network to other sites. If omitted, this brick cannot reach or serve any. */
-  readonly siteNetwork?: SiteNetwork;
+  readonly siteNetwork: SiteNetwork;
   /** Restarts the process at once. Called when its data turns out to be an older disk copy. */
   restart(): void;
   /** Exits without a restart. Called when the same brick is running elsewhere. */
@@ -264,7 +263,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   const changed = (): void => volumes.onState(state());
   const keys = new KeyService({ ...deps, keyring, clusterSecret, random, changed });
   keys.onState(state());
-  const network = options.siteNetwork ?? noSiteNetwork;
+  const network = options.siteNetwork;
   const sites = new Sites({ ...deps, clock: host.clock, network, control, secrets, random });
   sites.onState(state());
   const audit = new Audit(deps);

@@ -26,16 +26,6 @@ const greetEveryMs = 30_000;
 /** A site can make a brick commit new addresses only this often. */
 const learnEveryMs = 5000;
 
-/** The network of a brick that was given none. */
-export const noSiteNetwork: SiteNetwork = {
-  address: null,
-  receiveBufferBytes: 0,
-  dial: () => Promise.reject(new Error("this brick has no network to other sites")),
-  listen: () => {},
-  sendPacket: (_address, _packet, sent) => sent?.(false),
-  onPacket: () => {},
-};
-
 /** What this brick remembers about a site. */
 interface Contact {
   /** The address that answered last, which is tried first. */

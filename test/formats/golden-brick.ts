@@ -5,6 +5,7 @@ import { Prng } from "../../brick/host/prng.ts";
 import { openRealHost } from "../../brick/machine/host-io.ts";
 import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
 import { type BrickNode, type NodeOptions, openBrickNode } from "../../control/node/brick-node.ts";
+import { noSiteNetwork } from "../sim/host/no-site-network.ts";
 
 /** The one-brick cluster whose data folder is kept as a reference for the on-disk formats. */
 
@@ -46,6 +47,7 @@ export async function openGolden(
   const network = loopback();
   const host = await openRealHost({ dataFolder, network, log: () => {} });
   return openBrickNode(host, {
+    siteNetwork: noSiteNetwork,
     self: identity.brick,
     capacityBytes: 16 * MiB,
     segmentBytes: 64 * KiB,

@@ -17,6 +17,7 @@ import type { MembershipTiming } from "../../control/membership/membership.ts";
 import { type BrickNode, type MemoryUse, openBrickNode } from "../../control/node/brick-node.ts";
 import { planVoters, voterCommands } from "../../control/planning/voters.ts";
 import type { Command, CommandOf } from "../../control/state/commands.ts";
+import { noSiteNetwork } from "./host/no-site-network.ts";
 import type { EventOwner, SimClock } from "./host/sim-clock.ts";
 import type { DiskDials } from "./host/sim-disk.ts";
 import { SimWorld } from "./host/sim-host.ts";
@@ -345,7 +346,7 @@ export class SimCluster {
       ...(this.options.backupWorker !== undefined && {
         backupWorker: this.options.backupWorker(),
       }),
-      ...(site !== undefined && { siteNetwork: site.plug(this.world.network.ownerOf(brick)!) }),
+      siteNetwork: site?.plug(this.world.network.ownerOf(brick)!) ?? noSiteNetwork,
       domain: this.#domainOf(brick),
       ...(machine !== undefined && { machine }),
       identity: { clusterId: site?.clusterId ?? clusterIdDefault, brick, uuid: uuidOf(brick) },
