@@ -4,6 +4,7 @@ import {
   type MirrorRecord,
   type MirrorSettings,
   mirrorSettingsDefault,
+  voidBookmark,
 } from "../../brick/cluster/mirrors.ts";
 import { type MirrorReport, newLinkCounts } from "../../brick/mirror/mirror-report.ts";
 import { MiB } from "../../brick/sizes.ts";
@@ -53,6 +54,8 @@ test("each condition of a mirror has its state and its problem", () => {
     [withMirror({}, {}), "ok"],
     [withMirror(secondary), "ok"],
     [withMirror(fec, {}), "ok"],
+    [withMirror({ ...fec, syncedMs: wallMs - 700_000 }), "ok"],
+    [withMirror({ members: [{ ...member, bookmark: voidBookmark }] }, {}), "resyncing"],
     [withMirror({ ...secondary, ...inMode("remote-sync") }, {}), "ok"],
     [withMirror({}, { lagMs: 660_000 }), "ok"],
     [withMirror({}, { lagMs: 661_000 }), "behind", "mirror_behind"],

@@ -5,6 +5,7 @@ import {
   type MirrorSettings,
   type MirrorTask,
   mirrorModes,
+  voidBookmark,
 } from "../../brick/cluster/mirrors.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { progressOf } from "../../brick/metrics/progress.ts";
@@ -56,10 +57,10 @@ export function servingBrick({ attachments }: ClusterState, { members }: MirrorR
 function mirrorView(facts: MirrorFacts, record: MirrorRecord, report?: MirrorReport): Mirror {
   const { state, wallMs } = facts;
   const { id, name, role, term, settings, syncedMs } = record;
-  const knownLagMs = report?.lagMs ?? (syncedMs > 0 ? wallMs - syncedMs : null);
-  // The other site's clock may be ahead of this one's.
-  const lagMs = knownLagMs && Math.max(0, knownLagMs);
   const isPromising = role === "primary" && isSynchronous(settings.mode);
+  // The other site's clock may be ahead of this one's.
+  const recordedLagMs = syncedMs > 0 ? Math.max(0, wallMs - syncedMs) : null;
+  const lagMs = report?.lagMs ?? (isPromising && record.isProtected ? 0 : recordedLagMs);
   const view = {
     ...{ id, name, site: state.sites[record.site]?.name ?? record.site, role, term },
     pending: record.task !== null,
@@ -97,7 +98,9 @@ function stateOf(record: MirrorRecord, view: Omit<Mirror, "state">): Mirror["sta
   if (isInFirstCopy(view)) return "first copy";
   if (view.protected === false) return "unprotected";
   if (isBehind(view)) return "behind";
-  return view.resync === undefined ? "ok" : "resyncing";
+  // After `--compare-all`, a resync is due although it may not have begun.
+  const isDue = record.members.some(({ bookmark }) => bookmark?.branch === voidBookmark.branch);
+  return view.resync !== undefined || isDue ? "resyncing" : "ok";
 }
 
 export function isInFirstCopy({ volumes }: Pick<Mirror, "volumes">): boolean {

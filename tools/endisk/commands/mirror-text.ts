@@ -49,14 +49,15 @@ export function mirrorText(mirror: Mirror): string {
     .join("\n");
 }
 
-/** Says what a forced failover has left this site with. `before` is its last view as secondary. */
-export function forcedFailoverText({ name, site, syncedAt, volumes }: Mirror): string {
+/** Says what a forced failover has left this site with. `before` is its last view until then. */
+export function forcedFailoverText({ name, role, site, syncedAt, volumes }: Mirror): string {
   const uncopied = volumes.filter(({ copied }) => !copied).map(({ name }) => name);
+  const warning = `WARNING: ${site} may still serve its hosts. Stop them, and when that site is back,\nrun \`endisk mirror demote ${name}\` there.`;
+  if (role === "fenced") return `It lacks whatever ${site} has written as the primary.\n${warning}`;
   return [
     `It has all that ${site} wrote before ${timeText(syncedAt)}, and may lack later writes.`,
     ...(uncopied.length > 0 ? [`NOT COPIED yet, so do not use: ${uncopied.join(", ")}`] : []),
-    `WARNING: ${site} may still serve its hosts. Stop them, and when that site is back,`,
-    `run \`endisk mirror demote ${name}\` there.`,
+    warning,
   ].join("\n");
 }
 

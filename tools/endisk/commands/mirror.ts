@@ -1,10 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { z } from "zod";
-import { timeOf } from "../../../control/api/resources/fields.ts";
 import { type Mirror, mirrorOptions } from "../../../control/api/resources/mirror-resources.ts";
 import { pendingAdvice } from "../../../control/health/mirror-problems.ts";
-import { isInFirstCopy } from "../../../control/health/mirror-status.ts";
 import { mirrorName } from "../../../control/state/mirror-schema.ts";
 import { demotionPrefix, siteName, volumeName } from "../../../control/state/values.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
@@ -116,9 +114,7 @@ function addSettings(mirror: Command): void {
         add: volumesOf("--add", options.add),
         remove: volumesOf("--remove", options.remove),
       };
-      // A comparison is complete once a resync has ended that began after this time.
-      const since = options.compareAll ? timeOf(Date.now()) : "";
-      await showChanged(options, await ask(options, "POST /v1/mirrors/{name}/set", fields), since);
+      await showChanged(options, await ask(options, "POST /v1/mirrors/{name}/set", fields));
     });
 }
 
@@ -132,7 +128,7 @@ function withSettings(command: Command): Command {
     .option("--rpo <DURATION>", "a longer lag is a problem (at first: auto, chosen by the mode)")
     .option("--fec <R,C>", "C repair packets for every R data packets (at first: 8,3)")
     .option("--remote-sync <VOLUMES...>", "network-sync: the volumes that wait as in remote-sync")
-    .option("--wait", "wait until all volumes are copied, and a synchronous mirror is protected")
+    .option("--wait", "wait until its state is ok: all volumes copied, and protected if synchronous")
     .addHelpText("after", modesHelp);
 }
 
@@ -167,9 +163,8 @@ function volumesOf(option: string, given: readonly string[] | undefined): string
   return given?.map((name) => parseOption(option, name, volumeName));
 }
 
-async function showChanged(options: Options, changed: Mirror, since = ""): Promise<void> {
-  const isReady: Check = (now) =>
-    !isInFirstCopy(now) && now.protected !== false && !now.resync && now.syncedAt! >= since;
+async function showChanged(options: Options, changed: Mirror): Promise<void> {
+  const isReady: Check = ({ state }) => state === "ok";
   const mirror = options.wait ? await reach(options, changed, "primary", isReady) : changed;
   print(options, mirror, () => mirrorText(mirror));
 }
@@ -179,7 +174,7 @@ async function failOver(given: string, options: Options): Promise<void> {
   const before = await ask(options, "GET /v1/mirrors/{name}", { name });
   const begun = await ask(options, "POST /v1/mirrors/{name}/failover", { name, force });
   const mirror = await reach(options, begun, "primary");
-  const losses = force && before.role === "secondary" ? [forcedFailoverText(before)] : [];
+  const losses = force && before.role !== "primary" ? [forcedFailoverText(before)] : [];
   const text = [`This site is the primary of mirror ${name}, and serves its hosts.`, ...losses];
   print(options, { ...mirror, before }, () => text.join("\n"));
 }
