@@ -31,6 +31,8 @@ export async function acceptSession(
   session.check();
   const { revision } = mirror;
   await commit(deps, { type: "beginResync", ...named, revision, snapshot, session: asked.session });
+  // A mirror that has moved meanwhile would never drain the stream.
+  served.current();
   served.session = session;
   session.whenEnded(() => {
     if (session.endReason !== "") served.fault = session.endReason!;

@@ -108,7 +108,11 @@ function setMirror(state: ClusterState, command: CommandOf<"setMirror">): Applie
   // Comparing everything would outlast the timeout, and answers would wait for it.
   const staysWhole = !compareAll && members.every(({ isCopied }) => isCopied);
   const isProtected = before.isProtected && staysWhole && isSynchronous(settings.mode);
-  return done(withMirror(gathered, { ...mirror, isProtected, revision: before.revision + 1 }));
+  const changed = { ...mirror, isProtected, revision: before.revision + 1 };
+  // If its brick is gone, the mirror moves to that of a new volume, which counts sessions anew.
+  const [from, to] = [holderOf(state, before), holderOf(gathered, changed)];
+  const hasMoved = from?.brick !== to?.brick || from?.boot !== to?.boot;
+  return done(hasMoved ? withNewEpoch(gathered, changed, to) : withMirror(gathered, changed));
 }
 
 /** Returns why the mirror cannot be as the command says, wherever its volumes are served. */

@@ -51,6 +51,8 @@ export interface GatewayDeps {
   /** Starts restoring the backup that the volume's record names. */
   restore(attached: AttachedVolume): Restoring;
   mirrorGateOf(uuid: string): MirrorGate | null;
+  /** Another volume, if this brick serves it. */
+  attachedHere(uuid: string): AttachedVolume | undefined;
   /** Reads a range of another volume, to force its restore from a backup if one is running. */
   readElsewhere(uuid: string, offsetBytes: number, lengthBytes: number): Promise<VolumeDone>;
 }
@@ -153,6 +155,12 @@ export class AttachedVolume implements ShardLinkDeps {
 
   readElsewhere(uuid: string, offsetBytes: number, lengthBytes: number): Promise<VolumeDone> {
     return this.#deps.readElsewhere(uuid, offsetBytes, lengthBytes);
+  }
+
+  /** The range lock of a volume, if it is in the same mirror as this one. */
+  lockInSameMirror(uuid: string): RangeLock | undefined {
+    const other = this.mirror === null ? undefined : this.#deps.attachedHere(uuid);
+    return other?.mirror === this.mirror ? other.ranges : undefined;
   }
 
   #unitNow(): UnitRecord | null {

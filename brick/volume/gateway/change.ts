@@ -10,6 +10,7 @@ import { CopyPieces } from "./copy-pieces.ts";
 import type { Reads } from "./gateway-reads.ts";
 import type { Origin } from "./operation.ts";
 import { type PieceSource, UnmapPieces, WritePieces } from "./piece-source.ts";
+import type { RangeLock } from "./range-lock.ts";
 import { crossesGrains, groupStored, splitAtomic, splitWrite } from "./split.ts";
 import type { Access } from "./unit-check.ts";
 
@@ -25,6 +26,8 @@ export interface Change {
 /** The range that a command locks, plus an optional second range that does not overlap it. */
 export interface Locks extends Range {
   readonly also?: Range;
+  /** A range of another volume. */
+  readonly foreign?: Range;
   /** True if the write is atomic: no read may see only a part of it. */
   readonly whole?: boolean;
 }
@@ -32,6 +35,8 @@ export interface Locks extends Range {
 interface Range {
   readonly offsetBytes: number;
   readonly lengthBytes: number;
+  /** The lock of the range's volume, if that is not the command's own. */
+  readonly lock?: RangeLock;
 }
 
 export function writeOf(
@@ -69,7 +74,8 @@ function atomicPiecesOf(command: AtomicCommand, lengthBytes: number, reads: Read
 /**
  * Copies a range by referring to the source's chunks or, where that is impossible
  * (copy-carrier.ts), by reading and writing. A source in the same volume is write-locked like the
- * target, so the copy sees it at a single point in time. A source in another volume is not locked.
+ * target, so the copy sees it at a single point in time. So is a source in the same mirror, or the
+ * secondary could get the copy without a write that it has copied. Other sources are not locked.
  */
 export function copyOf(
   { source, offsetBytes, lengthBytes }: CopyCommand,
@@ -84,6 +90,8 @@ export function copyOf(
     : new ForeignLookup(attached, sourceVolume, { task: task ?? null });
   const carrier = new CopyCarrier(attached, sourceVolume);
   const range = { fromBytes, toBytes: offsetBytes, lengthBytes, sameVolume };
+  const lock = attached.lockInSameMirror(source.uuid);
+  const foreign = lock && { foreign: { offsetBytes: fromBytes, lengthBytes, lock } };
   return {
     kind: "copy",
     lengthBytes,
@@ -91,7 +99,7 @@ export function copyOf(
     access: "write",
     locks: sameVolume
       ? bothRanges(offsetBytes, fromBytes, lengthBytes)
-      : { offsetBytes, lengthBytes },
+      : { offsetBytes, lengthBytes, ...foreign },
   };
 }
 

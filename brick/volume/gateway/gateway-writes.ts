@@ -140,7 +140,7 @@ class WriteOperation extends Operation implements PieceOwner {
    */
   lock(confirm: Origin["confirm"]): void {
     const { locks } = this.#change;
-    const { also, whole } = locks;
+    const { also, foreign, whole } = locks;
     const both = also === undefined ? [locks] : [locks, also];
     const granted = () => {
       this.#rangesMissing -= 1;
@@ -152,12 +152,12 @@ class WriteOperation extends Operation implements PieceOwner {
         }),
       );
     };
-    for (const { offsetBytes, lengthBytes } of both) {
-      const endBytes = offsetBytes + lengthBytes;
-      const range = this.attached.ranges.write(offsetBytes, endBytes, granted, whole);
+    const all = foreign === undefined ? both : [...both, foreign];
+    for (const { offsetBytes, lengthBytes, lock = this.attached.ranges } of all) {
+      const range = lock.write(offsetBytes, offsetBytes + lengthBytes, granted, whole);
       if (range === null) {
         this.#state = "settled";
-        for (const held of this.#ranges) this.attached.ranges.release(held);
+        for (const held of this.#ranges) held.lock.release(held);
         this.answer(unavailable("too many commands are under way"));
         return;
       }
@@ -353,7 +353,7 @@ class WriteOperation extends Operation implements PieceOwner {
   }
 
   #unlock(): void {
-    for (const range of this.#ranges) this.attached.ranges.release(range);
+    for (const range of this.#ranges) range.lock.release(range);
     this.memory?.release();
   }
 

@@ -5,6 +5,7 @@ import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 const rangesMax = 8192;
 
 export interface HeldRange {
+  readonly lock: RangeLock;
   readonly start: number;
   readonly end: number;
   /** The range's index in the list of writes, for removal without a search. It is -1 for reads. */
@@ -125,6 +126,7 @@ export class RangeLock {
     for (const held of this.#writes) if (overlaps(held, start, end)) blockers += 1;
     this.#arrivals += 1;
     const range: HeldRange = {
+      lock: this,
       start,
       end,
       slot: -1,

@@ -340,6 +340,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       fenced: (epoch) => this.attachments.onFenced(epoch),
       restore: (attached) => new VolumeRestore({ gateway: gatewayDeps, backups, submit }, attached),
       mirrorGateOf: (uuid) => deps.mirrorGateOf?.(uuid) ?? null,
+      attachedHere: (uuid) => this.attachments.local(uuid)?.attached,
       readElsewhere: (uuid, offset, length) => this.#read(uuid, offset, length),
     };
     return gatewayDeps;

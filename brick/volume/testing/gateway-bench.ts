@@ -72,6 +72,7 @@ export function makeBench(
     fenced: (fencedEpoch) => fencedEpochs.push(fencedEpoch),
     restore: () => assert.fail("no volume here is made from a backup"),
     mirrorGateOf: () => null,
+    attachedHere: () => undefined,
     readElsewhere: () => assert.fail("no volume here is made from a backup"),
   };
   const gateway = new Gateway(parts, cluster.state.volumes[name]!, epoch);
