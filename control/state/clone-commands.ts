@@ -7,11 +7,10 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
-import { mirrorOf } from "../../brick/cluster/mirrors.ts";
 import { lineSummary } from "../../brick/cluster/recovery-points.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { addingCommand, type CommandIn, id128, plainCommand } from "./command-row.ts";
-import { withNewSession } from "./mirror-rules.ts";
+import { rollbackObstacle, withNewSession } from "./mirror-rules.ts";
 import { restoreObstacle } from "./restore-commands.ts";
 import { snapshotObstacle, snapshotsOf, withoutPendingSnapshots } from "./snapshot-commands.ts";
 import { point } from "./snapshot-schema.ts";
@@ -94,11 +93,8 @@ function rollbackVolume(state: ClusterState, command: CommandOf<"rollbackVolume"
     return refuse(state, "unknown", `cannot roll back volume ${uuid}: there is none`);
   }
   const action = `cannot roll back volume ${volume.name}`;
-  const mirror = mirrorOf(state, uuid);
-  if (mirror !== undefined && mirror.role !== "primary") {
-    const message = `${action}: this site is not the primary of its mirror ${mirror.name}; clone the snapshot instead`;
-    return refuse(state, "not_now", message);
-  }
+  const following = rollbackObstacle(state, uuid);
+  if (following !== null) return refuse(state, "not_now", `${action}: ${following}`);
   const past = pastOf(state, volume, to);
   if (past === null) {
     const message = `${action}: that snapshot or recovery point no longer exists; choose another snapshot or time`;

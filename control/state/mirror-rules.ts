@@ -40,6 +40,12 @@ export function mirrorObstacle(state: ClusterState, uuid: string): string | null
   return `it is in mirror ${mirror.name}; take it out at the primary site, or delete the mirror`;
 }
 
+export function rollbackObstacle(state: ClusterState, uuid: string): string | null {
+  const mirror = mirrorOf(state, uuid);
+  if (mirror === undefined || mirror.role === "primary") return null;
+  return `this site is not the primary of its mirror ${mirror.name}; clone the snapshot instead`;
+}
+
 /** Gives each of the volumes a new attachment at the brick. */
 export function withAttachments(
   state: ClusterState,

@@ -7,6 +7,7 @@ import { deletionMutants } from "./deletion-mutants.ts";
 import { hostileStoreMutants } from "./hostile-store-mutants.ts";
 import { machineMutants } from "./machine-mutants.ts";
 import { mirrorLinkMutants } from "./mirror-link-mutants.ts";
+import { mirrorMutants } from "./mirror-mutants.ts";
 import { moduleMutants } from "./module-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { oldDataMutants } from "./old-data-mutants.ts";
@@ -74,6 +75,7 @@ export const mutants: readonly Mutant[] = [
   ...scaleMutants,
   ...secretMutants,
   ...siteMutants,
+  ...mirrorMutants,
   ...backupStateMutants,
   {
     name: "the log answers before it has flushed",

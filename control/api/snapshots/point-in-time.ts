@@ -3,6 +3,7 @@ import {
   snapshotById,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
+import { rollbackObstacle } from "../../state/mirror-rules.ts";
 import { type PointInTime, pointInTimeAt } from "../../state/points-in-time.ts";
 import { snapshotsOf } from "../../state/snapshot-commands.ts";
 import type { Admin } from "../admin/admin.ts";
@@ -72,6 +73,8 @@ export async function rollbackVolume(
   const { point } =
     (isDone ? await namedPoint(admin, request) : await chosenPoint(admin, request)) ?? {};
   if (!isDone) {
+    const obstacle = rollbackObstacle(admin.state, uuid);
+    if (obstacle) throw new Refusal("conflict", `cannot roll back volume ${name}: ${obstacle}`);
     await checkUse(admin.node, "roll back", source, force);
     // The snapshot of an interrupted attempt may be stale, so a retry takes a new one.
     const undo = earlier === undefined ? id : admin.newId();

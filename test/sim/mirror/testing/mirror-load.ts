@@ -2,8 +2,9 @@ import type { Prng } from "../../../../brick/host/prng.ts";
 import { giveBack, LentMemory, lend } from "../../../../brick/memory/lent-memory.ts";
 import { sectorBytes, sectorsPerGrain } from "../../../../brick/sizes.ts";
 import { type Volume, type VolumeFault, VolumeTask } from "../../../../brick/volume/volume.ts";
+import type { BrickNode } from "../../../../control/node/brick-node.ts";
 import { patienceMs, pause } from "../../scene.ts";
-import type { CrashHistory, Image } from "./crash-history.ts";
+import type { CrashHistory, Image, SectorRange } from "./crash-history.ts";
 import type { SimSite } from "./two-sites.ts";
 
 /** A part of a volume that hosts use. A history numbers the sectors of all areas in one row. */
@@ -49,7 +50,7 @@ const kinds = [
   ...["read", "read", "read", "write", "write", "write", "write"],
   ...["atomic", "atomic", "unmap", "copy", "compare", "aborted"],
 ] as const;
-type Kind = (typeof kinds)[number];
+export type Kind = (typeof kinds)[number];
 
 export interface LoadDeps {
   readonly site: SimSite;
@@ -86,29 +87,33 @@ export class MirrorLoad {
     await Promise.all(this.#hosts);
   }
 
+  /** Sends one command, and resolves to "good", to its fault, or to "unanswered". */
+  async command(kind: Kind, range: SectorRange, node: BrickNode): Promise<string> {
+    const { site } = this.#deps;
+    const { clock } = site.cluster.world;
+    const place = this.#placeOf(range);
+    const volume = node.volumes.open(place.volume);
+    if (volume === undefined) return "unanswered";
+    const issuedMs = clock.nowMs;
+    const outcome = await site.start(() => this.#send(kind, volume, place), node);
+    this.longestAnswerMs = Math.max(this.longestAnswerMs, clock.nowMs - issuedMs);
+    const name = outcome === null ? "unanswered" : outcome.ok ? kind : outcome.fault.code;
+    this.counts[name] = (this.counts[name] ?? 0) + 1;
+    if (name === "write") this.written.push({ issuedMs, answeredMs: clock.nowMs });
+    if (name === "lost") this.violations.push(`data is lost in ${place.volume}`);
+    return name === kind ? "good" : name;
+  }
+
   async #keepWorking(pauseMsMax: number): Promise<void> {
     const { site, prng } = this.#deps;
-    const { world } = site.cluster;
     for (let isWell = true; ; ) {
       // Half of the commands follow at once, while the mirror still works on the one before.
       const pauseMs = prng.chance(0.5) ? 0 : 2 * prng.unit() * pauseMsMax;
       await pause(site, isWell ? pauseMs : pauseAfterFaultMs);
       if (this.#isStopping) return;
-      const place = this.#choosePlace();
-      const { awake } = site;
-      const node = awake.length === 0 ? undefined : prng.pick(awake);
-      const volume = node?.volumes.open(place.volume);
-      isWell = false;
-      if (volume === undefined) continue;
-      const kind = prng.pick(kinds);
-      const startMs = world.clock.nowMs;
-      const outcome = await site.start(() => this.#send(kind, volume, place), node);
-      this.longestAnswerMs = Math.max(this.longestAnswerMs, world.clock.nowMs - startMs);
-      const name = outcome === null ? "unanswered" : outcome.ok ? kind : outcome.fault.code;
-      this.counts[name] = (this.counts[name] ?? 0) + 1;
-      if (name === "write") this.written.push({ issuedMs: startMs, answeredMs: world.clock.nowMs });
-      if (name === "lost") this.violations.push(`data is lost in ${place.volume}`);
-      isWell = name === kind || name === "miscompare" || name === "cancelled";
+      const node: BrickNode | undefined = prng.pick(site.awake);
+      const outcome = node && (await this.command(prng.pick(kinds), this.#choosePlace(), node));
+      isWell = outcome === "good" || outcome === "miscompare" || outcome === "cancelled";
     }
   }
 
@@ -177,7 +182,7 @@ export class MirrorLoad {
   #choosePlace(): Place {
     const { areas, prng } = this.#deps;
     const index = prng.between(0, areas.length - 1);
-    const { volume, firstSector, sectorCount } = areas[index]!;
+    const { sectorCount } = areas[index]!;
     const shape = prng.unit();
     let at = prng.between(0, sectorCount - 1);
     let wanted = prng.between(1, 16);
@@ -189,13 +194,23 @@ export class MirrorLoad {
     }
     const count = Math.min(wanted, sectorCount - at);
     const first = areas.slice(0, index).reduce((sum, area) => sum + area.sectorCount, at);
-    const offsetBytes = (firstSector + at) * sectorBytes;
-    return { volume, first, count, offsetBytes, lengthBytes: count * sectorBytes };
+    return this.#placeOf({ first, count });
+  }
+
+  #placeOf({ first, count }: SectorRange): Place {
+    let at = first;
+    for (const { volume, firstSector, sectorCount } of this.#deps.areas) {
+      const offsetBytes = (firstSector + at) * sectorBytes;
+      if (at < sectorCount)
+        return { volume, first, count, offsetBytes, lengthBytes: count * sectorBytes };
+      at -= sectorCount;
+    }
+    throw new Error(`sector ${first} is in no area`);
   }
 }
 
 /** Pooled memory, as a portal lends it. Whatever refers to it after its release finds garbage. */
-export function lentCopyOf(data: Buffer, task: VolumeTask): Buffer {
+function lentCopyOf(data: Buffer, task: VolumeTask): Buffer {
   const lent = lend(data.length);
   data.copy(lent);
   task.memory = new LentMemory();

@@ -10,8 +10,10 @@ import { type BrickNumber, MiB, sectorBytes, sectorsPerGrain } from "../../../..
 import type { FieldsOf } from "../../../../control/api/client/api-call.ts";
 import { holderOf } from "../../../../control/state/mirror-commands.ts";
 import { wallStartMs } from "../../host/sim-clock.ts";
+import type { SiteMessage } from "../../host/sim-site-network.ts";
+import type { Asked } from "../../rules/testing/cluster-scene.ts";
 import { CrashHistory, type Image } from "./crash-history.ts";
-import { type Area, bytesOf, MirrorLoad, valuesOf } from "./mirror-load.ts";
+import { type Area, bytesOf, type Kind, MirrorLoad, valuesOf } from "./mirror-load.ts";
 import { type SimSite, TwoSites, type TwoSitesOptions } from "./two-sites.ts";
 
 export const allModes = Object.keys(mirrorModes) as MirrorMode[];
@@ -22,6 +24,10 @@ export const areas: readonly Area[] = [
   { volume: "data", firstSector: shardEndBytes / sectorBytes - 256, sectorCount: 512 },
   { volume: "log", firstSector: 0, sectorCount: 256 },
 ];
+/** In the history, the first sector of volume `log`, and of the second shard of `data`. */
+export const [logSector, shardEndSector] = [512, 256];
+/** Sites of one brick each, which are quicker to simulate. */
+export const small = { bricks: 1, copies: 1 } as const;
 const volumes = areas.map(({ volume }) => volume);
 const sectorCount = areas.reduce((sum, area) => sum + area.sectorCount, 0);
 /** `network-sync` answers no write that comes this much later than one that the secondary lacks. */
@@ -141,7 +147,9 @@ export class MirrorScene {
       if (ours.members.some(({ isCopied }) => !isCopied)) return false;
       if (ours.settings.mode === "async") return ours.syncedMs >= sinceMs;
       const { lagMs = null, isConnected = false } = this.report(secondary) ?? {};
-      return isConnected && lagMs !== null && wallStartMs + this.nowMs - lagMs >= sinceMs;
+      // Only a stream takes the secondary beyond the time that its resync has committed.
+      const reachesMs = wallStartMs + this.nowMs - (lagMs ?? Number.POSITIVE_INFINITY);
+      return isConnected && reachesMs >= Math.max(sinceMs, theirs.syncedMs + 2);
     }, limitMs);
   }
 
@@ -155,12 +163,12 @@ export class MirrorScene {
 
   /** The second half of `failOver`. Unless it `mayLose`, the site gets all that `source` had. */
   async finishFailover(site: SimSite, mayLose: boolean, source = this.sites.otherThan(site)) {
-    const askedMs = this.nowMs;
+    const promisedMs = this.#promisedMs(site);
     await this.until(() => this.record(site)!.role === "primary");
     const { syncedMs } = this.record(site)!;
     const image = await this.imageOf(site);
     const reachesMs = mayLose
-      ? this.#holdToPromises(site, image, askedMs, syncedMs)
+      ? this.#holdToPromises(site, image, promisedMs, syncedMs)
       : this.#holdTo(this.#eraOf(source), image, this.nowMs);
     this.#beginEra(site, image);
     return reachesMs;
@@ -202,6 +210,27 @@ export class MirrorScene {
     for (const { violations } of loads) assert.deepEqual(violations, []);
   }
 
+  /** Starts one command at the serving brick. The sectors are numbered as in the history. */
+  issue(kind: Kind, first: number, count = 8, site = this.bern): Asked {
+    const asked: Asked = { outcome: null };
+    const load = this.#eraOf(site).loads.at(-1) ?? this.startLoad(site, { hosts: 0 });
+    const node = site.cluster.nodes.get(this.servingBrick(site))!;
+    load.command(kind, { first, count }, node).then((outcome) => Object.assign(asked, { outcome }));
+    return asked;
+  }
+
+  async outcomeOf(asked: Asked): Promise<string> {
+    await this.until(() => asked.outcome !== null);
+    return asked.outcome!;
+  }
+
+  /** Sends a command that must be answered with GOOD, and returns how long that took. */
+  async good(kind: Kind, first: number, count = 8, site = this.bern): Promise<number> {
+    const startMs = this.nowMs;
+    assert.equal(await this.outcomeOf(this.issue(kind, first, count, site)), "good");
+    return this.nowMs - startMs;
+  }
+
   /** Writes new values to every sector of the areas. */
   async fill(site = this.bern): Promise<void> {
     let first = 0;
@@ -214,13 +243,58 @@ export class MirrorScene {
     }
   }
 
+  // Faults.
+
+  /** Moves bern's gateways to a brick that leads no shard, so that a test sees their messages. */
+  async serveApartFromShards(): Promise<void> {
+    const { bern } = this;
+    const leads = (brick: BrickNumber) =>
+      bern.state.shards.some(({ primary }) => primary === brick);
+    const brick = bern.cluster.bricks.find((brick) => !leads(brick))!;
+    assert.ok((await bern.run(({ volumes }) => volumes.open("data")!.moveTo(brick)))?.ok);
+    await this.untilInSync();
+  }
+
+  /** Ends the session at both sites at once. */
+  resetConnections(): void {
+    for (const end of this.sites.link.connections) end.reset();
+  }
+
+  /** Keeps back the chosen messages of a site, until `release` sends them after all. */
+  holdBack(site: SimSite, isChosen: (message: SiteMessage) => boolean) {
+    const { link } = this.sites;
+    const held: (() => void)[] = [];
+    link.tamper = (from, message) => {
+      if (from.port.site !== site.name || !isChosen(message)) return [message];
+      held.push(() => from.inject(message));
+      return [];
+    };
+    const drop = () => Object.assign(link, { tamper: null });
+    const release = () => {
+      drop();
+      for (const send of held) send();
+    };
+    return { count: () => held.length, drop, release };
+  }
+
+  /** The bytes that the site has put on the link, by TCP and by UDP. */
+  sentBytes(site: SimSite): number {
+    const { messageBytes, packetBytes } = this.sites.link.sentBy(site.name);
+    return messageBytes + packetBytes;
+  }
+
   // Checks.
 
   /** A snapshot at the secondary must hold what a failover promises. Returns as `failOver` does. */
   async checkSnapshot(site = this.oslo): Promise<number> {
-    const askedMs = this.nowMs;
+    const promisedMs = this.#promisedMs(site);
     const { syncedMs } = this.record(site)!;
-    return this.#holdToPromises(site, await this.imageOf(site), askedMs, syncedMs);
+    return this.#holdToPromises(site, await this.imageOf(site), promisedMs, syncedMs);
+  }
+
+  /** The volumes must be in a state in which bern could have crashed, however long ago. */
+  async checkCrashState(site: SimSite): Promise<void> {
+    this.#holdTo(this.#eraOf(this.bern), await this.imageOf(site), 0);
   }
 
   /** Without hosts and faults, the secondary must become equal to the primary by itself. */
@@ -252,9 +326,13 @@ export class MirrorScene {
     return valuesOf(Buffer.concat(parts));
   }
 
-  #holdToPromises(site: SimSite, image: Image, askedMs: number, syncedMs: number): number {
+  /** Until when the other site's protection covers what its hosts were told. 0 if it never has. */
+  #promisedMs(site: SimSite): number {
+    return Math.min(this.nowMs, this.#eraOf(this.sites.otherThan(site)).protectedUntilMs);
+  }
+
+  #holdToPromises(site: SimSite, image: Image, promisedMs: number, syncedMs: number): number {
     const era = this.#eraOf(this.sites.otherThan(site));
-    const promisedMs = Math.min(askedMs, era.protectedUntilMs);
     const isFollowing =
       this.#eras.lastIndexOf(era) > this.#eras.findLastIndex((e) => e.site === site);
     const isPromised = promisedMs > 0 && isFollowing;

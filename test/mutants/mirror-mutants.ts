@@ -1,0 +1,226 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+/** Each mutant breaks one rule by which a secondary has what its mirror promises. */
+export const mirrorMutants: readonly Mutant[] = [
+  ...inFile("test/sim/mirror/guarantees.test.ts", [
+    {
+      name: "mirror: a read returns the data of a write that still waits",
+      file: "brick/volume/gateway/gateway-reads.ts",
+      text: "if (result.ok && mirror?.isActive === true && !this.#hasPassedMirror) {",
+      instead: "if (result.ok && mirror?.isActive === true && this.#hasPassedMirror) {",
+      scenario: "a read does not show a later write that the secondary lacks",
+    },
+    {
+      name: "mirror: a gateway answers after its lease has ended",
+      file: "brick/volume/gateway/gateway-writes.ts",
+      text: "() => attached.whenLeased(() => attached.hold.answer(() => this.answer(fault))),",
+      instead: "() => attached.hold.answer(() => this.answer(fault)),",
+      scenario:
+        "a gateway whose lease has ended does not answer a write that the secondary confirms",
+    },
+    {
+      name: "mirror: a protected mirror answers during a resync",
+      file: "brick/mirror/answer-gate.ts",
+      text: "if (stream === null || !stream.isInSync) return false;",
+      instead: "if (stream === null) return false;",
+      scenario: "a protected mirror answers nothing during a resync",
+    },
+    {
+      name: "mirror: answers begin to wait only after the end of the resync",
+      file: "control/mirror/primary-session.ts",
+      text: "if (this.#isProtecting()) served.gate.promise(this.#mirror.revision);",
+      instead: "",
+      scenario: "a mirror that becomes protected has answered nothing since the end of its resync",
+    },
+    {
+      name: "mirror: waiting writes keep their ranges during a resync",
+      file: "brick/mirror/answer-gate.ts",
+      text: "if (last === null || last.stream !== stream || !this.#isWaiting()) return false;",
+      instead:
+        "if (last === null || last.stream !== stream || !this.#isWaiting()) return !this.mayAnswer(uuid, last);",
+      scenario:
+        "a strict mirror answers no write without the secondary, and goes on when it is back",
+    },
+    {
+      name: "mirror: received records are dropped when a session ends",
+      file: "brick/mirror/record-applier.ts",
+      text: "async drain(): Promise<void> {",
+      instead: "async drain(): Promise<void> { this.#hasFailed = true;",
+      scenario: "network-sync loses nothing that a slow secondary has received but not stored",
+    },
+    {
+      name: "mirror: the end of an attachment answers waiting writes with GOOD",
+      file: "brick/volume/gateway/gateway-writes.ts",
+      text: 'this.answer(unavailable("the other site has not confirmed the write"));',
+      instead: "this.answer(null);",
+      scenario: "a write that waits for the secondary fails when its attachment ends",
+    },
+    {
+      name: "mirror: network-sync answers early although acknowledgements have stopped",
+      file: "brick/mirror/answer-gate.ts",
+      text: " && unacknowledgedMs < unacknowledgedMsMax;",
+      instead: ";",
+      scenario: "network-sync stops answering one second after acknowledgements have stopped",
+    },
+    {
+      name: "mirror: an encrypted volume is stored unencrypted at the secondary",
+      file: "control/mirror/follower.ts",
+      text: "const key = isEncrypted ? await deps.keys.make(uuid, copies) : null;",
+      instead: "const key = null;",
+      scenario: "encrypted volumes are encrypted at the secondary too, and can be read there",
+    },
+    {
+      name: "mirror: a volume that asks for remote-sync is answered as in network-sync",
+      file: "brick/mirror/answer-gate.ts",
+      text: "member.uuid === uuid && member.isRemoteSync",
+      instead: "member.uuid !== uuid && member.isRemoteSync",
+      scenario: "a single volume of a network-sync mirror waits as in remote-sync",
+    },
+    {
+      name: "mirror: a strict mirror times out",
+      file: "brick/mirror/answer-gate.ts",
+      text: "isLate && record()?.settings.isStrict === false",
+      instead: "isLate",
+      scenario:
+        "a strict mirror answers no write without the secondary, and goes on when it is back",
+    },
+  ]),
+  ...inFile("test/sim/mirror/stream.test.ts", [
+    {
+      name: "mirror: the secondary ignores what a record depends on",
+      file: "brick/mirror/record-applier.ts",
+      text: "header === null || header.after > this.#storedBytes",
+      instead:
+        'header === null || (header.kind === "endOfResync" && header.after > this.#storedBytes)',
+      scenario: "a power cut of the secondary never leaves a write without one that it depends on",
+    },
+    {
+      name: "mirror: the landed pieces of a failed write are not sent",
+      file: "brick/volume/gateway/gateway-writes.ts",
+      text: "this.#mirroredNow()?.send(",
+      instead: "if (this.#fault === null) this.#mirroredNow()?.send(",
+      scenario: "a write that fails halfway leaves the same at both sites",
+    },
+    {
+      name: "mirror: a bookmark advances before the acknowledgement",
+      file: "control/mirror/primary-session.ts",
+      text: "await session.until(() => link.acknowledgedBytes >= lengthBytes);",
+      instead:
+        "await session.until(() => link.acknowledgedBytes >= lengthBytes || this.#served.resync === null);",
+      scenario: "a bookmark does not pass a write that the secondary has not acknowledged",
+    },
+    {
+      name: "mirror: a bookmark advances past writes in flight",
+      file: "control/mirror/primary-session.ts",
+      text: "const gateways = this.#isStreaming ? this.#gateways : [];",
+      instead: "const gateways = [];",
+      scenario: "a bookmark does not pass a write that has landed unknown to its gateway",
+    },
+    {
+      name: "mirror: writes of the old session may still land in the new one",
+      file: "control/mirror/follower.ts",
+      text: "await before?.drain();",
+      instead: "void before?.drain();",
+      scenario: "writes of an old session do not land after those of the next one",
+    },
+    {
+      name: "mirror: a delayed, older session displaces a newer one",
+      file: "control/state/mirror-commands.ts",
+      text: "session[1] - before.session[1]) <= 0",
+      instead: "session[1] - before.session[1]) === 0",
+      scenario: "a greeting that comes late does not displace a newer session",
+    },
+    {
+      name: "mirror: a record refers to lent memory instead of copying it",
+      file: "brick/mirror/record-sender.ts",
+      text: "if (this.session.endReason === null) this.link.append(encodeRecord(header, data));",
+      instead:
+        "for (const part of [encodeRecord(header, data).subarray(0, 24), ...data]) this.link.append(part);",
+      scenario: "a write that waits in the queue survives the release of the host's memory",
+    },
+    {
+      name: "mirror: an atomic write is applied as a plain one",
+      file: "brick/mirror/record-applier.ts",
+      text: "gateway.writeAtomic(offset, [data])",
+      instead: "gateway.write(offset, [data])",
+      scenario: "a power cut of the secondary leaves an atomic write whole or absent",
+    },
+    {
+      name: "mirror: two sessions use the same UDP key",
+      file: "control/mirror/primary-session.ts",
+      text: 'key: random(32).toString("hex")',
+      instead: "key: this.#mirror.id.repeat(2)",
+      scenario: "each session has a key of its own for its UDP packets, also after a restart",
+    },
+  ]),
+  ...inFile("test/sim/mirror/resync.test.ts", [
+    {
+      name: "mirror: a streaming resync sends its snapshot's data, without the range lock",
+      file: "brick/mirror/resync.ts",
+      text: "if (streamed === null) {",
+      instead: "if (streamed === null || differences.length > 0) {",
+      scenario: "a streaming resync does not overwrite a newer write with the data of its snapshot",
+    },
+    {
+      name: "mirror: the primary takes its snapshot before it streams",
+      file: "control/mirror/primary-session.ts",
+      text: "if (this.#isStreaming) served.gate.streamTo(stream);\n    const syncedMs = Math.floor(deps.clock.wallMs());\n    const snapshot = await served.takeSnapshot();",
+      instead:
+        "const syncedMs = Math.floor(deps.clock.wallMs());\n    const snapshot = await served.takeSnapshot();\n    if (this.#isStreaming) served.gate.streamTo(stream);",
+      scenario: "no write falls between the primary's snapshot and the start of its stream",
+    },
+    {
+      name: "mirror: empty grains are skipped",
+      file: "brick/mirror/resync.ts",
+      text: "oursNow[index] === grainState.same &&",
+      instead: "oursNow[index] !== grainState.changed &&",
+      scenario: "a grain that was unmapped is unmapped at the secondary",
+    },
+    {
+      name: "mirror: the secondary's own changes are not compared",
+      file: "control/mirror/primary-session.ts",
+      text: "hasOwnChanges: volumes[member]!.hasBookmark,",
+      instead: "hasOwnChanges: false,",
+      scenario: "a failback sends only differences, and undoes what the old primary wrote alone",
+    },
+    {
+      name: "mirror: a bookmark stays valid after a rollback",
+      file: "brick/volume/snapshot/snapshot-reader.ts",
+      text: "older.branch === newer.branch && older.generation",
+      instead: "older.generation",
+      scenario:
+        "after a rollback the secondary gets the older data, and the mirror is protected again",
+    },
+    {
+      name: "mirror: a second resync replaces the recovery snapshot",
+      file: "control/state/mirror-session-commands.ts",
+      text: "mirror.isConsistent ? mirror.snapshot : mirror.recovery;",
+      instead: "mirror.snapshot;",
+      scenario: "a second resync keeps the recovery snapshot of the first",
+    },
+    {
+      name: "mirror: a failover during a resync does not roll back",
+      file: "control/state/mirror-session-commands.ts",
+      text: "const recovered = withRecovered(state, mirror, mirror.members);",
+      instead: "const recovered = state;",
+      scenario: "a failover during a resync goes back to the last consistent state",
+    },
+    {
+      name: "mirror: an operator's snapshot captures an inconsistent secondary",
+      file: "control/state/mirror-rules.ts",
+      text: "volumes[uuid] = recovery.volumes[uuid];",
+      instead: "",
+      scenario: "an operator's snapshot during a resync has the last consistent state",
+    },
+  ]),
+  ...inFile("test/sim/mirror/failures.test.ts", [
+    {
+      name: "mirror: a failover replaces an existing bookmark",
+      file: "control/state/mirror-session-commands.ts",
+      text: "bookmark: member.bookmark ?? own",
+      instead: "bookmark: own",
+      scenario:
+        "a demoted site that takes over again before a resync still sends what it wrote alone",
+    },
+  ]),
+];
