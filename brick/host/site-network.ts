@@ -58,3 +58,5 @@ export interface SiteHandlers {
 export const siteSilenceMsMax = 4000;
 export const siteMessageBytesMax = 1024 * 1024;
 export const siteQueueBytesMax = 64 * 1024 * 1024;
+/** A smaller UDP receive buffer overflows whenever the brick is busy for a few milliseconds. */
+export const siteBufferBytesWanted = 4 * 1024 * 1024;

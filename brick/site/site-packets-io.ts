@@ -1,11 +1,11 @@
 import type { Socket, SocketOptions } from "node:dgram";
 import { once } from "node:events";
+import { siteBufferBytesWanted } from "../host/site-network.ts";
 import { type Address, parseAddress } from "../rpc/address.ts";
 import { KiB, MiB } from "../sizes.ts";
 
 /** It bounds the packets that count as sent, but are still in this machine. */
 const sendBufferBytes = 32 * KiB;
-const receiveBufferBytesWanted = 4 * MiB;
 /** Packets are refused while this much waits for the kernel. */
 const sendQueueBytesMax = 16 * MiB;
 const destinationsMax = 1024;
@@ -21,7 +21,7 @@ export class SitePackets {
 
   /** `host` is an IP address. */
   protected async bind({ host, port }: Address): Promise<void> {
-    const socket = newSocket(host, { recvBufferSize: receiveBufferBytesWanted });
+    const socket = newSocket(host, { recvBufferSize: siteBufferBytesWanted });
     const bound = once(socket, "listening");
     socket.on("message", (packet) => this.#receiver?.(packet)).bind(port, host);
     await bound.catch((error: unknown) => {

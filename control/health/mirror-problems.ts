@@ -1,17 +1,13 @@
 import { mirrorModes } from "../../brick/cluster/mirrors.ts";
+import { siteBufferBytesWanted } from "../../brick/host/site-network.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
-import { MiB } from "../../brick/sizes.ts";
+import { lossShareMax } from "../../brick/mirror/link/stream-sender.ts";
 import type { Mirror } from "../api/resources/mirror-resources.ts";
 import { bricksText, listText } from "../state/counted-text.ts";
 import type { Finding, HealthInput } from "./health-input.ts";
 import { isBehind, isInFirstCopy, mirrorViews } from "./mirror-status.ts";
 import type { ProblemCode } from "./problem-codes.ts";
-
-/** Above this loss, the sender halves its rate. */
-const lossShareMax = 0.05;
-/** A smaller UDP receive buffer overflows whenever the brick is busy for a few milliseconds. */
-const receiveBufferBytesMin = 4 * MiB;
 
 interface Rule {
   applies(mirror: Mirror): boolean;
@@ -125,11 +121,11 @@ export function pendingAdvice({ name, site, state }: Mirror): string {
 
 function smallBuffers({ state, stats }: HealthInput): Finding[] {
   const modes = Object.values(state.mirrors).map(({ settings }) => mirrorModes[settings.mode]);
-  const isSmall = (bytes: number) => bytes > 0 && bytes < receiveBufferBytesMin;
+  const isSmall = (bytes: number) => bytes > 0 && bytes < siteBufferBytesWanted;
   const small = [...stats.keys()].filter((brick) => isSmall(stats.get(brick)!.siteBufferBytes));
   if (small.length === 0 || !modes.some(({ hasFec }) => hasFec)) return [];
-  const what = `the UDP receive buffer for mirrors is below ${sizeText(receiveBufferBytesMin)} on ${bricksText(small)}`;
+  const what = `the UDP receive buffer for mirrors is below ${sizeText(siteBufferBytesWanted)} on ${bricksText(small)}`;
   const doing = "packets that overflow it are repaired or sent again, which slows mirrors with FEC";
-  const advice = `run \`sysctl -w net.core.rmem_max=${receiveBufferBytesMin}\` there, and restart the bricks`;
+  const advice = `run \`sysctl -w net.core.rmem_max=${siteBufferBytesWanted}\` there, and restart the bricks`;
   return [{ code: "mirror_buffer_small", subject: "cluster", sinceMs: 0, what, doing, advice }];
 }

@@ -14,6 +14,7 @@ import type { Job } from "../api/resources/cluster-resources.ts";
 import { progressView, timeOf } from "../api/resources/fields.ts";
 import type { Mirror, MirrorOptions } from "../api/resources/mirror-resources.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
+import { holderOf } from "../state/mirror-commands.ts";
 
 /**
  * Joins a mirror's record with the report of the brick that serves it. The API, the command line,
@@ -43,15 +44,11 @@ export function mirrorViews(
 ): Mirror[] {
   return records.map((record) => {
     // A brick that has just lost a mirror may still report on it, so only the serving one counts.
-    const { mirrors, wallMs } = facts.stats.get(servingBrick(facts.state, record) ?? 0) ?? {};
+    const { mirrors, wallMs } = facts.stats.get(holderOf(facts.state, record)?.brick ?? 0) ?? {};
     const report = mirrors?.find(({ id }) => id === record.id);
     // A reported lag counts from the time of its report.
     return mirrorView({ ...facts, wallMs: (report && wallMs) ?? facts.wallMs }, record, report);
   });
-}
-
-export function servingBrick({ attachments }: ClusterState, { members }: MirrorRecord) {
-  return attachments[members[0]?.uuid ?? ""]?.brick || undefined;
 }
 
 function mirrorView(facts: MirrorFacts, record: MirrorRecord, report?: MirrorReport): Mirror {
@@ -69,7 +66,7 @@ function mirrorView(facts: MirrorFacts, record: MirrorRecord, report?: MirrorRep
       const name = volumeByUuid(state, uuid)?.name ?? uuid;
       return { name, remoteSync: isRemoteSync, copied: isCopied };
     }),
-    servedBy: servingBrick(state, record),
+    servedBy: holderOf(state, record)?.brick || undefined,
     connected: report?.isConnected ?? false,
     protected: isPromising ? record.isProtected : undefined,
     lagSeconds: lagMs === null ? undefined : Math.round(lagMs) / 1000,

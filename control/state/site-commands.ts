@@ -127,12 +127,15 @@ function changeSite(state: ClusterState, command: CommandOf<"changeSite">): Appl
 function removeSite(state: ClusterState, { id }: CommandOf<"removeSite">): Applied {
   const { [id]: site, ...sites } = state.sites;
   if (site === undefined) return refuse(state, "no_change", "the site has been removed already");
-  const names = Object.values(state.mirrors).flatMap((mirror) =>
-    mirror.site === id ? mirror.name : [],
-  );
+  const names = mirrorNamesOf(state, id);
   if (names.length === 0) return done({ ...state, sites });
   const message = `cannot remove site ${site.name}: it has mirrors (${names.join(", ")}); delete them first with \`endisk mirror delete\``;
   return refuse(state, "not_now", message);
+}
+
+export function mirrorNamesOf({ mirrors }: ClusterState, siteId: string): string[] {
+  const ofSite = Object.values(mirrors).filter(({ site }) => site === siteId);
+  return ofSite.map(({ name }) => name).sort();
 }
 
 function setSiteAddress(state: ClusterState, command: CommandOf<"setSiteAddress">): Applied {

@@ -255,7 +255,11 @@ test("the form for a mirror sends only settings that belong to the chosen mode",
   await page.getByLabel("vm-store").check();
   await page.getByLabel("Every, s").fill("60");
   await page.getByLabel("Rate, MB/s").fill("12.5");
+  await page.getByLabel("Mode").selectOption("remote-sync");
+  await page.getByLabel("Timeout, s").fill("3");
   await page.getByLabel("Mode").selectOption("network-sync");
+  await page.getByText("Writes wait until they are sent").waitFor();
+  assert.equal(await page.getByLabel("Timeout, s").inputValue(), "", "it would not be sent");
   await page.getByLabel("Strict").check();
   assert.deepEqual(await accessibilityFaults(page), []);
   await page.getByRole("button", { name: "Save" }).click();

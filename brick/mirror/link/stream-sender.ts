@@ -36,7 +36,7 @@ const aheadMs = 4;
 /** Bounds the queue of a socket that is slower than the rate. */
 const packetsInSocketMax = 256;
 /** Above this loss the rate is halved, and FEC is not trusted to deliver what was sent. */
-const lossShareMax = 0.05;
+export const lossShareMax = 0.05;
 const rateShareMin = 1 / 8;
 /** Above this loss UDP counts as blocked. TCP carries the stream, and a few blocks probe UDP. */
 const blockedLossShare = 0.5;

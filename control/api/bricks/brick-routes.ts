@@ -3,7 +3,6 @@ import { brickOf } from "../../../brick/cluster/cluster-state.ts";
 import { jobsOf } from "../../health/jobs.ts";
 import { forceQuorum } from "../../node/force-quorum.ts";
 import { bricksMax } from "../../state/brick-commands.ts";
-import { tokenValidMsMax } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { brickViews, healthInput } from "../admin/cluster-status.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
@@ -12,7 +11,7 @@ import { route } from "../admin/route.ts";
 import { brickView } from "../admin/views.ts";
 import { joinTokenText, tokenHash, tokenSecret } from "../join-token.ts";
 import { type Brick, brick } from "../resources/cluster-resources.ts";
-import { about, listOf, brickNumber as number } from "../resources/fields.ts";
+import { about, listOf, brickNumber as number, tokenMinutes } from "../resources/fields.ts";
 import { drainBrick, removeBrick } from "./brick-removal.ts";
 
 const flag = (description: string) => about(z.boolean().default(false), description);
@@ -96,16 +95,7 @@ export const brickRoutes = {
     summary: "Make a token with which one new brick can join; only this reply has it",
     role: "admin",
     commands: ["join-token"],
-    input: z.object({
-      minutes: about(
-        z
-          .int()
-          .min(1)
-          .max(tokenValidMsMax / 60_000)
-          .default(60),
-        "until it expires",
-      ),
-    }),
+    input: z.object({ minutes: tokenMinutes }),
     reply: z.object({ token: z.string(), minutes: z.int() }),
     act: async (admin, { minutes }) => {
       const id = admin.deps.random(8);

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import type { Progress } from "../../../brick/metrics/progress.ts";
+import { tokenValidMsMax } from "../../state/values.ts";
 
 /**
  * Fields that the API's resources share. Names end in their unit, and times are UTC text. A value
@@ -15,6 +16,8 @@ export const brickNumber = z
   .int()
   .min(1, "must be at least 1")
   .max(65_535, "must be at most 65535");
+const minutesMax = tokenValidMsMax / 60_000;
+export const tokenMinutes = about(z.int().min(1).max(minutesMax).default(60), "until it expires");
 
 /** Adds the text that the OpenAPI description shows. */
 export function about<Schema extends z.ZodType>(schema: Schema, description: string): Schema {

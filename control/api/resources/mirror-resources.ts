@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { type MirrorMode, mirrorModes } from "../../../brick/cluster/mirrors.ts";
+import { mirrorSettings } from "../../state/mirror-schema.ts";
 import { about, brickNumber, bytes, count, progressFields, rate, time } from "./fields.ts";
 
-export const mirrorModeNames = Object.keys(mirrorModes) as MirrorMode[];
+export const mirrorModeNames = mirrorSettings.shape.mode.options;
 
 export const mirrorRole = about(
   z.enum(["primary", "secondary", "fenced"]),

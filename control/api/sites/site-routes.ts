@@ -3,13 +3,13 @@ import { type SiteRecord, siteNamed } from "../../../brick/cluster/sites.ts";
 import { printable } from "../../../brick/printable.ts";
 import { noSitePort, ownAddresses } from "../../site/pairing.ts";
 import { parseSiteToken, siteTokenText, tokenPairing } from "../../site/site-token.ts";
-import { siteAddresses } from "../../state/site-commands.ts";
-import { siteName, tokenValidMsMax } from "../../state/values.ts";
+import { mirrorNamesOf, siteAddresses } from "../../state/site-commands.ts";
+import { siteName } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal, refusalOf } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
-import { about, bytes, listOf, time, timeOf } from "../resources/fields.ts";
+import { about, bytes, listOf, time, timeOf, tokenMinutes } from "../resources/fields.ts";
 
 const quotaBytes = about(
   bytes,
@@ -37,14 +37,7 @@ export const siteRoutes = {
     commands: ["site token"],
     input: z.object({
       name: about(siteName.optional(), "this cluster's name for the site that uses the token"),
-      minutes: about(
-        z
-          .int()
-          .min(1)
-          .max(tokenValidMsMax / 60_000)
-          .default(60),
-        "until it expires",
-      ),
+      minutes: tokenMinutes,
     }),
     reply: z.object({ token: z.string(), validUntil: time, addresses: z.array(z.string()) }),
     act: async (admin, { name, minutes }) => {
@@ -92,10 +85,8 @@ export const siteRoutes = {
       const page = pageOf(Object.values((await admin.fresh()).sites), ({ name }) => name, input);
       const items = page.items.map(async (record): Promise<Site> => {
         if (!input.check) return siteView(admin, record);
-        const fault = await admin.node.sites.greet(record.id);
-        const check =
-          fault === null ? { answers: true } : { answers: false, fault: printable(fault) };
-        return { ...siteView(admin, record), ...check };
+        const fault = printable((await admin.node.sites.greet(record.id)) ?? "");
+        return { ...siteView(admin, record), answers: fault === "", ...(fault && { fault }) };
       });
       return { ...page, items: await Promise.all(items) };
     },
@@ -137,8 +128,6 @@ async function freshSite(admin: Admin, name: string): Promise<SiteRecord> {
 
 function siteView({ state }: Admin, record: SiteRecord): Site {
   const { id, name, addresses, quotaBytes, mayTakeOver } = record;
-  const mirrors = Object.values(state.mirrors).flatMap((mirror) =>
-    mirror.site === id ? mirror.name : [],
-  );
-  return { name, addresses: [...addresses], quotaBytes, mayTakeOver, mirrors: mirrors.sort() };
+  const mirrors = mirrorNamesOf(state, id);
+  return { name, addresses: [...addresses], quotaBytes, mayTakeOver, mirrors };
 }

@@ -79,7 +79,7 @@ export function addMirror(endisk: Command): void {
     .action(async (given: string, options: Options) => {
       const [name, force] = [nameOf(given), options.force === true];
       const { mirror } = await ask(options, "POST /v1/mirrors/{name}/delete", { name, force });
-      if (mirror !== undefined) await follow(options, mirror, () => false);
+      if (mirror !== undefined) await follow(options, mirror);
       const other = force ? `; run the same command at the other site` : "";
       print(options, {}, () => `mirror ${name} is deleted, and its volumes stay${other}`);
     });
@@ -128,7 +128,7 @@ function withSettings(command: Command): Command {
     .option("--rpo <DURATION>", "a longer lag is a problem (at first: auto, chosen by the mode)")
     .option("--fec <R,C>", "C repair packets for every R data packets (at first: 8,3)")
     .option("--remote-sync <VOLUMES...>", "network-sync: the volumes that wait as in remote-sync")
-    .option("--wait", "wait until its state is ok: all volumes copied, and protected if synchronous")
+    .option("--wait", "wait until it is ok: all volumes are copied, and protected if synchronous")
     .addHelpText("after", modesHelp);
 }
 
@@ -164,8 +164,8 @@ function volumesOf(option: string, given: readonly string[] | undefined): string
 }
 
 async function showChanged(options: Options, changed: Mirror): Promise<void> {
-  const isReady: Check = ({ state }) => state === "ok";
-  const mirror = options.wait ? await reach(options, changed, "primary", isReady) : changed;
+  const isOver: Check = ({ state, role }) => state === "ok" || role !== "primary";
+  const mirror = options.wait ? await reach(options, changed, "primary", isOver) : changed;
   print(options, mirror, () => mirrorText(mirror));
 }
 
@@ -190,9 +190,8 @@ async function demote(given: string, options: Options): Promise<void> {
   print(options, { ...mirror, snapshot }, () => text);
 }
 
-/** Waits until nothing is pending and the mirror `isReady`. Fails if it has another role then. */
-async function reach(options: Options, begun: Mirror, role: Mirror["role"], isReady?: Check) {
-  const isOver: Check = (now) => !now.pending && (now.role !== role || (isReady?.(now) ?? true));
+/** Waits until `isOver`, by default until nothing is pending. Fails if the role is another then. */
+async function reach(options: Options, begun: Mirror, role: Mirror["role"], isOver?: Check) {
   const mirror = await follow(options, begun, isOver);
   if (mirror?.role === role) return mirror;
   const outcome = mirror === null ? "was deleted" : `is ${mirror.role} here, not ${role}`;
@@ -201,7 +200,7 @@ async function reach(options: Options, begun: Mirror, role: Mirror["role"], isRe
 }
 
 /** Shows a mirror's progress and fault until `isOver`. Returns null if it is deleted first. */
-async function follow(options: AdminOptions, begun: Mirror, isOver: Check) {
+async function follow(options: AdminOptions, begun: Mirror, isOver: Check = (now) => !now.pending) {
   const { id, name } = begun;
   const stopNoting = noteOnInterrupt(`\`endisk mirror status ${name}\` shows how far it is`);
   let adviceAtMs = Date.now() + patienceMs;

@@ -35,60 +35,27 @@ export function addSite(endisk: Command): void {
     ["endisk site token --out oslo.token --name bern", "in Oslo"],
     ["endisk site add oslo --token-file oslo.token", "in Bern"],
   );
-  withClusterOptions(
-    site.command("token").description("Write a token with which one other site can pair"),
-  )
+  const verb = (usage: string, description: string) =>
+    withClusterOptions(site.command(usage).description(description));
+  verb("token", "Write a token with which one other site can pair")
     .option("--out <FILE>", "new file for the token, or - for standard output (required)")
-    .option(
-      "--name <NEW>",
-      "name for the site that uses it (default: site- and 6 digits of its id)",
-    )
+    .option("--name <NEW>", "name for the site that uses it (default: site- and 6 hex digits)")
     .option("--minutes <N>", "minutes until the token expires", "60")
     .action(writeToken);
-  withClusterOptions(
-    site.command("add <NAME>").description("Pair with the site that wrote a token"),
-  )
-    .option(
-      "--token-file <FILE>",
-      "file that `endisk site token` wrote, or - for standard input (required)",
-    )
-    .action(async (given: string, options: AdminOptions & { tokenFile?: string }) => {
-      const name = parseOption("NAME", given, siteName);
-      if (options.tokenFile === undefined) throw new UsageError("--token-file FILE is missing");
-      const token = readFileSync(options.tokenFile === "-" ? 0 : options.tokenFile, "utf8");
-      await askAndPrint(
-        options,
-        "POST /v1/sites",
-        { name, token },
-        ({ addresses }) =>
-          `paired with site ${name} at ${addresses.join(", ")}; the token is worthless now`,
-      );
-    });
-  withClusterOptions(
-    site.command("list").description("List the sites, and whether they answer"),
-  ).action((options: AdminOptions) =>
+  verb("add <NAME>", "Pair with the site that wrote a token")
+    .option("--token-file <FILE>", "what `endisk site token` wrote; - is standard input (required)")
+    .action(add);
+  verb("list", "List the sites, and whether they answer").action((options: AdminOptions) =>
     askAndPrint(options, "GET /v1/sites", { check: true }, ({ items }) => sitesText(items)),
   );
-  withClusterOptions(
-    site.command("set <NAME>").description("Change a site's name, address or rights"),
-  )
+  verb("set <NAME>", "Change a site's name, address or rights")
     .option("--name <NEW>", "its new name in this cluster")
     .option("--address <HOST:PORT...>", "its site ports, if all of them have changed at once")
     .option("--quota <SIZE>", "limit for the sizes of the volumes that it mirrors to here, or none")
     .option("--takeover", "let a failover there stop this site's primaries (default)")
     .option("--no-takeover", "do not let it")
     .action(set);
-  withClusterOptions(
-    site.command("remove <NAME>").description("End the pairing with a site that has no mirrors"),
-  ).action(async (given: string, options: AdminOptions) => {
-    const name = parseOption("NAME", given, siteName);
-    await askAndPrint(
-      options,
-      "POST /v1/sites/{name}/remove",
-      { name },
-      () => `site ${name} is removed; run \`endisk site remove\` there too`,
-    );
-  });
+  verb("remove <NAME>", "End the pairing with a site that has no mirrors").action(remove);
 }
 
 async function writeToken(options: TokenOptions): Promise<void> {
@@ -105,12 +72,24 @@ async function writeToken(options: TokenOptions): Promise<void> {
   }
   if (out === "-") return print(options, { token, ...about }, () => token);
   writePrivateFile(out, `${token}\n`);
+  const made = `${out} pairs one site, until ${timeText(about.validUntil)}.`;
   const next = `Keep it secret, copy it to the other site, and run there:\n  endisk site add NAME --token-file ${out}`;
-  print(
-    options,
-    about,
-    () => `${out} pairs one site, until ${timeText(about.validUntil)}. ${next}`,
-  );
+  print(options, about, () => `${made} ${next}`);
+}
+
+async function add(given: string, options: AdminOptions & { tokenFile?: string }): Promise<void> {
+  const name = parseOption("NAME", given, siteName);
+  if (options.tokenFile === undefined) throw new UsageError("--token-file FILE is missing");
+  const token = readFileSync(options.tokenFile === "-" ? 0 : options.tokenFile, "utf8");
+  const site = await ask(options, "POST /v1/sites", { name, token });
+  const where = site.addresses.join(", ");
+  print(options, site, () => `paired with site ${name} at ${where}; the token is worthless now`);
+}
+
+async function remove(given: string, options: AdminOptions): Promise<void> {
+  const name = parseOption("NAME", given, siteName);
+  const text = `site ${name} is removed; run \`endisk site remove\` there too`;
+  await askAndPrint(options, "POST /v1/sites/{name}/remove", { name }, () => text);
 }
 
 async function set(given: string, options: SetOptions): Promise<void> {
@@ -125,28 +104,21 @@ async function set(given: string, options: SetOptions): Promise<void> {
     throw new UsageError("give --name, --address, --quota, --takeover or --no-takeover");
   }
   const name = parseOption("NAME", given, siteName);
-  await askAndPrint(options, "POST /v1/sites/{name}/set", { name, ...changes }, (site) =>
-    sitesText([site]),
-  );
+  const site = await ask(options, "POST /v1/sites/{name}/set", { name, ...changes });
+  print(options, site, () => sitesText([site]));
 }
 
 function sitesText(sites: readonly Site[]): string {
   if (sites.length === 0) return "no sites; `endisk site token` begins a pairing";
   const rows = sites.map(({ name, answers, mirrors, quotaBytes, mayTakeOver, addresses }) => [
     name,
-    answers === undefined ? "-" : yesOrNo(answers),
+    answers === undefined ? "-" : answers ? "yes" : "no",
     mirrors.length,
     quotaBytes === 0 ? "none" : sizeText(quotaBytes),
-    yesOrNo(mayTakeOver),
+    mayTakeOver ? "yes" : "no",
     addresses.join(" "),
   ]);
   const faults = sites.flatMap(({ name, fault }) => (fault ? `\nsite ${name}: ${fault}` : []));
-  return [
-    table(["name", "answers", "mirrors", "quota", "takeover", "addresses"], rows),
-    ...faults,
-  ].join("\n");
-}
-
-function yesOrNo(isSo: boolean): string {
-  return isSo ? "yes" : "no";
+  const heads = ["name", "answers", "mirrors", "quota", "takeover", "addresses"];
+  return [table(heads, rows), ...faults].join("\n");
 }

@@ -5,6 +5,8 @@ import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 
+type NumberField = "everySeconds" | "timeoutSeconds" | "rpoSeconds" | "bytesPerSecondMax";
+
 const modeHints: Record<MirrorOptions["mode"], string> = {
   async: "Writes do not wait. A failover loses those since the last resync.",
   "local-sync": "Writes do not wait. A failover loses those that are queued or on their way.",
@@ -32,22 +34,19 @@ export function MirrorForm(props: { mirror?: Mirror; sites: string[]; onClose: (
     const remove = members.filter((volume) => !chosen.includes(volume));
     return api("POST /v1/mirrors/{name}/set", { name, add: chosen, remove, ...changes });
   };
-  const toggle = (volume: string) =>
-    choose(
-      chosen.includes(volume) ? chosen.filter((other) => other !== volume) : [...chosen, volume],
-    );
+  const checkbox = ({ name }: { name: string }) => {
+    const others = chosen.filter((other) => other !== name);
+    return html`<label class="check"><input type="checkbox" checked=${chosen.includes(name)}
+      onChange=${() => choose(chosen.includes(name) ? others : [...others, name])} /><span>${name}</span></label>`;
+  };
   const offered = Object.values(live.volumes).filter(
     (volume) => volume.mirror?.name === mirror?.name || !volume.mirror,
   );
   const select = (label: string, values: string[], value: string, set: (text: string) => void) =>
     html`<label>${label}<select class="field" onChange=${(event: Event) => set(typed(event))}>
       ${values.map((text) => html`<option selected=${text === value}>${text}</option>`)}</select></label>`;
-  const number = (
-    label: string,
-    field: `${"every" | "timeout" | "rpo"}Seconds` | "bytesPerSecondMax",
-    unit = 1,
-  ) =>
-    html`<label key=${field}>${label}<input class="field" type="number" min="0" step="any" placeholder="Default"
+  const number = (label: string, field: NumberField, unit = 1) =>
+    html`<label key=${settings.mode + field}>${label}<input class="field" type="number" min="0" step="any" placeholder="Default"
       defaultValue=${(settings[field] ?? 0) / unit || ""}
       onInput=${(event: Event) => change({ [field]: Math.round(unit * Number(typed(event))) })} /></label>`;
   const setMode = (mode: string) => {
@@ -62,12 +61,7 @@ export function MirrorForm(props: { mirror?: Mirror; sites: string[]; onClose: (
       html`<div class="two"><label>Name<input class="field" required autocomplete="off" value=${name}
         onInput=${(event: Event) => setName(typed(event))} /></label>${select("To site", sites, to, setTo)}</div>`
     }
-    <fieldset><legend>Volumes</legend><div class="checks few">${offered.map(
-      (
-        volume,
-      ) => html`<label class="check"><input type="checkbox" checked=${chosen.includes(volume.name)}
-        onChange=${() => toggle(volume.name)} /><span>${volume.name}</span></label>`,
-    )}</div></fieldset>
+    <fieldset><legend>Volumes</legend><div class="checks few">${offered.map(checkbox)}</div></fieldset>
     <div>${select("Mode", Object.keys(modeHints), settings.mode, setMode)}
       <p class="hint">${modeHints[settings.mode]}</p></div>
     <div class="counts">${number("Rate, MB/s", "bytesPerSecondMax", 1e6)}${number("RPO, s", "rpoSeconds")}

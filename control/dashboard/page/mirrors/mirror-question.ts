@@ -10,7 +10,8 @@ export type MirrorVerb = "failover" | "force" | "demote" | "delete";
 /** Says what a verb will do to a mirror, and begins it. The mirror's row shows the progress. */
 export function MirrorQuestion(props: { mirror: Mirror; verb: MirrorVerb; onClose: () => void }) {
   const { mirror, verb, onClose } = props;
-  const { name, site, atRisk } = mirror;
+  const { name, role, site } = mirror;
+  const atRisk = role === "fenced" ? `whatever ${site} has written as the primary` : mirror.atRisk;
   const { say } = usePage();
   const [isAlone, setAlone] = useState(false);
   const [button, text, act] = (
@@ -27,7 +28,9 @@ export function MirrorQuestion(props: { mirror: Mirror; verb: MirrorVerb; onClos
       ],
       demote: [
         "Demote",
-        `Hosts lose these volumes here, and this site follows ${site}. A snapshot keeps what the volumes hold now.`,
+        role === "secondary"
+          ? "This cancels the planned failover. This site stays the secondary."
+          : `Hosts lose these volumes here, and this site follows ${site}. A snapshot keeps what the volumes hold now.`,
         () => api("POST /v1/mirrors/{name}/demote", { name }),
       ],
       delete: [

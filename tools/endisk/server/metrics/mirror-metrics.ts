@@ -2,8 +2,9 @@ import { brickOf, isReachable } from "../../../../brick/cluster/cluster-state.ts
 import type { LinkCounts } from "../../../../brick/mirror/link/link-meter.ts";
 import type { Mirror } from "../../../../control/api/resources/mirror-resources.ts";
 import { mirrorRules } from "../../../../control/health/mirror-problems.ts";
-import { mirrorViews, servingBrick } from "../../../../control/health/mirror-status.ts";
+import { mirrorViews } from "../../../../control/health/mirror-status.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
+import { holderOf } from "../../../../control/state/mirror-commands.ts";
 
 export type MirrorFigures = Mirror & { readonly counts?: LinkCounts | undefined };
 
@@ -31,7 +32,7 @@ export const mirrorMetricTable: Readonly<Record<string, Row>> = {
 export function mirrorFigures({ number, control, mirrors, host }: BrickNode): MirrorFigures[] {
   const state = control.state();
   const own = Object.values(state.mirrors).filter((mirror) => {
-    const brick = servingBrick(state, mirror) ?? 0;
+    const brick = holderOf(state, mirror)?.brick ?? 0;
     return (isReachable(brickOf(state, brick)) ? brick : control.leader()) === number;
   });
   const reports = mirrors.reports();
