@@ -1,8 +1,9 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import { siteAddressesMax } from "../../brick/cluster/sites.ts";
+import { type SiteRecord, siteAddressesMax } from "../../brick/cluster/sites.ts";
 import type { ClusterSecrets } from "../../brick/crypt/cluster-secrets.ts";
 import type { Clock } from "../../brick/host/host.ts";
 import type { Pairing, SiteConnection, SiteNetwork } from "../../brick/host/site-network.ts";
+import { printable } from "../../brick/printable.ts";
 import {
   openSiteSecret,
   sealIvBytes,
@@ -82,11 +83,7 @@ export async function pairWith(
   if ("code" in connection) return connection;
 
   const site = { id, name, clusterId, side: 2, addresses: token.addresses } as const;
-  const added = await control.submit(
-    { type: "addSite", ...site, sealed: sealed(deps, id, random(32)) },
-    by,
-  );
-  await control.refresh();
+  const added = await commitSite(deps, site, random(32), by);
   // The committed secret is offered, which may be that of an earlier attempt.
   const secret = pairingOf(deps, id)?.secret.toString("hex");
   if (secret === undefined) {
@@ -94,15 +91,12 @@ export async function pairWith(
     return added.ok ? unfinished : added.fault;
   }
 
-  const reply = await askOnce(clock, connection, offer, {
-    clusterId: state.clusterId,
-    addresses,
-    secret,
-  });
+  const offered = { clusterId: state.clusterId, addresses, secret };
+  const reply = await askOnce(clock, connection, offer, offered);
   if (reply?.outcome === "paired") return null;
   if (reply?.outcome !== "refused") return unfinished;
   await control.submit({ type: "removeSite", id }, by);
-  return { code: "not_now", message: `the token's site has refused: ${reply.why}` };
+  return { code: "not_now", message: `the token's site has refused: ${printable(reply.why)}` };
 }
 
 const unfinished: CommandFault = {
@@ -146,20 +140,10 @@ export function awaitOffer(deps: PairingDeps, id: string, connection: SiteConnec
 type Offer = NonNullable<ReturnType<typeof offer.request.decode>>;
 
 async function takeOffer(deps: PairingDeps, id: string, { secret, ...other }: Offer) {
-  const { control } = deps;
-  const name = control.state().siteTokens[id]?.name ?? `site-${other.clusterId.slice(0, 6)}`;
-  const site = {
-    ...other,
-    id,
-    name,
-    side: 1,
-    sealed: sealed(deps, id, Buffer.from(secret, "hex")),
-  } as const;
-  const result = await control.submit(
-    { type: "addSite", ...site },
-    `site token ${credentialIdOf(id)}`,
-  );
-  await control.refresh();
+  const name = deps.control.state().siteTokens[id]?.name ?? `site-${other.clusterId.slice(0, 6)}`;
+  const site = { ...other, id, name, side: 1 } as const;
+  const by = `site token ${credentialIdOf(id)}`;
+  const result = await commitSite(deps, site, Buffer.from(secret, "hex"), by);
   if (result.ok || result.fault.code === "no_change")
     return { outcome: "paired", why: "" } as const;
   const { code, message } = result.fault;
@@ -167,6 +151,14 @@ async function takeOffer(deps: PairingDeps, id: string, { secret, ...other }: Of
   return { outcome: isUnknown ? "unknown" : "refused", why: message.slice(0, 300) } as const;
 }
 
-function sealed({ control, secrets, random }: PairingDeps, id: string, secret: Buffer): string {
-  return sealSiteSecret(secretInForce(secrets, control.state()), id, secret, random(sealIvBytes));
+type NewSite = Pick<SiteRecord, "id" | "name" | "clusterId" | "side" | "addresses">;
+
+/** Adds the site with its secret sealed, and waits until this brick has applied that. */
+async function commitSite(deps: PairingDeps, site: NewSite, secret: Buffer, by?: string) {
+  const { control, secrets, random } = deps;
+  const clusterSecret = secretInForce(secrets, control.state());
+  const sealed = sealSiteSecret(clusterSecret, site.id, secret, random(sealIvBytes));
+  const result = await control.submit({ type: "addSite", ...site, sealed }, by);
+  await control.refresh();
+  return result;
 }

@@ -68,15 +68,9 @@ export class Sites {
     if (pairing === null) throw new Error("this cluster is not paired with the site");
     const { addresses } = this.#deps.control.state().sites[siteId]!;
     const contact = this.#contactOf(siteId);
-    const inTurn = new Set([
-      ...addresses.filter((known) => known === contact.address),
-      ...addresses,
-    ]);
-    const dialed = await dialAny(
-      this.#deps,
-      address === undefined ? [...inTurn] : [address],
-      pairing,
-    );
+    const isLast = (known: string) => Number(known === contact.address);
+    const inTurn = addresses.toSorted((a, b) => isLast(b) - isLast(a));
+    const dialed = await dialAny(this.#deps, address === undefined ? inTurn : [address], pairing);
     if (this.#closed || this.#contacts.get(siteId) !== contact) {
       dialed.connection.close();
       throw new Error("the site has been removed, or this brick is stopping");
