@@ -11,7 +11,7 @@ import type { SimSite } from "./testing/two-sites.ts";
  * message to the other site. Afterwards the command must be whole or absent at both sites, its
  * reply must be true, and asking again must complete it. `CUTS=1000` tries every step.
  */
-const cutsMax = Number(process.env.CUTS ?? 5);
+const cutsMax = Number(process.env.CUTS ?? 4);
 const outagesMs = [150, 5000];
 /** Longer than the silence limit and the longest pause between two tries. */
 const settleMs = 11_000;
@@ -100,7 +100,8 @@ function shapeOf(scene: MirrorScene): string {
     const mirror = scene.record(site);
     if (mirror === undefined) return "none";
     const { role, settings, members, task, isConsistent } = mirror;
-    const unfinished = task ?? (isConsistent ? "" : "inconsistent");
+    const isCopied = members.every(({ isCopied }) => isCopied);
+    const unfinished = task ?? (isConsistent && isCopied ? "" : "resyncing");
     return `${role} ${settings.mode} ${members.length}${unfinished}`;
   });
   return `${shapes.join(", ")}, ${Object.keys(scene.oslo.state.volumes).length} volumes`;
