@@ -99,12 +99,12 @@ test("a bad token or name is refused with its reason, and changes no site", asyn
   assert.deepEqual([bern.state.sites, Object.keys(oslo.state.sites).length], [{}, 1]);
 });
 
-test("the refusal of the token's site cannot steer the operator's terminal", async () => {
+test("the refusal of the token's site cannot forge a line for the operator", async () => {
   const { bern, oslo } = await begin(1, 1);
   const token = await tokenOf(oslo);
-  const fault = { code: "taken", message: "\u001b[2Jpaired" } as const;
+  const fault = { code: "taken", message: "no\npaired" } as const;
   oslo.node.control.submit = async () => ({ ok: false, fault });
-  assert.match(await add(bern, "oslo", token), /has refused: \?\[2Jpaired$/);
+  assert.match(await add(bern, "oslo", token), /has refused: no\?paired$/);
 });
 
 test("a token pairs only once, even for connections that were open before its use", async () => {
