@@ -212,6 +212,22 @@ export const mirrorMutants: readonly Mutant[] = [
       instead: "",
       scenario: "an operator's snapshot during a resync has the last consistent state",
     },
+    {
+      name: "mirror: a journal takes recovery points of an inconsistent secondary",
+      file: "control/state/snapshot-commands.ts",
+      text: ".filter(([uuid]) => !isInconsistent(state, uuid))",
+      instead: "",
+      scenario: "a journal takes no recovery point during a resync",
+    },
+  ]),
+  ...inFile("test/sim/mirror/hostile-site.test.ts", [
+    {
+      name: "mirror: a site that may not take over fences the primary by claiming a higher term",
+      file: "control/state/mirror-commands.ts",
+      text: "term > mirror.term && mayTakeOver",
+      instead: "term > mirror.term",
+      scenario: "a site that may not take over cannot stop the primary, whatever it claims",
+    },
   ]),
   ...inFile("test/sim/mirror/failures.test.ts", [
     {

@@ -134,6 +134,15 @@ test("what would break a mirror is refused at both sites", async () => {
     assert.match(await refusal(site, "POST /v1/volumes/{name}/resize", smaller), /in mirror db/);
     const log = { name: "log", force: true };
     assert.match(await refusal(site, "POST /v1/volumes/{name}/delete", log), /in mirror db/);
+    const nexus = { initiatorPort: "iqn.2026-01.example:host,i,0x000000000001", targetPort: 1 };
+    const erase = {
+      type: "sanitizeStart",
+      nexus,
+      allowUnrestrictedExit: false,
+      method: "block",
+    } as const;
+    const erased = await site.run(({ volumes }) => volumes.open("log")!.changeUnit(erase));
+    assert.deepEqual(erased, { ok: true, outcome: "data_shared" });
   }
   const back = { name: "log", snapshot: `s${await scene.snapshot(oslo)}`, force: true };
   assert.match(await refusal(oslo, "POST /v1/volumes/{name}/rollback", back), /not the primary/);

@@ -3,11 +3,17 @@ import { test } from "node:test";
 import { mirrorSettingsDefault } from "../../../brick/cluster/mirrors.ts";
 import type { Prng } from "../../../brick/host/prng.ts";
 import { sendLinkMessage } from "../../../brick/mirror/link/link-messages.ts";
-import { sessionMessage } from "../../../brick/mirror/mirror-session.ts";
+import { faultText, sessionMessage } from "../../../brick/mirror/mirror-session.ts";
 import { dataBytesOf, encodeRecord, type RecordHeader } from "../../../brick/mirror/records.ts";
 import { encodeRequest } from "../../../brick/mirror/resync-messages.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
-import { callSite, type Follow } from "../../../control/mirror/greeting.ts";
+import {
+  askSite,
+  callSite,
+  describe,
+  type Follow,
+  type Greeting,
+} from "../../../control/mirror/greeting.ts";
 import type { SimSiteConnection, SiteMessage } from "../host/sim-site-network.ts";
 import { MirrorScene, small } from "./testing/mirror-scene.ts";
 import type { SimSite } from "./testing/two-sites.ts";
@@ -125,6 +131,26 @@ for (const misdeed of Object.keys(misdeeds)) {
     }
   });
 }
+
+test("a site that may not take over cannot stop the primary, whatever it claims", async () => {
+  const scene = await MirrorScene.begin("local-sync", {}, small);
+  const { bern, oslo, sites } = scene;
+  await bern.order((api) => api("POST /v1/sites/{name}/set", { name: "oslo", mayTakeOver: false }));
+  const mirror = scene.record(oslo)!;
+  const { id, site } = mirror;
+  const follow = { ...describe(oslo.state, mirror), isServing: true, fec: null };
+  const claims: Greeting[] = [
+    { ask: "handOver", id, term: 100 },
+    { ask: "release", id, term: 100 },
+    { ask: "follow", ...follow, term: 100, session: [100, 1] },
+  ];
+  const deps = { clock: oslo.node.host.clock, sites: oslo.node.sites, state: () => oslo.state };
+  for (const claim of claims) {
+    await sites.complete(askSite(deps, site, claim).catch(faultText));
+    await scene.good("write", 0);
+  }
+  await scene.checkEqual();
+});
 
 /** Begins sessions of a made-up mirror, as a primary that runs other software could. */
 async function beginImpostor() {

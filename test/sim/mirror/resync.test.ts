@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import {
+  MemoryRepositories,
+  MemoryWorker,
+  memoryIdentity,
+} from "../../../brick/backup/worker/testing/memory-worker.ts";
 import { sessionMessage } from "../../../brick/mirror/mirror-session.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { logSector, MirrorScene, small } from "./testing/mirror-scene.ts";
@@ -148,7 +153,9 @@ test("no write falls between the primary's snapshot and the start of its stream"
 
 /** The resync has copied `data` and waits before `log`, on whose last write `data` depends. */
 async function stopHalfway() {
-  const scene = await MirrorScene.begin("async", {}, small);
+  const repositories = new MemoryRepositories();
+  const backupWorker = () => new MemoryWorker(repositories, () => Promise.resolve());
+  const scene = await MirrorScene.begin("async", {}, { ...small, backupWorker });
   await scene.fill();
   await scene.untilInSync();
   await scene.good("write", logSector);
@@ -181,4 +188,34 @@ test("an operator's snapshot during a resync has the last consistent state", asy
   await scene.checkSnapshot();
   looks.release();
   await scene.checkEqual();
+});
+
+test("a backup during a resync reads the recovery snapshot, and has its time", async () => {
+  const { scene } = await stopHalfway();
+  const { oslo } = scene;
+  const name = "offsite";
+  await oslo.order((api) => api("POST /v1/repositories", { name, address: "/b", encrypt: false }));
+  await oslo.order((api) =>
+    api("POST /v1/repositories/{name}/confirm", { name, key: memoryIdentity }),
+  );
+  const wanted = { volumes: ["data", "log"], repository: name, id: oslo.newId() };
+  await oslo.order((api) => api("POST /v1/backups", wanted));
+  await scene.until(() => oslo.state.backedUp.length > 0);
+  const { snapshots } = oslo.state;
+  const read = snapshots.find(({ name }) => name.startsWith("archive-"))!;
+  const recovery = snapshots.find(({ id }) => id === scene.record(oslo)!.recovery)!;
+  assert.deepEqual([read.volumes, read.takenMs], [recovery.volumes, recovery.takenMs]);
+});
+
+test("a journal takes no recovery point during a resync", async () => {
+  const { scene, looks } = await stopHalfway();
+  const { oslo } = scene;
+  const journal = { name: "data", windowSeconds: 3600, everySeconds: 1 };
+  await oslo.order((api) => api("POST /v1/volumes/{name}/journal", journal));
+  const hasPoints = () => Object.values(oslo.state.journals)[0]!.lines.length > 0;
+  await scene.sites.run(5000);
+  assert.ok(!hasPoints());
+  looks.release();
+  await scene.fill();
+  await scene.until(hasPoints, 20_000);
 });
