@@ -8,8 +8,7 @@ export interface MirrorRecord {
   readonly name: string;
   /** The id of the other site. */
   readonly site: string;
-  /** A `fenced` site is a primary that serves no hosts. */
-  readonly role: "primary" | "secondary" | "fenced";
+  readonly role: MirrorRole;
   /** Raised by each failover. It is odd while the site that created the mirror is the primary. */
   readonly term: number;
   readonly isCreator: boolean;
@@ -37,6 +36,8 @@ export interface MirrorRecord {
   readonly isSplitBrain: boolean;
 }
 
+/** A `fenced` site is a primary that serves no hosts. */
+export type MirrorRole = "primary" | "secondary" | "fenced";
 export type MirrorTask = "failover" | "forcedFailover" | "handOver" | "demote" | "delete";
 
 /** The primary's `MirrorRecord.epoch`, then a count. */
@@ -140,4 +141,8 @@ export function isClosedToHosts(state: WithMirrors, uuid: string): boolean {
 
 export function uuidsOf({ members }: MirrorRecord): string[] {
   return members.map(({ uuid }) => uuid);
+}
+
+export function memberOf(mirror: MirrorRecord | undefined, id: string): MirrorMember | undefined {
+  return mirror?.members.find((member) => member.id === id);
 }

@@ -36,3 +36,14 @@ export class PartsCursor {
     return true;
   }
 }
+
+/** Removes the first bytes of a queue that has as many, and returns them without copying. */
+export function takeFront(queue: Buffer[], lengthBytes: number): Buffer[] {
+  let [count, takenBytes] = [0, 0];
+  for (; takenBytes < lengthBytes; count += 1) takenBytes += queue[count]!.length;
+  const restBytes = takenBytes - lengthBytes;
+  if (restBytes === 0) return queue.splice(0, count);
+  const last = queue[count - 1]!;
+  queue[count - 1] = last.subarray(-restBytes);
+  return [...queue.splice(0, count - 1), last.subarray(0, -restBytes)];
+}

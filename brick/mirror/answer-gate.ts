@@ -1,10 +1,14 @@
 import { isSynchronous, type MirrorRecord, mirrorModes } from "../cluster/mirrors.ts";
 import type { Clock, TimerHandle } from "../host/host.ts";
-import type { MirrorGate, StreamPosition } from "../volume/gateway/mirror-gate.ts";
+import {
+  type MirrorGate,
+  type StreamedWrite,
+  type StreamPosition,
+  sentBytesOf,
+} from "../volume/gateway/mirror-gate.ts";
 import type { Operation } from "../volume/gateway/operation.ts";
 import type { Piece } from "../volume/piece.ts";
 import type { RecordSender } from "./record-sender.ts";
-import { recordHeaderBytes } from "./records.ts";
 
 /** `network-sync` waits as `remote-sync` does while a record is unacknowledged for this long. */
 const unacknowledgedMsMax = 1000;
@@ -40,7 +44,7 @@ export class AnswerGate implements MirrorGate {
   readonly #waiters = new Set<Waiter>();
   #stream: RecordSender | null = null;
   /** The revision at which this brick may have asked to commit `isProtected`. */
-  #promisedRevision = 0;
+  #protectingRevision = 0;
   #reservedBytes = 0;
   #timer: TimerHandle | null = null;
 
@@ -58,13 +62,13 @@ export class AnswerGate implements MirrorGate {
     });
   }
 
-  /** Makes answers wait. That outlasts the session, because its command may still be committed. */
-  promise(revision: number): void {
-    this.#promisedRevision = revision;
+  /** Makes answers wait. That outlasts the session, because `isProtected` may yet be committed. */
+  beginWaiting(revision: number): void {
+    this.#protectingRevision = revision;
   }
 
   get isActive(): boolean {
-    return this.#stream !== null || this.#isWaiting();
+    return this.#stream !== null || this.#mustAnswersWait();
   }
 
   position(): StreamPosition | null {
@@ -72,30 +76,21 @@ export class AnswerGate implements MirrorGate {
     return stream === null ? null : { stream, lengthBytes: stream.link.lengthBytes };
   }
 
-  hasRoom(bytes: number): boolean {
-    return (
-      this.#stream === null || !this.#isPaced() || this.#stream.hasRoom(bytes, this.#reservedBytes)
-    );
+  hasSpace(bytes: number): boolean {
+    if (this.#stream === null || !this.#isPaced()) return true;
+    return this.#stream.hasSpace(bytes, this.#reservedBytes);
   }
 
   reserve(bytes: number): void {
     this.#reservedBytes += bytes;
   }
 
-  send(
-    uuid: string,
-    piece: Piece,
-    { begun, isAtomic }: Parameters<MirrorGate["send"]>[2],
-  ): StreamPosition | null {
+  send(uuid: string, piece: Piece, { begun, isAtomic }: StreamedWrite): StreamPosition | null {
     const stream = this.#stream;
     const member = this.#deps.record()?.members.findIndex((known) => known.uuid === uuid) ?? -1;
     if (stream === null || member < 0) return null;
-    const dataBytes = piece.data === null && piece.group === undefined ? 0 : piece.lengthBytes;
     // A copy that began before the stream refers to chunks, and has no data to send.
-    if (
-      piece.part !== undefined ||
-      stream.isOverflowing(recordHeaderBytes + dataBytes, this.#isPaced())
-    ) {
+    if (piece.part !== undefined || stream.isOverflowing(sentBytesOf(piece), this.#isPaced())) {
       this.#deps.overflowed();
       stream.session.end("hosts write faster than the link carries, or the secondary stores");
       return null;
@@ -106,16 +101,16 @@ export class AnswerGate implements MirrorGate {
 
   keepsRange(uuid: string, last: StreamPosition | null): boolean {
     const stream = this.#stream;
-    if (last === null || last.stream !== stream || !this.#isWaiting()) return false;
-    return last.lengthBytes > stream.resyncEndBytes && !this.#isSafe(uuid, stream, last);
+    if (last === null || last.stream !== stream || !this.#mustAnswersWait()) return false;
+    return last.lengthBytes > stream.resyncEndBytes && !this.#survivesFailover(uuid, stream, last);
   }
 
   mayAnswer(uuid: string, last: StreamPosition | null): boolean {
-    if (!this.#isWaiting()) return true;
+    if (!this.#mustAnswersWait()) return true;
     const stream = this.#stream;
     if (stream === null || !stream.isInSync) return false;
     // The resync has carried what an earlier session could not.
-    return last?.stream !== stream || this.#isSafe(uuid, stream, last);
+    return last?.stream !== stream || this.#survivesFailover(uuid, stream, last);
   }
 
   wait(command: Operation, isOver: () => boolean, resume: () => void): void {
@@ -147,11 +142,9 @@ export class AnswerGate implements MirrorGate {
     });
   }
 
-  #isWaiting(): boolean {
+  #mustAnswersWait(): boolean {
     const mirror = this.#deps.record();
-    return (
-      mirror !== undefined && (mirror.isProtected || mirror.revision === this.#promisedRevision)
-    );
+    return mirror?.isProtected === true || mirror?.revision === this.#protectingRevision;
   }
 
   /** Synchronous modes slow hosts down to the link from the start, or they might never catch up. */
@@ -159,7 +152,11 @@ export class AnswerGate implements MirrorGate {
     return isSynchronous(this.#deps.record()?.settings.mode ?? "async");
   }
 
-  #isSafe(uuid: string, { link }: RecordSender, { lengthBytes }: StreamPosition): boolean {
+  #survivesFailover(
+    uuid: string,
+    { link }: RecordSender,
+    { lengthBytes }: StreamPosition,
+  ): boolean {
     if (link.acknowledgedBytes >= lengthBytes) return true;
     const { settings, members } = this.#deps.record()!;
     if (mirrorModes[settings.mode].waitsUntil !== "sent") return false;

@@ -1,7 +1,5 @@
 import type { LinkCounts } from "./link/link-meter.ts";
 
-export type { LinkCounts };
-
 /** What only the brick that serves a mirror knows about it. Status shows it beside the record. */
 export interface MirrorReport {
   readonly id: string;

@@ -1,5 +1,6 @@
 import { ChangeWaits } from "../host/change-waits.ts";
 import type { Clock } from "../host/host.ts";
+import { takeFront } from "../memory/parts.ts";
 import type { Gateway } from "../volume/gateway/gateway.ts";
 import type { VolumeDone } from "../volume/volume.ts";
 import { faultText, MirrorFault } from "./mirror-session.ts";
@@ -106,16 +107,8 @@ export class RecordApplier {
 
   /** Copies the bytes, because a gateway's caches may keep them. */
   #takeBytes(count: number): Buffer {
-    const bytes = Buffer.allocUnsafe(count);
-    for (let at = 0; at < count; ) {
-      const first = this.#waiting[0]!;
-      const copied = first.copy(bytes, at);
-      at += copied;
-      if (copied === first.length) this.#waiting.shift();
-      else this.#waiting[0] = first.subarray(copied);
-    }
     this.#waitingBytes -= count;
-    return bytes;
+    return Buffer.concat(takeFront(this.#waiting, count), count);
   }
 
   async #store(record: Started, data: Buffer): Promise<void> {
@@ -167,7 +160,6 @@ export function checkStored({ attached }: Gateway, done: VolumeDone): void {
   const why = fault.code === "unavailable" ? fault.reason : fault.code.replaceAll("_", " ");
   const advice =
     fault.code === "no_space" ? "; add a brick to the secondary, or free space there" : "";
-  throw new MirrorFault(
-    `the secondary cannot write volume ${attached.record.name}: ${why}${advice}`,
-  );
+  const { name } = attached.record;
+  throw new MirrorFault(`the secondary cannot write volume ${name}: ${why}${advice}`);
 }

@@ -18,14 +18,9 @@ export class SharedBuffer {
     this.sizeBytes = sizeBytes;
   }
 
-  get usedBytes(): number {
-    let usedBytes = 0;
-    for (const { queuedBytes } of this.users) usedBytes += queuedBytes;
-    return usedBytes;
-  }
-
-  limitFor({ queuedBytes }: { readonly queuedBytes: number }): number {
-    const othersBytes = this.usedBytes - queuedBytes;
+  limitFor(user: { readonly queuedBytes: number }): number {
+    let othersBytes = 0;
+    for (const other of this.users) if (other !== user) othersBytes += other.queuedBytes;
     return Math.max(this.sizeBytes / this.users.size, this.sizeBytes - othersBytes);
   }
 }
@@ -72,7 +67,7 @@ export class RecordSender {
   }
 
   /** Senders that can wait use half of the buffer. The rest is for those that could not. */
-  hasRoom(bytes: number, reservedBytes = 0): boolean {
+  hasSpace(bytes: number, reservedBytes = 0): boolean {
     const usedBytes = this.queuedBytes + reservedBytes;
     return usedBytes === 0 || usedBytes + bytes <= this.#limitBytes() / 2;
   }

@@ -29,10 +29,7 @@ export const recordHeaderBytes = 24;
 /** The data of the largest piece that a gateway commits at once. */
 const recordDataBytesMax = groupPartsMax * grainBytes;
 
-export function dataBytesOf({
-  kind,
-  lengthBytes,
-}: Pick<RecordHeader, "kind" | "lengthBytes">): number {
+export function dataBytesOf({ kind, lengthBytes }: RecordHeader): number {
   return kind === "write" || kind === "atomicWrite" ? lengthBytes : 0;
 }
 
@@ -57,6 +54,6 @@ export function decodeRecordHeader(bytes: Buffer): RecordHeader | null {
   const offset = Number(bytes.readBigUInt64BE(8));
   const after = Number(bytes.readBigUInt64BE(16));
   if (kind === undefined || bytes.readUInt16BE(2) !== 0) return null;
-  if (dataBytesOf({ kind, lengthBytes }) > recordDataBytesMax) return null;
-  return { kind, member: bytes.readUInt8(1), lengthBytes, offset, after };
+  const header = { kind, member: bytes.readUInt8(1), lengthBytes, offset, after };
+  return dataBytesOf(header) > recordDataBytesMax ? null : header;
 }

@@ -46,8 +46,9 @@ export async function replyTo(
   if (numbers.some((number) => number * unitBytes >= snapshot.sizeBytes)) {
     throw new MirrorFault("a request of the resync is beyond the end of its volume");
   }
-  if (type === sessionMessage.look)
-    return deflateRawSync(await lookAt(snapshot, numbers, body[1] === 1));
+  if (type === sessionMessage.look) {
+    return deflateRawSync(Buffer.concat(await lookAt(snapshot, numbers, body[1] === 1)));
+  }
   const hashes: Buffer[] = [];
   for (let at = 0; at < count; at += readGrainsMax) {
     const grains = await snapshot.read(numbers.slice(at, at + readGrainsMax));
@@ -56,28 +57,31 @@ export async function replyTo(
   return Buffer.concat(hashes);
 }
 
-/** The state of every grain of the runs. Grains beyond the end of the volume count as `same`. */
+/** For each run, the states of its grains. Those beyond the end of the volume count as `same`. */
 export async function lookAt(
   snapshot: SnapshotReader,
   runs: readonly number[],
   isFull: boolean,
-): Promise<Buffer> {
-  const states = Buffer.alloc(runs.length * grainsPerShardRun, grainState.same);
+): Promise<Buffer[]> {
+  const states = runs.map(() => Buffer.alloc(grainsPerShardRun, grainState.same));
   for (const [at, run] of runs.entries()) {
     const first = run * grainsPerShardRun;
     const count = Math.min(grainsPerShardRun, snapshot.sizeBytes / grainBytes - first);
-    states.set(await snapshot.look(first, count, isFull), at * grainsPerShardRun);
+    states[at]!.set(await snapshot.look(first, count, isFull));
   }
   return states;
 }
 
-/** Returns null if the reply to a `look` is malformed. */
-export function decodeStates(reply: Buffer, runCount: number): Buffer | null {
+/** Decodes the reply to a `look` into what `lookAt` has returned. Throws a `MirrorFault`. */
+export function decodeStates(reply: Buffer, runCount: number): Buffer[] {
   const maxOutputLength = runCount * grainsPerShardRun;
   try {
     const states = inflateRawSync(reply, { maxOutputLength });
-    return states.length === maxOutputLength ? states : null;
+    const runAt = (at: number) => states.subarray(at, at + grainsPerShardRun);
+    const runs = Array.from({ length: runCount }, (_, at) => runAt(at * grainsPerShardRun));
+    if (states.length === maxOutputLength) return runs;
   } catch {
-    return null;
+    // The reply is too long, or is not deflated.
   }
+  throw new MirrorFault("the secondary's list of changes is malformed");
 }

@@ -61,61 +61,53 @@ export class VolumeResync {
   }
 
   async run(): Promise<void> {
-    const { snapshot, progress } = this.#deps;
+    const { stream, snapshot, progress } = this.#deps;
     const runCount = Math.ceil(snapshot.sizeBytes / runBytes);
     for (let first = 0; first < runCount; first += askedMax) {
-      const runs = Array.from(
-        { length: Math.min(askedMax, runCount - first) },
-        (_, at) => first + at,
-      );
-      this.#deps.stream.session.check();
-      await this.#compareRuns(runs);
+      const length = Math.min(askedMax, runCount - first);
+      stream.session.check();
+      await this.#compareRuns(Array.from({ length }, (_, at) => first + at));
       progress(Math.min(snapshot.sizeBytes, (first + askedMax) * runBytes));
     }
-    await this.#confirm();
+    await this.#confirmSnapshot();
   }
 
-  /** The runs must be consecutive. */
-  async #compareRuns(all: readonly number[]): Promise<void> {
+  async #compareRuns(runs: readonly number[]): Promise<void> {
     const { snapshot, hasOwnChanges } = this.#deps;
-    const [ours, theirs] = await this.#lookAtBoth(all, false, hasOwnChanges);
-    const changesIn = (run: number) =>
-      [ours, theirs].map((states) => partOf(states, run - all[0]!));
-    const runs = all.filter((run) => changesIn(run).some((states) => !states.equals(allSame)));
-    if (runs.length === 0) return;
-    const [here, there] = await this.#lookAtBoth(runs, true, true);
+    const ours = await lookAt(snapshot, runs, false);
+    const theirs = hasOwnChanges ? await this.#lookAtSecondary(runs, false) : [];
+    const changed = runs
+      .map((run, at) => ({ run, here: ours[at]!, there: theirs[at] ?? allSame }))
+      .filter(({ here, there }) => !here.equals(allSame) || !there.equals(allSame));
+    if (changed.length === 0) return;
+    const changedRuns = changed.map(({ run }) => run);
+    const mappedThere = await this.#lookAtSecondary(changedRuns, true);
     // A deleted snapshot may look empty, and no later resync would undo the unmaps that follow.
-    await this.#confirm();
+    await this.#confirmSnapshot();
     const candidates: Candidate[] = [];
-    for (const [at, run] of runs.entries()) {
-      const [oursNow, theirsNow] = changesIn(run) as [Buffer, Buffer];
+    for (const [at, { run, here, there }] of changed.entries()) {
       const first = run * grainsPerShardRun;
       const count = Math.min(grainsPerShardRun, snapshot.sizeBytes / grainBytes - first);
       for (let index = 0; index < count; index += 1) {
         // `empty` is all that a look says of an unmapped grain, so it may be a change too.
-        if (oursNow[index] === grainState.same && theirsNow[index] === grainState.same) continue;
-        const isEmptyHere = here[at * grainsPerShardRun + index] === grainState.empty;
-        const isEmptyThere = there![at * grainsPerShardRun + index] === grainState.empty;
-        if (!isEmptyHere || !isEmptyThere)
-          candidates.push({ grain: first + index, isEmptyHere, isEmptyThere });
+        if (here[index] === grainState.same && there[index] === grainState.same) continue;
+        const isEmptyHere = here[index] === grainState.empty;
+        const isEmptyThere = mappedThere[at]![index] === grainState.empty;
+        if (isEmptyHere && isEmptyThere) continue;
+        candidates.push({ grain: first + index, isEmptyHere, isEmptyThere });
       }
       if (candidates.length >= candidatesMax) await this.#compare(candidates.splice(0));
     }
     await this.#compare(candidates);
   }
 
-  async #lookAtBoth(runs: readonly number[], isFull: boolean, asksSecondary: boolean) {
-    const { stream, member, snapshot } = this.#deps;
-    const reply =
-      asksSecondary && stream.session.ask(sessionMessage.look, encodeRequest(member, runs, isFull));
-    const ours = await lookAt(snapshot, runs, isFull);
-    const theirs = reply ? decodeStates(await reply(), runs.length) : null;
-    if (reply && theirs === null)
-      throw new MirrorFault("the secondary's list of changes is malformed");
-    return [ours, theirs] as const;
+  async #lookAtSecondary(runs: readonly number[], isFull: boolean): Promise<Buffer[]> {
+    const { stream, member } = this.#deps;
+    const reply = stream.session.ask(sessionMessage.look, encodeRequest(member, runs, isFull));
+    return decodeStates(await reply(), runs.length);
   }
 
-  async #confirm(): Promise<void> {
+  async #confirmSnapshot(): Promise<void> {
     if (!(await this.#deps.snapshot.confirm())) throw new MirrorFault("its snapshot was deleted");
   }
 
@@ -128,7 +120,7 @@ export class VolumeResync {
       const end = Math.min(candidates.length, first + askedMax);
       for (let at = first; at < end; at += readGrainsMax) {
         const batch = candidates.slice(at, at + readGrainsMax);
-        await this.#whenRoom();
+        await this.#whenBufferHasSpace();
         await this.#send(await this.#differencesIn(batch, hashes));
         this.#deps.progress(batch.at(-1)!.grain * grainBytes);
       }
@@ -137,9 +129,8 @@ export class VolumeResync {
 
   #askForHashes(batch: readonly Candidate[]): () => Promise<Map<number, Buffer>> {
     const { stream, member } = this.#deps;
-    const grains = batch
-      .filter((one) => !one.isEmptyHere && !one.isEmptyThere)
-      .map(({ grain }) => grain);
+    const mapped = batch.filter(({ isEmptyHere, isEmptyThere }) => !isEmptyHere && !isEmptyThere);
+    const grains = mapped.map(({ grain }) => grain);
     if (grains.length === 0) return async () => new Map();
     const reply = stream.session.ask(sessionMessage.hash, encodeRequest(member, grains));
     return async () => {
@@ -161,12 +152,9 @@ export class VolumeResync {
       const bytes = isEmptyHere ? zeroGrain : read.shift()!;
       const theirs = hashes.get(grain);
       const ours = theirs && outboardOf(bytes);
-      for (
-        let at = 0, hashAt = 0;
-        at < grainBytes;
-        at += hashSliceBytes, hashAt += sliceHashBytes
-      ) {
+      for (let at = 0; at < grainBytes; at += hashSliceBytes) {
         const slice = bytes.subarray(at, at + hashSliceBytes);
+        const hashAt = (at / hashSliceBytes) * sliceHashBytes;
         const hashEnd = hashAt + sliceHashBytes;
         const isEqual = ours
           ? ours.compare(theirs, hashAt, hashEnd, hashAt, hashEnd) === 0
@@ -177,13 +165,11 @@ export class VolumeResync {
     return differences;
   }
 
-  async #whenRoom(): Promise<void> {
+  async #whenBufferHasSpace(): Promise<void> {
     const { stream } = this.#deps;
     // One batch may always be on its way, or busy hosts could keep the resync from ever ending.
-    const hasRoom = () =>
-      stream.hasRoom(readGrainsMax * grainBytes) ||
-      stream.link.acknowledgedBytes >= this.#sentBytes;
-    await stream.session.until(hasRoom);
+    const isIdle = () => stream.link.acknowledgedBytes >= this.#sentBytes;
+    await stream.session.until(() => isIdle() || stream.hasSpace(readGrainsMax * grainBytes));
     stream.session.check();
   }
 
@@ -191,12 +177,13 @@ export class VolumeResync {
     const { streamed } = this.#deps;
     if (streamed === null) {
       for (const { offsetBytes, slices } of differences) this.#append(offsetBytes, slices, 0);
-    } else await Promise.all(differences.map((difference) => this.#refresh(streamed, difference)));
+    } else await Promise.all(differences.map((range) => this.#sendCurrent(streamed, range)));
   }
 
   /** Sends what the range holds now. The snapshot's data could overwrite a newer write. */
-  #refresh(gateway: Gateway, { offsetBytes, slices }: Difference): Promise<void> {
+  #sendCurrent(gateway: Gateway, { offsetBytes, slices }: Difference): Promise<void> {
     const { link, session } = this.#deps.stream;
+    const place = `byte ${offsetBytes} of volume ${gateway.attached.record.name}`;
     let after = 0;
     const locked = () => {
       after = link.lengthBytes;
@@ -206,10 +193,7 @@ export class VolumeResync {
         if (read.ok) {
           this.#append(offsetBytes, read.buffers, after);
           read.release?.();
-        } else
-          session.end(
-            `byte ${offsetBytes} of volume ${gateway.attached.record.name} cannot be read: ${read.fault.code}`,
-          );
+        } else session.end(`${place} cannot be read: ${read.fault.code}`);
         resolve();
       });
     });
@@ -221,11 +205,6 @@ export class VolumeResync {
       stream.appendPiece(member, piece, after);
     this.#sentBytes = stream.link.lengthBytes;
   }
-}
-
-/** The states of one run in the reply to a look. A site that was not asked has changed nothing. */
-function partOf(states: Buffer | null, at: number): Buffer {
-  return states?.subarray(at * grainsPerShardRun, (at + 1) * grainsPerShardRun) ?? allSame;
 }
 
 function addSlice(differences: Difference[], offsetBytes: number, slice: Buffer): void {

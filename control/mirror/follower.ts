@@ -1,16 +1,13 @@
 import {
   brickOf,
-  type ClusterState,
   isHeld,
   keptVolumes,
   type VolumeRecord,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
-import type { MirrorRecord } from "../../brick/cluster/mirrors.ts";
-import type { KeyService } from "../../brick/crypt/key-service.ts";
+import { memberOf } from "../../brick/cluster/mirrors.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
-import type { BrickNumber } from "../../brick/sizes.ts";
 import { spaceOf } from "../../brick/volume/attach/space.ts";
 import { holderOf, identityFault, mirrorCommands } from "../state/mirror-commands.ts";
 import { siteVolumesMax } from "../state/mirror-schema.ts";
@@ -18,13 +15,6 @@ import { takenName } from "../state/volume-commands.ts";
 import { type Answer, type Description, decodeJson, type Follow, greeting } from "./greeting.ts";
 import { acceptSession } from "./secondary-session.ts";
 import { commit, refresh, type ServedMirror, type ServingDeps } from "./served-mirror.ts";
-
-export interface FollowerDeps extends ServingDeps {
-  readonly self: BrickNumber;
-  readonly keys: KeyService;
-  /** The mirror, if this brick serves it. */
-  served(id: string): ServedMirror | undefined;
-}
 
 /** How long a greeting waits until a brick with a site port serves the mirror. */
 const attachMsMax = 10_000;
@@ -34,11 +24,11 @@ const attachMsMax = 10_000;
  * create volumes within its quota and write them, and it learns nothing about any other volume.
  */
 export class Follower {
-  readonly #deps: FollowerDeps;
+  readonly #deps: ServingDeps;
   /** The mirrors for which a session is being opened, or a failover is being carried out. */
   readonly #busy = new Set<string>();
 
-  constructor(deps: FollowerDeps) {
+  constructor(deps: ServingDeps) {
     this.#deps = deps;
   }
 
@@ -62,17 +52,13 @@ export class Follower {
       throw new MirrorFault("the mirror's id is taken");
     const isFollowing = (known?.role ?? "secondary") === "secondary";
     let more: Partial<Answer> = {};
-    if (asked.ask === "check") this.#check(site, asked, asked.newBytes);
+    if (asked.ask === "check") this.#checkLimits(site, asked, asked.newBytes);
     else if (asked.ask === "follow" && isFollowing) {
       more = await this.exclusively(id, () => this.#follow(site, session, asked));
     } else if (asked.ask === "follow" && asked.term > known!.term) {
       // A greeting with a lower term may be a late one, from before a planned failover.
-      await commit(deps, {
-        type: "noteSplitBrain",
-        id,
-        term: asked.term,
-        isServing: asked.isServing,
-      });
+      const { term, isServing } = asked;
+      await commit(deps, { type: "noteSplitBrain", id, term, isServing });
     } else if (asked.ask === "handOver" && !isFollowing) {
       await commit(deps, { type: "setMirrorTask", id, task: "handOver", term: asked.term });
     } else if (asked.ask === "release" && known?.role === "secondary" && known.task === null) {
@@ -87,25 +73,17 @@ export class Follower {
     const deps = this.#deps;
     const { id, name, settings, term } = asked;
     const members = asked.volumes.map(({ id, isRemoteSync }) => ({ id, isRemoteSync }));
-    const command = {
-      type: "followMirror",
-      id,
-      name,
-      site,
-      settings,
-      term,
-      members,
-      session: asked.session,
-    } as const;
+    const mirror = { id, name, site, settings, term, members };
+    const command = { type: "followMirror", ...mirror, session: asked.session } as const;
     // A late greeting must not end the session that has replaced it.
     const { result } = mirrorCommands.followMirror.apply(deps.state(), command);
     if (!result.ok) throw new MirrorFault(result.fault.message);
     const before = await this.#whenServed(id, session);
     if (typeof before === "string") return { redirect: before };
     await before?.drain();
-    this.#check(site, asked, 0);
+    this.#checkLimits(site, asked, 0);
     await commit(deps, command);
-    for (const volume of asked.volumes) await this.#provide(asked, volume);
+    for (const volume of asked.volumes) await this.#createOrGrow(asked, volume);
     const served = await this.#whenServed(id, session);
     if (typeof served === "string") return { redirect: served };
     if (served === undefined) throw new MirrorFault("the mirror was deleted meanwhile");
@@ -139,52 +117,40 @@ export class Follower {
     }
   }
 
-  /** Creates the volume, or lets it grow. */
-  async #provide(
+  async #createOrGrow(
     { id: mirror, session }: Follow,
     wanted: Description["volumes"][number],
   ): Promise<void> {
     const deps = this.#deps;
     const { id, isRemoteSync, name, sizeBytes, copies, isEncrypted } = wanted;
-    const known = volumeOf(deps.state(), deps.state().mirrors[mirror], id);
+    const known = this.#volumeOf(mirror, id);
     if (known !== undefined) {
       if (known.sizeBytes >= sizeBytes) return;
-      return commit(deps, {
-        type: "resizeVolume",
-        name: known.name,
-        uuid: known.uuid,
-        sizeBytes,
-        shrink: false,
-      });
+      const { name, uuid } = known;
+      return commit(deps, { type: "resizeVolume", name, uuid, sizeBytes, shrink: false });
     }
     const uuid = deps.random(16).toString("hex");
     const key = isEncrypted ? await deps.keys.make(uuid, copies) : null;
     if (key?.ok === false)
       throw new MirrorFault(`cannot create volume ${name} encrypted: ${key.reason}`);
-    const volume = {
-      name,
-      uuid,
-      sizeBytes,
-      copies,
-      degradedWrites: true,
-      ...(key && { keyDomain: key.domain }),
-    };
-    await commit(deps, {
-      type: "createMirrorVolume",
-      mirror,
-      session,
-      member: { id, isRemoteSync },
-      volume,
-    });
+    const encryption = key && { keyDomain: key.domain };
+    const volume = { name, uuid, sizeBytes, copies, degradedWrites: true, ...encryption };
+    const member = { id, isRemoteSync };
+    await commit(deps, { type: "createMirrorVolume", mirror, session, member, volume });
+  }
+
+  #volumeOf(mirrorId: string, memberId: string): VolumeRecord | undefined {
+    const state = this.#deps.state();
+    return volumeByUuid(state, memberOf(state.mirrors[mirrorId], memberId)?.uuid ?? "");
   }
 
   /** Throws unless this site can take the mirror, and `newBytes` of data in its new volumes. */
-  #check(site: string, wanted: Description, newBytes: number): void {
+  #checkLimits(site: string, wanted: Description, newBytes: number): void {
     const state = this.#deps.state();
     const fault = identityFault(state, { ...wanted, site });
     if (fault !== null) throw new MirrorFault(fault.message);
-    const mirror = state.mirrors[wanted.id];
-    const added = wanted.volumes.filter(({ id }) => volumeOf(state, mirror, id) === undefined);
+    const volumeOf = (id: string) => this.#volumeOf(wanted.id, id);
+    const added = wanted.volumes.filter(({ id }) => volumeOf(id) === undefined);
     const taken = added.find(({ name }) => takenName(state, name) !== null);
     if (taken !== undefined) {
       throw new MirrorFault(
@@ -196,7 +162,7 @@ export class Follower {
       throw new MirrorFault(`one site may create at most ${siteVolumesMax} volumes here`);
     }
     const growthOf = ({ id, sizeBytes }: Description["volumes"][number]) =>
-      Math.max(0, sizeBytes - (volumeOf(state, mirror, id)?.sizeBytes ?? 0));
+      Math.max(0, sizeBytes - (volumeOf(id)?.sizeBytes ?? 0));
     const growthBytes = wanted.volumes.reduce((sum, volume) => sum + growthOf(volume), 0);
     const totalBytes = created.reduce((sum, { sizeBytes }) => sum + sizeBytes, growthBytes);
     const { quotaBytes } = state.sites[site]!;
@@ -214,12 +180,4 @@ export class Follower {
       );
     }
   }
-}
-
-function volumeOf(
-  state: ClusterState,
-  mirror: MirrorRecord | undefined,
-  memberId: string,
-): VolumeRecord | undefined {
-  return volumeByUuid(state, mirror?.members.find(({ id }) => id === memberId)?.uuid ?? "");
 }

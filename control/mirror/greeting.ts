@@ -1,14 +1,13 @@
 import { z } from "zod";
 import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
-import type { MirrorRecord } from "../../brick/cluster/mirrors.ts";
-import type { Clock } from "../../brick/host/host.ts";
+import type { MirrorMember, MirrorRecord } from "../../brick/cluster/mirrors.ts";
 import { mirrorBufferBytesMin } from "../../brick/memory/memory-budget.ts";
 import { MirrorFault, MirrorSession, sessionMessage } from "../../brick/mirror/mirror-session.ts";
-import type { Sites } from "../site/sites.ts";
 import { counter, id128 } from "../state/command-row.ts";
 import { claimedTerm, mirrorName, mirrorSettings, sessionId } from "../state/mirror-schema.ts";
 import { snapshotVolumesMax } from "../state/snapshot-schema.ts";
 import { address, volumeName, wrongCopies, wrongVolumeSize } from "../state/values.ts";
+import type { MirrorDeps } from "./served-mirror.ts";
 
 /** The first request on each connection between two sites' mirrors, and its answer, as JSON. */
 
@@ -70,18 +69,15 @@ const answer = z.object({
     .optional(),
 });
 export type Answer = z.infer<typeof answer>;
+export type Welcome = NonNullable<Answer["welcome"]>;
 
-export function describe(
-  state: ClusterState,
-  {
-    id,
-    name,
-    settings,
-    members,
-  }: Pick<MirrorRecord, "id" | "name" | "settings"> & {
-    readonly members: readonly { id: string; uuid: string; isRemoteSync: boolean }[];
-  },
-): Description {
+/** A mirror's record, or the command that will make it. */
+type Described = Pick<MirrorRecord, "id" | "name" | "settings"> & {
+  readonly members: readonly Pick<MirrorMember, "id" | "uuid" | "isRemoteSync">[];
+};
+
+export function describe(state: ClusterState, mirror: Described): Description {
+  const { id, name, settings, members } = mirror;
   const volumes = members.map(({ id, uuid, isRemoteSync }) => {
     const { name, sizeBytes, copies, keyDomain } = volumeByUuid(state, uuid)!;
     return { id, isRemoteSync, name, sizeBytes, copies, isEncrypted: keyDomain !== undefined };
@@ -97,11 +93,7 @@ export function decodeJson<Value>(schema: z.ZodType<Value>, body: Buffer): Value
   }
 }
 
-export interface CallerDeps {
-  readonly clock: Clock;
-  readonly sites: Sites;
-  state(): ClusterState;
-}
+type CallerDeps = Pick<MirrorDeps, "clock" | "sites" | "state">;
 
 /**
  * Greets the other site, at the brick that serves the mirror if it names one. `opened` gets each

@@ -1,11 +1,11 @@
 import { volumeByUuid } from "../../brick/cluster/cluster-state.ts";
-import { type MirrorSettings, mirrorOf } from "../../brick/cluster/mirrors.ts";
+import { type MirrorRecord, type MirrorSettings, mirrorOf } from "../../brick/cluster/mirrors.ts";
 import { faultText } from "../../brick/mirror/mirror-session.ts";
-import type { Volumes } from "../../brick/volume/portal/volumes.ts";
 import type { CommandFault, CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
 import { setFault } from "../state/mirror-commands.ts";
-import { askSite, type CallerDeps, describe } from "./greeting.ts";
+import { askSite, describe } from "./greeting.ts";
+import type { MirrorDeps } from "./served-mirror.ts";
 
 /** Submits a command in the name of the operator who asked for it. */
 export type Submit = (command: Command) => Promise<CommandResult>;
@@ -22,15 +22,8 @@ export interface MirrorWanted {
   readonly compareAll: boolean;
 }
 
-export interface MirrorAdminDeps extends CallerDeps {
-  readonly volumes: Volumes;
-  random(bytes: number): Buffer;
-  /** The mapped bytes of all volumes, by branch. */
-  mappedBytes(): Promise<ReadonlyMap<number, number>>;
-}
-
 /** How long it may take until one brick serves all volumes of a mirror. */
-const gatherMsMax = 10_000;
+const moveMsMax = 10_000;
 
 const refusal = (code: CommandFault["code"], message: string): CommandResult => ({
   ok: false,
@@ -42,9 +35,9 @@ const refusal = (code: CommandFault["code"], message: string): CommandResult => 
  * first if that is needed, and then commits one command, so it happens wholly or not at all.
  */
 export class MirrorAdmin {
-  readonly #deps: MirrorAdminDeps;
+  readonly #deps: MirrorDeps;
 
-  constructor(deps: MirrorAdminDeps) {
+  constructor(deps: MirrorDeps) {
     this.#deps = deps;
   }
 
@@ -65,48 +58,22 @@ export class MirrorAdmin {
     const branches = added.map(({ uuid }) => volumeByUuid(deps.state(), uuid)!.branch);
     const description = describe(deps.state(), command);
     const mapped = await deps.mappedBytes();
-    const newBytes = Math.floor(
-      branches.reduce((sum, branch) => sum + (mapped.get(branch) ?? 0), 0),
-    );
-    const answer = await askSite(deps, wanted.site, {
-      ask: "check",
-      ...description,
-      newBytes,
-    }).catch(faultText);
+    const bytes = branches.reduce((sum, branch) => sum + (mapped.get(branch) ?? 0), 0);
+    const check = { ask: "check", ...description, newBytes: Math.floor(bytes) } as const;
+    const answer = await askSite(deps, wanted.site, check).catch(faultText);
     if (typeof answer === "string") return refusal("not_now", `${action}: ${answer}`);
-    const deadlineMs = deps.clock.nowMs() + gatherMsMax;
+    const deadlineMs = deps.clock.nowMs() + moveMsMax;
     const uuids = [...(before?.members ?? []), ...added].map(({ uuid }) => uuid);
-    while (!this.#gather(uuids) && deps.clock.nowMs() < deadlineMs)
+    while (!this.#moveTogether(uuids) && deps.clock.nowMs() < deadlineMs)
       await deps.volumes.changed(deadlineMs);
     return submit(command);
   }
 
-  /** The serving brick carries this and the following out, and then clears `MirrorRecord.task`. */
+  /** Sets the task. The serving brick carries it out, and then clears `MirrorRecord.task`. */
   async failOver(id: string, isForced: boolean, submit: Submit): Promise<CommandResult> {
     const mirror = this.#deps.state().mirrors[id];
-    if (
-      !isForced &&
-      mirror?.role !== "primary" &&
-      mirror?.task !== "failover" &&
-      mirror !== undefined
-    ) {
-      const other = await askSite(this.#deps, mirror.site, {
-        ask: "role",
-        id,
-        term: mirror.term,
-      }).catch(faultText);
-      const refused = (why: string) =>
-        refusal("not_now", `cannot fail over mirror ${mirror.name}: ${why}`);
-      const force = "if that site is lost, use --force";
-      if (typeof other === "string") return refused(`${other}; ${force}`);
-      if (other.role === null) return refused("the other site has no such mirror; use --force");
-      if (
-        other.role !== "secondary" &&
-        (mirror.role === "fenced" || (other.role === "primary" && !other.mayTakeOver))
-      ) {
-        return refused("the other site must give it up first; run `endisk mirror demote` there");
-      }
-    }
+    const why = isForced || mirror === undefined ? null : await this.#failoverObstacle(mirror);
+    if (why !== null) return refusal("not_now", `cannot fail over mirror ${mirror!.name}: ${why}`);
     return submit({ type: "setMirrorTask", id, task: isForced ? "forcedFailover" : "failover" });
   }
 
@@ -116,13 +83,23 @@ export class MirrorAdmin {
 
   /** Without force, the primary deletes the mirror at both sites. With it, only this site does. */
   delete(id: string, isForced: boolean, submit: Submit): Promise<CommandResult> {
-    return submit(
-      isForced ? { type: "deleteMirror", id } : { type: "setMirrorTask", id, task: "delete" },
-    );
+    if (isForced) return submit({ type: "deleteMirror", id });
+    return submit({ type: "setMirrorTask", id, task: "delete" });
+  }
+
+  /** Asks the other site, and returns why a planned failover cannot begin, or null if it can. */
+  async #failoverObstacle({ id, site, term, role, task }: MirrorRecord): Promise<string | null> {
+    if (role === "primary" || task === "failover") return null;
+    const other = await askSite(this.#deps, site, { ask: "role", id, term }).catch(faultText);
+    if (typeof other === "string") return `${other}; if that site is lost, use --force`;
+    if (other.role === null) return "the other site has no such mirror; use --force";
+    const willHandOver = role === "secondary" && (other.role === "fenced" || other.mayTakeOver);
+    if (other.role === "secondary" || willHandOver) return null;
+    return "the other site must give it up first; run `endisk mirror demote` there";
   }
 
   /** Takes a step towards serving the volumes where the first served one is. True once they are. */
-  #gather(uuids: readonly string[]): boolean {
+  #moveTogether(uuids: readonly string[]): boolean {
     const { attachments } = this.#deps.volumes;
     const served = uuids.filter((uuid) => attachments.isServed(uuid));
     const brick = this.#deps.state().attachments[served[0] ?? ""]?.brick ?? 0;

@@ -13,19 +13,11 @@ import {
 import { SharedBuffer } from "../../brick/mirror/record-sender.ts";
 import type { MirrorGate } from "../../brick/volume/gateway/mirror-gate.ts";
 import { holderOf } from "../state/mirror-commands.ts";
-import { Follower, type FollowerDeps } from "./follower.ts";
+import { Follower } from "./follower.ts";
 import { askSite } from "./greeting.ts";
-import { MirrorAdmin, type MirrorAdminDeps } from "./mirror-admin.ts";
+import { MirrorAdmin } from "./mirror-admin.ts";
 import { PrimarySession } from "./primary-session.ts";
-import { commit, ServedMirror } from "./served-mirror.ts";
-
-type Shared = "sendBuffer" | "receiveBuffer" | "packetTakers" | "served";
-
-export interface MirrorsDeps extends Omit<FollowerDeps, Shared>, MirrorAdminDeps {
-  readonly boot: number;
-  /** `MemoryParts.mirrorBufferBytes`. */
-  readonly bufferBytes: number;
-}
+import { commit, type MirrorDeps, ServedMirror, type ServingDeps } from "./served-mirror.ts";
 
 /** The pause after a failed step doubles between these. */
 const againMsFirst = 100;
@@ -43,19 +35,19 @@ const greetingMsMax = 10_000;
  * achieved is in the cluster state, so after a crash another brick's loop goes on from there.
  */
 export class Mirrors extends MirrorAdmin {
-  readonly #deps: FollowerDeps & MirrorsDeps;
+  readonly #deps: ServingDeps;
   readonly #follower: Follower;
   readonly #served = new Map<string, ServedMirror>();
   readonly #changes: ChangeWaits;
   #closed = false;
 
-  constructor(given: MirrorsDeps) {
+  constructor(given: MirrorDeps) {
     super(given);
     const deps = {
       ...given,
       sendBuffer: new SharedBuffer(given.bufferBytes),
       receiveBuffer: new SharedBuffer(given.bufferBytes),
-      packetTakers: new Map<string, (packet: Buffer) => void>(),
+      packetReceivers: new Map<string, (packet: Buffer) => void>(),
       served: (id: string) => this.#serve(given.state().mirrors[id]),
     };
     this.#deps = deps;
@@ -63,7 +55,7 @@ export class Mirrors extends MirrorAdmin {
     this.#changes = new ChangeWaits(deps.clock);
     deps.sites.onConnection((site, connection) => this.#accept(site, connection));
     deps.sites.network.onPacket((packet) =>
-      deps.packetTakers.get(tagOfPacket(packet) ?? "")?.(packet),
+      deps.packetReceivers.get(tagOfPacket(packet) ?? "")?.(packet),
     );
   }
 
@@ -102,7 +94,7 @@ export class Mirrors extends MirrorAdmin {
   #serve(mirror: MirrorRecord | undefined): ServedMirror | undefined {
     if (mirror === undefined || !this.#isHolder(mirror)) return undefined;
     const before = this.#served.get(mirror.id);
-    if (before?.named.epoch === mirror.epoch) return before;
+    if (before?.idAndEpoch.epoch === mirror.epoch) return before;
     if (before !== undefined) this.#stop(before);
     const served = new ServedMirror(this.#deps, mirror);
     this.#served.set(mirror.id, served);
@@ -112,7 +104,7 @@ export class Mirrors extends MirrorAdmin {
   }
 
   #stop(served: ServedMirror): void {
-    this.#served.delete(served.named.id);
+    this.#served.delete(served.idAndEpoch.id);
     served.close();
   }
 
@@ -153,8 +145,8 @@ export class Mirrors extends MirrorAdmin {
         againMs = againMsFirst;
       } catch (error) {
         if (clock.nowMs() - begunMs > againMsMax) againMs = againMsFirst;
-        dueMs =
-          clock.nowMs() + Math.min(againMs, mirror.isProtected ? againMsMaxProtected : againMsMax);
+        const pauseMsMax = mirror.isProtected ? againMsMaxProtected : againMsMax;
+        dueMs = clock.nowMs() + Math.min(againMs, pauseMsMax);
         againMs *= 2;
         await this.#noteFailure(served, faultText(error));
       }
@@ -162,10 +154,8 @@ export class Mirrors extends MirrorAdmin {
   }
 
   /** Does what the record calls for. Returns how long after its start the next step is due. */
-  async #step(
-    served: ServedMirror,
-    { id, site, term, task, role, settings }: MirrorRecord,
-  ): Promise<number> {
+  async #step(served: ServedMirror, mirror: MirrorRecord): Promise<number> {
+    const { id, site, term, task, role, settings } = mirror;
     const deps = this.#deps;
     if (task === "delete") {
       await askSite(deps, site, { ask: "release", id, term });
@@ -192,7 +182,7 @@ export class Mirrors extends MirrorAdmin {
     const { revision, task: wanted } = served.current();
     if (wanted !== task) return;
     const snapshot = await served.takeSnapshot();
-    await commit(this.#deps, { type: "promoteMirror", ...served.named, revision, snapshot });
+    await commit(this.#deps, { type: "promoteMirror", ...served.idAndEpoch, revision, snapshot });
   }
 
   async #noteFailure(served: ServedMirror, why: string): Promise<void> {
@@ -203,6 +193,6 @@ export class Mirrors extends MirrorAdmin {
     served.resync = null;
     served.session?.end(why);
     if (dropped !== null)
-      await this.#deps.submit({ type: "dropMirrorSnapshot", ...served.named, dropped });
+      await this.#deps.submit({ type: "dropMirrorSnapshot", ...served.idAndEpoch, dropped });
   }
 }

@@ -15,7 +15,7 @@ import {
 import { RecordSender } from "../../brick/mirror/record-sender.ts";
 import { VolumeResync } from "../../brick/mirror/resync.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
-import { type Answer, callSite, describe, type Follow, fecOf } from "./greeting.ts";
+import { type Answer, callSite, describe, type Follow, fecOf, type Welcome } from "./greeting.ts";
 import { commit, type ServedMirror } from "./served-mirror.ts";
 
 /** After writes, the bookmark advances this often, or sooner after this many records. */
@@ -23,8 +23,6 @@ const bookmarkEveryMs = 10_000;
 const bookmarkEveryRecords = 4096;
 const bookmarkEveryMsMin = 1000;
 const watchEveryMs = 1000;
-
-type Welcome = NonNullable<Answer["welcome"]>;
 
 /**
  * One session as the primary runs it (docs/internals/mirroring.md):
@@ -42,7 +40,8 @@ export class PrimarySession {
   readonly #mirror: MirrorRecord;
   readonly #gateways: readonly Gateway[];
   readonly #isStreaming: boolean;
-  readonly #named;
+  /** Makes the cluster refuse this session's commands once the mirror has changed. */
+  readonly #precondition;
   /** How many of the stream's changes came before the newest bookmark. */
   #bookmarkedCount = 0;
 
@@ -50,7 +49,7 @@ export class PrimarySession {
     const mirror = served.current();
     this.#served = served;
     this.#mirror = mirror;
-    this.#named = { ...served.named, revision: mirror.revision };
+    this.#precondition = { ...served.idAndEpoch, revision: mirror.revision };
     this.#gateways = served.gatewaysOf(uuidsOf(mirror));
     // Without streaming a resync ends however fast hosts write, so the recovery point advances.
     const isNearlyCurrent =
@@ -66,43 +65,37 @@ export class PrimarySession {
   async run(): Promise<void> {
     const served = this.#served;
     const { deps } = served;
-    const asked = this.#greeting();
-    const { session, answer, address } = await callSite(
-      deps,
-      this.#mirror.site,
-      asked,
-      (opened) => {
-        served.session = opened;
-        served.sessionRevision = this.#mirror.revision;
-        if (served.isClosed || served.record()?.revision !== this.#mirror.revision) opened.end("");
-      },
-    );
-    if (answer.welcome === undefined) return this.#meetOtherPrimary(answer);
+    const asked = this.#newGreeting();
+    const { site, revision } = this.#mirror;
+    const { session, answer, address } = await callSite(deps, site, asked, (opened) => {
+      served.session = opened;
+      served.sessionRevision = revision;
+      if (served.isClosed || served.record()?.revision !== revision) opened.end("");
+    });
+    if (answer.welcome === undefined) return this.#settleSplitBrain(answer);
     session.check();
     const stream = this.#openStream(session, asked, answer.welcome, address);
     if (this.#isStreaming) served.gate.streamTo(stream);
     const syncedMs = Math.floor(deps.clock.wallMs());
     const snapshot = await served.takeSnapshot();
     await this.#resync(stream, snapshot, answer.welcome);
-    if (this.#isProtecting()) served.gate.promise(this.#mirror.revision);
+    if (this.#isProtecting()) served.gate.beginWaiting(revision);
     stream.endResync(this.#isStreaming);
     await this.#whenStored(stream);
     served.resync = null;
     served.fault = "";
     served.hasFallenBehind = false;
     const { task } = served.current();
-    if (task === "handOver" || task === "demote") {
-      return commit(deps, { type: "demoteMirror", ...this.#named, snapshot, isHandedOver: true });
-    }
+    if (task === "handOver" || task === "demote") return this.#demote(snapshot, true);
     await this.#advanceBookmark(snapshot, syncedMs);
-    while (this.#isStreaming) await this.#followWrites(stream);
+    while (this.#isStreaming) await this.#advanceAfterWrites(stream);
   }
 
   #isProtecting(): boolean {
     return this.#isStreaming && isSynchronous(this.#mirror.settings.mode);
   }
 
-  #greeting(): Follow {
+  #newGreeting(): Follow {
     const served = this.#served;
     const { random, state } = served.deps;
     const { term, role, epoch, settings } = this.#mirror;
@@ -118,23 +111,20 @@ export class PrimarySession {
     };
   }
 
-  async #meetOtherPrimary({ role, term }: Answer): Promise<void> {
+  async #settleSplitBrain({ role, term }: Answer): Promise<void> {
     const served = this.#served;
     if (role !== "primary" && role !== "fenced") {
       throw new MirrorFault("the mirror is moving to another brick of the other site");
     }
-    if (this.#mirror.task === "demote") {
-      const snapshot = await served.takeSnapshot();
-      return commit(served.deps, {
-        type: "demoteMirror",
-        ...this.#named,
-        snapshot,
-        isHandedOver: false,
-      });
-    }
+    if (this.#mirror.task === "demote") return this.#demote(await served.takeSnapshot(), false);
     const { id } = this.#mirror;
     await commit(served.deps, { type: "noteSplitBrain", id, term, isServing: role === "primary" });
     throw new MirrorFault("the other site is no secondary either");
+  }
+
+  #demote(snapshot: string, isHandedOver: boolean): Promise<void> {
+    const { deps } = this.#served;
+    return commit(deps, { type: "demoteMirror", ...this.#precondition, snapshot, isHandedOver });
   }
 
   #openStream(
@@ -164,12 +154,12 @@ export class PrimarySession {
     session.onStreamMessage = (type, body) => link.takeMessage(type, body);
     const stream = new RecordSender({ clock, session, link, buffer: sendBuffer, windowBytes });
     served.queuedBytes = () => (session.endReason === null ? stream.queuedBytes : 0);
-    this.#watch(stream, { acknowledgedBytes: 0, atMs: clock.nowMs() });
+    this.#watchStream(stream, { acknowledgedBytes: 0, atMs: clock.nowMs() });
     return stream;
   }
 
   /** Keeps the lag current at both sites, and ends a session whose secondary stores nothing. */
-  #watch(stream: RecordSender, before: { acknowledgedBytes: number; atMs: number }): void {
+  #watchStream(stream: RecordSender, before: { acknowledgedBytes: number; atMs: number }): void {
     const { clock } = this.#served.deps;
     const { link, session } = stream;
     if (session.endReason !== null) return;
@@ -179,10 +169,10 @@ export class PrimarySession {
     if (isStalled && nowMs - before.atMs >= stallMsMax) session.end("the secondary stores nothing");
     if (this.#isStreaming && stream.isInSync) {
       this.#served.syncedMs = clock.wallMs() - (nowMs - (link.oldestUnacknowledgedMs ?? nowMs));
-      if (stream.hasRoom(0)) stream.appendTime();
+      if (stream.hasSpace(0)) stream.appendTime();
     }
     const last = isStalled ? before : { acknowledgedBytes, atMs: nowMs };
-    clock.after(watchEveryMs, () => this.#watch(stream, last));
+    clock.after(watchEveryMs, () => this.#watchStream(stream, last));
   }
 
   async #resync(stream: RecordSender, snapshotId: string, { volumes }: Welcome): Promise<void> {
@@ -224,10 +214,10 @@ export class PrimarySession {
 
   #advanceBookmark(snapshot: string, syncedMs: number): Promise<void> {
     const synced = { snapshot, syncedMs, isProtected: this.#isProtecting() };
-    return commit(this.#served.deps, { type: "advanceBookmark", ...this.#named, ...synced });
+    return commit(this.#served.deps, { type: "advanceBookmark", ...this.#precondition, ...synced });
   }
 
-  async #followWrites(stream: RecordSender): Promise<void> {
+  async #advanceAfterWrites(stream: RecordSender): Promise<void> {
     const { clock } = this.#served.deps;
     const [sinceMs, countBefore] = [clock.nowMs(), this.#bookmarkedCount];
     await stream.session.until(() => {

@@ -1,14 +1,15 @@
+import { memberOf } from "../../brick/cluster/mirrors.ts";
 import { pauseFor } from "../../brick/host/pause.ts";
 import { StreamReceiver } from "../../brick/mirror/link/stream-receiver.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
 import { checkStored, RecordApplier } from "../../brick/mirror/record-applier.ts";
 import { replyTo } from "../../brick/mirror/resync-messages.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
-import { type Answer, type Follow, fecOf } from "./greeting.ts";
+import { type Follow, fecOf, type Welcome } from "./greeting.ts";
 import { commit, type ServedMirror } from "./served-mirror.ts";
 
 /** The time up to which the secondary has the streamed writes is committed this often. */
-const noteEveryMs = 60_000;
+const commitTimeEveryMs = 60_000;
 /** How long UDP packets may trail the news that their session has ended. */
 const lastPacketsMs = 100;
 
@@ -20,17 +21,21 @@ export async function acceptSession(
   served: ServedMirror,
   session: MirrorSession,
   asked: Follow,
-): Promise<NonNullable<Answer["welcome"]>> {
-  const { deps, named } = served;
+): Promise<Welcome> {
+  const { deps, idAndEpoch } = served;
   const mirror = served.current();
-  const members = asked.volumes.flatMap(
-    ({ id }) => mirror.members.find((member) => member.id === id) ?? [],
-  );
+  const members = asked.volumes.flatMap(({ id }) => memberOf(mirror, id) ?? []);
   const gateways = served.gatewaysOf(members.map(({ uuid }) => uuid));
   const snapshot = await served.takeSnapshot();
   session.check();
   const { revision } = mirror;
-  await commit(deps, { type: "beginResync", ...named, revision, snapshot, session: asked.session });
+  await commit(deps, {
+    type: "beginResync",
+    ...idAndEpoch,
+    revision,
+    snapshot,
+    session: asked.session,
+  });
   // A mirror that has moved meanwhile would never drain the stream.
   served.current();
   served.session = session;
@@ -49,13 +54,8 @@ export async function acceptSession(
   );
   session.onRequest = (type, body) => replyTo(type, body, snapshots);
   served.current();
-  return {
-    windowBytes: deps.receiveBuffer.sizeBytes,
-    volumes: members.map(({ bookmark, isCopied }) => ({
-      hasBookmark: bookmark !== null,
-      isCopied,
-    })),
-  };
+  const volumes = members.map(({ bookmark, isCopied }) => ({ hasBookmark: !!bookmark, isCopied }));
+  return { windowBytes: deps.receiveBuffer.sizeBytes, volumes };
 }
 
 /**
@@ -68,19 +68,20 @@ function receiveStream(
   asked: Follow,
   gateways: readonly Gateway[],
 ): () => Promise<void> {
-  const { deps, named, counts } = served;
-  const { clock, receiveBuffer, packetTakers } = deps;
+  const { deps, idAndEpoch, counts } = served;
+  const { clock, receiveBuffer, packetReceivers } = deps;
   const tag = asked.fec?.tag ?? "";
-  if (packetTakers.has(tag)) throw new MirrorFault("another session has the same tag");
+  if (packetReceivers.has(tag)) throw new MirrorFault("another session has the same tag");
   // The primary counts from the moment when it has the answer, which is later than this one.
   const begunMs = clock.wallMs();
   const endResync = (sessionMs: number) => {
     const syncedMs = Math.floor(Math.min(begunMs + sessionMs, clock.wallMs()));
-    return { type: "endResync", ...named, session: asked.session, syncedMs } as const;
+    return { type: "endResync", ...idAndEpoch, session: asked.session, syncedMs } as const;
   };
-  let [storedMs, notedMs] = [0, 0];
-  const note = () => {
-    notedMs = storedMs;
+  // Up to when the stream is stored, and what the cluster state says of that, in session time.
+  let [storedMs, committedMs] = [0, 0];
+  const commitTime = () => {
+    committedMs = storedMs;
     return deps.submit(endResync(storedMs));
   };
   const failed = (why: string) => {
@@ -91,7 +92,7 @@ function receiveStream(
     ...{ clock, gateways, failed },
     endResync: async (sessionMs) => {
       await commit(deps, endResync(sessionMs));
-      storedMs = notedMs = sessionMs;
+      storedMs = committedMs = sessionMs;
       served.fault = "";
     },
     stored: (lengthBytes, sessionMs) => {
@@ -99,8 +100,9 @@ function receiveStream(
       if (sessionMs === null || sessionMs === storedMs) return;
       storedMs = sessionMs;
       served.syncedMs = endResync(sessionMs).syncedMs;
-      if (clock.wallMs() >= begunMs + notedMs + noteEveryMs && storedMs - notedMs >= noteEveryMs)
-        void note();
+      // The primary's times may lie, so this brick's clock must agree.
+      const elapsedMs = Math.min(storedMs, clock.wallMs() - begunMs) - committedMs;
+      if (elapsedMs >= commitTimeEveryMs) void commitTime();
     },
   });
   const link = new StreamReceiver({
@@ -118,15 +120,15 @@ function receiveStream(
   receiveBuffer.users.add(applier);
   served.queuedBytes = () => applier.queuedBytes;
   session.onStreamMessage = (type, body) => link.takeMessage(type, body);
-  if (asked.fec !== null) packetTakers.set(tag, (packet) => link.takePacket(packet));
+  if (asked.fec !== null) packetReceivers.set(tag, (packet) => link.takePacket(packet));
   let drained: Promise<void> | null = null;
   const drain = async () => {
     if (asked.fec !== null) await pauseFor(clock, lastPacketsMs);
     failed("");
-    packetTakers.delete(tag);
+    packetReceivers.delete(tag);
     await applier.drain();
     receiveBuffer.users.delete(applier);
-    if (storedMs > notedMs) await note();
+    if (storedMs > committedMs) await commitTime();
   };
   return () => (drained ??= drain());
 }

@@ -1,28 +1,47 @@
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { type Bookmark, type MirrorRecord, uuidsOf } from "../../brick/cluster/mirrors.ts";
+import type { KeyService } from "../../brick/crypt/key-service.ts";
+import type { Clock } from "../../brick/host/host.ts";
 import { AnswerGate } from "../../brick/mirror/answer-gate.ts";
 import { type MirrorReport, newLinkCounts } from "../../brick/mirror/mirror-report.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
 import type { SharedBuffer } from "../../brick/mirror/record-sender.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
 import type { Volumes } from "../../brick/volume/portal/volumes.ts";
 import type { SnapshotReader } from "../../brick/volume/snapshot/snapshot-reader.ts";
+import type { Sites } from "../site/sites.ts";
 import type { CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
 import { mirrorPrefix } from "../state/values.ts";
-import type { CallerDeps } from "./greeting.ts";
 
-/** What the mirrors of one brick share. */
-export interface ServingDeps extends CallerDeps {
+export interface MirrorDeps {
+  readonly self: BrickNumber;
+  readonly boot: number;
+  readonly clock: Clock;
+  readonly sites: Sites;
   readonly volumes: Volumes;
-  readonly sendBuffer: SharedBuffer;
-  readonly receiveBuffer: SharedBuffer;
-  /** The receivers of UDP packets, by their session's tag. */
-  readonly packetTakers: Map<string, (packet: Buffer) => void>;
+  readonly keys: KeyService;
+  /** `MemoryParts.mirrorBufferBytes`. */
+  readonly bufferBytes: number;
+  state(): ClusterState;
+  /** The mapped bytes of all volumes, by branch. */
+  mappedBytes(): Promise<ReadonlyMap<number, number>>;
   submit(command: Command): Promise<CommandResult>;
   /** Brings `state` up to date. Resolves to false if the control plane is unreachable. */
   refresh(): Promise<boolean>;
   /** Returns secure random bytes. */
   random(bytes: number): Buffer;
+}
+
+/** What the mirrors of one brick share besides. */
+export interface ServingDeps extends MirrorDeps {
+  readonly sendBuffer: SharedBuffer;
+  readonly receiveBuffer: SharedBuffer;
+  /** The receivers of UDP packets, by their session's tag. */
+  readonly packetReceivers: Map<string, (packet: Buffer) => void>;
+  /** The mirror, if this brick serves it. */
+  served(id: string): ServedMirror | undefined;
 }
 
 /** After each timeout in a row, the mirror waits twice as long before it holds up hosts again. */
@@ -42,8 +61,7 @@ export async function refresh(deps: ServingDeps): Promise<void> {
 /** What a brick knows of a mirror while it serves it, under one epoch and so in one role. */
 export class ServedMirror {
   readonly deps: ServingDeps;
-  /** Names the mirror and this epoch in commands. */
-  readonly named: { readonly id: string; readonly epoch: number };
+  readonly idAndEpoch: { readonly id: string; readonly epoch: number };
   readonly gate: AnswerGate;
   readonly counts = newLinkCounts();
   session: MirrorSession | null = null;
@@ -67,7 +85,7 @@ export class ServedMirror {
 
   constructor(deps: ServingDeps, { id, epoch }: MirrorRecord) {
     this.deps = deps;
-    this.named = { id, epoch };
+    this.idAndEpoch = { id, epoch };
     this.gate = new AnswerGate({
       clock: deps.clock,
       record: () => this.record(),
@@ -80,8 +98,8 @@ export class ServedMirror {
 
   /** Undefined once the mirror is deleted, or has another epoch. */
   record(): MirrorRecord | undefined {
-    const mirror = this.deps.state().mirrors[this.named.id];
-    return mirror?.epoch === this.named.epoch ? mirror : undefined;
+    const mirror = this.deps.state().mirrors[this.idAndEpoch.id];
+    return mirror?.epoch === this.idAndEpoch.epoch ? mirror : undefined;
   }
 
   current(): MirrorRecord {
@@ -123,7 +141,7 @@ export class ServedMirror {
     const syncedMs = Math.max(this.syncedMs, committedMs);
     const { doneBytes = 0, totalBytes = 0, begunMs = 0 } = this.resync ?? {};
     return {
-      id: this.named.id,
+      id: this.idAndEpoch.id,
       isConnected: this.session?.endReason === null,
       fault: this.fault,
       lagMs: isProtected ? 0 : syncedMs === 0 ? null : Math.max(0, clock.wallMs() - syncedMs),
@@ -150,7 +168,7 @@ export class ServedMirror {
     this.hasFallenBehind = true;
     this.fault ||= "the secondary has kept hosts waiting for the whole timeout";
     this.#isUnprotecting = true;
-    await this.deps.submit({ type: "unprotectMirror", ...this.named, revision });
+    await this.deps.submit({ type: "unprotectMirror", ...this.idAndEpoch, revision });
     await this.deps.refresh();
     this.#isUnprotecting = false;
   }

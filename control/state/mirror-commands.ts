@@ -9,6 +9,7 @@ import {
   isSynchronous,
   type MirrorMember,
   type MirrorRecord,
+  type MirrorRole,
   mirrorOf,
   uuidsOf,
   voidBookmark,
@@ -121,59 +122,52 @@ export function setFault(
   command: CommandOf<"setMirror">,
 ): CommandFault | null {
   const { id, members, settings } = command;
-  const fault = identityFault(state, command);
-  if (fault !== null) return fault;
+  const wrongIdentity = identityFault(state, command);
+  if (wrongIdentity !== null) return wrongIdentity;
   const { role = "primary", task = null } = state.mirrors[id] ?? {};
-  if (role !== "primary") {
-    return { code: "not_now", message: `this site is ${role}; change it at the primary site` };
-  }
-  if (task !== null) return { code: "not_now", message: "it is being deleted" };
+  const elsewhere = `this site is ${role}; change it at the primary site`;
+  if (role !== "primary") return faultOf("not_now", elsewhere);
+  if (task !== null) return faultOf("not_now", "it is being deleted");
   const wrong = wrongSettings(settings);
-  if (wrong !== null) return { code: "bad_value", message: wrong };
+  if (wrong !== null) return faultOf("bad_value", wrong);
   for (const { uuid } of members) {
     const volume = volumeByUuid(state, uuid);
-    if (volume === undefined) return { code: "unknown", message: `there is no volume ${uuid}` };
+    if (volume === undefined) return faultOf("unknown", `there is no volume ${uuid}`);
+    const is = (code: CommandFault["code"], what: string) =>
+      faultOf(code, `volume ${volume.name} is ${what}`);
     const other = mirrorOf(state, uuid);
-    if (other !== undefined && other.id !== id) {
-      return { code: "taken", message: `volume ${volume.name} is in mirror ${other.name} already` };
-    }
-    if (members.filter((member) => member.uuid === uuid).length > 1) {
-      return { code: "bad_value", message: `volume ${volume.name} is named twice` };
-    }
-    if (volume.readOnly) {
-      const message = `volume ${volume.name} is read-only; mirror a writable clone of it`;
-      return { code: "bad_value", message };
-    }
-    const sanitize = state.units[uuid]?.sanitize && `volume ${volume.name} is being sanitized`;
-    const obstacle = restoreObstacle(volume) ?? sanitize;
-    if (obstacle) return { code: "not_now", message: obstacle };
+    if (other && other.id !== id) return is("taken", `in mirror ${other.name} already`);
+    const isTwice = members.filter((member) => member.uuid === uuid).length > 1;
+    if (isTwice) return is("bad_value", "named twice");
+    if (volume.readOnly) return is("bad_value", "read-only; mirror a writable clone of it");
+    const restoring = restoreObstacle(volume);
+    if (restoring !== null) return faultOf("not_now", restoring);
+    if (state.units[uuid]?.sanitize) return is("not_now", "being sanitized");
   }
   return null;
 }
 
 /** Returns why no mirror can have this id and name with this site. */
-export function identityFault(
-  state: ClusterState,
-  { id, name, site }: Identity,
-): CommandFault | null {
-  if (state.sites[site] === undefined)
-    return { code: "unknown", message: "the site is not paired" };
+export function identityFault(state: ClusterState, wanted: Identity): CommandFault | null {
+  const { id, name, site } = wanted;
+  if (state.sites[site] === undefined) return faultOf("unknown", "the site is not paired");
   const known = state.mirrors[id];
   if (known !== undefined && known.site !== site) {
-    return { code: "taken", message: "it goes to another site; delete it, and create a new one" };
+    return faultOf("taken", "it goes to another site; delete it, and create a new one");
   }
   const all = Object.values(state.mirrors);
   if (all.some((other) => other.name === name && other.id !== id)) {
-    return { code: "taken", message: `there is a mirror ${name} already; choose another name` };
+    return faultOf("taken", `there is a mirror ${name} already; choose another name`);
   }
   if (known !== undefined || all.length < mirrorsMax) return null;
-  return { code: "limit", message: `the limit is ${mirrorsMax} mirrors` };
+  return faultOf("limit", `the limit is ${mirrorsMax} mirrors`);
 }
 
-function newMirror(
-  { id, name, site, settings }: Identity,
-  role: MirrorRecord["role"],
-): MirrorRecord {
+function faultOf(code: CommandFault["code"], message: string): CommandFault {
+  return { code, message };
+}
+
+function newMirror({ id, name, site, settings }: Identity, role: MirrorRole): MirrorRecord {
   return {
     ...{ id, name, site, role, settings },
     term: 1,
@@ -197,10 +191,8 @@ function followMirror(state: ClusterState, command: CommandOf<"followMirror">): 
   const fault = identityFault(state, command);
   if (fault !== null) return refuse(state, fault.code, fault.message);
   // A secondary that was deleted and is created anew may belong to either side of the terms.
-  const before = state.mirrors[id] ?? {
-    ...newMirror(command, "secondary"),
-    isCreator: term % 2 === 0,
-  };
+  const isCreator = term % 2 === 0;
+  const before = state.mirrors[id] ?? { ...newMirror(command, "secondary"), isCreator };
   if (before.role !== "secondary" || before.task === "forcedFailover") {
     return refuse(state, "not_now", `mirror ${name} has failed over`);
   }
@@ -250,10 +242,8 @@ function setMirrorTask(state: ClusterState, command: CommandOf<"setMirrorTask">)
   const asked = { ...mirror, task, isProtected: false, revision: mirror.revision + 1 };
   if (task === "delete") {
     if (role !== "secondary") return done(withMirror(state, asked));
-    return refused(
-      "not_now",
-      "is the secondary here; delete it at the primary site, or use --force",
-    );
+    const advice = "delete it at the primary site, or use --force";
+    return refused("not_now", `is the secondary here; ${advice}`);
   }
   if (task === "failover" || task === "forcedFailover") {
     if (role === "primary") return refused("no_change", "is the primary here already");

@@ -88,9 +88,7 @@ export function withOneHolder(state: ClusterState, uuids: readonly string[]): Cl
 }
 
 export function mirrorUsing({ mirrors }: ClusterState, id: string): MirrorRecord | undefined {
-  return Object.values(mirrors).find(
-    ({ snapshot, recovery }) => id === snapshot || id === recovery,
-  );
+  return Object.values(mirrors).find((mirror) => id === mirror.snapshot || id === mirror.recovery);
 }
 
 /** Whether the volume is at a secondary, and is not in a state that the primary ever had. */

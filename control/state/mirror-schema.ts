@@ -7,6 +7,7 @@ import {
 } from "../../brick/cluster/mirrors.ts";
 import { GiB, KiB } from "../../brick/sizes.ts";
 import { counter } from "./command-row.ts";
+import { shortName } from "./values.ts";
 
 /** Schemas and limits for mirrors. What the other site sends passes the same checks. */
 
@@ -19,12 +20,7 @@ const day = 24 * 3_600 * second;
 const whole = (least: number, most: number, rule: string) =>
   z.number().int().min(least, rule).max(most, rule);
 
-export const mirrorName = z
-  .string()
-  .regex(
-    /^[a-z0-9](?:[a-z0-9.-]{0,30}[a-z0-9])?$/,
-    "is not a mirror name: 1 to 32 of a-z, 0-9, '-' and '.', beginning and ending with a letter or digit",
-  );
+export const mirrorName = shortName("mirror");
 
 export const mirrorSettings = z.object({
   mode: z.enum(Object.keys(mirrorModes) as [MirrorMode]),

@@ -30,7 +30,8 @@ const served = { id: id128, epoch: counter };
 const atRevision = { ...served, revision: counter };
 const withSnapshot = { ...atRevision, snapshot: id128 };
 
-interface Reliance {
+/** What a command relies on. */
+interface Precondition {
   readonly id: string;
   readonly epoch: number;
   readonly revision?: number;
@@ -39,7 +40,7 @@ interface Reliance {
 }
 
 /** Wraps a step, so that it runs only while the mirror is as the command names it. */
-function whileCurrent<Command extends Reliance>(
+function whileCurrent<Command extends Precondition>(
   step: (state: ClusterState, mirror: MirrorRecord, command: Command) => ClusterState,
 ) {
   return (state: ClusterState, command: Command): Applied => {
@@ -82,7 +83,7 @@ export const mirrorSessionCommands = {
   ),
   /** Deletes the snapshot of a session that has failed, so that an outage costs no space. */
   dropMirrorSnapshot: plainCommand(
-    whileCurrent((state, mirror, { dropped }: Reliance & { dropped: string }) =>
+    whileCurrent((state, mirror, { dropped }: Precondition & { dropped: string }) =>
       mirror.snapshot === dropped ? withMirror(state, { ...mirror, snapshot: null }) : state,
     ),
     { ...served, dropped: id128 },
@@ -98,31 +99,35 @@ export const mirrorSessionCommands = {
 };
 export type MirrorSessionCommand = CommandIn<typeof mirrorSessionCommands>;
 
-/** A pending snapshot must not span the start or the end of a resync: it might hold a mix. */
-function uncut(state: ClusterState, mirror: MirrorRecord): ClusterState {
-  return uuidsOf(mirror).reduce((before, uuid) => withoutPendingSnapshots(before, uuid), state);
+/** Begins or ends a resync. A pending snapshot is aborted, because it might hold a mix. */
+function withNewConsistency(state: ClusterState, mirror: MirrorRecord): ClusterState {
+  const aborted = uuidsOf(mirror).reduce(
+    (left, uuid) => withoutPendingSnapshots(left, uuid),
+    state,
+  );
+  return withMirror(aborted, mirror);
 }
 
 function beginResync(state: ClusterState, mirror: MirrorRecord): ClusterState {
   const recovery = mirror.isConsistent ? mirror.snapshot : mirror.recovery;
-  return withMirror(uncut(state, mirror), { ...mirror, isConsistent: false, recovery });
+  return withNewConsistency(state, { ...mirror, isConsistent: false, recovery });
 }
 
 function endResync(
   state: ClusterState,
   mirror: MirrorRecord,
-  { syncedMs }: Reliance & { syncedMs: number },
+  { syncedMs }: Precondition & { syncedMs: number },
 ): ClusterState {
   if (mirror.isConsistent) return withMirror(state, { ...mirror, syncedMs });
   const members = mirror.members.map((member) => ({ ...member, isCopied: true, bookmark: null }));
   const consistent = { isConsistent: true, isSplitBrain: false, recovery: null, snapshot: null };
-  return withMirror(uncut(state, mirror), { ...mirror, ...consistent, members, syncedMs });
+  return withNewConsistency(state, { ...mirror, ...consistent, members, syncedMs });
 }
 
 function advanceBookmark(
   state: ClusterState,
   mirror: MirrorRecord,
-  { isProtected, syncedMs }: Reliance & { isProtected: boolean; syncedMs: number },
+  { isProtected, syncedMs }: Precondition & { isProtected: boolean; syncedMs: number },
 ): ClusterState {
   const members = mirror.members.map((member) => {
     return { ...member, isCopied: true, bookmark: bookmarkOf(state, mirror, member) };
@@ -152,7 +157,7 @@ function promoteMirror(state: ClusterState, mirror: MirrorRecord): ClusterState 
 function demoteMirror(
   state: ClusterState,
   mirror: MirrorRecord,
-  { isHandedOver }: Reliance & { isHandedOver: boolean },
+  { isHandedOver }: Precondition & { isHandedOver: boolean },
 ): ClusterState {
   const members = mirror.members.map((member) => {
     return { ...member, isCopied: true, bookmark: isHandedOver ? null : member.bookmark };

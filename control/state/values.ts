@@ -61,12 +61,13 @@ export const recoveryKey = z
       ),
   );
 
-export const siteName = z
-  .string()
-  .regex(
-    /^[a-z0-9](?:[a-z0-9.-]{0,30}[a-z0-9])?$/,
-    "is not a site name: 1 to 32 of a-z, 0-9, '-' and '.', beginning and ending with a letter or digit",
-  );
+export function shortName(kind: "site" | "mirror") {
+  const rule = "1 to 32 of a-z, 0-9, '-' and '.', beginning and ending with a letter or digit";
+  const pattern = /^[a-z0-9](?:[a-z0-9.-]{0,30}[a-z0-9])?$/;
+  return z.string().regex(pattern, `is not a ${kind} name: ${rule}`);
+}
+
+export const siteName = shortName("site");
 
 export const machineName = z
   .string()

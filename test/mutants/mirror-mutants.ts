@@ -28,16 +28,16 @@ export const mirrorMutants: readonly Mutant[] = [
     {
       name: "mirror: answers begin to wait only after the end of the resync",
       file: "control/mirror/primary-session.ts",
-      text: "if (this.#isProtecting()) served.gate.promise(this.#mirror.revision);",
+      text: "if (this.#isProtecting()) served.gate.beginWaiting(revision);",
       instead: "",
       scenario: "a mirror that becomes protected has answered nothing since the end of its resync",
     },
     {
       name: "mirror: waiting writes keep their ranges during a resync",
       file: "brick/mirror/answer-gate.ts",
-      text: "if (last === null || last.stream !== stream || !this.#isWaiting()) return false;",
+      text: "if (last === null || last.stream !== stream || !this.#mustAnswersWait()) return false;",
       instead:
-        "if (last === null || last.stream !== stream || !this.#isWaiting()) return !this.mayAnswer(uuid, last);",
+        "if (last === null || last.stream !== stream || !this.#mustAnswersWait()) return !this.mayAnswer(uuid, last);",
       scenario:
         "a strict mirror answers no write without the secondary, and goes on when it is back",
     },
@@ -172,8 +172,8 @@ export const mirrorMutants: readonly Mutant[] = [
     {
       name: "mirror: empty grains are skipped",
       file: "brick/mirror/resync.ts",
-      text: "oursNow[index] === grainState.same &&",
-      instead: "oursNow[index] !== grainState.changed &&",
+      text: "here[index] === grainState.same &&",
+      instead: "here[index] !== grainState.changed &&",
       scenario: "a grain that was unmapped is unmapped at the secondary",
     },
     {

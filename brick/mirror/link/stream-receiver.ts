@@ -128,7 +128,7 @@ export class StreamReceiver {
     return this.#acknowledgedBytes + this.#deps.windowBytes;
   }
 
-  /** A packet that finds no room is dropped, and TCP brings its block. */
+  /** A packet that does not fit is dropped, and TCP brings its block. */
   #isFull(): boolean {
     const costBytes = this.#undeliveredCostBytes + this.#uncounted.size * blockCostBytes;
     return costBytes > 2 * this.#deps.windowBytes;

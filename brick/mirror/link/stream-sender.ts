@@ -1,4 +1,5 @@
 import type { Clock } from "../../host/host.ts";
+import { takeFront } from "../../memory/parts.ts";
 import { KiB } from "../../sizes.ts";
 import { BlockCode } from "./fec-block.ts";
 import { readLinkMessage, type SendMessage, sendLinkMessage } from "./link-messages.ts";
@@ -228,8 +229,10 @@ export class StreamSender {
     if (last !== undefined && last.givenCount < last.packets.length) return this.#sendPacket(last);
     if (this.#waiting.length === 0) return false;
     const offsetBytes = this.#cutBytes;
-    const parts = this.#cut(this.#udp?.code.blockBytesMax ?? messageBytesMax);
-    const endBytes = this.#cutBytes;
+    const bytesMax = this.#udp?.code.blockBytesMax ?? messageBytesMax;
+    const endBytes = Math.min(offsetBytes + bytesMax, this.lengthBytes);
+    const parts = takeFront(this.#waiting, endBytes - offsetBytes);
+    this.#cutBytes = endBytes;
     const isTcp = this.#udp === null || this.#deps.counts.lossShare > blockedLossShare;
     if (isTcp) {
       this.#resendUpTo(offsetBytes);
@@ -239,31 +242,14 @@ export class StreamSender {
     if (this.#udp === null || (isTcp && nowMs < this.#probeAtMs)) return true;
     const { code, cipher } = this.#udp;
     const bytes = Buffer.concat(parts);
-    const packets = code
-      .encode(bytes)
-      .map((payload, index) =>
-        cipher.seal({ offsetBytes, lengthBytes: bytes.length, index }, payload),
-      );
+    const block = { offsetBytes, lengthBytes: bytes.length };
+    const packets = code.encode(bytes).map((data, index) => cipher.seal({ ...block, index }, data));
     const unreportedCount = packets.length;
     this.#departures.push({ endBytes, packets, givenCount: 0, unreportedCount, carriedMs: 0 });
     if (!isTcp) this.#kept.push({ endBytes, bytes });
     const lineMs = this.#lineMsOf(packets.length * packets[0]!.length) / this.#rateShare;
     this.#probeAtMs = nowMs + Math.max(heartbeatMs, lineMs / probeTimeShare);
     return true;
-  }
-
-  /** Takes at most `bytesMax` from the waiting bytes. */
-  #cut(bytesMax: number): Buffer[] {
-    const lengthBytes = Math.min(bytesMax, this.lengthBytes - this.#cutBytes);
-    this.#cutBytes += lengthBytes;
-    let [count, takenBytes] = [0, 0];
-    for (; takenBytes < lengthBytes; count += 1) takenBytes += this.#waiting[count]!.length;
-    const parts = this.#waiting.slice(0, count);
-    const restBytes = takenBytes - lengthBytes;
-    const rest = restBytes === 0 ? [] : [parts.at(-1)!.subarray(-restBytes)];
-    if (restBytes > 0) parts.push(parts.pop()!.subarray(0, -restBytes));
-    this.#waiting.splice(0, count, ...rest);
-    return parts;
   }
 
   #sendPacket(departure: Departure): boolean {

@@ -112,11 +112,8 @@ class ReadOperation extends Operation implements Reading {
     const isOver = () => this.answered || mirror.mayAnswer(attached.record.uuid, null);
     const pass = () =>
       mirror.wait(this, isOver, () => attached.whenLeased(() => this.answer(result)));
-    const isFree = attached.ranges.read(
-      this.offsetBytes,
-      this.offsetBytes + this.lengthBytes,
-      pass,
-    );
+    const endBytes = this.offsetBytes + this.lengthBytes;
+    const isFree = attached.ranges.read(this.offsetBytes, endBytes, pass);
     if (isFree === null) this.fail(unavailable("too many commands are under way"));
     else if (isFree) pass();
   }

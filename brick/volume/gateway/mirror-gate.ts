@@ -7,6 +7,12 @@ export interface StreamPosition {
   readonly lengthBytes: number;
 }
 
+export interface StreamedWrite {
+  /** The end of the stream when the command got its ranges. It may depend on all before that. */
+  readonly begun: StreamPosition | null;
+  readonly isAtomic: boolean;
+}
+
 /**
  * What a gateway needs of its volume's mirror (brick/mirror/answer-gate.ts). The mirror takes each
  * piece that has landed, and decides when hosts may be answered.
@@ -17,15 +23,11 @@ export interface MirrorGate {
   /** The end of the stream, or null if writes are not streamed now. */
   position(): StreamPosition | null;
   /** Whether a piece may start. Pieces in flight count with what `reserve` was told. */
-  hasRoom(bytes: number): boolean;
+  hasSpace(bytes: number): boolean;
   /** Adds to the reserved bytes, or subtracts from them. */
   reserve(bytes: number): void;
-  /** Streams a piece that depends on all before `begun`. Returns the position after it. */
-  send(
-    uuid: string,
-    piece: Piece,
-    about: { readonly begun: StreamPosition | null; readonly isAtomic: boolean },
-  ): StreamPosition | null;
+  /** Streams a piece that has landed. Returns the position after it. */
+  send(uuid: string, piece: Piece, write: StreamedWrite): StreamPosition | null;
   /** Whether a write whose last piece ends at `last` must still keep other commands out. */
   keepsRange(uuid: string, last: StreamPosition | null): boolean;
   mayAnswer(uuid: string, last: StreamPosition | null): boolean;
@@ -38,11 +40,10 @@ export class MirroredWrite {
   readonly #gate: MirrorGate;
   readonly #uuid: string;
   readonly #command: Operation;
-  /** The end of the stream when the command had got its ranges. */
   #begun: StreamPosition | null = null;
   #last: StreamPosition | null = null;
   #reservedBytes = 0;
-  #isWaitingForRoom = false;
+  #isWaitingForSpace = false;
 
   constructor(gate: MirrorGate, uuid: string, command: Operation) {
     this.#gate = gate;
@@ -60,16 +61,16 @@ export class MirroredWrite {
 
   /** Reserves the piece's space in the send buffer. If there is none, `again` runs later. */
   reserve(piece: Piece, again: () => void): boolean {
-    if (this.#isWaitingForRoom) return false;
+    if (this.#isWaitingForSpace) return false;
     const bytes = sentBytesOf(piece);
-    if (this.#gate.hasRoom(bytes)) {
+    if (this.#gate.hasSpace(bytes)) {
       this.#addReserved(bytes);
       return true;
     }
-    this.#isWaitingForRoom = true;
-    const isOver = () => this.#command.answered || this.#gate.hasRoom(bytes);
+    this.#isWaitingForSpace = true;
+    const isOver = () => this.#command.answered || this.#gate.hasSpace(bytes);
     this.#gate.wait(this.#command, isOver, () => {
-      this.#isWaitingForRoom = false;
+      this.#isWaitingForSpace = false;
       again();
     });
     return false;
@@ -77,26 +78,20 @@ export class MirroredWrite {
 
   send(piece: Piece, isAtomic: boolean): void {
     this.#addReserved(-Math.min(this.#reservedBytes, sentBytesOf(piece)));
-    const about = { begun: this.#begun, isAtomic };
-    this.#last = this.#gate.send(this.#uuid, piece.plain ?? piece, about) ?? this.#last;
+    const write = { begun: this.#begun, isAtomic };
+    this.#last = this.#gate.send(this.#uuid, piece.plain ?? piece, write) ?? this.#last;
   }
 
   /** Call it when no more pieces can land. `answer` runs first, if both may run at once. */
   settle(answer: () => void, unlock: () => void): void {
     const [gate, command] = [this.#gate, this.#command];
     this.#addReserved(-this.#reservedBytes);
-    gate.wait(
-      command,
-      () => !gate.keepsRange(this.#uuid, this.#last),
-      () => {
-        gate.wait(
-          command,
-          () => command.answered || gate.mayAnswer(this.#uuid, this.#last),
-          answer,
-        );
-        unlock();
-      },
-    );
+    const mayUnlock = () => !gate.keepsRange(this.#uuid, this.#last);
+    const mayAnswer = () => command.answered || gate.mayAnswer(this.#uuid, this.#last);
+    gate.wait(command, mayUnlock, () => {
+      gate.wait(command, mayAnswer, answer);
+      unlock();
+    });
   }
 
   #addReserved(bytes: number): void {
@@ -106,6 +101,6 @@ export class MirroredWrite {
 }
 
 /** About what the piece takes in the stream. An unmap has no data, but a header. */
-function sentBytesOf({ data, group, lengthBytes }: Piece): number {
+export function sentBytesOf({ data, group, lengthBytes }: Piece): number {
   return 64 + (data === null && group === undefined ? 0 : lengthBytes);
 }
