@@ -149,7 +149,7 @@ function identityOf({ id, secret, side }: Pairing): HandshakeIdentity {
 }
 
 const unknownPairing =
-  "it does not know this pairing: the token is wrong or used, the site was removed there, or this is not its site port";
+  "it does not know this pairing: the token is wrong or used, the site was removed there, the brick is still starting, or this is not its site port";
 const refusals: Readonly<Record<RefusalReason, string>> = {
   malformed: "it is not a site port of END",
   version: "it runs a version of END that this one cannot talk to",

@@ -97,7 +97,11 @@ function stateOf(record: MirrorRecord, view: Omit<Mirror, "state">): Mirror["sta
   if (isBehind(view)) return "behind";
   // After `--compare-all`, a resync is due although it may not have begun.
   const isDue = record.members.some(({ bookmark }) => bookmark?.branch === voidBookmark.branch);
-  return view.resync !== undefined || isDue ? "resyncing" : "ok";
+  // A demoted site keeps its bookmarks until a resync has undone what it wrote alone.
+  const hasOwnWrites =
+    record.role === "secondary" && record.members.some(({ bookmark }) => bookmark);
+  const isResyncing = view.resync !== undefined || !record.isConsistent;
+  return isResyncing || isDue || hasOwnWrites ? "resyncing" : "ok";
 }
 
 export function isInFirstCopy({ volumes }: Pick<Mirror, "volumes">): boolean {
@@ -126,6 +130,7 @@ export function optionsOf(settings: MirrorSettings): MirrorOptions {
 
 function atRiskText(record: MirrorRecord, lagMs: number | null): string {
   const { role, settings, members, isProtected } = record;
+  if (role === "fenced" && record.isSplitBrain) return "all that the other site has written alone";
   if (lagMs === null) return "everything, until the first copy is complete";
   const promised = settings.mode === "network-sync" ? "almost no" : "no";
   const recent = `the writes of the last ${durationText(Math.max(1000, lagMs))}`;

@@ -154,12 +154,12 @@ export class Follower {
     const taken = added.find(({ name }) => takenName(state, name) !== null);
     if (taken !== undefined) {
       throw new MirrorFault(
-        `there is a volume ${taken.name} here already; rename it at one of the sites, or delete it here`,
+        `it has a volume ${taken.name} already; rename one of the two, or delete the one there`,
       );
     }
     const created = keptVolumes(state).filter(({ createdBySite }) => createdBySite === site);
     if (added.length > 0 && created.length + added.length > siteVolumesMax) {
-      throw new MirrorFault(`one site may create at most ${siteVolumesMax} volumes here`);
+      throw new MirrorFault(`one site may create at most ${siteVolumesMax} volumes there`);
     }
     const growthOf = ({ id, sizeBytes }: Description["volumes"][number]) =>
       Math.max(0, sizeBytes - (volumeOf(id)?.sizeBytes ?? 0));
@@ -169,14 +169,14 @@ export class Follower {
     if (quotaBytes > 0 && growthBytes > 0 && totalBytes > quotaBytes) {
       const sizes = `${sizeText(totalBytes)}, and its quota is ${sizeText(quotaBytes)}`;
       throw new MirrorFault(
-        `the primary's volumes here would have ${sizes}; raise it here with \`endisk site set --quota\``,
+        `the primary's volumes there would have ${sizes}; raise it there with \`endisk site set --quota\``,
       );
     }
     const copies = Math.max(1, ...added.map((volume) => volume.copies));
     const { freeBytes } = spaceOf(state, { copies }, 0);
     if (newBytes > freeBytes) {
       throw new MirrorFault(
-        `the volumes hold ${sizeText(newBytes)}, and only ${sizeText(freeBytes)} fit here; add a brick`,
+        `the volumes hold ${sizeText(newBytes)}, and only ${sizeText(freeBytes)} fit there; add a brick there`,
       );
     }
   }

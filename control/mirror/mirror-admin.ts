@@ -95,6 +95,9 @@ export class MirrorAdmin {
     if (other.role === null) return "the other site has no such mirror; use --force";
     const willHandOver = role === "secondary" && (other.role === "fenced" || other.mayTakeOver);
     if (other.role === "secondary" || willHandOver) return null;
+    if (role === "fenced" && other.role === "primary") {
+      return "the other site is the primary now; to fail back with its writes, demote this site first";
+    }
     return "the other site must give it up first; run `endisk mirror demote` there";
   }
 

@@ -73,6 +73,10 @@ export class PrimarySession {
       if (served.isClosed || served.record()?.revision !== revision) opened.end("");
     });
     if (answer.welcome === undefined) return this.#settleSplitBrain(answer);
+    if (served.current().isSplitBrain) {
+      await commit(deps, { type: "endSplitBrain", ...served.idAndEpoch });
+      served.fault = "";
+    }
     session.check();
     const stream = this.#openStream(session, asked, answer.welcome, address);
     if (this.#isStreaming) served.gate.streamTo(stream);
@@ -119,7 +123,7 @@ export class PrimarySession {
     if (this.#mirror.task === "demote") return this.#demote(await served.takeSnapshot(), false);
     const { id } = this.#mirror;
     await commit(served.deps, { type: "noteSplitBrain", id, term, isServing: role === "primary" });
-    throw new MirrorFault("the other site is no secondary either");
+    throw new MirrorFault("both sites have been the primary; demote one");
   }
 
   #demote(snapshot: string, isHandedOver: boolean): Promise<void> {
@@ -167,6 +171,8 @@ export class PrimarySession {
     const nowMs = clock.nowMs();
     const isStalled = stream.queuedBytes > 0 && acknowledgedBytes === before.acknowledgedBytes;
     if (isStalled && nowMs - before.atMs >= stallMsMax) session.end("the secondary stores nothing");
+    // A resync may take hours, and the last session's fault is over once this one makes progress.
+    if (acknowledgedBytes > before.acknowledgedBytes) this.#served.fault = "";
     if (this.#isStreaming && stream.isInSync) {
       this.#served.syncedMs = clock.wallMs() - (nowMs - (link.oldestUnacknowledgedMs ?? nowMs));
       if (stream.hasSpace(0)) stream.appendTime();

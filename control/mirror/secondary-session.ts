@@ -97,6 +97,7 @@ function receiveStream(
     },
     stored: (lengthBytes, sessionMs) => {
       link.acknowledge(lengthBytes);
+      if (lengthBytes > 0 && session.endReason === null) served.fault = "";
       if (sessionMs === null || sessionMs === storedMs) return;
       storedMs = sessionMs;
       served.syncedMs = endResync(sessionMs).syncedMs;

@@ -241,6 +241,8 @@ function setMirrorTask(state: ClusterState, command: CommandOf<"setMirrorTask">)
   if (mirror.task === "delete") return refused("not_now", "is being deleted");
   const asked = { ...mirror, task, isProtected: false, revision: mirror.revision + 1 };
   if (task === "delete") {
+    // The other site would keep its record, and a fenced one would serve its old data again.
+    if (mirror.isSplitBrain) return refused("not_now", "has a split brain; demote one site first");
     if (role !== "secondary") return done(withMirror(state, asked));
     const advice = "delete it at the primary site, or use --force";
     return refused("not_now", `is the secondary here; ${advice}`);

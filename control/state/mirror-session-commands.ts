@@ -81,6 +81,11 @@ export const mirrorSessionCommands = {
     ),
     atRevision,
   ),
+  /** The other site follows again, so the operator must not be told to demote this one too. */
+  endSplitBrain: plainCommand(
+    whileCurrent((state, mirror) => withMirror(state, { ...mirror, isSplitBrain: false })),
+    served,
+  ),
   /** Deletes the snapshot of a session that has failed, so that an outage costs no space. */
   dropMirrorSnapshot: plainCommand(
     whileCurrent((state, mirror, { dropped }: Precondition & { dropped: string }) =>
@@ -132,7 +137,7 @@ function advanceBookmark(
   const members = mirror.members.map((member) => {
     return { ...member, isCopied: true, bookmark: bookmarkOf(state, mirror, member) };
   });
-  const synced = { isProtected, syncedMs, isSplitBrain: false, snapshot: null };
+  const synced = { isProtected, syncedMs, snapshot: null };
   return withMirror(state, { ...mirror, ...synced, members });
 }
 

@@ -47,7 +47,7 @@ export const mirrorRoutes = {
     act: async (admin, { name, to, volumes: add, id = admin.newId(), ...given }) => {
       const site = siteNamed(await admin.fresh(), to)?.id;
       if (site === undefined) {
-        throw new Refusal("not_found", `there is no site ${to}; \`endisk site add\` pairs one`);
+        throw new Refusal("not_found", `there is no site ${to}; see \`endisk site list\``);
       }
       const known = admin.state.mirrors[id];
       if (known === undefined) {

@@ -1,4 +1,5 @@
 import { volumeCalled, volumeNamed } from "../../../brick/cluster/cluster-state.ts";
+import { mirrorOf } from "../../../brick/cluster/mirrors.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import type { CommandOf } from "../../state/commands.ts";
 import { mirrorObstacle } from "../../state/mirror-rules.ts";
@@ -83,6 +84,12 @@ export async function resizeVolume(
   const { name, sizeBytes, shrink, force } = request;
   const wrong = wrongVolumeSize(sizeBytes);
   if (wrong !== null) throw new Refusal("invalid", wrong);
+  const known = volumeCalled(admin.state, name);
+  const mirror = known && mirrorOf(admin.state, known.uuid);
+  if (mirror?.role === "secondary" && sizeBytes > known!.sizeBytes) {
+    const why = `it is in mirror ${mirror.name}; resize it at the primary site`;
+    throw new Refusal("conflict", `cannot resize volume ${name}: ${why}`);
+  }
   const command = { type: "resizeVolume", name, sizeBytes, shrink } as const;
   if (!shrink) return admin.changeVolume(command);
   const record = await admin.freshVolume(name);

@@ -83,6 +83,7 @@ const examples: Examples = {
     { type: "advanceBookmark", ...withSnapshot, isProtected: true, syncedMs: 1000 },
   ],
   unprotectMirror: [{ type: "unprotectMirror", ...served, revision: 1 }],
+  endSplitBrain: [{ type: "endSplitBrain", ...served }],
   dropMirrorSnapshot: [{ type: "dropMirrorSnapshot", ...served, dropped: uuid(73) }],
   promoteMirror: [{ type: "promoteMirror", ...withSnapshot }],
   demoteMirror: [{ type: "demoteMirror", ...withSnapshot, isHandedOver: true }],

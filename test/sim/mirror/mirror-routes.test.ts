@@ -14,6 +14,9 @@ import { type SimSite, TwoSites } from "./testing/two-sites.ts";
 const name = "db";
 const set = "POST /v1/mirrors/{name}/set";
 const failover = "POST /v1/mirrors/{name}/failover";
+/** At this rate, a resync of `slowBytes` takes 32 s. */
+const slow = { bytesPerSecondMax: MiB / 8 };
+const slowBytes = 4 * MiB;
 
 const order = <Name extends RouteName>(site: SimSite, route: Name, ...fields: FieldsOf<Name>) =>
   site.order((api) => api(route, ...fields));
@@ -155,4 +158,45 @@ test("status, events and metrics follow a disaster, the split brain and the fail
     expected.split(" ").map((kind) => `mirror_${kind}`),
   );
   assert.equal(events.find(({ kind }) => kind === "mirror_role_changed")!.severity, "warning");
+});
+
+test("a split brain refuses deletion, and is over at the demotion, not after its resync", async () => {
+  const { sites, bern, oslo, until, problems } = await begin();
+  await order(bern, "POST /v1/mirrors", { name, to: "oslo", volumes: ["data"], ...slow });
+  for (const site of [bern, oslo]) await until(site, "ok");
+  await order(oslo, failover, { name, force: true });
+  for (const site of [bern, oslo]) {
+    await until(site, "split brain");
+    assert.match(await refusal(site, "POST /v1/mirrors/{name}/delete", { name }), /split brain/);
+  }
+  assert.match(await refusal(bern, failover, { name }), /demote this site first/);
+  await oslo.write("data", 0, sites.prng.fill(Buffer.alloc(slowBytes)));
+  await order(bern, "POST /v1/mirrors/{name}/demote", { name });
+  for (const site of [bern, oslo]) await until(site, "resyncing");
+  assert.deepEqual(await problems(oslo), []);
+  await until(bern, "ok");
+  assert.ok(Object.values(bern.state.mirrors)[0]!.isConsistent);
+});
+
+test("the fault of an outage ends when the resync makes progress", async () => {
+  const { sites, bern, oslo, until } = await begin();
+  const wanted = { name, to: "oslo", volumes: ["data"], everySeconds: 5, ...slow };
+  await order(bern, "POST /v1/mirrors", wanted);
+  await until(bern, "ok");
+  await bern.write("data", 0, sites.prng.fill(Buffer.alloc(slowBytes)));
+  await sites.run(6000);
+  for (const end of sites.link.connections) end.reset();
+  await sites.run(12_000);
+  for (const site of [bern, oslo]) {
+    const shown = await order(site, "GET /v1/mirrors/{name}", { name });
+    assert.equal(shown.state, "resyncing", JSON.stringify(shown));
+  }
+});
+
+test("a volume cannot be grown at the secondary", async () => {
+  const { bern, oslo, until } = await begin();
+  await order(bern, "POST /v1/mirrors", { name, to: "oslo", volumes: ["data"] });
+  await until(oslo, "ok");
+  const larger = { name: "data", sizeBytes: 256 * MiB };
+  assert.match(await refusal(oslo, "POST /v1/volumes/{name}/resize", larger), /at the primary/);
 });

@@ -39,7 +39,9 @@ export function mirrorText(mirror: Mirror): string {
     volumes: volumes.join(", "),
     served: servedBy && `by brick ${servedBy}`,
     lag:
-      syncedAt && `${lagText(mirror)}: the secondary has all writes before ${timeText(syncedAt)}`,
+      mirror.state !== "split brain" &&
+      syncedAt &&
+      `${lagText(mirror)}: the secondary has all writes before ${timeText(syncedAt)}`,
     "at risk": `a forced failover would lose ${mirror.atRisk}`,
     resync: resync && progressText(resync),
     link: mirror.connected ? linkParts.filter(Boolean).join(", ") : "no session at present",

@@ -80,7 +80,7 @@ export function addMirror(endisk: Command): void {
       const [name, force] = [nameOf(given), options.force === true];
       const { mirror } = await ask(options, "POST /v1/mirrors/{name}/delete", { name, force });
       if (mirror !== undefined) await follow(options, mirror);
-      const other = force ? `; run the same command at the other site` : "";
+      const other = force ? ` and serve hosts here; run the same command at the other site` : "";
       print(options, {}, () => `mirror ${name} is deleted, and its volumes stay${other}`);
     });
 }
@@ -174,8 +174,10 @@ async function failOver(given: string, options: Options): Promise<void> {
   const before = await ask(options, "GET /v1/mirrors/{name}", { name });
   const begun = await ask(options, "POST /v1/mirrors/{name}/failover", { name, force });
   const mirror = await reach(options, begun, "primary");
-  const losses = force && before.role !== "primary" ? [forcedFailoverText(before)] : [];
-  const text = [`This site is the primary of mirror ${name}, and serves its hosts.`, ...losses];
+  const text = [`This site is the primary of mirror ${name}, and serves its hosts.`];
+  if (before.role === "primary")
+    text.push(`Nothing has changed. To move it, run this at ${before.site}.`);
+  else if (force) text.push(forcedFailoverText(before));
   print(options, { ...mirror, before }, () => text.join("\n"));
 }
 
