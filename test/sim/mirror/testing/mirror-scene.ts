@@ -345,7 +345,7 @@ export class MirrorScene {
       const written = era.loads.flatMap((load) => load.written);
       const lastMs = written.reduce(
         (lastMs, { issuedMs, answeredMs }) =>
-          answeredMs < promisedMs ? Math.max(lastMs, issuedMs) : lastMs,
+          answeredMs < Math.floor(promisedMs) ? Math.max(lastMs, issuedMs) : lastMs,
         0,
       );
       return this.#holdTo(era, image, Math.max(lastMs - unacknowledgedMsMax, earliestMs));
@@ -381,6 +381,6 @@ export class MirrorScene {
     era.hasHadNetworkSync ||= mirror?.settings.mode === "network-sync";
     era.protectedUntilMs = mirror?.isProtected
       ? Number.POSITIVE_INFINITY
-      : Math.min(era.protectedUntilMs, this.nowMs);
+      : Math.min(era.protectedUntilMs, era.history.nowMs());
   }
 }
