@@ -15,6 +15,8 @@ import {
 const startedMax = 256;
 /** What a waiting buffer costs besides its bytes, so that tiny ones cannot fill the memory. */
 const bufferCostBytes = 256;
+/** Records that wait for each other could take hours, and a failover waits for them. */
+export const drainMsMax = 30_000;
 
 export interface RecordApplierDeps {
   readonly clock: Clock;
@@ -72,7 +74,9 @@ export class RecordApplier {
 
   /** Stores every whole record that has arrived, and waits until no write can land any more. */
   async drain(): Promise<void> {
+    const timer = this.#deps.clock.after(drainMsMax, () => this.#fail("it stores too slowly"));
     while (this.#inFlightCount > 0) await this.#changes.next(1000);
+    timer.cancel();
     // A write that has timed out may still land. After its gateway's end, the next one fences it.
     for (const gateway of this.#deps.gateways) await gateway.writesSettled();
   }

@@ -15,10 +15,13 @@ const typeMax = 255;
 const lingerMsMax = 30_000;
 /** The most messages that wait for the first handlers. */
 const earlyMessagesMax = 64;
+/** A connection may always queue this much, whatever the others of its site have queued. */
+const ownQueueBytes = 256 * 1024;
 
 /** A `Connection` whose other end has proved a pairing. */
 export class ProvenConnection implements SiteConnection {
   readonly #connection: Connection;
+  readonly #queuedBytes: () => number;
   readonly #ticker = setInterval(() => this.#tick(), tickMs);
   /** Events that have not reached a handler yet. */
   readonly #early: ((handlers: SiteHandlers) => void)[] = [];
@@ -29,7 +32,9 @@ export class ProvenConnection implements SiteConnection {
   #silentTicks = 0;
   #lingerTicks = 0;
 
-  constructor(connection: Connection) {
+  /** `queuedBytes` includes the other connections that the same site has made. */
+  constructor(connection: Connection, queuedBytes: () => number) {
+    this.#queuedBytes = queuedBytes;
     this.#connection = connection;
   }
 
@@ -41,7 +46,7 @@ export class ProvenConnection implements SiteConnection {
     this.#connection.send([
       { type, request: 0, reply: false, boot: 0, body: [...body], sealedParts: 0 },
     ]);
-    if (this.#connection.waitingBytes > siteQueueBytesMax)
+    if (this.#connection.waitingBytes > ownQueueBytes && this.#queuedBytes() > siteQueueBytesMax)
       this.#break("the other site reads too slowly");
   }
 

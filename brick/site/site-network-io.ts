@@ -124,6 +124,15 @@ export class RealSiteNetwork extends SitePackets implements SiteNetwork {
     return connection;
   }
 
+  #queuedBytesWith(connection: Connection): number {
+    const id = this.#connections.get(connection);
+    let bytes = 0;
+    for (const [other, otherId] of this.#connections) {
+      if (other === connection || (id !== null && otherId === id)) bytes += other.waitingBytes;
+    }
+    return bytes;
+  }
+
   #eventsFor(
     begun: (proven: SiteConnection, connection: Connection) => void,
     failed: (why: string) => void,
@@ -131,7 +140,7 @@ export class RealSiteNetwork extends SitePackets implements SiteNetwork {
     let proven: ProvenConnection | null = null;
     return {
       authenticated: (connection) => {
-        proven = new ProvenConnection(connection);
+        proven = new ProvenConnection(connection, () => this.#queuedBytesWith(connection));
         begun(proven, connection);
       },
       message: (_connection, message) => proven!.takeMessage(message),

@@ -134,6 +134,17 @@ test("a site has a bounded number of connections", async (context) => {
   assert.equal(accepted.length, connectionsPerSiteMax);
 });
 
+test("the connections of a site that reads nothing share one limit of memory", async (context) => {
+  const { connect } = await beginListening(context);
+  const ends = [(await connect()).accepter, (await connect()).accepter];
+  const heard = ends.map((end) => heardAt(end));
+  const body = Buffer.alloc(siteMessageBytesMax);
+  // The caller is in this process, so it reads nothing meanwhile.
+  for (const end of ends) for (let count = 0; count < 50; count += 1) end.send(1, [body]);
+  await sleep(0);
+  assert.deepEqual(heard[1]!.closed, ["the other site reads too slowly"]);
+});
+
 test("a paired site that breaks the limits of messages loses its connection", async (context) => {
   const { direct, accepted } = await beginListening(context);
   const wrongs = [

@@ -1,16 +1,16 @@
-import {
-  brickOf,
-  isHeld,
-  keptVolumes,
-  type VolumeRecord,
-  volumeByUuid,
-} from "../../brick/cluster/cluster-state.ts";
-import { memberOf } from "../../brick/cluster/mirrors.ts";
+import { brickOf, isHeld } from "../../brick/cluster/cluster-state.ts";
+import { pauseFor } from "../../brick/host/pause.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
 import { spaceOf } from "../../brick/volume/attach/space.ts";
-import { holderOf, identityFault, mirrorCommands } from "../state/mirror-commands.ts";
-import { siteVolumesMax } from "../state/mirror-schema.ts";
+import {
+  holderOf,
+  identityFault,
+  memberVolume,
+  mirrorCommands,
+  quotaFault,
+} from "../state/mirror-commands.ts";
+import { pendingKeyLifeMs } from "../state/pending-keys.ts";
 import { takenName } from "../state/volume-commands.ts";
 import { type Answer, type Description, decodeJson, type Follow, greeting } from "./greeting.ts";
 import { acceptSession } from "./secondary-session.ts";
@@ -18,15 +18,18 @@ import { commit, refresh, type ServedMirror, type ServingDeps } from "./served-m
 
 /** How long a greeting waits until a brick with a site port serves the mirror. */
 const attachMsMax = 10_000;
+const keyTurnPollMs = 100;
 
 /**
  * Answers the greetings of other sites. A site is trusted with nothing but its own mirrors: it may
- * create volumes within its quota and write them, and it learns nothing about any other volume.
+ * create volumes within its quota and write them, and of other volumes it can learn only the names.
  */
 export class Follower {
   readonly #deps: ServingDeps;
   /** The mirrors for which a session is being opened, or a failover is being carried out. */
   readonly #busy = new Set<string>();
+  /** By site: until when the key that it has last asked for is reserved, but not yet in use. */
+  readonly #keyTurnEndsMs = new Map<string, number>();
 
   constructor(deps: ServingDeps) {
     this.#deps = deps;
@@ -47,6 +50,8 @@ export class Follower {
     const { id } = asked;
     // An old state could say "secondary", and the other site would take over beside this one.
     await refresh(deps);
+    // The limit on a site's connections bounds its work only if closed ones get none done.
+    session.check();
     const known = deps.state().mirrors[id];
     if (known !== undefined && known.site !== site)
       throw new MirrorFault("the mirror's id is taken");
@@ -60,9 +65,9 @@ export class Follower {
       const { term, isServing } = asked;
       await commit(deps, { type: "noteSplitBrain", id, term, isServing });
     } else if (asked.ask === "handOver" && !isFollowing) {
-      await commit(deps, { type: "setMirrorTask", id, task: "handOver", term: asked.term });
+      await commit(deps, { type: "setMirrorTask", id, task: "handOver", term: asked.term }, site);
     } else if (asked.ask === "release" && known?.role === "secondary" && known.task === null) {
-      await commit(deps, { type: "deleteMirror", id });
+      await commit(deps, { type: "deleteMirror", id }, site);
     }
     const { mirrors, sites } = deps.state();
     const { role = null, term = 1 } = mirrors[id] ?? {};
@@ -71,8 +76,10 @@ export class Follower {
 
   async #follow(site: string, session: MirrorSession, asked: Follow): Promise<Partial<Answer>> {
     const deps = this.#deps;
-    const { id, name, settings, term } = asked;
-    const members = asked.volumes.map(({ id, isRemoteSync }) => ({ id, isRemoteSync }));
+    const { id, name, settings, term, volumes } = asked;
+    const members = volumes.map(({ id, isRemoteSync, sizeBytes }) => {
+      return { id, isRemoteSync, sizeBytes };
+    });
     const mirror = { id, name, site, settings, term, members };
     const command = { type: "followMirror", ...mirror, session: asked.session } as const;
     // A late greeting must not end the session that has replaced it.
@@ -82,8 +89,13 @@ export class Follower {
     if (typeof before === "string") return { redirect: before };
     await before?.drain();
     this.#checkLimits(site, asked, 0);
-    await commit(deps, command);
-    for (const volume of asked.volumes) await this.#createOrGrow(asked, volume);
+    await commit(deps, command, site);
+    for (const volume of volumes) {
+      if (memberVolume(deps.state(), id, volume.id) !== undefined) continue;
+      if (volume.isEncrypted) await this.#takeKeyTurn(site, session);
+      session.check();
+      await this.#create(site, asked, volume);
+    }
     const served = await this.#whenServed(id, session);
     if (typeof served === "string") return { redirect: served };
     if (served === undefined) throw new MirrorFault("the mirror was deleted meanwhile");
@@ -117,18 +129,23 @@ export class Follower {
     }
   }
 
-  async #createOrGrow(
+  /** Key numbers are never reused. So a site waits for a minute if its last key was wasted. */
+  async #takeKeyTurn(site: string, session: MirrorSession): Promise<void> {
+    const { clock } = this.#deps;
+    while (clock.nowMs() < (this.#keyTurnEndsMs.get(site) ?? 0)) {
+      await pauseFor(clock, keyTurnPollMs);
+      session.check();
+    }
+    this.#keyTurnEndsMs.set(site, clock.nowMs() + pendingKeyLifeMs);
+  }
+
+  async #create(
+    site: string,
     { id: mirror, session }: Follow,
     wanted: Description["volumes"][number],
   ): Promise<void> {
     const deps = this.#deps;
     const { id, isRemoteSync, name, sizeBytes, copies, isEncrypted } = wanted;
-    const known = this.#volumeOf(mirror, id);
-    if (known !== undefined) {
-      if (known.sizeBytes >= sizeBytes) return;
-      const { name, uuid } = known;
-      return commit(deps, { type: "resizeVolume", name, uuid, sizeBytes, shrink: false });
-    }
     const uuid = deps.random(16).toString("hex");
     const key = isEncrypted ? await deps.keys.make(uuid, copies) : null;
     if (key?.ok === false)
@@ -136,40 +153,21 @@ export class Follower {
     const encryption = key && { keyDomain: key.domain };
     const volume = { name, uuid, sizeBytes, copies, degradedWrites: true, ...encryption };
     const member = { id, isRemoteSync };
-    await commit(deps, { type: "createMirrorVolume", mirror, session, member, volume });
-  }
-
-  #volumeOf(mirrorId: string, memberId: string): VolumeRecord | undefined {
-    const state = this.#deps.state();
-    return volumeByUuid(state, memberOf(state.mirrors[mirrorId], memberId)?.uuid ?? "");
+    await commit(deps, { type: "createMirrorVolume", mirror, session, member, volume }, site);
+    if (isEncrypted) this.#keyTurnEndsMs.delete(site);
   }
 
   /** Throws unless this site can take the mirror, and `newBytes` of data in its new volumes. */
   #checkLimits(site: string, wanted: Description, newBytes: number): void {
     const state = this.#deps.state();
-    const fault = identityFault(state, { ...wanted, site });
+    const mirror = { ...wanted, site };
+    const fault = identityFault(state, mirror) ?? quotaFault(state, mirror, wanted.volumes);
     if (fault !== null) throw new MirrorFault(fault.message);
-    const volumeOf = (id: string) => this.#volumeOf(wanted.id, id);
-    const added = wanted.volumes.filter(({ id }) => volumeOf(id) === undefined);
+    const added = wanted.volumes.filter(({ id }) => !memberVolume(state, wanted.id, id));
     const taken = added.find(({ name }) => takenName(state, name) !== null);
     if (taken !== undefined) {
       throw new MirrorFault(
         `it has a volume ${taken.name} already; rename one of the two, or delete the one there`,
-      );
-    }
-    const created = keptVolumes(state).filter(({ createdBySite }) => createdBySite === site);
-    if (added.length > 0 && created.length + added.length > siteVolumesMax) {
-      throw new MirrorFault(`one site may create at most ${siteVolumesMax} volumes there`);
-    }
-    const growthOf = ({ id, sizeBytes }: Description["volumes"][number]) =>
-      Math.max(0, sizeBytes - (volumeOf(id)?.sizeBytes ?? 0));
-    const growthBytes = wanted.volumes.reduce((sum, volume) => sum + growthOf(volume), 0);
-    const totalBytes = created.reduce((sum, { sizeBytes }) => sum + sizeBytes, growthBytes);
-    const { quotaBytes } = state.sites[site]!;
-    if (quotaBytes > 0 && growthBytes > 0 && totalBytes > quotaBytes) {
-      const sizes = `${sizeText(totalBytes)}, and its quota is ${sizeText(quotaBytes)}`;
-      throw new MirrorFault(
-        `the primary's volumes there would have ${sizes}; raise it there with \`endisk site set --quota\``,
       );
     }
     const copies = Math.max(1, ...added.map((volume) => volume.copies));

@@ -3,6 +3,7 @@ import { type MirrorRecord, mirrorOf } from "../../brick/cluster/mirrors.ts";
 import { ChangeWaits } from "../../brick/host/change-waits.ts";
 import type { SiteConnection } from "../../brick/host/site-network.ts";
 import { tagOfPacket } from "../../brick/mirror/link/packet.ts";
+import { SharedBuffer } from "../../brick/mirror/link/shared-buffer.ts";
 import type { MirrorReport } from "../../brick/mirror/mirror-report.ts";
 import {
   faultText,
@@ -10,7 +11,6 @@ import {
   MirrorSession,
   sessionMessage,
 } from "../../brick/mirror/mirror-session.ts";
-import { SharedBuffer } from "../../brick/mirror/record-sender.ts";
 import type { MirrorGate } from "../../brick/volume/gateway/mirror-gate.ts";
 import { holderOf } from "../state/mirror-commands.ts";
 import { Follower } from "./follower.ts";
@@ -47,6 +47,7 @@ export class Mirrors extends MirrorAdmin {
       ...given,
       sendBuffer: new SharedBuffer(given.bufferBytes),
       receiveBuffer: new SharedBuffer(given.bufferBytes),
+      packetBuffer: new SharedBuffer(2 * given.bufferBytes),
       packetReceivers: new Map<string, (packet: Buffer) => void>(),
       served: (id: string) => this.#serve(given.state().mirrors[id]),
     };

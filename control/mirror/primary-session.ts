@@ -92,6 +92,7 @@ export class PrimarySession {
     const { task } = served.current();
     if (task === "handOver" || task === "demote") return this.#demote(snapshot, true);
     await this.#advanceBookmark(snapshot, syncedMs);
+    served.noteSynced(syncedMs);
     while (this.#isStreaming) await this.#advanceAfterWrites(stream);
   }
 
@@ -174,7 +175,7 @@ export class PrimarySession {
     // A resync may take hours, and the last session's fault is over once this one makes progress.
     if (acknowledgedBytes > before.acknowledgedBytes) this.#served.fault = "";
     if (this.#isStreaming && stream.isInSync) {
-      this.#served.syncedMs = clock.wallMs() - (nowMs - (link.oldestUnacknowledgedMs ?? nowMs));
+      this.#served.noteSynced(clock.wallMs() - (nowMs - (link.oldestUnacknowledgedMs ?? nowMs)));
       if (stream.hasSpace(0)) stream.appendTime();
     }
     const last = isStalled ? before : { acknowledgedBytes, atMs: nowMs };

@@ -93,6 +93,7 @@ function receiveStream(
     endResync: async (sessionMs) => {
       await commit(deps, endResync(sessionMs));
       storedMs = committedMs = sessionMs;
+      served.noteSynced(endResync(sessionMs).syncedMs);
       served.fault = "";
     },
     stored: (lengthBytes, sessionMs) => {
@@ -100,7 +101,7 @@ function receiveStream(
       if (lengthBytes > 0 && session.endReason === null) served.fault = "";
       if (sessionMs === null || sessionMs === storedMs) return;
       storedMs = sessionMs;
-      served.syncedMs = endResync(sessionMs).syncedMs;
+      served.noteSynced(endResync(sessionMs).syncedMs);
       // The primary's times may lie, so this brick's clock must agree.
       const elapsedMs = Math.min(storedMs, clock.wallMs() - begunMs) - committedMs;
       if (elapsedMs >= commitTimeEveryMs) void commitTime();
@@ -111,6 +112,7 @@ function receiveStream(
     send: session.send,
     fec: fecOf(asked),
     windowBytes: receiveBuffer.sizeBytes,
+    shared: deps.packetBuffer,
     received: (bytes) => {
       applier.receive(bytes);
       const isOverflowing =

@@ -3,9 +3,9 @@ import { type Bookmark, type MirrorRecord, uuidsOf } from "../../brick/cluster/m
 import type { KeyService } from "../../brick/crypt/key-service.ts";
 import type { Clock } from "../../brick/host/host.ts";
 import { AnswerGate } from "../../brick/mirror/answer-gate.ts";
+import type { SharedBuffer } from "../../brick/mirror/link/shared-buffer.ts";
 import { type MirrorReport, newLinkCounts } from "../../brick/mirror/mirror-report.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
-import type { SharedBuffer } from "../../brick/mirror/record-sender.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
 import type { Volumes } from "../../brick/volume/portal/volumes.ts";
@@ -27,7 +27,7 @@ export interface MirrorDeps {
   state(): ClusterState;
   /** The mapped bytes of all volumes, by branch. */
   mappedBytes(): Promise<ReadonlyMap<number, number>>;
-  submit(command: Command): Promise<CommandResult>;
+  submit(command: Command, by?: string): Promise<CommandResult>;
   /** Brings `state` up to date. Resolves to false if the control plane is unreachable. */
   refresh(): Promise<boolean>;
   /** Returns secure random bytes. */
@@ -38,6 +38,7 @@ export interface MirrorDeps {
 export interface ServingDeps extends MirrorDeps {
   readonly sendBuffer: SharedBuffer;
   readonly receiveBuffer: SharedBuffer;
+  readonly packetBuffer: SharedBuffer;
   /** The receivers of UDP packets, by their session's tag. */
   readonly packetReceivers: Map<string, (packet: Buffer) => void>;
   /** The mirror, if this brick serves it. */
@@ -47,9 +48,13 @@ export interface ServingDeps extends MirrorDeps {
 /** After each timeout in a row, the mirror waits twice as long before it holds up hosts again. */
 const holdOffMsMax = 300_000;
 
-/** Commits a command and waits until this brick has applied it. Rejects with a `MirrorFault`. */
-export async function commit(deps: ServingDeps, command: Command): Promise<void> {
-  const result = await deps.submit(command);
+/**
+ * Commits a command and waits until this brick has applied it. Rejects with a `MirrorFault`. `site`
+ * is the id of the site that has asked for it, for the event log.
+ */
+export async function commit(deps: ServingDeps, command: Command, site?: string): Promise<void> {
+  const by = site && `paired site ${deps.state().sites[site]?.name}`;
+  const result = await deps.submit(command, by);
   if (!result.ok && result.fault.code !== "no_change") throw new MirrorFault(result.fault.message);
   await refresh(deps);
 }
@@ -74,7 +79,9 @@ export class ServedMirror {
   fault = "";
   resync: { doneBytes: number; totalBytes: number; begunMs: number } | null = null;
   /** Like `MirrorRecord.syncedMs`, but newer. */
-  syncedMs = 0;
+  #syncedMs = 0;
+  /** When that was last noted, by the clock that nobody can set. */
+  #notedMs: number;
   /** Hosts have outrun the stream, so the next resync runs without it. */
   hasFallenBehind = false;
   /** No writes are streamed before this time, or a faulty secondary could stall hosts for ever. */
@@ -86,6 +93,7 @@ export class ServedMirror {
   constructor(deps: ServingDeps, { id, epoch }: MirrorRecord) {
     this.deps = deps;
     this.idAndEpoch = { id, epoch };
+    this.#notedMs = deps.clock.nowMs();
     this.gate = new AnswerGate({
       clock: deps.clock,
       record: () => this.record(),
@@ -135,16 +143,23 @@ export class ServedMirror {
     return reader;
   }
 
+  noteSynced(syncedMs: number): void {
+    this.#syncedMs = syncedMs;
+    this.#notedMs = this.deps.clock.nowMs();
+  }
+
   report(): MirrorReport {
     const { clock } = this.deps;
     const { isProtected = false, syncedMs: committedMs = 0 } = this.record() ?? {};
-    const syncedMs = Math.max(this.syncedMs, committedMs);
+    const syncedMs = Math.max(this.#syncedMs, committedMs);
+    // A wall clock that was set back must not hide the lag.
+    const lagMs = Math.max(clock.wallMs() - syncedMs, clock.nowMs() - this.#notedMs);
     const { doneBytes = 0, totalBytes = 0, begunMs = 0 } = this.resync ?? {};
     return {
       id: this.idAndEpoch.id,
       isConnected: this.session?.endReason === null,
       fault: this.fault,
-      lagMs: isProtected ? 0 : syncedMs === 0 ? null : Math.max(0, clock.wallMs() - syncedMs),
+      lagMs: isProtected ? 0 : syncedMs === 0 ? null : lagMs,
       resync: this.resync && { doneBytes, totalBytes, elapsedMs: clock.nowMs() - begunMs },
       queuedBytes: this.queuedBytes(),
       link: { ...this.counts },

@@ -258,7 +258,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   const { secrets, random } = options.keys;
   const clusterSecret = () => secrets.current;
   const state = () => control.state();
-  const submit = (command: Command) => control.submit(command);
+  const submit = (command: Command, by?: string) => control.submit(command, by);
   const deps = { host, calls, self: options.self, map, store, state, submit };
   const changed = (): void => volumes.onState(state());
   const keys = new KeyService({ ...deps, keyring, clusterSecret, random, changed });

@@ -73,7 +73,14 @@ export function withEvents(
     if (gathered === undefined) records.push(record);
     else records.push({ ...record, gathered: gather(records, record, gathered) });
   }
-  return { next, records: records.slice(-eventsMax) };
+  // Another site can cause events at will, so these are evicted first if they fill half the log.
+  const foreign = records.length > eventsMax ? records.filter(mayComeFromSite) : [];
+  const evicted = new Set(foreign.slice(0, -eventsMax / 2).slice(0, records.length - eventsMax));
+  return { next, records: records.filter((record) => !evicted.has(record)).slice(-eventsMax) };
+}
+
+function mayComeFromSite({ kind, by = "" }: EventRecord): boolean {
+  return kind.startsWith("mirror_") || kind === "volume_attached" || by.startsWith("paired site ");
 }
 
 /** Removes an earlier, similar event from `records`, so that the new one can replace it. */

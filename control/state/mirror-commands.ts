@@ -2,7 +2,9 @@ import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import {
   type ClusterState,
+  keptVolumes,
   snapshotById,
+  type VolumeRecord,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
 import {
@@ -10,26 +12,31 @@ import {
   type MirrorMember,
   type MirrorRecord,
   type MirrorRole,
+  memberOf,
   mirrorOf,
   uuidsOf,
   voidBookmark,
 } from "../../brick/cluster/mirrors.ts";
+import { sizeText } from "../../brick/metrics/size-text.ts";
 import { withRollback } from "./clone-commands.ts";
 import { type Applied, type CommandFault, done, refuse } from "./command-result.ts";
-import { addingCommand, type CommandIn, id128, plainCommand } from "./command-row.ts";
-import { withMirror, withNewEpoch, withOneHolder } from "./mirror-rules.ts";
+import { addingCommand, type CommandIn, counter, id128, plainCommand } from "./command-row.ts";
+import { withAttachments, withMirror, withNewEpoch, withOneHolder } from "./mirror-rules.ts";
 import {
   claimedTerm,
   mirrorName,
   mirrorSettings,
   mirrorsMax,
   sessionId,
+  siteMirrorsMax,
+  siteVolumesMax,
   wrongSettings,
 } from "./mirror-schema.ts";
 import { restoreObstacle } from "./restore-commands.ts";
 import { withoutPendingSnapshots } from "./snapshot-commands.ts";
 import { snapshotVolumesMax } from "./snapshot-schema.ts";
-import { volumeCommands } from "./volume-commands.ts";
+import { wrongVolumeSize } from "./values.ts";
+import { volumeCommands, withVolume } from "./volume-commands.ts";
 
 /**
  * What operators and the other site ask of a mirror. The brick that serves the mirror does the rest
@@ -58,7 +65,7 @@ export const mirrorCommands = {
     ...identity,
     term: claimedTerm,
     session: sessionId,
-    members: membersOf(member),
+    members: membersOf(member.extend({ sizeBytes: counter })),
   }),
   /** Creates a volume at the secondary, as a member of its mirror from the start. */
   createMirrorVolume: addingCommand(createMirrorVolume, {
@@ -159,8 +166,47 @@ export function identityFault(state: ClusterState, wanted: Identity): CommandFau
   if (all.some((other) => other.name === name && other.id !== id)) {
     return faultOf("taken", `there is a mirror ${name} already; choose another name`);
   }
-  if (known !== undefined || all.length < mirrorsMax) return null;
-  return faultOf("limit", `the limit is ${mirrorsMax} mirrors`);
+  const siteCount = all.filter((other) => other.site === site).length;
+  if (known !== undefined || (all.length < mirrorsMax && siteCount < siteMirrorsMax)) return null;
+  return faultOf(
+    "limit",
+    `the limit is ${mirrorsMax} mirrors, and ${siteMirrorsMax} with one site`,
+  );
+}
+
+/** Returns why the site may not create these members of a mirror, or grow them to these sizes. */
+export function quotaFault(
+  state: ClusterState,
+  { id, site }: Pick<MirrorRecord, "id" | "site">,
+  members: readonly { readonly id: string; readonly sizeBytes: number }[],
+): CommandFault | null {
+  const theirs = keptVolumes(state).filter(({ uuid, createdBySite }) => {
+    const mirror = mirrorOf(state, uuid);
+    return createdBySite === site || (mirror?.site === site && mirror.role === "secondary");
+  });
+  let [addedCount, growthBytes] = [0, 0];
+  for (const member of members) {
+    const volume = memberVolume(state, id, member.id);
+    if (volume === undefined) addedCount += 1;
+    growthBytes += Math.max(0, member.sizeBytes - (volume?.sizeBytes ?? 0));
+  }
+  if (addedCount > 0 && theirs.length + addedCount > siteVolumesMax) {
+    return faultOf("limit", `one site may create at most ${siteVolumesMax} volumes there`);
+  }
+  const totalBytes = theirs.reduce((sum, { sizeBytes }) => sum + sizeBytes, growthBytes);
+  const { quotaBytes } = state.sites[site]!;
+  if (quotaBytes === 0 || growthBytes === 0 || totalBytes <= quotaBytes) return null;
+  const message = `the primary's volumes there would have ${sizeText(totalBytes)}, and its quota is ${sizeText(quotaBytes)}; raise it there with \`endisk site set --quota\``;
+  return faultOf("limit", message);
+}
+
+export function memberVolume(
+  state: ClusterState,
+  mirrorId: string,
+  memberId: string,
+): VolumeRecord | undefined {
+  const member = memberOf(state.mirrors[mirrorId], memberId);
+  return member && volumeByUuid(state, member.uuid);
 }
 
 function faultOf(code: CommandFault["code"], message: string): CommandFault {
@@ -188,7 +234,7 @@ function newMirror({ id, name, site, settings }: Identity, role: MirrorRole): Mi
 
 function followMirror(state: ClusterState, command: CommandOf<"followMirror">): Applied {
   const { id, name, settings, session, term } = command;
-  const fault = identityFault(state, command);
+  const fault = identityFault(state, command) ?? quotaFault(state, command, command.members);
   if (fault !== null) return refuse(state, fault.code, fault.message);
   // A secondary that was deleted and is created anew may belong to either side of the terms.
   const isCreator = term % 2 === 0;
@@ -206,7 +252,14 @@ function followMirror(state: ClusterState, command: CommandOf<"followMirror">): 
   const leaving = before.members.filter(({ id }) => !wanted.has(id));
   const changes = { name, settings, session, members, term: Math.max(term, before.term) };
   const mirror = { ...before, ...changes, revision: before.revision + 1 };
-  return done(withMirror(withRecovered(state, before, leaving), mirror));
+  let after = withRecovered(state, before, leaving);
+  for (const { id, uuid } of members) {
+    const [volume, { sizeBytes }] = [volumeByUuid(after, uuid)!, wanted.get(id)!];
+    if (sizeBytes > volume.sizeBytes && wrongVolumeSize(sizeBytes) === null) {
+      after = withVolume(after, { ...volume, sizeBytes });
+    }
+  }
+  return done(withMirror(after, mirror));
 }
 
 function createMirrorVolume(
@@ -221,6 +274,8 @@ function createMirrorVolume(
     mirror.members.length < snapshotVolumesMax &&
     mirror.members.every(({ id }) => id !== member.id);
   if (!isDue) return refuse(state, "stale", `no mirror waits for volume ${volume.name} any more`);
+  const fault = quotaFault(state, mirror, [{ id: member.id, sizeBytes: volume.sizeBytes }]);
+  if (fault !== null) return refuse(state, fault.code, fault.message);
   const made = volumeCommands.createVolume.apply(state, { type: "createVolume", ...volume });
   if (!made.result.ok) return made;
   const record = { ...made.state.volumes[volume.name]!, createdBySite: mirror.site };
@@ -299,15 +354,20 @@ function deleteMirror(state: ClusterState, { id }: CommandOf<"deleteMirror">): A
   return done({ ...after, mirrors });
 }
 
-/** Rolls the members back to the recovery snapshot if a resync has left them inconsistent. */
+/**
+ * Rolls the members back to the recovery snapshot if a resync has left them inconsistent. At a
+ * secondary they get new attachments, so that records which are still queued cannot land.
+ */
 export function withRecovered(
   state: ClusterState,
-  { recovery }: MirrorRecord,
+  { recovery, role }: MirrorRecord,
   members: readonly MirrorMember[],
 ): ClusterState {
   const volumes = snapshotById(state, recovery ?? "")?.volumes ?? {};
   return members.reduce((before, { uuid }) => {
-    const uncut = withoutPendingSnapshots(before, uuid);
+    const holder = role === "secondary" ? before.attachments[uuid] : undefined;
+    const fenced = holder === undefined ? before : withAttachments(before, [uuid], holder);
+    const uncut = withoutPendingSnapshots(fenced, uuid);
     const past = volumes[uuid];
     return past === undefined ? uncut : withRollback(uncut, volumeByUuid(uncut, uuid)!, past);
   }, state);

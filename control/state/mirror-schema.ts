@@ -12,7 +12,8 @@ import { shortName } from "./values.ts";
 /** Schemas and limits for mirrors. What the other site sends passes the same checks. */
 
 export const mirrorsMax = 256;
-/** The most volumes that one site may create here, so that it cannot use up the cluster's limit. */
+/** The most mirrors and volumes that one site may have here, so that others get some too. */
+export const siteMirrorsMax = 128;
 export const siteVolumesMax = 4096;
 const second = 1000;
 const day = 24 * 3_600 * second;

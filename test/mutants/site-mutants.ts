@@ -2,6 +2,22 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant lets an outsider in at the site port, or breaks a pairing. */
 export const siteMutants: readonly Mutant[] = [
+  ...inFile("test/sim/mirror/greedy-site.test.ts", [
+    {
+      name: "site: queued records land in a volume that has left its mirror",
+      file: "control/state/mirror-commands.ts",
+      text: "withoutPendingSnapshots(fenced, uuid)",
+      instead: "withoutPendingSnapshots(before, uuid)",
+      scenario: "a site writes nothing to a volume after its mirror was deleted",
+    },
+    {
+      name: "site: the command that creates a volume ignores the quota",
+      file: "control/state/mirror-commands.ts",
+      text: "[{ id: member.id, sizeBytes: volume.sizeBytes }]",
+      instead: "[]",
+      scenario: "greetings at the same time do not get around the quota",
+    },
+  ]),
   ...inFile("test/sim/mirror/pairing.test.ts", [
     {
       name: "site: a token that was revoked still pairs",

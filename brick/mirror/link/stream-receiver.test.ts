@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../host/prng.ts";
 import { tagOfPacket } from "./packet.ts";
+import { SharedBuffer } from "./shared-buffer.ts";
 import { fecOf, loneReceiver, packetsOf } from "./testing/link-ends.ts";
 
 const prng = new Prng(7);
@@ -140,4 +141,17 @@ test("an impossible message ends the stream with a reason, and delivers nothing"
     assert.match(failures[0]!, reason);
     assert.deepEqual([received.length, clock.isIdle], [0, true]);
   }
+});
+
+test("receivers share the memory for the packets that wait behind their gaps", () => {
+  const shared = new SharedBuffer(200_000);
+  const ends = Array.from({ length: 16 }, () => loneReceiver(100_000, shared));
+  for (const { take } of ends) {
+    for (let at = 4000; at < 90_000; at += 4000) take(packetsOf(at, blockAt(0)));
+  }
+  const usedBytes = ends.reduce((sum, { receiver }) => sum + receiver.queuedBytes, 0);
+  const { sizeBytes } = shared;
+  assert.ok(usedBytes > sizeBytes / 2 && usedBytes < 3 * sizeBytes, `${usedBytes} bytes`);
+  for (const { receiver } of ends) receiver.close();
+  assert.equal(shared.users.size, 0);
 });

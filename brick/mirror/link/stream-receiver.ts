@@ -3,6 +3,7 @@ import { BlockAssembly, BlockCode } from "./fec-block.ts";
 import { readLinkMessage, type SendMessage, sendLinkMessage } from "./link-messages.ts";
 import { Alarm, type LinkCounts, LinkMeter } from "./link-meter.ts";
 import { blockPacketsMax, type Fec, PacketCipher, shapeOf } from "./packet.ts";
+import type { SharedBuffer } from "./shared-buffer.ts";
 
 /**
  * The receiving end of a mirror's stream. It delivers blocks in order, from packets or from TCP.
@@ -16,6 +17,8 @@ export interface StreamReceiverDeps {
   readonly fec: Fec | null;
   /** The sender may be this far ahead of the acknowledged prefix. At most 1 GiB. */
   readonly windowBytes: number;
+  /** The memory for packets that wait behind a gap, if other receivers need it too. */
+  readonly shared?: SharedBuffer;
   /** The stream, in order and once. The bytes may be kept. */
   received(bytes: Buffer): void;
   /** The sender broke the protocol. The receiver is closed. */
@@ -62,6 +65,11 @@ export class StreamReceiver {
     this.#requestAlarm = new Alarm(clock);
     this.#lossAlarm = new Alarm(clock);
     if (fec === null) counts.lossShare = 0;
+    else deps.shared?.users.add(this);
+  }
+
+  get queuedBytes(): number {
+    return this.#undeliveredCostBytes + this.#uncounted.size * blockCostBytes;
   }
 
   /** Tells the sender the length of the durable prefix, once in each turn. */
@@ -111,6 +119,9 @@ export class StreamReceiver {
     this.#requestAlarm.cancel();
     this.#lossAlarm.cancel();
     this.#meter.close();
+    this.#undelivered.clear();
+    this.#uncounted.clear();
+    this.#deps.shared?.users.delete(this);
   }
 
   #fail(what: string): void {
@@ -130,8 +141,8 @@ export class StreamReceiver {
 
   /** A packet that does not fit is dropped, and TCP brings its block. */
   #isFull(): boolean {
-    const costBytes = this.#undeliveredCostBytes + this.#uncounted.size * blockCostBytes;
-    return costBytes > 2 * this.#deps.windowBytes;
+    const { shared, windowBytes } = this.#deps;
+    return this.queuedBytes > (shared?.limitFor(this) ?? 2 * windowBytes);
   }
 
   #addBlock(offsetBytes: number, block: BlockAssembly): BlockAssembly {

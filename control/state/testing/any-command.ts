@@ -64,7 +64,15 @@ const examples: Examples = {
       compareAll: false,
     },
   ],
-  followMirror: [{ type: "followMirror", ...mirror, term: 1, session, members: [member] }],
+  followMirror: [
+    {
+      type: "followMirror",
+      ...mirror,
+      term: 1,
+      session,
+      members: [{ ...member, sizeBytes: 2 ** 30 }],
+    },
+  ],
   createMirrorVolume: [
     {
       type: "createMirrorVolume",

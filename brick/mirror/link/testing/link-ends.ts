@@ -3,6 +3,7 @@ import { newLinkCounts } from "../../mirror-report.ts";
 import { BlockCode } from "../fec-block.ts";
 import { type LinkMessage, readLinkMessage, sendLinkMessage } from "../link-messages.ts";
 import { type Fec, PacketCipher } from "../packet.ts";
+import type { SharedBuffer } from "../shared-buffer.ts";
 import { StreamReceiver } from "../stream-receiver.ts";
 import { StreamSender } from "../stream-sender.ts";
 
@@ -71,13 +72,14 @@ export function loneSender(rateBytes: number, fec: Fec | null = fecOf()) {
   return { ...parts, sender, socket, flush, tell: tellerOf(sender) };
 }
 
-export function loneReceiver(windowBytes = 1_000_000) {
+export function loneReceiver(windowBytes = 1_000_000, shared?: SharedBuffer) {
   const parts = commonParts();
   const received: Buffer[] = [];
   const receiver = new StreamReceiver({
     ...parts,
     fec: fecOf(),
     windowBytes,
+    ...(shared && { shared }),
     received: (bytes) => received.push(bytes),
   });
   const take = (packets: readonly Buffer[]) => {
