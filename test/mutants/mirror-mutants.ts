@@ -229,6 +229,15 @@ export const mirrorMutants: readonly Mutant[] = [
       scenario: "a site that may not take over cannot stop the primary, whatever it claims",
     },
   ]),
+  ...inFile("test/sim/mirror/members.test.ts", [
+    {
+      name: "mirror: a copy does not lock its source in another volume",
+      file: "brick/volume/gateway/change.ts",
+      text: "{ offsetBytes, lengthBytes, ...foreign }",
+      instead: "{ offsetBytes, lengthBytes }",
+      scenario: "the secondary never has a copy without the write to another volume that it copied",
+    },
+  ]),
   ...inFile("test/sim/mirror/failures.test.ts", [
     {
       name: "mirror: a failover replaces an existing bookmark",
