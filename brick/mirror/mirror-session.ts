@@ -8,7 +8,7 @@ import { SnapshotFault } from "../volume/snapshot/snapshot-fault.ts";
 export const sessionMessage = { greeting: 1, look: 2, hash: 3, reply: 4, goodbye: 5 } as const;
 const streamTypeMin = 100;
 /** The most requests that may wait for their replies. */
-const requestsMax = 2;
+export const requestsMax = 8;
 /** A session ends when the other site has kept it waiting this long, without any progress. */
 export const stallMsMax = 120_000;
 const reasonCharactersMax = 400;

@@ -6,7 +6,7 @@ import { grainBytes } from "../sizes.ts";
 import type { Gateway } from "../volume/gateway/gateway.ts";
 import { groupStored, isZero, splitWrite } from "../volume/gateway/split.ts";
 import type { SnapshotReader } from "../volume/snapshot/snapshot-reader.ts";
-import { MirrorFault, sessionMessage } from "./mirror-session.ts";
+import { MirrorFault, requestsMax, sessionMessage } from "./mirror-session.ts";
 import type { RecordSender } from "./record-sender.ts";
 import { askedMax, decodeStates, encodeRequest, lookAt, readGrainsMax } from "./resync-messages.ts";
 
@@ -17,9 +17,9 @@ const zeroGrain = zeros.subarray(0, grainBytes);
 /** Candidates are collected from many runs, so that scattered changes take few round trips. */
 const candidatesMax = 4096;
 const allSame = Buffer.alloc(grainsPerShardRun, grainState.same);
+const allEmpty = Buffer.alloc(grainsPerShardRun, grainState.empty);
 
-export interface VolumeResyncDeps {
-  readonly stream: RecordSender;
+export interface ResyncedVolume {
   /** The volume's index in the session. */
   readonly member: number;
   /** The primary's snapshot, compared with its bookmark. */
@@ -28,8 +28,14 @@ export interface VolumeResyncDeps {
   readonly hasOwnChanges: boolean;
   /** The volume's gateway if the hosts' writes are streamed, and otherwise null. */
   readonly streamed: Gateway | null;
-  /** The volume is compared up to this offset. */
-  progress(doneBytes: number): void;
+}
+
+interface PartResyncDeps extends ResyncedVolume {
+  readonly stream: RecordSender;
+  /** Runs `send` when the stream has space for a batch, and no other part is sending. */
+  inTurn(send: () => Promise<void>): Promise<void>;
+  /** This many more bytes have been compared. */
+  progress(bytes: number): void;
 }
 
 /** A grain that may differ between the sites. */
@@ -47,29 +53,85 @@ interface Difference {
 }
 
 /**
- * Sends the 4 KiB slices of one volume that differ between the sites. Only grains that have changed
- * since either site's bookmark are compared, by their hashes. So the first copy, the catch-up after
- * an outage and a failback are the same thing, and an interrupted one sends nothing twice.
+ * Sends the 4 KiB slices that differ between the sites. Only grains that have changed since either
+ * site's bookmark are compared, by their hashes. So the first copy, the catch-up after an outage
+ * and a failback are the same thing, and an interrupted one sends nothing twice.
+ *
+ * Several parts of the volumes are compared at once. Each takes a few round trips, and meanwhile
+ * the hosts of a protected mirror wait.
  */
-export class VolumeResync {
-  readonly #deps: VolumeResyncDeps;
-  /** The end of the resync's newest record in the stream. */
-  #sentBytes = 0;
+export async function resync(
+  stream: RecordSender,
+  volumes: readonly ResyncedVolume[],
+  progress: PartResyncDeps["progress"],
+): Promise<void> {
+  const shared = { stream, progress, inTurn: turnsIn(stream) };
+  const parts = partsOf(volumes);
+  const compareParts = async () => {
+    for (const { volume, runs } of parts)
+      await new PartResync({ ...volume, ...shared }, runs).run();
+  };
+  await Promise.all(Array.from({ length: requestsMax }, compareParts));
+  await Promise.all(volumes.map(({ snapshot }) => confirmSnapshot(snapshot)));
+}
 
-  constructor(deps: VolumeResyncDeps) {
+/** Cuts the volumes into as many consecutive runs as one request may name. */
+function* partsOf(volumes: readonly ResyncedVolume[]) {
+  for (const volume of volumes) {
+    const runCount = Math.ceil(volume.snapshot.sizeBytes / runBytes);
+    for (let first = 0; first < runCount; first += askedMax) {
+      const length = Math.min(askedMax, runCount - first);
+      yield { volume, runs: Array.from({ length }, (_, at) => first + at) };
+    }
+  }
+}
+
+function turnsIn(stream: RecordSender): PartResyncDeps["inTurn"] {
+  const { link, session } = stream;
+  let last = Promise.resolve();
+  let sentBytes = 0;
+  // One batch may always be on its way, or busy hosts could keep the resync from ever ending.
+  const hasSpace = () =>
+    stream.hasSpace(readGrainsMax * grainBytes) || link.acknowledgedBytes >= sentBytes;
+  return (send) => {
+    last = last.then(async () => {
+      await session.until(hasSpace);
+      session.check();
+      const { changeCount } = stream;
+      await send();
+      if (stream.changeCount > changeCount) sentBytes = link.lengthBytes;
+    });
+    return last;
+  };
+}
+
+async function confirmSnapshot(snapshot: SnapshotReader): Promise<void> {
+  if (!(await snapshot.confirm())) throw new MirrorFault("its snapshot was deleted");
+}
+
+/** The resync of some consecutive runs of one volume. It has one request under way at most. */
+class PartResync {
+  readonly #deps: PartResyncDeps;
+  readonly #runs: readonly number[];
+  /** The offset up to which the part is compared. */
+  #doneBytes: number;
+
+  constructor(deps: PartResyncDeps, runs: readonly number[]) {
     this.#deps = deps;
+    this.#runs = runs;
+    this.#doneBytes = runs[0]! * runBytes;
   }
 
   async run(): Promise<void> {
-    const { stream, snapshot, progress } = this.#deps;
-    const runCount = Math.ceil(snapshot.sizeBytes / runBytes);
-    for (let first = 0; first < runCount; first += askedMax) {
-      const length = Math.min(askedMax, runCount - first);
-      stream.session.check();
-      await this.#compareRuns(Array.from({ length }, (_, at) => first + at));
-      progress(Math.min(snapshot.sizeBytes, (first + askedMax) * runBytes));
-    }
-    await this.#confirmSnapshot();
+    const { stream, snapshot } = this.#deps;
+    stream.session.check();
+    await this.#compareRuns(this.#runs);
+    this.#reach(Math.min(snapshot.sizeBytes, (this.#runs.at(-1)! + 1) * runBytes));
+  }
+
+  #reach(offsetBytes: number): void {
+    this.#deps.progress(offsetBytes - this.#doneBytes);
+    this.#doneBytes = offsetBytes;
   }
 
   async #compareRuns(runs: readonly number[]): Promise<void> {
@@ -83,9 +145,10 @@ export class VolumeResync {
     const changedRuns = changed.map(({ run }) => run);
     const mappedThere = await this.#lookAtSecondary(changedRuns, true);
     // A deleted snapshot may look empty, and no later resync would undo the unmaps that follow.
-    await this.#confirmSnapshot();
+    await confirmSnapshot(snapshot);
     const candidates: Candidate[] = [];
     for (const [at, { run, here, there }] of changed.entries()) {
+      if (here.equals(allEmpty) && mappedThere[at]!.equals(allEmpty)) continue;
       const first = run * grainsPerShardRun;
       const count = Math.min(grainsPerShardRun, snapshot.sizeBytes / grainBytes - first);
       for (let index = 0; index < count; index += 1) {
@@ -107,10 +170,6 @@ export class VolumeResync {
     return decodeStates(await reply(), runs.length);
   }
 
-  async #confirmSnapshot(): Promise<void> {
-    if (!(await this.#deps.snapshot.confirm())) throw new MirrorFault("its snapshot was deleted");
-  }
-
   /** The secondary hashes one batch while the primary sends the batch before it. */
   async #compare(candidates: readonly Candidate[]): Promise<void> {
     let next = this.#askForHashes(candidates.slice(0, askedMax));
@@ -120,9 +179,8 @@ export class VolumeResync {
       const end = Math.min(candidates.length, first + askedMax);
       for (let at = first; at < end; at += readGrainsMax) {
         const batch = candidates.slice(at, at + readGrainsMax);
-        await this.#whenBufferHasSpace();
-        await this.#send(await this.#differencesIn(batch, hashes));
-        this.#deps.progress(batch.at(-1)!.grain * grainBytes);
+        await this.#deps.inTurn(async () => this.#send(await this.#differencesIn(batch, hashes)));
+        this.#reach(batch.at(-1)!.grain * grainBytes);
       }
     }
   }
@@ -165,14 +223,6 @@ export class VolumeResync {
     return differences;
   }
 
-  async #whenBufferHasSpace(): Promise<void> {
-    const { stream } = this.#deps;
-    // One batch may always be on its way, or busy hosts could keep the resync from ever ending.
-    const isIdle = () => stream.link.acknowledgedBytes >= this.#sentBytes;
-    await stream.session.until(() => isIdle() || stream.hasSpace(readGrainsMax * grainBytes));
-    stream.session.check();
-  }
-
   async #send(differences: readonly Difference[]): Promise<void> {
     const { streamed } = this.#deps;
     if (streamed === null) {
@@ -203,7 +253,6 @@ export class VolumeResync {
     const { stream, member } = this.#deps;
     for (const piece of groupStored(splitWrite(offsetBytes, data), grainBytes))
       stream.appendPiece(member, piece, after);
-    this.#sentBytes = stream.link.lengthBytes;
   }
 }
 

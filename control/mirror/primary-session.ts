@@ -13,7 +13,7 @@ import {
   stallMsMax,
 } from "../../brick/mirror/mirror-session.ts";
 import { RecordSender } from "../../brick/mirror/record-sender.ts";
-import { VolumeResync } from "../../brick/mirror/resync.ts";
+import { resync } from "../../brick/mirror/resync.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
 import { type Answer, callSite, describe, type Follow, fecOf, type Welcome } from "./greeting.ts";
 import { commit, type ServedMirror } from "./served-mirror.ts";
@@ -188,23 +188,21 @@ export class PrimarySession {
     stream.session.check();
     if (volumes.length !== members.length) throw new MirrorFault("the secondary has other volumes");
     // A secondary that was deleted and created anew lacks more than the changes since the bookmark.
-    const snapshots = members.map(({ uuid, bookmark }, at) =>
-      served.openSnapshot(snapshotId, uuid, volumes[at]!.isCopied ? bookmark : voidBookmark),
-    );
-    const totalBytes = snapshots.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-    const shown = { doneBytes: 0, totalBytes, begunMs: served.deps.clock.nowMs() };
-    served.resync = shown;
-    for (const [member, snapshot] of snapshots.entries()) {
-      const beforeBytes = shown.doneBytes;
-      await new VolumeResync({
-        ...{ stream, member, snapshot },
+    const compared = members.map(({ uuid, bookmark }, member) => {
+      const since = volumes[member]!.isCopied ? bookmark : voidBookmark;
+      return {
+        member,
+        snapshot: served.openSnapshot(snapshotId, uuid, since),
         hasOwnChanges: volumes[member]!.hasBookmark,
         streamed: this.#isStreaming ? this.#gateways[member]! : null,
-        progress: (doneBytes) => {
-          shown.doneBytes = beforeBytes + doneBytes;
-        },
-      }).run();
-    }
+      };
+    });
+    const totalBytes = compared.reduce((sum, { snapshot }) => sum + snapshot.sizeBytes, 0);
+    const shown = { doneBytes: 0, totalBytes, begunMs: served.deps.clock.nowMs() };
+    served.resync = shown;
+    await resync(stream, compared, (bytes) => {
+      shown.doneBytes += bytes;
+    });
   }
 
   /** Waits until the secondary has every write that a snapshot taken before now can hold. */

@@ -160,13 +160,13 @@ async function stopHalfway() {
   await scene.untilInSync();
   await scene.good("write", logSector);
   await scene.good("write", 0);
-  const looks = scene.holdBack(
+  const hashes = scene.holdBack(
     scene.bern,
-    ({ type, body }) => type === sessionMessage.look && body[0] === 1,
+    ({ type, body }) => type === sessionMessage.hash && body[0] === 1,
   );
-  await scene.until(() => looks.count() === 1);
+  await scene.until(() => hashes.count() === 1);
   await scene.sites.run(100);
-  return { scene, looks };
+  return { scene, hashes };
 }
 
 test("a failover during a resync goes back to the last consistent state", async () => {
@@ -176,17 +176,17 @@ test("a failover during a resync goes back to the last consistent state", async 
 });
 
 test("a second resync keeps the recovery snapshot of the first", async () => {
-  const { scene, looks } = await stopHalfway();
+  const { scene, hashes } = await stopHalfway();
   scene.resetConnections();
-  await scene.until(() => looks.count() === 2);
+  await scene.until(() => hashes.count() === 2);
   scene.bern.crash();
   await scene.failOver(scene.oslo, true);
 });
 
 test("an operator's snapshot during a resync has the last consistent state", async () => {
-  const { scene, looks } = await stopHalfway();
+  const { scene, hashes } = await stopHalfway();
   await scene.checkSnapshot();
-  looks.release();
+  hashes.release();
   await scene.checkEqual();
 });
 
@@ -208,14 +208,14 @@ test("a backup during a resync reads the recovery snapshot, and has its time", a
 });
 
 test("a journal takes no recovery point during a resync", async () => {
-  const { scene, looks } = await stopHalfway();
+  const { scene, hashes } = await stopHalfway();
   const { oslo } = scene;
   const journal = { name: "data", windowSeconds: 3600, everySeconds: 1 };
   await oslo.order((api) => api("POST /v1/volumes/{name}/journal", journal));
   const hasPoints = () => Object.values(oslo.state.journals)[0]!.lines.length > 0;
   await scene.sites.run(5000);
   assert.ok(!hasPoints());
-  looks.release();
+  hashes.release();
   await scene.fill();
   await scene.until(hasPoints, 20_000);
 });
