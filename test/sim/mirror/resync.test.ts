@@ -214,6 +214,9 @@ test("a journal takes no recovery point during a resync", async () => {
   await oslo.order((api) => api("POST /v1/volumes/{name}/journal", journal));
   const hasPoints = () => Object.values(oslo.state.journals)[0]!.lines.length > 0;
   await scene.sites.run(5000);
+  // The leader may have planned one just before the resync began.
+  const late = { id: oslo.newId(), name: "", uuids: Object.keys(oslo.state.journals) };
+  await oslo.run(({ volumes }) => volumes.snapshots.take({ ...late, kind: "recoveryPoint" }));
   assert.ok(!hasPoints());
   hashes.release();
   await scene.fill();
