@@ -15,6 +15,8 @@ import {
 const startedMax = 256;
 /** What a waiting buffer costs besides its bytes, so that tiny ones cannot fill the memory. */
 const bufferCostBytes = 256;
+const spaceAdvice =
+  "; it keeps the old data too until a resync ends; add a brick to the secondary, or free space there";
 /** Records that wait for each other could take hours, and a failover waits for them. */
 export const drainMsMax = 30_000;
 
@@ -162,8 +164,7 @@ export function checkStored({ attached }: Gateway, done: VolumeDone): void {
   if (done.ok) return;
   const { fault } = done;
   const why = fault.code === "unavailable" ? fault.reason : fault.code.replaceAll("_", " ");
-  const advice =
-    fault.code === "no_space" ? "; add a brick to the secondary, or free space there" : "";
+  const advice = fault.code === "no_space" ? spaceAdvice : "";
   const { name } = attached.record;
   throw new MirrorFault(`the secondary cannot write volume ${name}: ${why}${advice}`);
 }

@@ -5,6 +5,7 @@ import {
   volumeByUuid,
   volumeNamed,
 } from "../../brick/cluster/cluster-state.ts";
+import { mirrorOf } from "../../brick/cluster/mirrors.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { exactSizeText } from "../../brick/metrics/size-text.ts";
 import type { Command, CommandOf } from "./commands.ts";
@@ -214,17 +215,16 @@ function attachmentEvents(before: ClusterState, after: ClusterState): EventDraft
     const old = before.attachments[volume.uuid];
     const now = after.attachments[volume.uuid];
     if (old === now) continue;
-    const { name } = volume;
-    if (now === undefined) {
-      const text = `volume ${name} is no longer served by brick ${old!.brick}`;
-      events.push(onVolume(volume, "volume_detached", text));
-    } else if (old === undefined) {
-      const text = `volume ${name} is served by brick ${now.brick} now`;
-      events.push(onVolume(volume, "volume_attached", text));
-    } else if (old.brick !== now.brick) {
-      const text = `volume ${name} is served by brick ${now.brick} now, instead of brick ${old.brick}`;
-      events.push(onVolume(volume, "volume_moved", text));
-    }
+    // The volumes of a mirror move together, and an event for each would flush the log.
+    const mirror = mirrorOf(after, volume.uuid);
+    if (mirror !== undefined && mirror.members[0]!.uuid !== volume.uuid) continue;
+    const subject = mirror === undefined ? `volume ${volume.name}` : `mirror ${mirror.name}`;
+    const note = (kind: EventKind, text: string) =>
+      events.push({ severity: "info", kind, subject, text: `${subject} ${text}` });
+    if (now === undefined) note("volume_detached", `is no longer served by brick ${old!.brick}`);
+    else if (old === undefined) note("volume_attached", `is served by brick ${now.brick} now`);
+    else if (old.brick !== now.brick)
+      note("volume_moved", `is served by brick ${now.brick} now, instead of brick ${old.brick}`);
   }
   return events;
 }

@@ -52,3 +52,14 @@ test("a resync of many volumes stays within the send buffer", async () => {
     return scene.sentBytes(bern) >= endBytes;
   });
 });
+
+test("a mirror that moves to another brick logs one event, not one for each volume", async () => {
+  const { bern } = await MirrorScene.begin("async");
+  const brick = (bern.cluster.volumeHolder("data")! % 3) + 1;
+  assert.ok((await bern.run(({ volumes }) => volumes.open("data")!.moveTo(brick)))?.ok);
+  const moves = bern.node.control.events().records.filter(({ kind }) => kind === "volume_moved");
+  assert.deepEqual(
+    moves.map(({ subject }) => subject),
+    [`mirror ${name}`],
+  );
+});
