@@ -14,6 +14,7 @@ import {
 } from "../../brick/mirror/mirror-session.ts";
 import { RecordSender } from "../../brick/mirror/record-sender.ts";
 import { resync } from "../../brick/mirror/resync.ts";
+import { spaceOf } from "../../brick/volume/attach/space.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
 import { type Answer, callSite, describe, type Follow, fecOf, type Welcome } from "./greeting.ts";
 import { commit, type ServedMirror } from "./served-mirror.ts";
@@ -200,9 +201,23 @@ export class PrimarySession {
     const totalBytes = compared.reduce((sum, { snapshot }) => sum + snapshot.sizeBytes, 0);
     const shown = { doneBytes: 0, totalBytes, begunMs: served.deps.clock.nowMs() };
     served.resync = shown;
+    this.#watchSpace(stream.session, 0);
     await resync(stream, compared, (bytes) => {
       shown.doneBytes += bytes;
     });
+  }
+
+  /**
+   * The resync's snapshot keeps what hosts overwrite, so a slow link could fill this cluster. A new
+   * session frees that space, and sends nothing twice.
+   */
+  #watchSpace(session: MirrorSession, mostFreeBytes: number): void {
+    const { clock, state } = this.#served.deps;
+    if (session.endReason !== null || this.#served.resync === null) return;
+    const { freeBytes } = spaceOf(state(), { copies: 1 }, 0);
+    if (freeBytes < mostFreeBytes / 2)
+      session.end("the primary is running out of space, so the resync renews its snapshot");
+    clock.after(watchEveryMs, () => this.#watchSpace(session, Math.max(mostFreeBytes, freeBytes)));
   }
 
   /** Waits until the secondary has every write that a snapshot taken before now can hold. */

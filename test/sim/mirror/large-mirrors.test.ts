@@ -63,3 +63,21 @@ test("a mirror that moves to another brick logs one event, not one for each volu
     [`mirror ${name}`],
   );
 });
+
+test("the snapshot of a slow resync does not fill up the primary", async () => {
+  const scene = await MirrorScene.prepare({ ...small, capacityBytes: 64 * MiB });
+  const { bern, sites } = scene;
+  const writeAll = async (pauseMs: number) => {
+    for (let at = 0; at < 40; at += 1) {
+      const data = [sites.prng.fill(Buffer.alloc(MiB))];
+      const done = await bern.run(({ volumes }) => volumes.open("data")!.write(at * MiB, data));
+      assert.deepEqual(done, { ok: true }, `at ${at} MiB`);
+      await sites.run(pauseMs);
+    }
+  };
+  await writeAll(0);
+  await scene.create("async", { bytesPerSecondMax: 256 * KiB });
+  await writeAll(1000);
+  await scene.set({ bytesPerSecondMax: 100 * MiB });
+  await scene.untilInSync();
+});
