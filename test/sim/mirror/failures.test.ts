@@ -91,7 +91,7 @@ test("a full secondary ends the session and says why, and catches up once it has
     assert.ok(scene.nowMs - startMs < answerMsMax);
   }
   await scene.fill();
-  await scene.until(() => /no space; add a brick/.test(scene.report(bern)!.fault));
+  await scene.until(() => /no space;.* add a brick/.test(scene.report(bern)!.fault));
   assert.equal(scene.record(bern)!.isProtected, false);
   await scene.checkSnapshot();
   await scene.oslo.unmap("ballast", 0, 24 * MiB);

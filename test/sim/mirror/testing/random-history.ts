@@ -141,7 +141,12 @@ export class RandomHistory {
       const site = this.#primary;
       const uuid = this.#scene.record(site)!.members[2]?.uuid;
       const third = Object.values(site.state.volumes).find((volume) => volume.uuid === uuid);
-      if (third !== undefined) return this.#trySet({ remove: [third.name] });
+      if (third !== undefined) {
+        await this.#trySet({ remove: [third.name] });
+        // A site that takes over before it has heard of this still mirrors a volume of that name.
+        const wanted = { name: third.name, to: `v${site.newId().slice(0, 8)}` };
+        return site.ask((api) => api("POST /v1/volumes/{name}/rename", wanted));
+      }
       const joining = `v${site.newId().slice(0, 8)}`;
       await site.createVolume(joining, { sizeBytes: MiB });
       return this.#trySet({ add: [joining] });
