@@ -21,6 +21,8 @@ export async function runFio(options: {
   fio: string;
   /** The iSCSI URL of each session. */
   urls: readonly string[];
+  /** As in `Target`. Debian's own fio then runs, because it has the rbd engine. */
+  cephConfiguration?: string | undefined;
   job: Job;
   spanBytes: number;
   /** How long the job runs. Jobs that only fill the volume ignore this. */
@@ -34,7 +36,10 @@ export async function runFio(options: {
   try {
     const timeoutMs = job.prepares === undefined ? seconds * 1000 + slackMs : preparationMsMax;
     const args = [...fioArguments(options), "--output-format=json", `--output=${output}`];
-    const { code, output: said } = await runTool(options.fio, args, { timeoutMs });
+    const { fio, cephConfiguration } = options;
+    const [program, ...first] =
+      cephConfiguration === undefined ? [fio] : ["env", `CEPH_CONF=${cephConfiguration}`, "fio"];
+    const { code, output: said } = await runTool(program!, [...first, ...args], { timeoutMs });
     if (code !== 0) throw new Error(`fio ${job.name}: exit ${code}: ${complaints(said)}`);
     return resultOf(job, readFileSync(output, "utf8"));
   } finally {
@@ -51,18 +56,20 @@ function complaints(said: string): string {
 /** Builds fio's command line: the common options, then those of each session. */
 export function fioArguments(options: {
   urls: readonly string[];
+  cephConfiguration?: string | undefined;
   job: Job;
   spanBytes: number;
   seconds: number;
   warmsUp?: boolean;
 }): string[] {
   const { job, seconds } = options;
+  const isRbd = options.cephConfiguration !== undefined;
   // Fill each volume only once, even if several sessions use it.
   const urls = job.prepares === undefined ? options.urls : [...new Set(options.urls)];
   const spanBytes = job.spanBytes ?? options.spanBytes;
   const skip = job.skipBytes === undefined ? "" : `:${job.skipBytes}`;
   const args = [
-    "--ioengine=libiscsi",
+    `--ioengine=${isRbd ? "rbd" : "libiscsi"}`,
     "--thread",
     "--group_reporting",
     `--rw=${job.pattern}${skip}`,
@@ -83,6 +90,10 @@ export function fioArguments(options: {
   else args.push(`--io_size=${spanBytes * job.prepares}`);
   for (const [at, url] of urls.entries()) {
     args.push(`--name=session${at + 1}`);
+    if (isRbd) {
+      args.push("--clientname=admin", "--pool=rbd", `--rbdname=${url}`);
+      continue;
+    }
     // An unescaped colon would separate file names.
     args.push(`--filename=${url.replaceAll(":", "\\:")}`);
     // Use one initiator name per session: targets limit the sessions of one initiator.
@@ -106,6 +117,7 @@ function resultOf(job: Job, text: string): JobResult {
     p999Us: worstUs("99.900000"),
     maxUs: Math.max(...sides.map((side) => side.clat_ns.max)) / 1000,
     writtenBytes: sides[1]!.io_bytes,
+    commandCount: sum((side) => side.total_ios),
     writeCount: sides[1]!.total_ios,
     clientCpuPercent: report.usr_cpu + report.sys_cpu,
   };

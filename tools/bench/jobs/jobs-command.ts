@@ -39,8 +39,11 @@ export function addJobs(bench: Command): void {
     .option("--only <REGEX>", "run only jobs whose name and depth match, as in 'write, 32'", ".")
     .option("--seconds <N>", "measured time of each job", "5")
     .option("--warm-up <N>", "seconds that each job runs before it is measured", "2")
-    .option("--rounds <N>", "repeat all jobs N times and show medians", "1")
-    .option("--span <SIZE>", "part of each volume that the jobs use", "512MiB")
+    .option("--rounds <N>", "run all jobs N times, on new targets, and show medians", "1")
+    .option(
+      "--span <SIZE>",
+      "part of each volume that the jobs use (default: 2GiB for the standard set, else 512MiB)",
+    )
     .option("--capacity <SIZE>", "space that each brick offers", "8GiB")
     .option("--memory <SIZE>", "memory budget of each brick (default: as `endisk up`)")
     .option(
@@ -48,7 +51,7 @@ export function addJobs(bench: Command): void {
       "encrypt traffic between bricks, but not that of the build in --against (default: off)",
     )
     .option("--no-tgt", "do not measure tgtd")
-    .option("--ceph", "also measure Ceph, with one OSD for each brick")
+    .option("--ceph", "also measure Ceph by librbd, with one OSD for each brick")
     .addOption(
       new Option(
         "--against <DIR>",
@@ -99,10 +102,11 @@ function planOf(given: Given): JobsPlan {
   const volumes = count("--volumes", given.volumes, 64);
   if (volumes > sessions) throw new UsageError("--volumes must not be larger than --sessions");
   const capacityBytes = parseOption("--capacity", given.capacity, capacitySchema);
-  const spanBytes = parseOption("--span", given.span, sizeSchema);
+  const span = given.span ?? (set === "standard" ? "2GiB" : "512MiB");
+  const spanBytes = parseOption("--span", span, sizeSchema);
   if (spanBytes * volumes * copiesOf(bricks) > bricks * capacityBytes) {
     throw new UsageError(
-      `--span ${given.span}: ${volumes} volumes in ${copiesOf(bricks)} copies do not fit into ` +
+      `--span ${span}: ${volumes} volumes in ${copiesOf(bricks)} copies do not fit into ` +
         `${bricks} bricks of ${given.capacity}`,
     );
   }

@@ -25,7 +25,7 @@ test("--only filters the measured jobs, but keeps those that fill the volume", (
 
 test("each session has its own initiator, and a shared volume is prepared once", () => {
   const urls = ["iscsi://a:1/x/0", "iscsi://b:2/y/0", "iscsi://a:1/x/0"];
-  const [fill, read] = jobsOf("standard", /fresh/);
+  const [fill, read] = jobsOf("cached", /fresh/);
   const ofKind = (all: string[], option: string) =>
     all.filter((argument) => argument.startsWith(option));
   const reading = argumentsOf(read!, urls);
@@ -53,4 +53,23 @@ test("the 'map' job set writes one block per grain and reads at the same offsets
 test("the 'database' job set follows each write with a flush", () => {
   const [, write] = jobsOf("database", /./);
   assert.ok(argumentsOf(write!).includes("--fsync=1"));
+});
+
+test("every job of the standard set uses new data, and its last one reads after small writes", () => {
+  for (const job of jobSets.standard) assert.ok(argumentsOf(job).includes("--refill_buffers=1"));
+  const patterns = jobSets.standard.slice(-3).map(({ pattern }) => pattern);
+  assert.deepEqual(patterns, ["randwrite", "randrw", "read"]);
+});
+
+test("Ceph is reached by librbd, not by iSCSI", () => {
+  const [job] = jobSets.standard;
+  const given = fioArguments({
+    urls: ["disk0"],
+    cephConfiguration: "ceph.conf",
+    job: job!,
+    spanBytes: MiB,
+    seconds: 1,
+  });
+  assert.ok(given.includes("--ioengine=rbd") && given.includes("--rbdname=disk0"));
+  assert.ok(!given.some((argument) => argument.startsWith("--filename")));
 });

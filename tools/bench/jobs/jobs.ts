@@ -1,6 +1,6 @@
 import { GiB, KiB, MiB } from "../../../brick/sizes.ts";
 
-/** One job of fio with its libiscsi engine. */
+/** One job of fio. */
 export interface Job {
   name: string;
   /** fio's name of the pattern. */
@@ -25,6 +25,8 @@ export interface Job {
    * If set, the job only fills the volume and is not measured. It writes its range this many times.
    */
   prepares?: number;
+  /** A job that `prepares` is measured all the same, without a warm-up. */
+  isTimed?: boolean;
 }
 
 /** Fills the volume, so that reads find data. */
@@ -48,22 +50,37 @@ const randomWrite = {
 } as const;
 const longRead = { name: "128 KiB seq. read", pattern: "read", blockBytes: 128 * KiB } as const;
 
-/** The order matters: reads find what the earlier jobs have written, as on a volume in use. */
+const wholeRead = { name: "1 MiB seq. read", pattern: "read", blockBytes: 1 * MiB } as const;
+const longWrite = { name: "1 MiB seq. write", pattern: "write", blockBytes: 1 * MiB } as const;
+const mix = { name: "16 KiB mix 70/30", pattern: "randrw", blockBytes: 16 * KiB } as const;
+
+/**
+ * A volume in use, with data that nothing can deduplicate and that outgrow the caches. The order
+ * matters: the last job reads what the small writes have left, as a nightly backup does.
+ */
 const standardJobs: readonly Job[] = [
+  { ...fillJob, depth: 16, isTimed: true },
+  ...atDepths(wholeRead, 16),
+  ...atDepths(randomRead, 1, 32),
+  ...atDepths({ ...longWrite, rawDisk: true }, 1),
+  ...atDepths({ ...randomWrite, rawDisk: true }, 1),
+  ...atDepths(randomWrite, 32),
+  ...atDepths(mix, 16),
+  ...atDepths({ ...wholeRead, name: `${wholeRead.name}, after small writes` }, 16),
+].map((job) => ({ ...job, isUnique: true }));
+
+/** With a small --span, these show the cost of a command when caches hold the data. */
+const cachedJobs: readonly Job[] = [
   fillJob,
   ...atDepths({ ...randomRead, name: "4 KiB random read, fresh" }, 32),
   ...atDepths({ ...randomWrite, rawDisk: true }, 1),
   ...atDepths(randomWrite, 32, 128),
   ...atDepths(randomRead, 1, 32, 128),
-  ...atDepths({ name: "16 KiB mix 70/30", pattern: "randrw", blockBytes: 16 * KiB }, 16),
+  ...atDepths(mix, 16),
   ...atDepths({ name: "128 KiB seq. write", pattern: "write", blockBytes: 128 * KiB }, 8),
   ...atDepths(longRead, 8),
-  ...atDepths(
-    { name: "1 MiB seq. write", pattern: "write", blockBytes: 1 * MiB, rawDisk: true },
-    1,
-    8,
-  ),
-  ...atDepths({ name: "1 MiB seq. read", pattern: "read", blockBytes: 1 * MiB }, 1, 8),
+  ...atDepths({ ...longWrite, rawDisk: true }, 1, 8),
+  ...atDepths(wholeRead, 1, 8),
 ];
 
 /** Like a database's log and page writes: each is durable before the next starts. */
@@ -106,7 +123,7 @@ const agingJobs: readonly Job[] = [
 ];
 
 /** Reads of two ranges: one fits into half a brick's chunk cache, the other should not fit. */
-const cacheJobs: readonly Job[] = [
+const workingSetJobs: readonly Job[] = [
   fillJob,
   ...atDepths({ ...randomRead, name: "4 KiB random read, 32 MiB", spanBytes: 32 * MiB }, 1, 32),
   ...atDepths({ ...randomRead, name: "4 KiB random read, all" }, 1, 32),
@@ -145,7 +162,8 @@ export const jobSets = {
   standard: standardJobs,
   database: databaseJobs,
   aging: agingJobs,
-  cache: cacheJobs,
+  cached: cachedJobs,
+  "working-set": workingSetJobs,
   map: [...mapJobs(1), ...mapJobs(10), ...mapJobs(100)],
   // Empty, because steady.ts defines and runs this set's jobs itself.
   steady: [],

@@ -16,33 +16,34 @@ export interface JobOptions {
 
 /**
  * Runs the job and measures the target's CPU, memory, disk writes, flushes and stage latencies.
- * Returns null for a job that only fills the volume.
+ * Returns null for a job that only fills the volume, and is not timed.
  */
 export async function runJob(
   { fio, spanBytes, seconds, warmUpSeconds }: JobOptions,
   subject: Target,
   job: Job,
 ): Promise<Measured | null> {
-  const { urls } = subject;
-  if (job.prepares !== undefined) {
-    await runFio({ fio, urls, job, spanBytes, seconds });
+  const { urls, cephConfiguration } = subject;
+  const run = { fio, urls, cephConfiguration, job, spanBytes, seconds };
+  if (job.prepares === undefined) await runFio({ ...run, seconds: warmUpSeconds, warmsUp: true });
+  else if (job.isTimed !== true) {
+    await runFio(run);
     return null;
   }
-  await runFio({ fio, urls, job, spanBytes, seconds: warmUpSeconds, warmsUp: true });
   const pids = subject.pids();
   const scrapes = await subject.scrape();
   const before = { cpu: cpuSeconds(pids), disk: diskBytes() };
-  const result = await runFio({ fio, urls, job, spanBytes, seconds });
+  const result = await runFio(run);
   const spent = cpuSeconds(pids) - before.cpu;
   const written = diskBytes() - before.disk;
   const scrapesAfter = await subject.scrape();
-  const { writtenBytes, writeCount, maxUs, ...figures } = result;
+  const { writtenBytes, writeCount, commandCount, maxUs, ...figures } = result;
   return {
     target: subject.name,
     job: job.name,
     depth: job.depth,
     ...figures,
-    cpuUsPerCommand: (spent * 1e6) / Math.max(1, result.iops * seconds),
+    cpuUsPerCommand: (spent * 1e6) / Math.max(1, commandCount),
     memoryBytes: memoryBytes(pids),
     diskBytesPerByte: writtenBytes === 0 ? null : written / writtenBytes,
     flushesPerWrite: flushesPerWrite(result, scrapes, scrapesAfter),

@@ -65,40 +65,57 @@ export async function runJobs(plan: JobsPlan, say: Say): Promise<BenchResult | n
     return null;
   }
   const folder = mkdtempSync(join(tmpdir(), "endisk-bench-"));
-  const cluster = new RealCluster(clusterOptions(plan));
-  const peers: Peer[] = [];
+  let running: Pick<Peer, "stop"> | null = null;
   const stop = async () => {
     killTools();
-    await Promise.all(peers.map((peer) => peer.stop()));
-    await cluster.dispose();
+    await running?.stop();
     rmSync(folder, { recursive: true, force: true });
   };
   // The targets are separate processes, so a signal to the bench must stop them too.
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
     process.once(signal, () => void stop().finally(() => process.exit(1)));
   }
-  try {
+  const startEnd = async (): Promise<Peer> => {
+    const cluster = new RealCluster(clusterOptions(plan));
+    running = { stop: () => cluster.dispose() };
     await cluster.start();
-    const { bricks, volumes, capacityBytes } = plan;
+    return { ...clusterTarget(cluster, plan), ...running };
+  };
+  const { bricks, volumes, capacityBytes } = plan;
+  const copies = copiesOf(bricks);
+  const peerPlan = {
+    ...{ bricks, volumes, copies, capacityBytes },
+    folder: join(folder, "peer"),
+    volumeBytes: Math.max(...plan.jobs.map((job) => job.spanBytes ?? plan.spanBytes)),
+    sessionUrls: (urlOf: (volume: number) => string) => sessionUrls(plan, urlOf),
+  };
+  const peers = [...(plan.tgt ? [startTgtd] : []), ...(plan.ceph ? [startCeph] : [])];
+  const starts = [startEnd, ...peers.map((start) => () => start(peerPlan))];
+  try {
     if (plan.set === "steady") {
-      const copies = copiesOf(bricks);
       const fullShare = (volumes * plan.spanBytes * copies) / (bricks * capacityBytes);
-      await runSteady({ ...plan, fio, copies, fullShare }, clusterTarget(cluster, plan), say);
+      await runSteady({ ...plan, fio, copies, fullShare }, await startEnd(), say);
       return null;
     }
-    const peerPlan = {
-      volumes,
-      volumeBytes: Math.max(...plan.jobs.map((job) => job.spanBytes ?? plan.spanBytes)),
-      sessionUrls: (urlOf: (volume: number) => string) => sessionUrls(plan, urlOf),
-    };
-    if (plan.tgt) peers.push(await startTgtd({ ...peerPlan, folder: join(folder, "tgtd") }));
-    if (plan.ceph) {
-      say("starting Ceph");
-      const size = { bricks, copies: copiesOf(bricks), capacityBytes };
-      peers.push(await startCeph({ ...peerPlan, ...size, folder: join(folder, "ceph") }));
+    const measured: Measured[] = [];
+    for (let round = 1; round <= plan.rounds; round += 1) {
+      // Each target runs alone, or the background work of one would slow the next one down.
+      for (const start of starts) {
+        const target = await start();
+        running = target;
+        measured.push(
+          ...(await measureAll(plan, fio, target, (line) => say(`round ${round}: ${line}`))),
+        );
+        await target.stop();
+        running = null;
+        rmSync(peerPlan.folder, { recursive: true, force: true });
+      }
+      for (const job of plan.jobs.filter(({ rawDisk }) => rawDisk === true)) {
+        measured.push(await measureRawDisk(folder, job, plan.seconds));
+      }
     }
-    const targets = [clusterTarget(cluster, plan), ...peers];
-    return report(plan, mediansOf(await measureAll(plan, fio, targets, folder, say)), say);
+    const byJob = Map.groupBy(mediansOf(measured), ({ job, depth }) => `${job}/${depth}`);
+    return report(plan, [...byJob.values()].flat(), say);
   } finally {
     await stop();
   }
@@ -118,35 +135,20 @@ export function copiesOf(bricks: number): number {
   return Math.min(2, bricks);
 }
 
-async function measureAll(
-  plan: JobsPlan,
-  fio: string,
-  targets: readonly Target[],
-  folder: string,
-  say: Say,
-): Promise<Measured[]> {
-  const { spanBytes, seconds, warmUpSeconds, jobs } = plan;
+async function measureAll(plan: JobsPlan, fio: string, target: Target, say: Say) {
   const measured: Measured[] = [];
-  // If a set has just one preparing job, that job is a plain fill, which only round 1 needs.
-  const preparesEachRound = jobs.filter(({ prepares }) => prepares !== undefined).length > 1;
-  for (let round = 1; round <= plan.rounds; round += 1) {
-    for (const job of jobs) {
-      const prepares = job.prepares !== undefined;
-      if (prepares && round > 1 && !preparesEachRound) continue;
-      for (const target of targets) {
-        say(`round ${round}: ${job.name}, depth ${job.depth}: ${target.name}`);
-        if (!prepares) await waitForQuietDisk();
-        const result = await runJob({ fio, spanBytes, seconds, warmUpSeconds }, target, job);
-        if (result !== null) measured.push(result);
-      }
-      if (job.rawDisk === true) measured.push(await measureRawDisk(folder, job, seconds));
-    }
+  for (const job of plan.jobs) {
+    say(`${target.name}: ${job.name}, depth ${job.depth}`);
+    await waitForQuietDisk();
+    const result = await runJob({ ...plan, fio }, target, job);
+    if (result !== null) measured.push(result);
   }
   return measured;
 }
 
 const legend = `
-us/cmd   CPU time of all bricks, or of all daemons of another target, for each command
+us/cmd   CPU time of all bricks, or of all daemons of another target, for each command;
+         the client is not counted, although librbd does part of Ceph's work
 MiB      their memory
 disk     bytes written to the machine's disks for each byte that the client wrote
 flush    flushes of all bricks for each write

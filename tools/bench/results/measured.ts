@@ -1,7 +1,8 @@
 import type { StageBudget } from "./stages.ts";
 
 /** The result of one fio job on one target: a single round, or the median of several. */
-export interface Measured extends Omit<JobResult, "writtenBytes" | "writeCount" | "maxUs"> {
+export interface Measured
+  extends Omit<JobResult, "writtenBytes" | "writeCount" | "commandCount" | "maxUs"> {
   target: string;
   job: string;
   depth: number;
@@ -150,5 +151,6 @@ export interface JobResult {
   /** Bytes written by the client. */
   writtenBytes: number;
   writeCount: number;
+  commandCount: number;
   clientCpuPercent: number;
 }

@@ -13,7 +13,7 @@ import { runTool } from "../../harness/run-tool-io.ts";
  */
 
 const programs = ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph", "rbd"];
-const packages = "ceph-mon ceph-mgr ceph-osd ceph-common tgt-rbd";
+const packages = "ceph-mon ceph-mgr ceph-osd ceph-common fio";
 const placementGroups = 128;
 const settledMsMax = 120_000;
 /** An error quotes this much from the end of a daemon's log. */
@@ -72,6 +72,7 @@ export class Ceph {
     mkdirSync(join(folder, "mgr"));
     writeFileSync(this.configuration, settings({ folder, id, monitor, copies, capacityBytes }));
     // Run each program once, so that a missing one fails early and names the packages.
+    await this.#run("fio", ["--enghelp=rbd"]);
     for (const program of programs) await this.#run(program, ["--version"]);
     const monitorMap = join(folder, "monmap");
     const mapArgs = ["--create", "--fsid", id, "--addv", "a", `[${monitor}]`, monitorMap];
@@ -106,7 +107,9 @@ export class Ceph {
   }
 
   async #run(program: string, args: readonly string[]): Promise<string> {
-    const words = program === "monmaptool" ? args : ["-c", this.configuration, ...args];
+    const words = ["monmaptool", "fio"].includes(program)
+      ? args
+      : ["-c", this.configuration, ...args];
     const { code, output } = await runTool(program, words).catch((error: Error) => {
       throw new Error(`${error.message}: apt-get install ${packages}, or measure without --ceph`);
     });

@@ -4,7 +4,7 @@ import { Ceph } from "./ceph.ts";
 import type { Target } from "./target.ts";
 import { Tgt } from "./tgt.ts";
 
-/** Another target to compare END with. */
+/** A target that has been started for the bench. */
 export interface Peer extends Target {
   stop(): Promise<void>;
 }
@@ -29,7 +29,14 @@ export async function startTgtd(plan: PeerPlan): Promise<Peer> {
     return ["--backing-store", path];
   });
   const tgt = await Tgt.start(plan.folder, stores);
-  return peerOf("tgtd", plan, tgt, [], () => tgt.stop());
+  const urls = plan.sessionUrls((volume) => tgt.urls[volume]!);
+  return {
+    name: "tgtd",
+    urls,
+    pids: () => [tgt.pid],
+    scrape: async () => [],
+    stop: () => tgt.stop(),
+  };
 }
 
 export interface CephPlan extends PeerPlan {
@@ -38,41 +45,25 @@ export interface CephPlan extends PeerPlan {
   readonly capacityBytes: number;
 }
 
-/** Starts Ceph with one OSD per brick of END. tgtd exports its images over iSCSI. */
+/** Starts Ceph with one OSD per brick of END. */
 export async function startCeph(plan: CephPlan): Promise<Peer> {
   const { folder, bricks: osds, copies, capacityBytes } = plan;
   const ceph = await Ceph.start({ folder, osds, copies, capacityBytes });
   try {
-    const stores: string[][] = [];
+    const imageOf = (volume: number) => `disk${volume}`;
     for (let volume = 0; volume < plan.volumes; volume += 1) {
-      const image = `disk${volume}`;
-      await ceph.createImage(image, plan.volumeBytes);
-      const options = `conf=${ceph.configuration};id=admin`;
-      stores.push(["--bstype", "rbd", "--backing-store", image, "--bsopts", options]);
+      await ceph.createImage(imageOf(volume), plan.volumeBytes);
     }
-    const tgt = await Tgt.start(folder, stores);
-    return peerOf("Ceph", plan, tgt, ceph.pids, async () => {
-      await tgt.stop();
-      await ceph.stop();
-    });
+    return {
+      name: "Ceph",
+      urls: plan.sessionUrls(imageOf),
+      cephConfiguration: ceph.configuration,
+      pids: () => ceph.pids,
+      scrape: async () => [],
+      stop: () => ceph.stop(),
+    };
   } catch (error) {
     await ceph.stop();
     throw error;
   }
-}
-
-function peerOf(
-  name: string,
-  plan: PeerPlan,
-  tgt: Tgt,
-  behind: readonly number[],
-  stop: () => Promise<void>,
-): Peer {
-  return {
-    name,
-    urls: plan.sessionUrls((volume) => tgt.urls[volume]!),
-    pids: () => [tgt.pid, ...behind],
-    scrape: async () => [],
-    stop,
-  };
 }

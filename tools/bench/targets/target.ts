@@ -1,10 +1,12 @@
 import type { Samples } from "./prometheus.ts";
 
-/** An iSCSI target under test: END, or another system to compare it with. */
+/** A target under test: END, or another system to compare it with. */
 export interface Target {
   readonly name: string;
-  /** One URL for each session. */
+  /** One iSCSI URL for each session, or with `cephConfiguration` the name of an RBD image. */
   readonly urls: readonly string[];
+  /** The path of ceph.conf. Ceph is reached by its own client library, which is its fastest way. */
+  readonly cephConfiguration?: string;
   pids(): number[];
   /** The metrics of each brick. Empty for targets other than END. */
   scrape(): Promise<Samples[]>;
