@@ -16,6 +16,7 @@ import type { MirrorRecord } from "./mirrors.ts";
 import type { OrphanedSession } from "./orphans.ts";
 import type { RestoreRecord } from "./restore.ts";
 import type { SecretRecord } from "./secret-record.ts";
+import type { ClusterSettings } from "./settings.ts";
 import type { SiteRecord, SiteTokenRecord } from "./sites.ts";
 
 /**
@@ -97,6 +98,8 @@ export interface ClusterState {
   readonly journalSpaceFreed?: SpaceFreedRecord;
   /** When data is rebalanced onto newly added bricks. */
   readonly rebalance: RebalanceMode;
+  /** Absent until an operator sets one. */
+  readonly settings?: ClusterSettings;
   /** The rotation of the cluster's secret. Absent until it matters: read it with `secretOf`. */
   readonly secret?: SecretRecord;
   /** Who may administer the cluster by its HTTP API. */

@@ -6,7 +6,7 @@ export const problemTable = {
   data_lost: ["critical", "No brick has some data of a volume or its snapshots."],
   data_unreachable: ["critical", "All copies of some data may be on bricks that are down."],
   data_in_doubt: ["warning", "After damage or a loss, END checks that all data have a copy."],
-  brick_down: ["warning", "A brick is down. After a day it counts as lost."],
+  brick_down: ["warning", "A brick is down. After a day, by default, it counts as lost."],
   brick_failed: ["warning", "A brick counts as lost, and its copies are being rebuilt."],
   brick_removed: ["warning", "A lost brick was removed, and its copies are being rebuilt."],
   brick_draining: ["info", "A brick is being drained, is drained, or cannot be drained."],

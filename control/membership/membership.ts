@@ -38,7 +38,7 @@ export interface MembershipTiming {
   readonly missedRounds: number;
   /** The most by which the clock rates of two machines may differ. */
   readonly clockDriftPercent: number;
-  /** A brick that is `down` for this long becomes `failed`. */
+  /** A brick that is `down` for this long becomes `failed`, unless the cluster's settings differ. */
   readonly permanentAfterMs: number;
   /**
    * How long a shard waits for a replica that is down before it copies its older records to another
@@ -235,7 +235,8 @@ export function membershipCommands(
       continue;
     }
     const waiting = brick.status === "down" || brick.status === "draining";
-    if (waiting && clusterNowMs - brick.downSinceMs >= timing.permanentAfterMs) {
+    const lostAfterMs = state.settings?.lostAfterMs ?? timing.permanentAfterMs;
+    if (waiting && clusterNowMs - brick.downSinceMs >= lostAfterMs) {
       const back = newest !== undefined && isHeardNow(tracker, newest, nowMs);
       if (!back) commands.push({ type: "brickFailed", number });
     }

@@ -22,7 +22,6 @@ import { Gc } from "../../brick/upkeep/gc/gc.ts";
 import type { GcOptions } from "../../brick/upkeep/gc/gc-options.ts";
 import { Audit } from "../../brick/upkeep/loss/audit.ts";
 import { PinnedCopies } from "../../brick/upkeep/pin/pinned-copies.ts";
-import type { CopyRates } from "../../brick/upkeep/repair/copy-budget.ts";
 import { Heal } from "../../brick/upkeep/repair/heal.ts";
 import type { HealOptions } from "../../brick/upkeep/repair/heal-options.ts";
 import { Refill } from "../../brick/upkeep/repair/refill.ts";
@@ -92,7 +91,8 @@ export interface NodeOptions {
   readonly memory?: MemoryUse;
   readonly gcOptions?: Partial<GcOptions>;
   readonly healOptions?: Partial<HealOptions>;
-  readonly copyRates?: Partial<CopyRates>;
+  /** Limits the chunks that are copied to this brick, so that tests can watch a repair. */
+  readonly copyBytesPerSecondMax?: number;
   /** Overrides the range of feature levels (cluster format versions) that the brick supports. */
   readonly levels?: FeatureLevels;
   /** The version to report. The default omits the commit hash, to keep simulations reproducible. */
@@ -305,9 +305,9 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   const repair = new Repair({
     ...upkeep,
     isWrittenOff: (shard, key) => audit.isWrittenOff(shard, key),
-    rates: options.copyRates ?? {},
+    copyBytesPerSecondMax: options.copyBytesPerSecondMax,
   });
-  const pins = new PinnedCopies(upkeep);
+  const pins = new PinnedCopies({ ...deps, mover: repair.mover });
   const heal = new Heal({ ...deps, suspect, options: options.healOptions ?? {} });
   const nudge = () => control.nudge();
   store.watchSpace(nudge);

@@ -32,6 +32,7 @@ import { pinCommands } from "./pin-commands.ts";
 import { restoreCommands } from "./restore-commands.ts";
 import { scheduleCommands } from "./schedule-commands.ts";
 import { secretCommands } from "./secret-commands.ts";
+import { settingsCommands } from "./settings-commands.ts";
 import { shardCommands, withShortage } from "./shard-commands.ts";
 import { siteCommands } from "./site-commands.ts";
 import { snapshotCommands } from "./snapshot-commands.ts";
@@ -131,6 +132,7 @@ export const commandTable = {
   ...restoreCommands,
   ...scheduleCommands,
   ...secretCommands,
+  ...settingsCommands,
   ...shardCommands,
   ...siteCommands,
   ...snapshotCommands,

@@ -10,6 +10,7 @@ export const eventKinds = {
     "cold_start",
     "token_made",
     "level_raised",
+    "settings_changed",
     "command_skipped",
     "quorum_forced",
     "split_brain",

@@ -40,6 +40,7 @@ export function eventsOf(
     ...shardEvents(before, after, command),
     ...lossEvents(before, after, command),
     ...levelEvents(before, after),
+    ...settingsEvents(command),
     ...secretEvents(before, after, command),
     ...siteEvents(before, after, command),
     ...tokenEvents(before, after, command),
@@ -68,6 +69,17 @@ function levelEvents(before: ClusterState, after: ClusterState): EventDraft[] {
   if (before.level === after.level) return [];
   const text = `every brick supports feature level ${after.level}: the cluster uses it from now on`;
   return [{ severity: "info", kind: "level_raised", subject: "cluster", text }];
+}
+
+function settingsEvents(command: Command): EventDraft[] {
+  if (command.type !== "setSettings") return [];
+  const { backgroundPercent: percent, lostAfterSeconds: seconds } = command;
+  const changes = [
+    percent && `background work gets ${percent} % of a brick's time`,
+    seconds && `a brick counts as lost after ${durationText(1000 * seconds)}`,
+  ];
+  const text = `from now on ${changes.filter(Boolean).join(", and ")}`;
+  return [{ severity: "info", kind: "settings_changed", subject: "cluster", text }];
 }
 
 function forceEvents(before: ClusterState, command: Command): EventDraft[] {

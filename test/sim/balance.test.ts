@@ -44,10 +44,11 @@ test("a new brick gets its share of chunks, and each chunk moves only once", asy
   const moved = new Map<string, number>();
   cluster.world.network.filter = (_from, _to, { type, reply, body }) => {
     if (type !== messageType.chunkCopy || reply) return true;
-    const { key, urgency } = decodeChunkCopy(Buffer.concat(body as Buffer[]))!;
+    const { chunks, urgency } = decodeChunkCopy(Buffer.concat(body as Buffer[]))!;
     assert.equal(urgency, "balance");
-    const name = key.toString("hex");
-    moved.set(name, (moved.get(name) ?? 0) + 1);
+    for (const name of chunks.map(({ key }) => key.toString("hex"))) {
+      moved.set(name, (moved.get(name) ?? 0) + 1);
+    }
     return true;
   };
   const added = await cluster.join();

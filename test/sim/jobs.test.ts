@@ -15,7 +15,7 @@ import { must, statusAt } from "./testing/status-scene.ts";
 const grains = 200;
 
 async function begin(seed: number): Promise<RepairScene> {
-  const scene = new RepairScene(seed, { copyRates: slowCopies });
+  const scene = new RepairScene(seed, { copyBytesPerSecondMax: slowCopies });
   await scene.begin();
   await scene.fill(1, grains);
   await scene.cluster.world.runUntil(() => scene.isEmptied());
@@ -135,7 +135,7 @@ test("cancelling a drain halfway loses no data and returns the brick to service"
 });
 
 test("a drained brick that received new data cannot be removed until that has moved", async () => {
-  const scene = new RepairScene(24, { bricks: 3, copyRates: slowCopies });
+  const scene = new RepairScene(24, { bricks: 3, copyBytesPerSecondMax: slowCopies });
   await scene.begin();
   const { cluster } = scene;
   const { world } = cluster;

@@ -56,7 +56,7 @@ for (const lost of [1, 2, 3]) {
 
 for (const lost of [1, 2]) {
   test(`brick ${lost} of three is lost while brick 3 drains: the others continue`, async () => {
-    const scene = new RepairScene(50 + lost, { bricks: 3, copyRates: slowCopies });
+    const scene = new RepairScene(50 + lost, { bricks: 3, copyBytesPerSecondMax: slowCopies });
     await scene.begin();
     await scene.fill(1, 300);
     const { cluster } = scene;

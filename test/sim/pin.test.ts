@@ -192,7 +192,7 @@ test("the reboot of another brick copies nothing to the pinned brick", async () 
 });
 
 test("a pinned brick keeps its old data even if the others are lost while it catches up", async () => {
-  const scene = new PinScene(31, { copyRates: slowCopies });
+  const scene = new PinScene(31, { copyBytesPerSecondMax: slowCopies });
   await scene.beginWithPin();
   const left = scene.histories.tick();
   await scene.replacePin();

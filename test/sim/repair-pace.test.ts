@@ -5,15 +5,16 @@ import { brickOf, isReachable } from "../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../brick/sizes.ts";
-import { copyBurstBytes, copyRatesDefault } from "../../brick/upkeep/repair/copy-budget.ts";
 import { decodeChunkCopy } from "../../brick/upkeep/repair/copy-messages.ts";
-import { copiesInFlightMax } from "../../brick/upkeep/repair/repair.ts";
 import { defaultTiming } from "../../control/membership/membership.ts";
-import { brickModel } from "./scaling/scaling-run.ts";
+import { measureRepair } from "./scaling/repair-run.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
 /** A plausible speed for disks and for the link between two bricks. */
 const hardwareBytesPerSecond = 120 * MiB;
+
+/** What one step copies at the rate of the slow tests, 2 MiB/s. */
+const stepBytes = 128 * KiB + chunkBytesMax;
 
 function modelHardware({ cluster }: RepairScene): void {
   const { world } = cluster;
@@ -81,22 +82,43 @@ test("rebuilding a lost brick at most doubles the p99 write latency", async () =
   assert.ok(p99During <= 2 * p99Before, `p99 ${p99Before} ms before, ${p99During} ms during`);
 });
 
-test("on an idle cluster, repair is not throttled by its own writes", async () => {
-  const scene = new RepairScene(25, { bricks: 3, disk: brickModel.disk });
-  const { cluster } = scene;
-  const { world } = cluster;
-  Object.assign(world.network.defaults, brickModel.link);
+test("on an idle cluster, repair runs at the speed of the disks, also in small chunks", async () => {
+  const [large, small] = [
+    await measureRepair(1, 64 * KiB, 1024),
+    await measureRepair(1, 4 * KiB, 4096),
+  ];
+  assert.ok(large.bytesPerSecond >= 100 * MiB, `${large.bytesPerSecond} bytes a second`);
+  assert.ok(small.bytesPerSecond >= 30 * MiB, `${small.bytesPerSecond} bytes a second`);
+});
+
+test("while hosts are busy, a larger share of time makes a rebuild faster", async () => {
+  const rebuildMs = async (backgroundPercent: number) => {
+    const scene = new RepairScene(27, { bricks: 4 });
+    await scene.begin();
+    await scene.fill(1, 800);
+    modelHardware(scene);
+    await scene.cluster.submit({ type: "setSettings", backgroundPercent });
+    await lose(scene, scene.nonVoter());
+    const { cluster } = scene;
+    await writeLatencies(scene, 1, () => cluster.copiedBytes > MiB);
+    const sinceMs = cluster.world.clock.nowMs;
+    await writeLatencies(scene, 1, () => cluster.copiedBytes > 9 * MiB);
+    return cluster.world.clock.nowMs - sinceMs;
+  };
+  const [slowMs, fastMs] = [await rebuildMs(10), await rebuildMs(50)];
+  assert.ok(slowMs > 3 * fastMs, `${slowMs} ms at 10 %, ${fastMs} ms at 50 %`);
+});
+
+test("a brick counts as lost after the time that the operator has set", async () => {
+  const scene = new RepairScene(28, { bricks: 4, timing: defaultTiming });
   await scene.begin();
-  await scene.fill(1, 400);
-  await scene.crashForGood(1);
-  await world.runFor(90_000);
-  // The other two bricks receive the copies and log the map entries for them.
-  await cluster.submit({ type: "brickFailed", number: 1 });
-  await world.runUntil(() => cluster.copiedBytes > 2 * copyBurstBytes);
-  const [fromMs, fromBytes] = [world.clock.nowMs, cluster.copiedBytes];
-  await world.runUntil(() => cluster.copiedBytes > fromBytes + 16 * MiB);
-  const bytesPerSecond = (1000 * (cluster.copiedBytes - fromBytes)) / (world.clock.nowMs - fromMs);
-  assert.ok(bytesPerSecond > 0.7 * copyRatesDefault.ceilingBytesPerSecond, `${bytesPerSecond}`);
+  await scene.cluster.submit({ type: "setSettings", lostAfterSeconds: 600 });
+  const dead = scene.nonVoter();
+  await scene.crashForGood(dead);
+  await scene.cluster.world.runFor(590_000);
+  assert.equal(brickOf(scene.state, dead)!.status, "down");
+  await scene.cluster.world.runFor(20_000);
+  assert.equal(brickOf(scene.state, dead)!.status, "failed");
 });
 
 test("a reboot of five minutes does not copy the map to another brick", async () => {
@@ -113,8 +135,8 @@ test("a reboot of five minutes does not copy the map to another brick", async ()
 });
 
 test("no brick receives repair copies faster than the rate limit", async () => {
-  const copyRates = { floorBytesPerSecond: 1 * MiB, ceilingBytesPerSecond: 2 * MiB };
-  const scene = new RepairScene(22, { bricks: 4, copyRates });
+  const copyBytesPerSecondMax = 2 * MiB;
+  const scene = new RepairScene(22, { bricks: 4, copyBytesPerSecondMax });
   await scene.begin();
   await scene.fill(1, 400);
   const { cluster } = scene;
@@ -133,7 +155,7 @@ test("no brick receives repair copies faster than the rate limit", async () => {
     for (const [from, first] of samples.entries()) {
       for (const last of samples.slice(from + 1)) {
         const seconds = (last.atMs - first.atMs) / 1000;
-        const budget = copyBurstBytes + copyRates.ceilingBytesPerSecond * seconds;
+        const budget = copyBytesPerSecondMax * seconds + 2 * stepBytes;
         assert.ok(last.bytes - first.bytes <= budget + chunkBytesMax);
         most = Math.max(most, last.bytes - first.bytes);
       }
@@ -160,10 +182,9 @@ test("chunks with one copy left are copied before those with two", async () => {
   const asked = new Map<BrickNumber, number[]>();
   cluster.world.network.filter = (from, _to, { type, reply, body }) => {
     if (type === messageType.chunkCopy && !reply) {
-      const living = left.get(
-        decodeChunkCopy(Buffer.concat(body as Buffer[]))!.key.toString("hex"),
-      );
-      asked.set(from, [...(asked.get(from) ?? []), living!]);
+      const { chunks } = decodeChunkCopy(Buffer.concat(body as Buffer[]))!;
+      const living = chunks.map(({ key }) => left.get(key.toString("hex"))!);
+      asked.set(from, [...(asked.get(from) ?? []), ...living]);
     }
     return true;
   };
@@ -180,8 +201,7 @@ test("chunks with one copy left are copied before those with two", async () => {
     both += 1;
     // Allow a few copies out of order: for a moment, only one of the bricks was known as lost.
     assert.ok(
-      firstWithTwo > lastWithOne ||
-        order.slice(firstWithTwo).filter((n) => n === 1).length <= copiesInFlightMax,
+      firstWithTwo > lastWithOne || order.slice(firstWithTwo).filter((n) => n === 1).length <= 8,
       String(order),
     );
   }
@@ -190,8 +210,8 @@ test("chunks with one copy left are copied before those with two", async () => {
 });
 
 test("repair resumes without starting over when a primary or the leader crashes", async () => {
-  const copyRates = { floorBytesPerSecond: 1 * MiB, ceilingBytesPerSecond: 2 * MiB };
-  const scene = new RepairScene(24, { bricks: 6, copyRates });
+  const copyBytesPerSecondMax = 2 * MiB;
+  const scene = new RepairScene(24, { bricks: 6, copyBytesPerSecondMax });
   await scene.begin();
   await scene.fill(1, 400);
   const { cluster } = scene;
@@ -219,7 +239,7 @@ test("repair resumes without starting over when a primary or the leader crashes"
   }
   await cluster.world.runUntil(() => scene.isEmptied() && scene.isInOrder(), 300_000);
   // Copies in flight when a brick died may have been made twice.
-  const onTheWay = 2 * 2 * copiesInFlightMax * chunkBytesMax;
+  const onTheWay = 2 * 2 * 8 * chunkBytesMax;
   const most = missingBytes + onTheWay;
   assert.ok(cluster.copiedBytes <= most, `${cluster.copiedBytes} bytes copied; ${most} at most`);
   await scene.readBack(busiest);

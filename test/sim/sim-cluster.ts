@@ -7,7 +7,6 @@ import { type MemoryParts, memoryPartsDefault } from "../../brick/memory/memory-
 import type { FeatureLevels } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { GiB, KiB, MiB } from "../../brick/sizes.ts";
-import type { CopyRates } from "../../brick/upkeep/repair/copy-budget.ts";
 import type { HealOptions } from "../../brick/upkeep/repair/heal-options.ts";
 import type { DefragOptions } from "../../brick/upkeep/rewrite/defrag-options.ts";
 import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts";
@@ -40,7 +39,7 @@ export interface SimClusterOptions {
   readonly gcEveryMs?: number;
   readonly timing?: Partial<MembershipTiming>;
   readonly healOptions?: Partial<HealOptions>;
-  readonly copyRates?: Partial<CopyRates>;
+  readonly copyBytesPerSecondMax?: number;
   /** The range of feature levels that each brick's software supports. */
   readonly levelsOf?: (brick: BrickNumber) => FeatureLevels;
   readonly defragOptions?: Partial<DefragOptions>;
@@ -72,13 +71,8 @@ export interface SimClusterOptions {
   };
 }
 
-const slowBytesPerSecond = 256 * KiB;
-/** Copy rates so slow that a test can observe a drain in progress. */
-export const slowCopies: CopyRates = {
-  floorBytesPerSecond: slowBytesPerSecond,
-  ceilingBytesPerSecond: slowBytesPerSecond,
-  gentleBytesPerSecond: slowBytesPerSecond,
-};
+/** A copy rate so slow that a test can observe a drain in progress. */
+export const slowCopies = 256 * KiB;
 
 /** The sizes of a small brick: enough for its volume, and not much more. */
 const smallBytes = { capacityBytes: 256 * MiB, segmentBytes: 1 * MiB };
@@ -336,7 +330,9 @@ export class SimCluster {
       ...this.#bytesOf(brick),
       ...this.#timing(),
       ...(this.options.healOptions !== undefined && { healOptions: this.options.healOptions }),
-      ...(this.options.copyRates !== undefined && { copyRates: this.options.copyRates }),
+      ...(this.options.copyBytesPerSecondMax !== undefined && {
+        copyBytesPerSecondMax: this.options.copyBytesPerSecondMax,
+      }),
       ...(this.options.levelsOf !== undefined && { levels: this.options.levelsOf(brick) }),
       ...(this.options.defragOptions !== undefined && {
         defragOptions: this.options.defragOptions,

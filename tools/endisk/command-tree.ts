@@ -8,6 +8,7 @@ import { addBackup } from "./commands/backup.ts";
 import { addBackupServer } from "./commands/backup-server.ts";
 import { addBrick } from "./commands/brick.ts";
 import { addCertificate } from "./commands/certificate.ts";
+import { addCluster } from "./commands/cluster.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addCredential } from "./commands/credential.ts";
 import { addEvents } from "./commands/events.ts";
@@ -49,6 +50,7 @@ export function endiskCommands(): Command {
   addInit(endisk);
   addBrick(endisk);
   addJoinToken(endisk);
+  addCluster(endisk);
   addRebalance(endisk);
   addSecret(endisk);
   endisk.commandsGroup("See how it is:");

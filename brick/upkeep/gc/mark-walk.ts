@@ -4,6 +4,7 @@ import { type ChunkMarks, encodeChunkMark, markKeysMax } from "../../chunk/mark-
 import { ownBranch } from "../../cluster/branch-numbers.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
+import { backgroundShareOf } from "../../cluster/settings.ts";
 import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import { chunksOf } from "../../map/messages/entry.ts";
@@ -152,7 +153,11 @@ export class MarkWalk {
       this.#correct(replica, walk, page, entries);
       for (const key of page.unfound(this.#deps.state())) this.#deps.suspect(key);
       if (after === null) return true;
-      const pauseMs = restMs(workMs, timeShareAt(this.#deps.urgency()), options.pauseMs);
+      const pauseMs = restMs(
+        workMs,
+        timeShareAt(this.#deps.urgency(), backgroundShareOf(this.#deps.state())),
+        options.pauseMs,
+      );
       await pauseFor(host.clock, pauseMs);
     }
   }

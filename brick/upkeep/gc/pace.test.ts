@@ -20,7 +20,7 @@ test("the pause after a GC step is capped, even if the step took a minute", () =
 });
 
 test("garbage collection gets more of a brick's time as its urgency rises", () => {
-  const shares = [0, 0.5, 1].map((urgency) => timeShareAt(urgency).toFixed(2));
+  const shares = [0, 0.5, 1].map((urgency) => timeShareAt(urgency, 0.1).toFixed(2));
   assert.deepEqual(shares, ["0.10", "0.28", "0.80"]);
 });
 

@@ -1,5 +1,6 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { sweepBefore } from "../../cluster/epochs.ts";
+import { backgroundShareOf } from "../../cluster/settings.ts";
 import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import { chunksOf } from "../../map/messages/entry.ts";
@@ -98,7 +99,11 @@ export class Sweeper {
       const workMs = host.clock.nowMs() - begunMs;
       await pauseFor(
         this.#deps.host.clock,
-        restMs(workMs, timeShareAt(this.#deps.urgency()), options.pauseMs),
+        restMs(
+          workMs,
+          timeShareAt(this.#deps.urgency(), backgroundShareOf(this.#deps.state())),
+          options.pauseMs,
+        ),
       );
     } while (from !== null);
     if (this.#deps.isClosed()) return false;

@@ -10,11 +10,9 @@ import { pinsOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { holdersMax } from "../../map/table/grain.ts";
-import { walkPage } from "../../map/table-walk.ts";
 import { Throughput } from "../../metrics/throughput.ts";
-import type { Calls } from "../../rpc/calls.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
-import { ChunkMover, type Relocation } from "../repair/chunk-mover.ts";
+import type { ChunkMover, Move } from "../repair/chunk-mover.ts";
 import { extentsByChunk } from "../repair/repair-plan.ts";
 import { PinWalk } from "./pin-walk.ts";
 
@@ -22,8 +20,6 @@ import { PinWalk } from "./pin-walk.ts";
 const pauseMs = 4;
 /** The poll interval while no shard needs a scan. */
 const idleMs = 500;
-/** The most chunk fetches that one primary keeps in flight. */
-const fetchesInFlightMax = 8;
 
 /** The progress of a volume's pinned copy, in the shards whose primary is this brick. */
 export interface PinProgress {
@@ -37,17 +33,13 @@ export interface PinProgress {
 
 interface PinDeps {
   readonly host: Host;
-  readonly calls: Calls;
-  readonly self: BrickNumber;
+  readonly mover: ChunkMover;
   readonly map: MapService;
   readonly state: () => ClusterState;
 }
 
-interface Fetch {
-  readonly entry: TableEntry;
-  readonly to: Relocation;
+interface Fetch extends Move {
   readonly volumes: readonly string[];
-  readonly bytes: number;
 }
 
 /**
@@ -59,7 +51,6 @@ export class PinnedCopies {
   /** Bytes copied to pinned bricks. They are not counted as repair, because no copy was lost. */
   copiedBytes = 0;
   readonly #deps: PinDeps;
-  readonly #mover: ChunkMover;
   readonly #walks = new Map<number, PinWalk>();
   readonly #branches = new Branches();
   #copying = new Throughput();
@@ -67,7 +58,6 @@ export class PinnedCopies {
 
   constructor(deps: PinDeps) {
     this.#deps = deps;
-    this.#mover = new ChunkMover(deps);
     deps.map.onCommit.push((replica, entry) => this.#committed(replica, entry));
     const isClosed = () => this.#closed;
     const step = () => this.#step();
@@ -155,11 +145,16 @@ export class PinnedCopies {
     const { purpose } = walk;
     if (walk.after === null) walk.begin();
     const isCurrent = () => !this.#closed && purposeOf(this.#deps.state(), replica) === purpose;
-    const next = await walkPage(replica, walk.after, {
-      inFlightMax: fetchesInFlightMax,
+    const next = await this.#deps.mover.movePage(replica, walk.after, {
+      urgency: "pin",
       plan: (entries) => entries.flatMap((entry) => this.#planFetches(entry, walk)),
       mayGoOn: isCurrent,
-      carryOut: (fetch) => this.#carryOut(replica, walk, fetch),
+      moved: ({ to, volumes }, { bytes, done }) => {
+        this.copiedBytes += bytes;
+        walk.noteFetched(volumes, to.chunkBytes, done);
+        // Measure progress, not transferred bytes: the pinned brick may have had the chunk already.
+        if (done) this.#copying.add(this.#deps.host.clock.nowMs(), to.chunkBytes * volumes.length);
+      },
     });
     if (next === "cut") return;
     walk.after = next;
@@ -190,22 +185,10 @@ export class PinnedCopies {
       const kept = holders
         .filter((brick) => !targets.includes(brick))
         .slice(0, holdersMax - targets.length);
-      const to = { key, targets, sources, kept, full: true, urgency: "pin" } as const;
-      fetches.push({ entry, to, bytes, volumes: due.map(({ uuid }) => uuid) });
+      const to = { key, chunkBytes: bytes, targets, sources, kept, full: true };
+      fetches.push({ entry, to, volumes: due.map(({ uuid }) => uuid) });
     }
     return fetches;
-  }
-
-  async #carryOut(
-    replica: Replica,
-    walk: PinWalk,
-    { entry, to, volumes, bytes }: Fetch,
-  ): Promise<void> {
-    const moved = await this.#mover.relocate(replica, entry, to);
-    this.copiedBytes += moved.bytes;
-    walk.noteFetched(volumes, bytes, moved.done);
-    // Measure progress, not transferred bytes: the pinned brick may have had the chunk already.
-    if (moved.done) this.#copying.add(this.#deps.host.clock.nowMs(), bytes * volumes.length);
   }
 }
 

@@ -7,7 +7,7 @@ import {
 import { domainCount } from "../../cluster/failure-domain.ts";
 import type { Placement } from "../../cluster/placement.ts";
 import type { Extent } from "../../map/table/grain.ts";
-import type { BrickNumber } from "../../sizes.ts";
+import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import type { Relocation } from "./chunk-mover.ts";
 
 /** The bricks that rebalancing can move chunks to now, comma-separated (empty if none). */
@@ -35,7 +35,7 @@ export function planMove(
   copies: number,
   extent: Extent,
   pins: readonly BrickNumber[] = [],
-): Omit<Relocation, "urgency"> | null {
+): Relocation | null {
   const { key, holders } = extent;
   if (holders.length < copies) return null;
   for (const holder of holders) {
@@ -52,7 +52,8 @@ export function planMove(
     for (const from of misplaced) {
       const kept = holders.filter((holder) => holder !== from);
       if (domainCount(state, [...kept, target]) < domainCount(state, holders)) continue;
-      return { key, targets: [target], sources: holders, kept, full: true };
+      const chunkBytes = extent.chunkSectors * sectorBytes;
+      return { key, chunkBytes, targets: [target], sources: holders, kept, full: true };
     }
   }
   return null;

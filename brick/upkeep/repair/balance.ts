@@ -6,17 +6,14 @@ import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
 import type { GrainKey } from "../../map/table/map-table-keys.ts";
-import { walkPage } from "../../map/table-walk.ts";
-import { type BrickNumber, sectorBytes } from "../../sizes.ts";
+import type { BrickNumber } from "../../sizes.ts";
 import { growingBricks, planMove } from "./balance-plan.ts";
-import type { ChunkMover, Relocation } from "./chunk-mover.ts";
+import type { ChunkMover, Move } from "./chunk-mover.ts";
 
 /** The pause between two pages of a shard scan. */
-const pauseMs = 20;
+const pauseMs = 4;
 /** The poll interval while there is nothing to move. */
 const idleMs = 1000;
-/** The most chunk moves that one brick keeps in flight. */
-const movesInFlightMax = 2;
 /** The brick counts as idle once it has served no initiator for this long. */
 const quietAfterMs = 10_000;
 /** The delay before rescanning a shard in which some chunks could not be moved. */
@@ -46,7 +43,7 @@ interface BalanceDeps {
   moved(bytes: number): void;
 }
 
-/** Rebalancing: slowly moves chunks of this primary's shards to newly added bricks. */
+/** Rebalancing: moves chunks of this primary's shards to newly added bricks. */
 export class Balance {
   readonly #deps: BalanceDeps;
   readonly #walks = new Map<number, Walk>();
@@ -99,11 +96,16 @@ export class Balance {
   }
 
   async #page(replica: Replica, walk: Walk): Promise<void> {
-    const next = await walkPage(replica, walk.after, {
-      inFlightMax: movesInFlightMax,
+    const next = await this.#deps.mover.movePage(replica, walk.after, {
+      urgency: "balance",
       plan: (entries) => this.#movesIn(entries),
       mayGoOn: () => this.#mayMove() && this.#purpose(replica) === walk.purpose,
-      carryOut: (move) => this.#move(replica, walk, move),
+      moved: ({ to }, { bytes, done }) => {
+        this.#deps.moved(bytes);
+        if (!done) walk.failed = true;
+        // The old copy is garbage now, like data that was overwritten.
+        else replica.effects.counters.releasedBytes += to.chunkBytes;
+      },
     });
     if (next === "cut") return;
     walk.after = next;
@@ -126,24 +128,9 @@ export class Balance {
         if (copies === 0 || !hasChunk(extent) || seen.has(name)) continue;
         seen.add(name);
         const to = planMove(state, lasting, copies, extent, pins);
-        if (to !== null) moves.push({ entry, to, bytes: extent.chunkSectors * sectorBytes });
+        if (to !== null) moves.push({ entry, to });
       }
     }
     return moves;
   }
-
-  async #move(replica: Replica, walk: Walk, { entry, to, bytes }: Move): Promise<void> {
-    const relocation = { ...to, urgency: "balance" } as const;
-    const moved = await this.#deps.mover.relocate(replica, entry, relocation);
-    this.#deps.moved(moved.bytes);
-    if (!moved.done) walk.failed = true;
-    // The old copy is garbage now, like data that was overwritten.
-    else replica.effects.counters.releasedBytes += bytes;
-  }
-}
-
-interface Move {
-  readonly entry: TableEntry;
-  readonly to: Omit<Relocation, "urgency">;
-  readonly bytes: number;
 }

@@ -9,43 +9,67 @@ import {
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { holdersMax } from "../../map/table/grain.ts";
+import type { GrainKey } from "../../map/table/map-table-keys.ts";
+import { walkPage } from "../../map/table-walk.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
-import type { BrickNumber } from "../../sizes.ts";
-import type { CopyUrgency } from "./copy-budget.ts";
-import { decodeChunkCopyReply, encodeChunkCopy } from "./copy-messages.ts";
+import { type BrickNumber, MiB } from "../../sizes.ts";
+import {
+  type CopyOutcome,
+  type CopyUrgency,
+  copyChunksMax,
+  copyOutcomeAt,
+  encodeChunkCopy,
+  type WantedChunk,
+} from "./copy-messages.ts";
 
-const copyTimeoutMs = 10_000;
+const copyTimeoutMs = 20_000;
 const askTimeoutMs = 3000;
 const rehintTimeoutMs = 2000;
+/** Chunks move in batches of at most `copyChunksMax` and this size, several at a time. */
+const batchBytesMax = 2 * MiB;
+const batchesInFlightMax = 4;
 
 /** A plan to copy a chunk to other bricks and record its new locations in the address map. */
-export interface Relocation {
-  readonly key: Buffer;
+export interface Relocation extends WantedChunk {
   /** Bricks that get a new copy. Empty if there are enough copies and only the map must change. */
   readonly targets: readonly BrickNumber[];
-  /** The bricks to copy the chunk from, in order of preference. */
-  readonly sources: readonly BrickNumber[];
   /** The bricks that keep their existing copy. */
   readonly kept: readonly BrickNumber[];
   /** True if the chunk will have all its copies, so that the map can drop its other locations. */
   readonly full: boolean;
+}
+
+/** A relocation for one map record. */
+export interface Move {
+  readonly entry: TableEntry;
+  readonly to: Relocation;
+}
+
+/** What repair, rebalancing and pinned copies each do with a page of a shard's map. */
+export interface MoveWork<Planned extends Move> {
   readonly urgency: CopyUrgency;
+  plan(entries: readonly TableEntry[]): Planned[];
+  /** Checked before each batch. Returning false ends the page early. */
+  mayGoOn(): boolean;
+  /** Called for each move that was tried. `bytes` were copied, even if it has failed. */
+  moved(move: Planned, result: { readonly bytes: number; readonly done: boolean }): void;
 }
 
-export interface Relocated {
-  /** The bytes copied, which may be nonzero even if the relocation failed. */
-  readonly bytes: number;
-  readonly done: boolean;
-}
-
-interface MoverDeps {
+export interface MoverDeps {
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly state: () => ClusterState;
+  areHostsBusy(): boolean;
 }
 
-/** Has the target bricks copy a chunk, and then records the new copies in the address map. */
+/** The answers of bricks about each move of a batch. */
+type Answers<Answer> = Map<Move, Map<BrickNumber, Answer>>;
+
+/**
+ * Has the target bricks copy chunks, and then records the new copies in the address map. A batch
+ * takes one request to each brick, so the cost of messages and flushes is not paid for each chunk.
+ */
 export class ChunkMover {
   readonly #deps: MoverDeps;
 
@@ -53,80 +77,171 @@ export class ChunkMover {
     this.#deps = deps;
   }
 
-  async relocate(replica: Replica, entry: TableEntry, to: Relocation): Promise<Relocated> {
+  /** Plans and carries out the moves of the page after `after`. Returns what `walkPage` does. */
+  async movePage<Planned extends Move>(
+    replica: Replica,
+    after: GrainKey | null,
+    work: MoveWork<Planned>,
+  ): Promise<GrainKey | null | "cut"> {
+    let isCut = false;
+    const next = await walkPage(replica, after, {
+      inFlightMax: batchesInFlightMax,
+      plan: (entries) => inBatches(work.plan(entries)),
+      mayGoOn: work.mayGoOn,
+      carryOut: async (batch) => {
+        if (!(await this.#moveBatch(replica, batch, work))) isCut = true;
+      },
+    });
+    return isCut ? "cut" : next;
+  }
+
+  /** False if a target has put some moves off. They are planned anew, as the map may change. */
+  async #moveBatch<Planned extends Move>(
+    replica: Replica,
+    moves: readonly Planned[],
+    work: MoveWork<Planned>,
+  ): Promise<boolean> {
     // Read the GC epoch before any request, so that every brick's protection starts no earlier.
     const { gcEpoch } = this.#deps.state();
-    const copied = await Promise.all(to.targets.map((target) => this.#copy(target, to, gcEpoch)));
-    const made = to.targets.filter((_, at) => copied[at] !== null);
-    const bytes = copied.reduce<number>((sum, copiedBytes) => sum + (copiedBytes ?? 0), 0);
-    const failed = { bytes, done: false };
-    if (made.length === 0 && to.targets.length > 0) return failed;
-    const kept = await this.#protect(to.kept, to.key, gcEpoch);
-    if (kept === null) return failed;
+    const copies = await askBricks(
+      moves,
+      ({ to }) => to.targets,
+      (target, some) => this.#copy(target, some, work.urgency, gcEpoch),
+    );
+    const targetsWith = (move: Move, ...wanted: CopyOutcome[]) =>
+      move.to.targets.filter((target) => wanted.includes(copies.get(move)!.get(target)!));
+    const isPutOff = (move: Move) => targetsWith(move, "later").length > 0;
+    const tried = moves.filter((move) => !isPutOff(move) || targetsWith(move, "copied").length > 0);
+    const has = await askBricks(
+      tried,
+      ({ to }) => to.kept,
+      (brick, some) => this.#protect(brick, some, gcEpoch),
+    );
+    const recorded = tried.map(async (move) => {
+      const made = targetsWith(move, "copied", "present");
+      const done = await this.#record(replica, move, made, has.get(move)!, gcEpoch);
+      work.moved(move, { bytes: targetsWith(move, "copied").length * move.to.chunkBytes, done });
+    });
+    await Promise.all(recorded);
+    return !moves.some(isPutOff);
+  }
+
+  /** Names the bricks that have the chunk in its map record. True if it has all its copies now. */
+  async #record(
+    replica: Replica,
+    move: Move,
+    made: readonly BrickNumber[],
+    has: ReadonlyMap<BrickNumber, boolean | null>,
+    gcEpoch: number,
+  ): Promise<boolean> {
+    const { entry, to } = move;
+    if (made.length === 0 && to.targets.length > 0) return false;
+    if (to.kept.some((brick) => has.get(brick) === null)) return false;
+    const kept = to.kept.filter((brick) => has.get(brick));
     const complete = kept.length === to.kept.length && made.length === to.targets.length;
     const enough = to.full && complete;
     const holders = new Set([...kept, ...made]);
     // Until the chunk has all its copies, keep draining bricks in the map: reads may need them.
-    const others = enough ? [] : await this.#protect(to.sources, to.key, gcEpoch);
-    for (const source of others ?? []) holders.add(source);
+    for (const source of enough ? [] : to.sources) {
+      const [isThere] = await this.#protect(source, [move], gcEpoch);
+      if (isThere === null) return false;
+      if (isThere) holders.add(source);
+    }
     const named = [...holders].slice(0, holdersMax);
     const status = await this.#rehint(replica, entry, { key: to.key, holders: named, gcEpoch });
-    return { bytes, done: status === "ok" && enough };
+    return status === "ok" && enough;
   }
 
   /**
-   * Has the bricks protect the chunk from GC as of `gcEpoch`, and returns those that have it. A
-   * brick that is down counts as having it. Returns null if a reachable brick did not answer.
+   * Has the brick protect the chunks from GC as of `gcEpoch`, and says which it has. A brick that
+   * is down counts as having them. The answers are null if a reachable brick did not reply.
    */
   async #protect(
-    bricks: readonly BrickNumber[],
-    key: Buffer,
+    brick: BrickNumber,
+    moves: readonly Move[],
     gcEpoch: number,
-  ): Promise<BrickNumber[] | null> {
-    const isHere = (brick: BrickNumber) => isReachable(brickOf(this.#deps.state(), brick));
-    const answers = await Promise.all(
-      bricks.map((brick) => (isHere(brick) ? this.#ask(brick, key, gcEpoch) : true)),
-    );
-    if (answers.includes(null)) return null;
-    return bricks.filter((_, at) => answers[at]);
+  ): Promise<(boolean | null)[]> {
+    if (!isReachable(brickOf(this.#deps.state(), brick))) return moves.map(() => true);
+    const body = encodeChunkMark({ gcEpoch, source: "other", keys: moves.map(({ to }) => to.key) });
+    const reply = await this.#call(brick, messageType.chunkMark, body, askTimeoutMs);
+    const has = reply && decodeChunkHasReply(reply);
+    return moves.map((_, at) => has?.[at] ?? null);
   }
 
-  #ask(brick: BrickNumber, key: Buffer, gcEpoch: number): Promise<boolean | null> {
-    const body = encodeChunkMark({ gcEpoch, source: "other", keys: [key] });
-    return new Promise((resolve) => {
-      this.#deps.calls.call(brick, messageType.chunkMark, body, askTimeoutMs, (reply) => {
-        resolve(reply.ok ? (decodeChunkHasReply(reply.body)?.[0] ?? null) : null);
-      });
-    });
-  }
-
-  /** Resolves to the bytes that the target fetched, or null if it did not get a copy. */
-  #copy(
+  async #copy(
     target: BrickNumber,
-    { key, sources, urgency }: Relocation,
+    moves: readonly Move[],
+    urgency: CopyUrgency,
     gcEpoch: number,
-  ): Promise<number | null> {
-    const body = encodeChunkCopy({ key, sources, gcEpoch, urgency });
-    return new Promise((resolve) => {
-      this.#deps.calls.call(target, messageType.chunkCopy, body, copyTimeoutMs, (reply) => {
-        resolve(reply.ok ? decodeChunkCopyReply(reply.body) : null);
-      });
+  ): Promise<CopyOutcome[]> {
+    const chunks = moves.map(({ to }) => to);
+    const body = encodeChunkCopy({
+      chunks,
+      gcEpoch,
+      urgency,
+      areHostsBusy: this.#deps.areHostsBusy(),
     });
+    const reply = await this.#call(target, messageType.chunkCopy, body, copyTimeoutMs);
+    return moves.map((_, at) => (reply === null ? "failed" : copyOutcomeAt(reply, at)));
   }
 
-  #rehint(
-    replica: Replica,
+  async #rehint(
+    { view, shard }: Replica,
     { branch, grain, generation }: TableEntry,
     hints: { key: Buffer; holders: readonly BrickNumber[]; gcEpoch: number },
   ): Promise<MapStatus | null> {
-    const view = replica.view?.view ?? 0;
-    const { shard } = replica;
-    const { calls, self } = this.#deps;
-    const body = encodeMapRehint({ shard, view, branch, generation, grain, ...hints });
+    const body = encodeMapRehint({
+      shard,
+      view: view?.view ?? 0,
+      branch,
+      generation,
+      grain,
+      ...hints,
+    });
+    const reply = await this.#call(this.#deps.self, messageType.mapRehint, body, rehintTimeoutMs);
+    return reply && (decodeMapReply(reply)?.status ?? null);
+  }
+
+  #call(
+    brick: BrickNumber,
+    type: number,
+    body: Parameters<Calls["call"]>[2],
+    timeoutMs: number,
+  ): Promise<Buffer | null> {
     return new Promise((resolve) => {
-      calls.call(self, messageType.mapRehint, body, rehintTimeoutMs, (reply) => {
-        resolve(reply.ok ? (decodeMapReply(reply.body)?.status ?? null) : null);
-      });
+      this.#deps.calls.call(brick, type, body, timeoutMs, (reply) =>
+        resolve(reply.ok ? reply.body : null),
+      );
     });
   }
+}
+
+function inBatches<Planned extends Move>(moves: readonly Planned[]): Planned[][] {
+  const batches: Planned[][] = [];
+  let bytes = batchBytesMax;
+  for (const move of moves) {
+    if (bytes >= batchBytesMax || batches.at(-1)!.length >= copyChunksMax) {
+      batches.push([]);
+      bytes = 0;
+    }
+    batches.at(-1)!.push(move);
+    bytes += move.to.chunkBytes;
+  }
+  return batches;
+}
+
+/** Asks each brick once, about all the moves that concern it. */
+async function askBricks<Answer>(
+  moves: readonly Move[],
+  bricksOf: (move: Move) => readonly BrickNumber[],
+  ask: (brick: BrickNumber, moves: readonly Move[]) => Promise<Answer[]>,
+): Promise<Answers<Answer>> {
+  const answers: Answers<Answer> = new Map(moves.map((move) => [move, new Map()]));
+  const asked = [...new Set(moves.flatMap(bricksOf))].map(async (brick) => {
+    const its = moves.filter((move) => bricksOf(move).includes(brick));
+    for (const [at, answer] of (await ask(brick, its)).entries())
+      answers.get(its[at]!)!.set(brick, answer);
+  });
+  await Promise.all(asked);
+  return answers;
 }

@@ -1,37 +1,50 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../host/prng.ts";
 import {
+  type CopyRequest,
+  copyOutcomeAt,
   decodeChunkCopy,
-  decodeChunkCopyReply,
   encodeChunkCopy,
   encodeChunkCopyReply,
 } from "./copy-messages.ts";
 
-const key = new Prng(1).fill(Buffer.alloc(32));
+const request: CopyRequest = {
+  chunks: [
+    { key: Buffer.alloc(32, 0xaa), chunkBytes: 65_536, sources: [3, 258] },
+    { key: Buffer.alloc(32, 0xbb), chunkBytes: 512, sources: [] },
+  ],
+  gcEpoch: 7,
+  urgency: "pin",
+  areHostsBusy: true,
+};
+const body = Buffer.concat(encodeChunkCopy(request));
 
-test("a chunk copy request encodes to fixed bytes and decodes back", () => {
-  for (const [at, urgency] of (["repair", "pin", "balance"] as const).entries()) {
-    const request = { key, sources: [3, 65_535], gcEpoch: 7, urgency };
-    const body = Buffer.concat(encodeChunkCopy(request));
-    assert.deepEqual(decodeChunkCopy(body), request);
-    const head = `020${at}000000000007`;
-    assert.equal(body.toString("hex"), `${head}${key.toString("hex")}0003ffff`);
-  }
+test("a request for copies has the documented bytes, and reads back", () => {
+  const golden = `0101010200000007${"aa".repeat(32)}800200030102${"bb".repeat(32)}0100`;
+  assert.equal(body.toString("hex"), golden);
+  assert.deepEqual(decodeChunkCopy(body), request);
 });
 
-test("malformed copy requests are refused", () => {
-  const body = Buffer.concat(encodeChunkCopy({ key, sources: [3], gcEpoch: 7, urgency: "repair" }));
-  assert.equal(decodeChunkCopy(body.subarray(0, -1)), null);
+test("a request that is cut short, too long or has an unknown value is malformed", () => {
+  for (let length = 0; length < body.length; length += 1) {
+    assert.equal(decodeChunkCopy(body.subarray(0, length)), null, `${length} bytes`);
+  }
   assert.equal(decodeChunkCopy(Buffer.concat([body, Buffer.alloc(2)])), null);
-  assert.equal(decodeChunkCopy(Buffer.alloc(0)), null);
-  body[1] = 3;
-  assert.equal(decodeChunkCopy(body), null);
+  // The version, the urgency, the count twice, and the first chunk's sectors.
+  for (const [at, value] of [
+    [0, 2],
+    [1, 3],
+    [3, 0],
+    [3, 1],
+    [40, 129],
+  ] as const) {
+    assert.equal(decodeChunkCopy(Buffer.from(body).fill(value, at, at + 1)), null, `byte ${at}`);
+  }
 });
 
-test("a chunk copy reply carries the bytes copied, or reports a failure", () => {
-  for (const bytes of [0, 512, 65_536, null]) {
-    assert.equal(decodeChunkCopyReply(Buffer.concat(encodeChunkCopyReply(bytes))), bytes);
-  }
-  assert.equal(decodeChunkCopyReply(Buffer.alloc(7)), null);
+test("a reply names each chunk's outcome, and what it does not name has failed", () => {
+  const outcomes = ["copied", "later", "present", "failed"] as const;
+  const reply = Buffer.concat([...encodeChunkCopyReply(outcomes), Buffer.from([9])]);
+  const read = [0, 1, 2, 3, 4, 5].map((at) => copyOutcomeAt(reply, at));
+  assert.deepEqual(read, [...outcomes, "failed", "failed"]);
 });

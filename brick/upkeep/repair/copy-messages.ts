@@ -1,54 +1,87 @@
 import { assert } from "../../assert.ts";
-import { chunkKeyBytes } from "../../chunk/key.ts";
+import { chunkBytesMax, chunkKeyBytes } from "../../chunk/key.ts";
 import { holdersMax } from "../../map/table/grain.ts";
-import type { BrickNumber } from "../../sizes.ts";
-import { type CopyUrgency, copyUrgencies } from "./copy-budget.ts";
-
-export interface CopyRequest {
-  readonly key: Buffer;
-  /** The bricks to fetch the chunk from, in order of preference. */
-  readonly sources: readonly BrickNumber[];
-  readonly gcEpoch: number;
-  readonly urgency: CopyUrgency;
-}
-
-const headBytes = 8 + chunkKeyBytes;
+import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 
 /**
- * Encodes a request to fetch a chunk. Field sizes in bytes: sourceCount[1], urgency[1] (0 repair, 1
- * pinned copy, 2 rebalance), zero[2], GC epoch[4], key[32], source bricks[2 each].
+ * Asks a brick to fetch chunks and keep them. Version 1, big-endian, sizes in bytes: version[1],
+ * urgency[1], hosts are busy[1], chunk count[1], GC epoch[4]. Then for each chunk: key[32],
+ * sectors[1], source count[1], source bricks[2 each]. The reply has one `CopyOutcome` byte each.
  */
-export function encodeChunkCopy({ key, sources, gcEpoch, urgency }: CopyRequest): Buffer[] {
-  assert(sources.length <= holdersMax);
-  const body = Buffer.alloc(headBytes + 2 * sources.length);
-  body[0] = sources.length;
-  body[1] = copyUrgencies.indexOf(urgency);
-  body.writeUInt32BE(gcEpoch, 4);
-  key.copy(body, 8);
-  for (const [at, source] of sources.entries()) body.writeUInt16BE(source, headBytes + 2 * at);
+export interface CopyRequest {
+  readonly chunks: readonly WantedChunk[];
+  readonly gcEpoch: number;
+  readonly urgency: CopyUrgency;
+  /** The asking brick is serving hosts, which may be reading from the sources. */
+  readonly areHostsBusy: boolean;
+}
+
+export interface WantedChunk {
+  readonly key: Buffer;
+  readonly chunkBytes: number;
+  /** The bricks to fetch the chunk from, in order of preference. */
+  readonly sources: readonly BrickNumber[];
+}
+
+/** In order of priority: lost copies first, then pinned copies, and then chunks that only move. */
+export const copyUrgencies = ["repair", "pin", "balance"] as const;
+export type CopyUrgency = (typeof copyUrgencies)[number];
+
+/** `present`: the brick had the chunk already. `later`: its turn has not come, so ask again. */
+const copyOutcomes = ["failed", "present", "copied", "later"] as const;
+export type CopyOutcome = (typeof copyOutcomes)[number];
+
+export const copyChunksMax = 128;
+const version = 1;
+const headerBytes = 8;
+const chunkHeaderBytes = chunkKeyBytes + 2;
+
+export function encodeChunkCopy({ chunks, gcEpoch, urgency, areHostsBusy }: CopyRequest): Buffer[] {
+  assert(chunks.length >= 1 && chunks.length <= copyChunksMax);
+  const chunksBytes = chunks.reduce(
+    (sum, { sources }) => sum + chunkHeaderBytes + 2 * sources.length,
+    0,
+  );
+  const body = Buffer.alloc(headerBytes + chunksBytes);
+  body.set([version, copyUrgencies.indexOf(urgency), Number(areHostsBusy), chunks.length]);
+  let at = body.writeUInt32BE(gcEpoch, 4);
+  for (const { key, chunkBytes, sources } of chunks) {
+    assert(sources.length <= holdersMax);
+    at += key.copy(body, at);
+    at = body.writeUInt8(sources.length, body.writeUInt8(chunkBytes / sectorBytes, at));
+    for (const source of sources) at = body.writeUInt16BE(source, at);
+  }
+  assert(at === body.length);
   return [body];
 }
 
 /** Returns null if the request is malformed. */
 export function decodeChunkCopy(body: Buffer): CopyRequest | null {
-  if (body.length < headBytes || body.length !== headBytes + 2 * body[0]!) return null;
-  const urgency = copyUrgencies[body[1]!];
-  if (urgency === undefined) return null;
-  const sources = Array.from({ length: body[0]! }, (_, at) =>
-    body.readUInt16BE(headBytes + 2 * at),
-  );
-  const key = Buffer.from(body.subarray(8, headBytes));
-  return { key, sources, gcEpoch: body.readUInt32BE(4), urgency };
+  const [urgency, count = 0] = [copyUrgencies[body[1] ?? -1], body[3]];
+  if (body.length < headerBytes || body[0] !== version || urgency === undefined) return null;
+  if (count === 0 || count > copyChunksMax) return null;
+  const chunks: WantedChunk[] = [];
+  let at = headerBytes;
+  while (chunks.length < count && at + chunkHeaderBytes <= body.length) {
+    const key = Buffer.from(body.subarray(at, at + chunkKeyBytes));
+    const chunkBytes = body[at + chunkKeyBytes]! * sectorBytes;
+    const first = at + chunkHeaderBytes;
+    at = first + 2 * body[first - 1]!;
+    if (at > body.length || chunkBytes > chunkBytesMax) return null;
+    const sources = Array.from({ length: (at - first) / 2 }, (_, nth) =>
+      body.readUInt16BE(first + 2 * nth),
+    );
+    chunks.push({ key, chunkBytes, sources });
+  }
+  if (chunks.length !== count || at !== body.length) return null;
+  return { chunks, gcEpoch: body.readUInt32BE(4), urgency, areHostsBusy: body[2] === 1 };
 }
 
-/** Encodes the reply as done[1] zero[3] bytesCopied[4]. `bytes` is null if the copy failed. */
-export function encodeChunkCopyReply(bytes: number | null): Buffer[] {
-  const answer = Buffer.alloc(8);
-  answer[0] = bytes === null ? 0 : 1;
-  answer.writeUInt32BE(bytes ?? 0, 4);
-  return [answer];
+export function encodeChunkCopyReply(outcomes: readonly CopyOutcome[]): Buffer[] {
+  return [Buffer.from(outcomes.map((outcome) => copyOutcomes.indexOf(outcome)))];
 }
 
-export function decodeChunkCopyReply(body: Buffer): number | null {
-  return body.length === 8 && body[0] === 1 ? body.readUInt32BE(4) : null;
+/** The outcome for the chunk at this index of the request. What is malformed counts as failed. */
+export function copyOutcomeAt(reply: Buffer, index: number): CopyOutcome {
+  return copyOutcomes[reply[index] ?? 0] ?? "failed";
 }

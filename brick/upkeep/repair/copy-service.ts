@@ -1,62 +1,76 @@
-import { chunkBytesMax } from "../../chunk/key.ts";
-import type { Host } from "../../host/host.ts";
+import { getKeysMax } from "../../chunk/chunk-messages.ts";
+import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { backgroundShareOf } from "../../cluster/settings.ts";
+import type { Host, TimerHandle } from "../../host/host.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
+import { KiB, MiB } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
-import type { PutResult } from "../../store/store-options.ts";
-import { CopyBudget, type CopyRates, copyRatesDefault, copyUrgencies } from "./copy-budget.ts";
-import { type CopyRequest, decodeChunkCopy, encodeChunkCopyReply } from "./copy-messages.ts";
-import { fetchChunk } from "./fetch-chunk.ts";
+import { restMs } from "../gc/pace.ts";
+import {
+  type CopyOutcome,
+  type CopyRequest,
+  copyUrgencies,
+  decodeChunkCopy,
+  encodeChunkCopyReply,
+  type WantedChunk,
+} from "./copy-messages.ts";
+import { fetchChunk, fetchChunks } from "./fetch-chunk.ts";
 
-/**
- * The queue limit for copies that wait for the budget. Further requests are refused and retried.
- */
-const copiesQueuedMax = 1024;
-/** Queued requests expire after this time, when the caller has timed out (`copyTimeoutMs`). */
-const queuedMsMax = 10_000;
+/** How much is copied at once. A host's write may have to wait for one step on the disk. */
+const steps = {
+  whileIdle: { bytes: 1 * MiB, inFlightMax: 4 },
+  whileBusy: { bytes: 128 * KiB, inFlightMax: 1 },
+} as const;
+/** Hosts count as busy for this long after the last sign of them. */
+export const busyForMs = 1000;
+/** After this time no more chunks of a request are started, and its caller asks again. */
+const requestMsMax = 1000;
+/** The most requests that may wait. Further ones fail, and are repeated by the next walk. */
+const requestsMax = 256;
 
-interface Queued {
+/** A request that has not been answered yet. */
+interface Pending {
   readonly request: CopyRequest;
-  readonly sinceMs: number;
-  readonly answer: (bytes: number | null) => void;
-}
-
-function isWaiting({ length }: readonly Queued[]): boolean {
-  return length > 0;
+  readonly outcomes: CopyOutcome[];
+  /** The indexes of the chunks that no step has taken. */
+  readonly waiting: number[];
+  stepCount: number;
+  readonly timer: TimerHandle;
+  answer(): void;
 }
 
 interface ServiceDeps {
   readonly host: Host;
   readonly calls: Calls;
   readonly store: Store;
-  readonly rates?: Partial<CopyRates>;
+  readonly state: () => ClusterState;
+  /** Limits the copies to this brick even while hosts are idle, so that tests can watch them. */
+  readonly copyBytesPerSecondMax?: number | undefined;
 }
 
 /**
- * Fetches the chunks that shard primaries want this brick to hold, within its copy budget. The
- * receiving brick keeps the budget, because any number of primaries may ask it at once. The most
- * urgent copies come first.
+ * Fetches the chunks that shard primaries want this brick to hold. The receiving brick sets the
+ * pace, because any number of primaries may ask it at once: it copies as fast as it can while hosts
+ * are idle, and otherwise for the cluster's share of its time. The most urgent copies come first,
+ * and requests of equal urgency take turns.
  */
 export class CopyService {
   readonly #deps: ServiceDeps;
-  readonly #budget: CopyBudget;
-  readonly #queues: Record<CopyRequest["urgency"], Queued[]> = {
-    repair: [],
-    pin: [],
-    balance: [],
-  };
-  #pumping = false;
+  readonly #pending = new Set<Pending>();
+  #stepCount = 0;
+  #busyMs = Number.NEGATIVE_INFINITY;
+  /** No step begins before this time. */
+  #restEndMs = 0;
+  #timer: TimerHandle | null = null;
   #closed = false;
 
   constructor(deps: ServiceDeps) {
     this.#deps = deps;
-    const rates = { ...copyRatesDefault, ...deps.rates };
-    this.#budget = new CopyBudget(rates, deps.host.clock.nowMs());
     deps.calls.serve(messageType.chunkCopy, (_from, body, reply) => {
       const request = decodeChunkCopy(body);
-      if (request === null) return;
-      deps.store.stamps.advanceTo(request.gcEpoch);
-      this.#enqueue(request, (bytes) => reply(encodeChunkCopyReply(bytes)));
+      if (request !== null)
+        this.#accept(request, (outcomes) => reply(encodeChunkCopyReply(outcomes)));
     });
   }
 
@@ -64,64 +78,127 @@ export class CopyService {
     this.#closed = true;
   }
 
-  #enqueue(request: CopyRequest, answer: (bytes: number | null) => void): void {
+  async #accept(request: CopyRequest, reply: (outcomes: CopyOutcome[]) => void): Promise<void> {
     const { store, host } = this.#deps;
-    const queue = this.#queues[request.urgency];
-    if (store.chunks.protect(request.key)) {
-      answer(0);
-      return;
-    }
-    if (queue.length >= copiesQueuedMax) {
-      answer(null);
-      return;
-    }
-    queue.push({ request, sinceMs: host.clock.nowMs(), answer });
-    if (!this.#pumping) this.#pump();
+    const keys = request.chunks.map(({ key }) => key);
+    const has = await store.chunks.protectMany({ gcEpoch: request.gcEpoch, source: "other", keys });
+    if (request.areHostsBusy) this.#busyMs = host.clock.nowMs();
+    const hasRoom = this.#pending.size < requestsMax;
+    const outcomes = has.map(
+      (isHere): CopyOutcome => (isHere ? "present" : hasRoom ? "later" : "failed"),
+    );
+    const pending: Pending = {
+      request,
+      outcomes,
+      waiting: outcomes.flatMap((outcome, at) => (outcome === "later" ? at : [])),
+      stepCount: 0,
+      timer: host.clock.after(requestMsMax, () => {
+        pending.waiting.length = 0;
+        this.#answerIfOver(pending);
+      }),
+      answer: () => reply(outcomes),
+    };
+    this.#pending.add(pending);
+    this.#answerIfOver(pending);
+    this.#startSteps();
   }
 
-  /** Starts the copies that the budget allows, and reschedules itself for the rest. */
-  #pump(): void {
-    const { host, store } = this.#deps;
-    this.#pumping = false;
-    for (;;) {
-      const nowMs = host.clock.nowMs();
-      const queue = copyUrgencies.map((urgency) => this.#queues[urgency]).find(isWaiting);
-      if (queue === undefined || this.#closed) return;
-      const next = queue[0]!;
-      if (nowMs - next.sinceMs >= queuedMsMax) {
-        queue.shift();
-        continue;
+  #answerIfOver(pending: Pending): void {
+    if (pending.waiting.length > 0 || pending.stepCount > 0 || !this.#pending.delete(pending))
+      return;
+    pending.timer.cancel();
+    pending.answer();
+  }
+
+  #areHostsBusy(): boolean {
+    const nowMs = this.#deps.host.clock.nowMs();
+    if (!this.#deps.store.isQuiet) this.#busyMs = nowMs;
+    return nowMs - this.#busyMs < busyForMs;
+  }
+
+  #startSteps(): void {
+    const { clock } = this.#deps.host;
+    while (!this.#closed && this.#timer === null) {
+      const { bytes, inFlightMax } = this.#areHostsBusy() ? steps.whileBusy : steps.whileIdle;
+      const rank = ({ request }: Pending) => copyUrgencies.indexOf(request.urgency);
+      const due = [...this.#pending].filter(({ waiting }) => waiting.length > 0);
+      const [next] = due.sort((a, b) => rank(a) - rank(b));
+      if (next === undefined || this.#stepCount >= inFlightMax) return;
+      const waitMs = this.#restEndMs - clock.nowMs();
+      if (waitMs <= 0) this.#step(next, bytes);
+      else {
+        this.#timer = clock.after(Math.ceil(waitMs), () => {
+          this.#timer = null;
+          this.#startSteps();
+        });
       }
-      const { urgency } = next.request;
-      const waitMs = this.#budget.waitMs(nowMs, urgency, store.isQuiet);
-      if (waitMs > 0) {
-        this.#pumping = true;
-        host.clock.after(waitMs, () => this.#pump());
-        return;
-      }
-      queue.shift();
-      this.#budget.take(nowMs, urgency, chunkBytesMax);
-      this.#fetchAndKeep(next.request).then((bytes) => {
-        this.#budget.take(host.clock.nowMs(), urgency, (bytes ?? 0) - chunkBytesMax);
-        next.answer(bytes);
-      });
     }
   }
 
-  /** Resolves to the bytes stored, or null if no source has the chunk or there is no space. */
-  async #fetchAndKeep({ key, sources }: CopyRequest): Promise<number | null> {
+  async #step(pending: Pending, bytesMax: number): Promise<void> {
+    const { host, state, copyBytesPerSecondMax = Number.POSITIVE_INFINITY } = this.#deps;
+    const { chunks } = pending.request;
+    const taken: number[] = [];
+    let bytes = 0;
+    while (pending.waiting.length > 0 && bytes < Math.min(bytesMax, copyBytesPerSecondMax / 16)) {
+      taken.push(pending.waiting.shift()!);
+      bytes += chunks[taken.at(-1)!]!.chunkBytes;
+    }
+    // The request goes to the back of the queue.
+    this.#pending.delete(pending);
+    this.#pending.add(pending);
+    const begunMs = host.clock.nowMs();
+    this.#restEndMs = begunMs + (1000 * bytes) / copyBytesPerSecondMax;
+    this.#stepCount += 1;
+    pending.stepCount += 1;
+    const gets: Promise<void>[] = [];
+    for (const ofSource of Map.groupBy(taken, (at) => chunks[at]!.sources[0]).values()) {
+      while (ofSource.length > 0)
+        gets.push(this.#copyTogether(pending, ofSource.splice(0, getKeysMax)));
+    }
+    await Promise.all(gets);
+    this.#stepCount -= 1;
+    pending.stepCount -= 1;
+    const nowMs = host.clock.nowMs();
+    if (this.#areHostsBusy()) {
+      const restEndMs = nowMs + restMs(nowMs - begunMs, backgroundShareOf(state()), 0);
+      this.#restEndMs = Math.max(this.#restEndMs, restEndMs);
+    }
+    this.#answerIfOver(pending);
+    this.#startSteps();
+  }
+
+  /** Copies chunks that have the same first source, which reads them in the order of its log. */
+  async #copyTogether({ request, outcomes }: Pending, indexes: readonly number[]): Promise<void> {
+    const wanted = indexes.map((at) => request.chunks[at]!);
+    const [source] = wanted[0]!.sources;
+    const keys = wanted.map(({ key }) => key);
+    const fetched = source === undefined ? null : await fetchChunks(this.#deps.calls, keys, source);
+    const kept = wanted.map(async (chunk, at) => {
+      outcomes[indexes[at]!] = await this.#keep(chunk, fetched?.chunks[at] ?? "away");
+    });
+    await Promise.all(kept);
+    fetched?.release();
+  }
+
+  /** Stores the chunk. If the first source has not sent it, the sources are asked one by one. */
+  async #keep({ key, sources }: WantedChunk, first: Buffer | string): Promise<CopyOutcome> {
     const { calls, store } = this.#deps;
-    if (store.chunks.protect(key)) return 0;
-    for (const source of sources) {
-      const bytes = await fetchChunk(calls, key, source);
-      if (typeof bytes === "string") continue;
-      const origin = { branch: 0, grain: 0, firstSector: 0, sequence: 0 };
-      const result = await new Promise<PutResult>((resolve) => {
-        store.chunks.put(key, bytes, origin, resolve, { isBackground: true });
-      });
-      if (!result.ok) return null;
-      return result.deduplicated ? 0 : bytes.length;
+    let bytes = first;
+    for (const source of sources.slice(first === "away" ? 1 : 0)) {
+      if (typeof bytes === "string") bytes = await fetchChunk(calls, key, source);
     }
-    return null;
+    const data = bytes;
+    if (typeof data === "string" || this.#closed) return "failed";
+    const origin = { branch: 0, grain: 0, firstSector: 0, sequence: 0 };
+    return new Promise((resolve) => {
+      store.chunks.put(
+        key,
+        data,
+        origin,
+        (put) => resolve(!put.ok ? "failed" : put.deduplicated ? "present" : "copied"),
+        { isBackground: true },
+      );
+    });
   }
 }

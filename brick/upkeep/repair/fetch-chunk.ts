@@ -6,18 +6,30 @@ import type { BrickNumber } from "../../sizes.ts";
 
 const getTimeoutMs = 3000;
 
-/** Fetches and verifies a chunk. "without" means no good copy there; "away" means no reply. */
-export function fetchChunk(
+/** "without" means that the brick has sent no good copy; "away" means that it has not replied. */
+type Fetched = Buffer | "without" | "away";
+
+/** Fetches and verifies up to `getKeysMax` chunks. Call `release` when done with their bytes. */
+export function fetchChunks(
   calls: Calls,
-  key: Buffer,
+  keys: readonly Buffer[],
   from: BrickNumber,
-): Promise<Buffer | "without" | "away"> {
+): Promise<{ chunks: Fetched[]; release(): void }> {
   return new Promise((resolve) => {
-    calls.call(from, messageType.chunkGet, encodeChunkGet([key]), getTimeoutMs, (reply) => {
-      const result = reply.ok ? decodeChunkGetReply(reply.parts)?.[0] : undefined;
-      if (result === undefined) resolve("away");
-      else if (result.status !== getStatus.found) resolve("without");
-      else resolve(keyEquals(chunkKey(result.bytes), key) ? result.bytes : "without");
+    calls.call(from, messageType.chunkGet, encodeChunkGet(keys), getTimeoutMs, (reply) => {
+      const results = reply.ok ? decodeChunkGetReply(reply.parts) : null;
+      const chunks = keys.map((key, at): Fetched => {
+        const result = results?.[at];
+        if (result === undefined) return "away";
+        const isGood = result.status === getStatus.found && keyEquals(chunkKey(result.bytes), key);
+        return isGood ? result.bytes : "without";
+      });
+      resolve({ chunks, release: () => reply.ok && reply.release?.() });
     });
   });
+}
+
+/** Fetches a chunk alone. Its holder then verifies it too, and notices if its copy is damaged. */
+export async function fetchChunk(calls: Calls, key: Buffer, from: BrickNumber): Promise<Fetched> {
+  return (await fetchChunks(calls, [key], from)).chunks[0]!;
 }

@@ -11,7 +11,6 @@ import { pinsOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
-import { walkPage } from "../../map/table-walk.ts";
 import { ServedWatch } from "../../metrics/served-watch.ts";
 import { Throughput } from "../../metrics/throughput.ts";
 import type { Calls } from "../../rpc/calls.ts";
@@ -19,8 +18,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { Balance } from "./balance.ts";
 import { ChunkMover } from "./chunk-mover.ts";
-import type { CopyRates } from "./copy-budget.ts";
-import { CopyService } from "./copy-service.ts";
+import { busyForMs, CopyService } from "./copy-service.ts";
 import {
   leaves,
   maySpread,
@@ -35,8 +33,6 @@ import { copiedBytes, RepairWalk } from "./repair-walk.ts";
 const pauseMs = 4;
 /** The poll interval while no shard needs a scan. */
 const idleMs = 500;
-/** The most chunk repairs that one brick keeps in flight. */
-export const copiesInFlightMax = 8;
 
 export interface RepairCounters {
   /** Bytes copied to replace copies that were lost or never made. */
@@ -85,7 +81,7 @@ interface RepairDeps {
   servedBytes(): number;
   /** Whether the chunk is lost and no volume or snapshot in that shard still references it. */
   isWrittenOff(shard: number, key: Buffer): boolean;
-  readonly rates?: Partial<CopyRates>;
+  readonly copyBytesPerSecondMax?: number | undefined;
 }
 
 /**
@@ -96,7 +92,7 @@ interface RepairDeps {
  */
 export class Repair {
   readonly counters: RepairCounters = { repairBytes: 0, rebalanceBytes: 0 };
-  readonly #mover: ChunkMover;
+  readonly mover: ChunkMover;
   readonly #balance: Balance;
   readonly #deps: RepairDeps;
   readonly #service: CopyService;
@@ -115,10 +111,11 @@ export class Repair {
   constructor(deps: RepairDeps) {
     this.#deps = deps;
     this.#served = new ServedWatch(deps.host.clock, () => deps.servedBytes());
-    this.#mover = new ChunkMover(deps);
+    const areHostsBusy = () => deps.host.clock.nowMs() - this.#busyMs() < busyForMs;
+    this.mover = new ChunkMover({ ...deps, areHostsBusy });
     this.#balance = new Balance({
       host: deps.host,
-      mover: this.#mover,
+      mover: this.mover,
       state: deps.state,
       led: () => this.#deps.map.led(),
       copiesOf: (state, branch) => this.#copiesOf(state, branch),
@@ -260,6 +257,8 @@ export class Repair {
   async #step(): Promise<boolean> {
     const state = this.#deps.state();
     const nowMs = this.#deps.host.clock.nowMs();
+    // The watch dates hosts' commands by when it is asked, so it must be asked now and then.
+    this.#served.lastServedMs();
     this.#forgetEndedMoves(state);
     let next: { replica: Replica; walk: RepairWalk } | null = null;
     for (const replica of this.#deps.map.led()) {
@@ -296,12 +295,13 @@ export class Repair {
     const { purpose } = walk;
     if (walk.after === null) walk.begin();
     // When bricks leave or return, or volumes want more copies, the walk begins again.
-    const isCurrent = () => purposeOf(this.#deps.state(), replica.view?.view) === purpose;
-    const next = await walkPage(replica, walk.after, {
-      inFlightMax: copiesInFlightMax,
+    const isCurrent = () =>
+      !this.#closed && purposeOf(this.#deps.state(), replica.view?.view) === purpose;
+    const next = await this.mover.movePage(replica, walk.after, {
+      urgency: "repair",
       plan: (entries) => this.#tasksIn(replica.shard, entries, walk),
       mayGoOn: isCurrent,
-      carryOut: ({ entry, task }) => this.#repair(replica, walk, entry, task),
+      moved: ({ to }, { bytes, done }) => this.#noteRepaired(walk, to, bytes, done),
     });
     if (next === "cut") return;
     walk.after = next;
@@ -313,9 +313,9 @@ export class Repair {
     shard: number,
     entries: readonly TableEntry[],
     walk: RepairWalk,
-  ): { entry: TableEntry; task: RepairTask }[] {
+  ): { entry: TableEntry; to: RepairTask }[] {
     const { livingMax } = walk;
-    const tasks: { entry: TableEntry; task: RepairTask }[] = [];
+    const tasks: { entry: TableEntry; to: RepairTask }[] = [];
     const state = this.#deps.state();
     for (const entry of entries) {
       const copies = this.#copiesOf(state, entry.branch);
@@ -328,22 +328,13 @@ export class Repair {
       if (livingMax === null) noteThin(walk, state, copies, extents);
       for (const task of planRepairs(state, placement, copies, entry.grain, extents, pins)) {
         if (livingMax === null) walk.noteShort(task);
-        else if (task !== "stuck" && task.living <= livingMax) tasks.push({ entry, task });
+        else if (task !== "stuck" && task.living <= livingMax) tasks.push({ entry, to: task });
       }
     }
     return tasks;
   }
 
-  async #repair(
-    replica: Replica,
-    walk: RepairWalk,
-    entry: TableEntry,
-    task: RepairTask,
-  ): Promise<void> {
-    const { bytes, done } = await this.#mover.relocate(replica, entry, {
-      ...task,
-      urgency: "repair",
-    });
+  #noteRepaired(walk: RepairWalk, task: RepairTask, bytes: number, done: boolean): void {
     if (task.lost) this.counters.repairBytes += bytes;
     else this.counters.rebalanceBytes += bytes;
     walk.noteRepaired(task, done);

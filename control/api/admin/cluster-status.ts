@@ -77,7 +77,7 @@ export function healthInput({ node, stats }: Omit<Reports, "activity">): HealthI
     stats,
     wallMs: host.clock.wallMs(),
     build: node.build,
-    permanentAfterMs: control.timing.permanentAfterMs,
+    permanentAfterMs: control.state().settings?.lostAfterMs ?? control.timing.permanentAfterMs,
     transferAfterMs: control.timing.transferAfterMs,
   };
 }

@@ -1,8 +1,11 @@
 import { z } from "zod";
 import { isReachable, rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
+import { backgroundPercentDefault } from "../../../brick/cluster/settings.ts";
 import { jobsOf, startedJobs } from "../../health/jobs.ts";
 import { bricksText } from "../../state/counted-text.ts";
+import { backgroundPercent, lostAfterSeconds } from "../../state/settings-commands.ts";
 import { clientId } from "../../state/values.ts";
+import type { Admin } from "../admin/admin.ts";
 import { clusterStatus, healthInput } from "../admin/cluster-status.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";
@@ -12,6 +15,22 @@ import { event, history, job, live, overview, status } from "../resources/cluste
 import { about, listOf } from "../resources/fields.ts";
 
 const rebalancing = z.object({ mode: z.enum(rebalanceModes) });
+
+const settings = z.object({
+  backgroundPercent: about(
+    backgroundPercent,
+    "the share of a brick's time for repair and garbage collection while hosts are busy",
+  ),
+  lostAfterSeconds: about(lostAfterSeconds, "a brick that is down this long counts as lost"),
+});
+
+async function showSettings(admin: Admin): Promise<z.infer<typeof settings>> {
+  const {
+    backgroundPercent = backgroundPercentDefault,
+    lostAfterMs = admin.node.control.timing.permanentAfterMs,
+  } = (await admin.fresh()).settings ?? {};
+  return { backgroundPercent, lostAfterSeconds: Math.ceil(lostAfterMs / 1000) };
+}
 
 export const clusterRoutes = {
   "GET /v1/status": route({
@@ -102,6 +121,25 @@ export const clusterRoutes = {
       }
       const why = "its result has expired, or the brick that ran it has stopped; start it again";
       throw new Refusal("not_found", `there is no job ${id}: ${why}`);
+    },
+  }),
+  "GET /v1/settings": route({
+    summary: "Show the cluster's settings",
+    role: "viewer",
+    commands: ["cluster show"],
+    input: z.object({}),
+    reply: settings,
+    act: showSettings,
+  }),
+  "POST /v1/settings": route({
+    summary: "Change the cluster's settings; absent fields stay as they are",
+    role: "admin",
+    commands: ["cluster set"],
+    input: settings.partial(),
+    reply: settings,
+    act: async (admin, changes) => {
+      await admin.submit({ type: "setSettings", ...changes });
+      return showSettings(admin);
     },
   }),
   "POST /v1/rebalance": route({

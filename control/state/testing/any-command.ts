@@ -118,6 +118,7 @@ const examples: Examples = {
   useSpare: [{ type: "useSpare", number: 3 }],
   brickGrown: [{ type: "brickGrown", number: 3 }],
   dataMoved: [{ type: "dataMoved", number: 3 }],
+  setSettings: [{ type: "setSettings", backgroundPercent: 25, lostAfterSeconds: 3600 }],
   setRebalance: [{ type: "setRebalance", mode: "off" }],
   announceBrick: [announcement(2, 2) as CommandOf<"announceBrick">],
   witness: [{ type: "witness" }],

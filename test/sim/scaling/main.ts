@@ -1,6 +1,8 @@
 import { Command } from "commander";
+import { KiB, MiB } from "../../../brick/sizes.ts";
 import { brickCountSchema, parseOption } from "../../../tools/endisk/command-line/options.ts";
 import { table } from "../../../tools/endisk/command-line/table.ts";
+import { measureRepair } from "./repair-run.ts";
 import { linearityOf, measureScaling, type ScalingResult, scalingJobs } from "./scaling-run.ts";
 
 /**
@@ -19,11 +21,18 @@ await new Command("scaling")
   .option("--evened", "measure once backup replicas have been spread evenly")
   .option("--depth <N>", "of each volume", "16")
   .option("--measure <MS>", "of simulated time for each job", "100")
+  .option("--repair", "measure instead how fast a brick is drained, in large and in small chunks")
   .action(
     async (
-      given: Record<string, string> & { bricks: string[]; madeOn?: string; evened?: true },
+      given: Record<string, string> & {
+        bricks: string[];
+        madeOn?: string;
+        evened?: true;
+        repair?: true;
+      },
     ) => {
       const number = (name: string) => Number.parseInt(given[name]!, 10);
+      if (given.repair) return printRepair(number("seed"));
       const results: ScalingResult[] = [];
       for (const size of given.bricks) {
         const bricks = parseOption("--bricks", size, brickCountSchema);
@@ -51,6 +60,18 @@ await new Command("scaling")
     },
   )
   .parseAsync();
+
+async function printRepair(seed: number): Promise<void> {
+  const rows: (string | number)[][] = [];
+  for (const [kib, count] of [
+    [64, 4096],
+    [4, 16_384],
+  ] as const) {
+    const { bytesPerSecond, messagesPerChunk } = await measureRepair(seed, kib * KiB, count);
+    rows.push([`${kib} KiB`, Math.round(bytesPerSecond / MiB), messagesPerChunk.toFixed(2)]);
+  }
+  process.stdout.write(`${table(["chunks", "MiB/s", "messages a chunk"], rows)}\n`);
+}
 
 function rowsOf(results: readonly ScalingResult[]): (string | number)[][] {
   return scalingJobs.flatMap(({ name }) =>

@@ -63,6 +63,8 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "GET /v1/live": none,
   "GET /v1/history": none,
   "GET /v1/events": async () => ({ after: "1", limit: 10, internal: true }),
+  "GET /v1/settings": async () => ({}),
+  "POST /v1/settings": async () => ({ backgroundPercent: 20 }),
   "POST /v1/rebalance": async () => ({ mode: "idle" }),
   "GET /v1/volumes": none,
   "POST /v1/volumes": newVolume,

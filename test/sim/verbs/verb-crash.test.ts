@@ -14,6 +14,7 @@ const changes = [
   "volume allow --no-auth",
   "host remove",
   "discovery chap set",
+  "cluster set",
   "rebalance",
   "user set",
   "user remove",

@@ -76,6 +76,10 @@ const access: readonly Verb[] = [
     ask: (_scene, api) => api("POST /v1/discovery-chap", chap),
     isDone: ({ discoveryChap }) => discoveryChap?.user === "host",
   }),
+  change("cluster set", {
+    ask: (_scene, api) => api("POST /v1/settings", { backgroundPercent: 30 }),
+    isDone: ({ settings }) => settings?.backgroundPercent === 30,
+  }),
   change("rebalance", {
     ask: (_scene, api) => api("POST /v1/rebalance", { mode: "on" }),
     isDone: ({ rebalance }) => rebalance === "on",
@@ -401,7 +405,7 @@ const bricks: readonly Verb[] = [
   {
     name: "brick drain, and remove",
     // Copying is throttled, so the map replicas leave the brick long before its chunks do.
-    cluster: { ...four, copyRates: slowCopies },
+    cluster: { ...four, copyBytesPerSecondMax: slowCopies },
     prepare: async (scene) => {
       scene.subject = scene.gateway;
       await scene.load.fill(scene.gateway, volumeName, slowPieces);
@@ -415,7 +419,7 @@ const bricks: readonly Verb[] = [
   },
   {
     name: "brick drain --cancel",
-    cluster: { ...four, copyRates: slowCopies },
+    cluster: { ...four, copyBytesPerSecondMax: slowCopies },
     prepare: async (scene) => {
       scene.subject = scene.gateway;
       await scene.load.fill(scene.gateway, volumeName, slowPieces);

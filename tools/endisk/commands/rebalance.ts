@@ -7,7 +7,7 @@ const modesHelp = `
 Modes:
   off   data stays where it is
   idle  data moves while hosts are quiet
-  on    data always moves, at a low rate`;
+  on    data always moves, in the share of time that \`endisk cluster set\` gives it`;
 
 export function addRebalance(endisk: Command): void {
   withClusterOptions(

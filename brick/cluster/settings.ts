@@ -1,0 +1,14 @@
+/** What operators can set for the whole cluster with `endisk cluster set`. */
+export interface ClusterSettings {
+  /** The share of a brick's time, in percent, for repair and garbage collection while hosts work. */
+  readonly backgroundPercent?: number | undefined;
+  /** A brick that has been down for this long counts as lost, and its data is rebuilt elsewhere. */
+  readonly lostAfterMs?: number | undefined;
+}
+
+export const backgroundPercentDefault = 10;
+
+/** The share of its time that a brick may spend on background work, from 0 to 1. */
+export function backgroundShareOf({ settings }: { readonly settings?: ClusterSettings }): number {
+  return (settings?.backgroundPercent ?? backgroundPercentDefault) / 100;
+}

@@ -1,0 +1,38 @@
+import { isDeepStrictEqual } from "node:util";
+import { z } from "zod";
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { type Applied, done, refuse } from "./command-result.ts";
+import { type CommandIn, plainCommand } from "./command-row.ts";
+
+const percentRule = "must be from 1 to 100 percent";
+export const backgroundPercent = z.number().int().min(1, percentRule).max(100, percentRule);
+
+/** A shorter time would make END copy a brick's data because its machine reboots. */
+const lostAfterSecondsMin = 10 * 60;
+const lostAfterRule = "must be from 10 minutes to 30 days";
+export const lostAfterSeconds = z
+  .number()
+  .int()
+  .min(lostAfterSecondsMin, lostAfterRule)
+  .max(30 * 24 * 3600, lostAfterRule);
+
+export const settingsCommands = {
+  /** Changes the settings that it names. */
+  setSettings: plainCommand(setSettings, {
+    backgroundPercent: backgroundPercent.optional(),
+    lostAfterSeconds: lostAfterSeconds.optional(),
+  }),
+};
+
+function setSettings(
+  state: ClusterState,
+  { backgroundPercent, lostAfterSeconds }: CommandIn<typeof settingsCommands>,
+): Applied {
+  const settings = {
+    ...state.settings,
+    ...(backgroundPercent !== undefined && { backgroundPercent }),
+    ...(lostAfterSeconds !== undefined && { lostAfterMs: 1000 * lostAfterSeconds }),
+  };
+  if (!isDeepStrictEqual(settings, state.settings ?? {})) return done({ ...state, settings });
+  return refuse(state, "no_change", "the cluster has these settings already");
+}
