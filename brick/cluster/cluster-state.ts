@@ -16,7 +16,7 @@ import type { MirrorRecord } from "./mirrors.ts";
 import type { OrphanedSession } from "./orphans.ts";
 import type { RestoreRecord } from "./restore.ts";
 import type { SecretRecord } from "./secret-record.ts";
-import type { ClusterSettings } from "./settings.ts";
+import type { ClusterSettings, RebalanceMode } from "./settings.ts";
 import type { SiteRecord, SiteTokenRecord } from "./sites.ts";
 
 /**
@@ -201,10 +201,6 @@ export interface SpacePressure {
   /** The brick has just started or taken over shards, and is still counting their garbage. */
   readonly counting?: boolean | undefined;
 }
-
-/** When to rebalance: never, while initiators are idle, or always. The rate limit is the same. */
-export const rebalanceModes = ["off", "idle", "on"] as const;
-export type RebalanceMode = (typeof rebalanceModes)[number];
 
 export interface BrickHealth {
   /** The number of damaged chunks found since the brick started. */

@@ -1,6 +1,6 @@
 /** What operators can set for the whole cluster with `endisk cluster set`. */
 export interface ClusterSettings {
-  /** The share of a brick's time, in percent, for repair and garbage collection while hosts work. */
+  /** The share of a brick's time for repair and garbage collection while hosts are busy. */
   readonly backgroundPercent?: number | undefined;
   /** A brick that has been down for this long counts as lost, and its data is rebuilt elsewhere. */
   readonly lostAfterMs?: number | undefined;
@@ -12,3 +12,7 @@ export const backgroundPercentDefault = 10;
 export function backgroundShareOf({ settings }: { readonly settings?: ClusterSettings }): number {
   return (settings?.backgroundPercent ?? backgroundPercentDefault) / 100;
 }
+
+/** When to rebalance: never, while initiators are idle, or always. */
+export const rebalanceModes = ["off", "idle", "on"] as const;
+export type RebalanceMode = (typeof rebalanceModes)[number];

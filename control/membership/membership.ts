@@ -38,7 +38,7 @@ export interface MembershipTiming {
   readonly missedRounds: number;
   /** The most by which the clock rates of two machines may differ. */
   readonly clockDriftPercent: number;
-  /** A brick that is `down` for this long becomes `failed`, unless the cluster's settings differ. */
+  /** A brick that is `down` for this long becomes `failed`, unless operators have set a time. */
   readonly permanentAfterMs: number;
   /**
    * How long a shard waits for a replica that is down before it copies its older records to another

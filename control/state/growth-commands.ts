@@ -1,5 +1,6 @@
 import { z } from "zod";
-import { brickOf, type ClusterState, rebalanceModes } from "../../brick/cluster/cluster-state.ts";
+import { brickOf, type ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { rebalanceModes } from "../../brick/cluster/settings.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { brickNumber, type CommandIn, leaderCommand, plainCommand } from "./command-row.ts";
 import { withSpareUsed } from "./growth.ts";

@@ -45,7 +45,22 @@ export const scaleMutants: readonly Mutant[] = [
       file: "brick/store/store.ts",
       text: "this.#log.queuedBytes === this.#log.backgroundBytes;",
       instead: "this.#log.queuedBytes === 0;",
-      scenario: "on an idle cluster, repair is not throttled by its own writes",
+      scenario: "on an idle cluster, repair runs at the speed of the disks, also in small chunks",
+    },
+    {
+      name: "scale: a copy that its brick has put off counts as made",
+      file: "brick/upkeep/repair/copy-service.ts",
+      text: "answer: () => reply(outcomes),",
+      instead:
+        'answer: () => reply(outcomes.map((outcome) => (outcome === "later" ? "copied" : outcome))),',
+      scenario: "no brick receives repair copies faster than the rate limit",
+    },
+    {
+      name: "scale: repair takes no notice of busy hosts",
+      file: "brick/upkeep/repair/copy-service.ts",
+      text: "return nowMs - this.#busyMs < busyForMs;",
+      instead: "return false;",
+      scenario: "while hosts are busy, a larger share of time makes a rebuild faster",
     },
     {
       name: "scale: a reboot of over a minute copies the map",

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { brickOf, isReachable, type RebalanceMode } from "../../brick/cluster/cluster-state.ts";
+import { brickOf, isReachable } from "../../brick/cluster/cluster-state.ts";
 import { domainCount } from "../../brick/cluster/failure-domain.ts";
+import type { RebalanceMode } from "../../brick/cluster/settings.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../brick/sizes.ts";
 import { decodeChunkCopy } from "../../brick/upkeep/repair/copy-messages.ts";

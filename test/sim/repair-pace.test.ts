@@ -162,6 +162,10 @@ test("no brick receives repair copies faster than the rate limit", async () => {
     }
   }
   assert.ok(most > 3 * MiB, `${most} bytes at most`);
+  // At this rate the bricks put most copies off at first. The map names only those that they made.
+  for (const { key, holders } of scene.extents()) {
+    for (const brick of holders) assert.ok(cluster.nodes.get(brick)!.store.chunks.has(key));
+  }
   await scene.readBack(1);
 });
 

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { roles } from "../../../brick/cluster/accounts.ts";
-import { rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
 import { chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
+import { rebalanceModes } from "../../../brick/cluster/settings.ts";
 import { severities } from "../../state/events.ts";
 
 import { type AdminFaultCode, statusOfFault } from "../api.ts";

@@ -1,8 +1,8 @@
 import type { Command } from "commander";
 import { z } from "zod";
 import { roles } from "../../../brick/cluster/accounts.ts";
-import { rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
 import { chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
+import { rebalanceModes } from "../../../brick/cluster/settings.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { rebalanceModes } from "../../../brick/cluster/cluster-state.ts";
+import { rebalanceModes } from "../../../brick/cluster/settings.ts";
 import { UsageError } from "../command-line/options.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 
