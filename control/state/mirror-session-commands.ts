@@ -13,7 +13,7 @@ import {
   voidBookmark,
 } from "../../brick/cluster/mirrors.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import { type CommandIn, counter, id128, plainCommand } from "./command-row.ts";
+import { counter, id128, plainCommand } from "./command-row.ts";
 import { holderOf, unknownMirror, withRecovered } from "./mirror-commands.ts";
 import { withMirror, withNewEpoch } from "./mirror-rules.ts";
 import { sessionId } from "./mirror-schema.ts";
@@ -102,7 +102,6 @@ export const mirrorSessionCommands = {
     isHandedOver: z.boolean(),
   }),
 };
-export type MirrorSessionCommand = CommandIn<typeof mirrorSessionCommands>;
 
 /** Begins or ends a resync. A pending snapshot is aborted, because it might hold a mix. */
 function withNewConsistency(state: ClusterState, mirror: MirrorRecord): ClusterState {

@@ -53,7 +53,7 @@ export const scaleMutants: readonly Mutant[] = [
       text: "answer: () => reply(outcomes),",
       instead:
         'answer: () => reply(outcomes.map((outcome) => (outcome === "later" ? "copied" : outcome))),',
-      scenario: "no brick receives repair copies faster than the rate limit",
+      scenario: "the map names no copy that a slow brick has put off",
     },
     {
       name: "scale: repair takes no notice of busy hosts",

@@ -8,6 +8,7 @@ import { type BrickNumber, grainBytes, KiB, MiB } from "../../brick/sizes.ts";
 import { decodeChunkCopy } from "../../brick/upkeep/repair/copy-messages.ts";
 import { defaultTiming } from "../../control/membership/membership.ts";
 import { measureRepair } from "./scaling/repair-run.ts";
+import { slowCopies } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 
 /** A plausible speed for disks and for the link between two bricks. */
@@ -162,9 +163,20 @@ test("no brick receives repair copies faster than the rate limit", async () => {
     }
   }
   assert.ok(most > 3 * MiB, `${most} bytes at most`);
-  // At this rate the bricks put most copies off at first. The map names only those that they made.
-  for (const { key, holders } of scene.extents()) {
-    for (const brick of holders) assert.ok(cluster.nodes.get(brick)!.store.chunks.has(key));
+  await scene.readBack(1);
+});
+
+test("the map names no copy that a slow brick has put off", async () => {
+  const scene = new RepairScene(29, { bricks: 4, copyBytesPerSecondMax: slowCopies });
+  await scene.begin();
+  await scene.fill(1, 100);
+  const { nodes, world } = scene.cluster;
+  await lose(scene, scene.nonVoter());
+  while (!scene.isEmptied()) {
+    for (const { key, holders } of scene.extents()) {
+      for (const brick of holders) assert.notEqual(nodes.get(brick)?.store.chunks.has(key), false);
+    }
+    await world.runFor(100);
   }
   await scene.readBack(1);
 });

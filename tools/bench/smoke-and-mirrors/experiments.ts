@@ -6,7 +6,7 @@ import { type LinkOptions, SimulatedLink, storeMs } from "./simulated-link.ts";
 /** The experiments of "Smoke and Mirrors", section 5, on the simulated link. */
 
 export const paperCode = [8, 3] as const;
-export const smallWriteBytes = 4 * KiB;
+const smallWriteBytes = 4 * KiB;
 const largeWriteBytes = 128 * KiB;
 
 export interface Disaster {

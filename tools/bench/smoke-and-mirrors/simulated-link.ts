@@ -9,7 +9,7 @@ import { VirtualClock } from "./virtual-clock.ts";
 
 /** The product's own sender and receiver at the two ends of a simulated line. */
 
-export const sendBufferBytes = 16 * MiB;
+const sendBufferBytes = 16 * MiB;
 /** What a durable write takes at either site: about END's lone write of 4 KiB. */
 export const storeMs = 0.5;
 

@@ -19,8 +19,8 @@ import { type SimSite, TwoSites, type TwoSitesOptions } from "./two-sites.ts";
 export const allModes = Object.keys(mirrorModes) as MirrorMode[];
 export const name = "db";
 /** Where the first shard of volume `data` ends, and the second begins. */
-export const shardEndBytes = 64 * MiB;
-export const areas: readonly Area[] = [
+const shardEndBytes = 64 * MiB;
+const areas: readonly Area[] = [
   { volume: "data", firstSector: shardEndBytes / sectorBytes - 256, sectorCount: 512 },
   { volume: "log", firstSector: 0, sectorCount: 256 },
 ];
