@@ -151,18 +151,20 @@ test("no write falls between the primary's snapshot and the start of its stream"
   await scene.checkEqual();
 });
 
-/** The resync has copied `data` and waits before `log`, on whose last write `data` depends. */
+/** The resync has copied one volume and waits before the other. Each depends on the other. */
 async function stopHalfway() {
   const repositories = new MemoryRepositories();
   const backupWorker = () => new MemoryWorker(repositories, () => Promise.resolve());
   const scene = await MirrorScene.begin("async", {}, { ...small, backupWorker });
   await scene.fill();
   await scene.untilInSync();
+  await scene.good("write", 8);
   await scene.good("write", logSector);
   await scene.good("write", 0);
+  let askedCount = 0;
   const hashes = scene.holdBack(
     scene.bern,
-    ({ type, body }) => type === sessionMessage.hash && body[0] === 1,
+    ({ type }) => type === sessionMessage.hash && (askedCount += 1) > 1,
   );
   await scene.until(() => hashes.count() === 1);
   await scene.sites.run(100);
@@ -178,7 +180,7 @@ test("a failover during a resync goes back to the last consistent state", async 
 test("a second resync keeps the recovery snapshot of the first", async () => {
   const { scene, hashes } = await stopHalfway();
   scene.resetConnections();
-  await scene.until(() => hashes.count() === 2);
+  await scene.until(() => hashes.count() > 1);
   scene.bern.crash();
   await scene.failOver(scene.oslo, true);
 });
