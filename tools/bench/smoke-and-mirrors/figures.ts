@@ -104,7 +104,8 @@ function figure7(disasters: Disasters): Figure {
     rows: fecLostRows(repairCounts.map((count) => disasters.of(0.01, [paperCode[0], count]))),
     isLogarithmic: true,
     paper: 'the loss is "relatively high" at c = 0 and 1; c > 1 is "often sufficient".',
-    remark: "network-sync stops answering early while a gap is open, as it nearly always is at c = 0.",
+    remark:
+      "network-sync stops answering early while a gap is open, as it nearly always is at c = 0.",
   };
 }
 
