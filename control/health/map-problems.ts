@@ -170,6 +170,29 @@ function tooFewBricks({ state }: HealthInput): Finding[] {
   ];
 }
 
+/**
+ * Writes get too few copies while too few bricks are up. When those return, repair may not have
+ * scanned these writes yet, and nothing else would keep status from saying that all is well.
+ */
+function uncountedCopies({ state, stats }: HealthInput): Finding[] {
+  const isSettled = Object.values(state.bricks).every(
+    ({ status, moving }) => !moving && (status === "up" || status === "removed"),
+  );
+  const isShort = [...stats.values()].some(({ repairShort }) => repairShort > 0);
+  if (!isShort || !isSettled || widenedVolumes(state).length > 0) return [];
+  return [
+    {
+      code: "copies_missing",
+      subject: "cluster",
+      sinceMs: 0,
+      because: ["too few bricks", "copies together", "space", "full brick"],
+      what: "some recent writes have too few copies",
+      doing: "END is finding them, and then makes the copies",
+      advice: "wait",
+    },
+  ];
+}
+
 /** Reports under-replicated data, except what a brick's drain or rebuild reports already. */
 function missingCopies(facts: HealthInput): Finding[] {
   const { state, stats } = facts;
@@ -178,7 +201,8 @@ function missingCopies(facts: HealthInput): Finding[] {
   let stuck = 0;
   for (const report of stats.values()) stuck += report.repairStuck;
   const bricks = Object.values(state.bricks);
-  if (leftBytes === 0 && (stuck === 0 || bricks.some(({ moving }) => moving))) return [];
+  if (leftBytes === 0 && stuck === 0) return uncountedCopies(facts);
+  if (leftBytes === 0 && bricks.some(({ moving }) => moving)) return [];
   const down = bricks.filter(({ status }) => status === "down");
   const common = {
     code: "copies_missing",

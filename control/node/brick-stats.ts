@@ -63,6 +63,8 @@ const statsSchema = z.object({
   uncountedShards: count,
   /** Under-replicated extents that repair cannot fix until bricks return or have free space. */
   repairStuck: count,
+  /** All extents that are known to lack copies, also those whose bytes no scan has counted yet. */
+  repairShort: count,
   /** For each draining or lost brick: the bytes already re-replicated, and the bytes left. */
   moves: z.array(z.object({ brick: count, doneBytes: count, leftBytes: count })),
   /** The copy rates of repair and of rebalancing. */
@@ -212,6 +214,7 @@ export function brickStats(node: StatsSources): BrickStats {
     repairPending: node.repair.pendingShards().length,
     uncountedShards: repair.uncounted,
     repairStuck: repair.stuck,
+    repairShort: repair.short,
     moves: [...repair.moves],
     repairBytesPerSecond: repair.bytesPerSecond,
     fillBytesPerSecond: repair.fillBytesPerSecond,

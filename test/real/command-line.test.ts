@@ -320,6 +320,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     ["credential list", "GET /v1/credentials"],
     ["certificate show", "GET /v1/certificate"],
     ["secret status", "GET /v1/secret"],
+    ["cluster show", "GET /v1/settings"],
   ];
   const headers = { authorization: `Bearer ${token}` };
   for (const [command, route, path = route.slice("GET ".length)] of listings) {
@@ -350,7 +351,10 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
   const withCommand = Object.entries(routes)
     .filter(([name, { commands }]) => name.startsWith("GET ") && commands !== undefined)
     .map(([name]) => name);
-  assert.deepEqual(listings.map(([, route]) => route).sort(), withCommand.sort());
+  // These need two sites, so mirror-commands.test.ts compares them.
+  const withSites = ["GET /v1/sites", "GET /v1/mirrors", "GET /v1/mirrors/{name}"];
+  const compared = [...listings.map(([, route]) => route), ...withSites];
+  assert.deepEqual(compared.sort(), withCommand.sort());
 });
 
 test("`repository verify` runs as a job, whose result `job show` prints again", async () => {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { routes } from "../../control/api/http/routes.ts";
 import type { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { RealSites } from "../../tools/harness/real-sites-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
@@ -26,6 +27,30 @@ async function refused(site: RealCluster, line: string, exit: number, expected: 
   assert.equal(code, exit, line);
 }
 
+/** Masks the figures that change from one read to the next. */
+const parseSteady = (json: string) =>
+  JSON.parse(json, (key, value) =>
+    /^(?:lagSeconds|syncedAt|link)$/.test(key) ? typeof value : value,
+  );
+
+/** With --json, each listing must print the API's reply, and that must match its schema. */
+async function compareListings(site: RealCluster) {
+  const listings = [
+    ["site list", "GET /v1/sites", await site.callApi("GET /v1/sites", { check: true })],
+    ["mirror status", "GET /v1/mirrors", await site.callApi("GET /v1/mirrors", {})],
+    [
+      "mirror status db",
+      "GET /v1/mirrors/{name}",
+      await site.callApi("GET /v1/mirrors/{name}", { name: "db" }),
+    ],
+  ] as const;
+  for (const [command, route, reply] of listings) {
+    assert.deepEqual(routes[route].reply.parse(reply), reply, route);
+    const printed = await site.endisk(...command.split(" "), "--json");
+    assert.deepEqual(parseSteady(printed), parseSteady(JSON.stringify(reply)), command);
+  }
+}
+
 test("the commands of mirrors wait for their result, and say what an operator must know", async () => {
   await sites.start();
   await sites.pair();
@@ -38,6 +63,7 @@ test("the commands of mirrors wait for their result, and say what an operator mu
   assert.match(made, /^state +ok, protected$/m);
   assert.match(made, /^mode +network-sync, timeout 5 s, RPO 1 min, at most 20MiB\/s, FEC 8,2$/m);
   assert.match(made, /^volumes +data, log \(remote-sync\)$/m);
+  await compareListings(bern);
   assert.match(await mirror(oslo, "status"), /^db +secondary +bern +network-sync /m);
   assert.match(await oslo.endisk("volume", "list"), /^data .* db, secondary /m);
   const complete = (line: string) =>

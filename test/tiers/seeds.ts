@@ -34,7 +34,8 @@ export const furtherSeeds: readonly SimRun[] = [
   // Copying a chunk whose two holders were down started more and more retries in parallel.
   { seed: 127_854_567, bricks: 5, dials: "none" },
   // One of five Raft voters was lost and never replaced. The same seed later showed that the
-  // simulator expected a copy on a brick whose file system was full.
+  // simulator expected a copy on a brick whose file system was full, and that status was OK
+  // while repair had yet to count the writes that a returning brick had missed.
   { seed: 7001, bricks: 4, dials: "all" },
   // A brick that returned while a chunk was being stored never got its copy.
   { seed: 52_152, bricks: 4, dials: "all", short: true },

@@ -40,6 +40,7 @@ export const stats: BrickStats = {
   uncountedShards: 0,
   levels: { oldest: 1, newest: 2 },
   repairStuck: 0,
+  repairShort: 0,
   moves: [],
   repairBytesPerSecond: 0,
   fillBytesPerSecond: 0,

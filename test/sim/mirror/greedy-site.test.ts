@@ -140,8 +140,8 @@ test("a site writes nothing to a volume after its mirror was deleted", async () 
 
 test("a site cannot push the cluster's own events out of the log", async () => {
   const { sites, bern, oslo } = await begin();
-  // Each volume is created and attached, which makes two events.
-  for (let count = 0; 2 * 64 * count < eventsMax; count += 1) {
+  // Each volume that is created makes an event.
+  for (let count = 0; 64 * count < eventsMax; count += 1) {
     const volumes = Array.from({ length: 64 }, (_, at) => newMirror(bern, `v${count}-${at}`));
     const asked = { ...newMirror(bern, `m${count}`), volumes: volumes.flatMap((m) => m.volumes) };
     await sites.complete(greet(bern, asked));
