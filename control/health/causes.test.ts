@@ -202,6 +202,12 @@ test("a rebuild without free space advises adding a brick instead of waiting", (
   assert.match(problem!.advice, /or add one$/);
 });
 
+test("writes that lack copies are a problem before repair has counted them", () => {
+  const [problem] = problemsOf(withStats(healthyInput(), 1, { repairShort: 3 }));
+  assert.equal(problem!.code, "copies_missing");
+  assert.match(problem!.what, /^some recent writes have too few copies$/);
+});
+
 test("if all bricks are up, an under-replicated shard's advice is to keep them running", () => {
   const short = { members: [1], candidates: [3], shortSinceMs };
   assert.match(

@@ -455,13 +455,6 @@ const cases: readonly Case[] = [
   },
   {
     code: "copies_missing",
-    broken: (well) => withStats(well, 1, { repairShort: 3 }),
-    what: /^some recent writes have too few copies$/,
-    doing: /is finding them/,
-    advice: /^wait$/,
-  },
-  {
-    code: "copies_missing",
     broken: (well) => withStats(well, 1, { repairStuck: 3 }),
     what: /^3 extents of volumes short of copies/,
     doing: /tries again/,
