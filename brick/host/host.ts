@@ -110,14 +110,19 @@ export interface DiskFile {
 }
 
 /**
- * An ordered map from byte strings to byte strings (RocksDB). Reads are synchronous: they take a
- * few microseconds, less than a promise and a thread switch. After a crash the store holds every
+ * An ordered map from byte strings to byte strings (RocksDB). A synchronous read from memory takes
+ * a few microseconds, less than a promise and a thread switch. After a crash the store holds every
  * batch up to the last synced one, and possibly some of the later ones, whole and in order.
  */
 export interface Kv {
+  /** False while synchronous reads tend to wait for the disk. Use `getManyLater` or `scan` then. */
+  mayBlock(): boolean;
   get(key: Buffer): Buffer | undefined;
   getMany(keys: readonly Buffer[]): (Buffer | undefined)[];
-  /** Like `getMany`, without blocking the thread. The values come from one consistent view. */
+  /**
+   * Like `getMany`, without blocking the thread. The values come from one consistent view. Several
+   * calls run in parallel.
+   */
   getManyLater(keys: readonly Buffer[]): Promise<(Buffer | undefined)[]>;
   /** Applies all or nothing. With `sync`, it and all batches before it survive a power cut. */
   write(batch: readonly KvChange[], options: { sync: boolean }): void;
@@ -139,10 +144,10 @@ export interface Kv {
   /** Estimates the bytes that are only in memtables and the WAL, which a reopen has to flush. */
   unflushedBytes(): number;
   /**
-   * Closes and reopens the store, blocking the thread so that no read sees it closed. A write batch
-   * that had failed is then either fully applied or absent. If this throws, the store stays closed.
+   * Closes and reopens the store, so that no read sees it closed. A write batch that had failed is
+   * then either fully applied or absent. If this rejects, the store stays closed.
    */
-  reopen(): void;
+  reopen(): Promise<void>;
   close(): Promise<void>;
 }
 

@@ -24,6 +24,7 @@ const mallocTrim = offered("int malloc_trim(size_t pad)");
 const flock = offered("int flock(int file, int operation)");
 const lseek = offered("int64_t lseek(int file, int64_t offset, int whence)");
 const poll = offered("int poll(void *files, unsigned long count, int timeoutMs)");
+const getrusage = offered("int getrusage(int who, void *usage)");
 const accept4 = offered("int accept4(int listener, void *address, void *length, int flags)");
 
 /** Operations of flock(2) with LOCK_NB; the numbers are the same on all systems. */
@@ -97,6 +98,19 @@ const acceptFlags = 0x800 | 0x80000;
 export function acceptWaiting(listenerFd: number): number | null {
   const fd: number = accept4?.(listenerFd, null, null, acceptFlags) ?? -1;
   return fd < 0 ? null : fd;
+}
+
+/** Linux's RUSAGE_THREAD, and a `struct rusage` as the halves of its 18 fields of 64 bits. */
+const ofThisThread = 1;
+const usage = new Int32Array(36);
+const voluntarySwitchesAt = 32;
+
+/**
+ * How often this thread has gone to sleep, as it does to wait for a disk. Being preempted does not
+ * count. NaN, which differs from every count, if the system does not tell.
+ */
+export function threadSleepCount(): number {
+  return getrusage?.(ofThisThread, usage) === 0 ? usage[voluntarySwitchesAt]! : Number.NaN;
 }
 
 /** Returns unused heap memory to the operating system, which malloc would otherwise keep. */

@@ -1,7 +1,6 @@
 import type { Worker } from "node:worker_threads";
 import { assert } from "../assert.ts";
 import type { EncodedBatch, KvRange } from "../host/host.ts";
-import { decodeBatch, encodeBatch } from "../host/kv-batch.ts";
 import {
   holdLock,
   type KvAnswer,
@@ -9,7 +8,6 @@ import {
   type KvThreadData,
   memoryOfTask,
 } from "./kv-background.ts";
-import { readPieceBytes } from "./kv-rocks.ts";
 import { startThread } from "./threads-io.ts";
 
 /** After this long without work the thread ends, which frees its 10 MiB. */
@@ -24,7 +22,6 @@ export interface KvBackground {
   readonly isWriting: boolean;
   write(batch: EncodedBatch, done: Done): void;
   scan(range: KvRange): Promise<EncodedBatch>;
-  getMany(keys: readonly Buffer[]): Promise<(Buffer | undefined)[]>;
   /** Runs `act` while no background read is in progress. */
   runExclusively(act: () => void): void;
   end(): Promise<void>;
@@ -33,7 +30,6 @@ export interface KvBackground {
 interface MainThreadDeps {
   write(batch: EncodedBatch): void;
   scan(range: KvRange): EncodedBatch;
-  getMany(keys: readonly Buffer[]): (Buffer | undefined)[];
 }
 
 /** Runs everything on the brick's own thread, which blocks meanwhile. */
@@ -62,10 +58,6 @@ export class KvOnMainThread implements KvBackground {
 
   async scan(range: KvRange): Promise<EncodedBatch> {
     return this.#deps.scan(range);
-  }
-
-  async getMany(keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
-    return this.#deps.getMany(keys);
   }
 
   runExclusively(act: () => void): void {
@@ -108,19 +100,13 @@ export class KvThread implements KvBackground {
 
   scan({ start, end, limit }: KvRange): Promise<EncodedBatch> {
     // Copy the keys, because posting a slice to a thread would copy its whole backing buffer.
-    return this.#read({
-      range: { start: Uint8Array.from(start), end: Uint8Array.from(end), limit },
+    const range = { start: Uint8Array.from(start), end: Uint8Array.from(end), limit };
+    return new Promise((resolve, reject) => {
+      this.#post({ range }, (answer) => {
+        if ("failure" in answer) reject(new Error(answer.failure));
+        else resolve(answer.pairs);
+      });
     });
-  }
-
-  async getMany(keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
-    const found = await this.#read({
-      keys: encodeBatch(
-        keys.map((key) => ({ key, value: null })),
-        readPieceBytes,
-      ),
-    });
-    return [...decodeBatch(found)].map(({ value }) => value ?? undefined);
   }
 
   runExclusively(act: () => void): void {
@@ -136,15 +122,6 @@ export class KvThread implements KvBackground {
     clearTimeout(this.#idle);
     this.#endThread();
     await this.#ending;
-  }
-
-  #read(task: KvTask): Promise<EncodedBatch> {
-    return new Promise((resolve, reject) => {
-      this.#post(task, (answer) => {
-        if ("failure" in answer) reject(new Error(answer.failure));
-        else resolve(answer.pairs);
-      });
-    });
   }
 
   #post(task: KvTask, answered: (answer: KvAnswer) => void): void {

@@ -11,7 +11,6 @@ import {
 } from "./kv-background.ts";
 import {
   packRange,
-  packValues,
   type RocksBatches,
   type RocksReads,
   type RocksStore,
@@ -37,7 +36,6 @@ function pairsOf(task: KvTask): EncodedBatch {
   // Another thread must not reopen the store during a read.
   const release = holdLock(lock);
   try {
-    if ("keys" in task) return packValues(rocks, store, task.keys);
     const { start, end, limit } = task.range;
     return packRange(rocks, store, { start: Buffer.from(start), end: Buffer.from(end), limit });
   } finally {

@@ -18,16 +18,12 @@ export interface SentRange {
   readonly limit: number;
 }
 
-/** A task: write a synced batch, scan a range, or look up keys (encoded with null values). */
-export type KvTask =
-  | { readonly write: EncodedBatch }
-  | { readonly range: SentRange }
-  | { readonly keys: EncodedBatch };
+/** A task: write a synced batch, or scan a range. */
+export type KvTask = { readonly write: EncodedBatch } | { readonly range: SentRange };
 
 /** The buffers to transfer with the task. */
 export function memoryOfTask(task: KvTask): ArrayBuffer[] {
-  if ("range" in task) return [];
-  return memoryOf("write" in task ? task.write : task.keys);
+  return "write" in task ? memoryOf(task.write) : [];
 }
 
 /** Answers come in task order. `pairs` holds the results of a read, and is empty for a write. */

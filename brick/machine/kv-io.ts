@@ -5,6 +5,8 @@ import { DiskError, isNoSpace, type Kv } from "../host/host.ts";
 import { decodeBatch } from "../host/kv-batch.ts";
 import { type MemoryParts, memoryPartsDefault } from "../memory/memory-budget.ts";
 import { KiB } from "../sizes.ts";
+import { BlockingPace } from "./blocking-pace.ts";
+import { threadSleepCount } from "./c-library-io.ts";
 import { type KvBackground, KvOnMainThread, KvThread } from "./kv-background-io.ts";
 import { type KvReopening, reopenFailed, reopenWaits } from "./kv-reopening.ts";
 import {
@@ -19,9 +21,11 @@ import {
 import { startThread } from "./threads-io.ts";
 
 /**
- * The key-value store on RocksDB. Look-ups are synchronous: they take a few microseconds, and ten
- * times that with a promise and a thread. Slow operations run on a background thread. RocksDB's own
- * log stays on, but only batches that ask for it are synced.
+ * The key-value store on RocksDB. A look-up in memory takes a few microseconds, and ten times that
+ * with a promise and a thread. The binding cannot be told to read from memory only, so synchronous
+ * reads are timed, and `mayBlock` turns false when they wait for the disk. Look-ups then run on
+ * Node's pool of threads. Large batches and scans run on a background thread. RocksDB's own log
+ * stays on, but only batches that ask for it are synced.
  */
 
 /** Memory settings: the block cache, the memtables and the number of background threads. */
@@ -30,6 +34,8 @@ export type KvMemory = Pick<MemoryParts, "kvCacheBytes" | "kvMemtableBytes" | "k
 const kvBloomBitsPerKey = 10;
 const kvBlockBytes = 8 * KiB;
 const kvBackgroundThreads = 2;
+/** What handing a look-up to a thread costs. */
+const threadSwitchMs = 0.03;
 /** The timeout for a reopen, which replays a WAL no larger than the memtables. */
 const kvReopenMsMax = 30_000;
 
@@ -41,6 +47,12 @@ interface RocksBinding extends RocksBatches, RocksReads {
   db_init(location: string): RocksStore;
   db_get_handle(store: RocksStore): bigint;
   db_get_property(store: RocksStore, property: string): string;
+  db_get_many(
+    store: RocksStore,
+    keys: readonly Buffer[],
+    options: Record<string, unknown>,
+    done: (error: Error | null, values: (Buffer | undefined)[]) => void,
+  ): void;
   db_open(
     store: RocksStore,
     options: Record<string, unknown>,
@@ -87,7 +99,6 @@ export async function openRealKv(
       : new KvOnMainThread({
           write: (changes) => writeBatch(rocks, store, batch, decodeBatch(changes), true),
           scan: (range) => packRange(rocks, store, range),
-          getMany: (keys) => getMany(rocks, store, keys),
         });
   const checkFree = () => {
     assert(open, "the key-value store is closed");
@@ -105,10 +116,13 @@ export async function openRealKv(
       throw toDiskError(error);
     }
   };
+  const reads = new KvReads(store);
+  const timed = <T>(read: () => T): T => checked(() => reads.timed(read));
   return {
-    get: (key) => checked(() => getMany(rocks, store, [key])[0]),
-    getMany: (keys) => checked(() => getMany(rocks, store, keys)),
-    getManyLater: (keys) => later(() => background.getMany(keys)),
+    mayBlock: () => reads.mayBlock(),
+    get: (key) => timed(() => getMany(rocks, store, [key])[0]),
+    getMany: (keys) => timed(() => getMany(rocks, store, keys)),
+    getManyLater: (keys) => later(() => reads.getManyLater(keys)),
     write: (changes, { sync }) => {
       checkFree();
       try {
@@ -125,20 +139,22 @@ export async function openRealKv(
         done(failure === null ? null : toDiskError(failure));
       });
     },
-    range: (start, end, limit) => checked(() => readRange(store, start, end, limit)),
+    range: (start, end, limit) => timed(() => readRange(store, start, end, limit)),
     scan: (range) => later(() => background.scan(range)),
     hasFailed: () => writeFailed || numberOf(store, "rocksdb.background-errors") > 0,
     unflushedBytes: () => numberOf(store, "rocksdb.cur-size-all-mem-tables"),
-    reopen: () => {
-      checkFree();
-      open = false;
-      background.runExclusively(() => reopen(store, options));
-      open = true;
-      writeFailed = false;
-    },
+    reopen: () =>
+      reads.runExclusively(() => {
+        checkFree();
+        open = false;
+        background.runExclusively(() => reopen(store, options));
+        open = true;
+        writeFailed = false;
+      }),
     close: async () => {
       checkFree();
       open = false;
+      await reads.runExclusively(() => {});
       await background.end();
       try {
         await promised((done) => rocks.db_close(store, done));
@@ -148,6 +164,57 @@ export async function openRealKv(
       }
     },
   };
+}
+
+/** Times the reads that block this thread, and tracks those on Node's pool of threads. */
+class KvReads {
+  readonly #store: RocksStore;
+  readonly #inFlight = new Set<Promise<unknown>>();
+  #exclusiveCount = 0;
+  #sleepsBefore = 0;
+  readonly #pace = new BlockingPace({
+    quickMs: threadSwitchMs,
+    mayHaveWaited: () => threadSleepCount() !== this.#sleepsBefore,
+  });
+
+  constructor(store: RocksStore) {
+    this.#store = store;
+  }
+
+  mayBlock(): boolean {
+    return this.#pace.mayBlock(performance.now());
+  }
+
+  timed<T>(read: () => T): T {
+    this.#sleepsBefore = threadSleepCount();
+    const startMs = performance.now();
+    const found = read();
+    this.#pace.recordCall(performance.now() - startMs);
+    return found;
+  }
+
+  async getManyLater(keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
+    if (this.#exclusiveCount > 0) return getMany(rocks, this.#store, keys);
+    const reading = new Promise<(Buffer | undefined)[]>((resolve, reject) => {
+      rocks.db_get_many(this.#store, keys, {}, (error, values) =>
+        error ? reject(error) : resolve(values),
+      );
+    });
+    this.#inFlight.add(reading);
+    try {
+      return await reading;
+    } finally {
+      this.#inFlight.delete(reading);
+    }
+  }
+
+  /** Runs `act` while no thread of the pool uses the store: closing it would crash that thread. */
+  async runExclusively(act: () => void): Promise<void> {
+    this.#exclusiveCount += 1;
+    await Promise.allSettled(this.#inFlight);
+    this.#exclusiveCount -= 1;
+    act();
+  }
 }
 
 function numberOf(store: RocksStore, property: string): number {

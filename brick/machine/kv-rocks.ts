@@ -1,6 +1,6 @@
 import { assert } from "../assert.ts";
 import type { EncodedBatch, KvChange, KvRange } from "../host/host.ts";
-import { BatchEncoder, decodeBatch, encodeBatch } from "../host/kv-batch.ts";
+import { BatchEncoder } from "../host/kv-batch.ts";
 import { KiB, MiB } from "../sizes.ts";
 
 /** The part of RocksDB's native binding that writes batches, on any thread. */
@@ -33,7 +33,6 @@ export type RocksIterator = { readonly kind: "iterator" };
 
 const noOptions = {};
 const readOptions = { valueEncoding: "buffer" };
-const noKey = Buffer.alloc(0);
 
 /** Writes the changes synchronously. `batch` is a reusable native batch, left empty afterwards. */
 export function writeBatch(
@@ -71,24 +70,11 @@ export function getMany(
   return values as (Buffer | undefined)[];
 }
 
-/** Like `getMany`, with keys and results encoded as batches that can move between threads. */
-export function packValues(rocks: RocksReads, store: RocksStore, keys: EncodedBatch): EncodedBatch {
-  const values = getMany(
-    rocks,
-    store,
-    [...decodeBatch(keys)].map(({ key }) => key),
-  );
-  return encodeBatch(
-    values.map((value) => ({ key: noKey, value: value ?? null })),
-    readPieceBytes,
-  );
-}
-
 /** Limits of one iterator call; longer ranges take several. */
 const rangeStepPairs = 1000;
 const rangeStepBytes = 1 * MiB;
 /** Read results are encoded in buffers of this size: about 1000 chunk index entries each. */
-export const readPieceBytes = 64 * KiB;
+const readPieceBytes = 64 * KiB;
 
 /** Calls `take` for at most `limit` pairs with start <= key < end, in order. */
 export function eachInRange(

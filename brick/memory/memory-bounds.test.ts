@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { memoryKv } from "../backup/testing/memory-kv.ts";
 import type { Kv } from "../host/host.ts";
 import type { SegmentTable } from "../log/segment-table.ts";
 import { MiB, TiB } from "../sizes.ts";
 import { ChunkIndex, keyName } from "../store/index/chunk-index.ts";
-import { chunkKvKey, encodeChunkEntry } from "../store/index/store-keys.ts";
+import { encodeChunkEntry } from "../store/index/store-keys.ts";
 import { Stamps, slotBytesFor } from "../store/upkeep/stamps.ts";
 import { MapCache } from "../volume/gateway/map-cache.ts";
 import { locationSlotBytes, memoryParts } from "./memory-budget.ts";
@@ -15,54 +16,32 @@ const parts = memoryParts(256 * MiB);
 
 function keyOf(number: number): Buffer {
   const key = Buffer.alloc(32);
-  // Varies the bytes that the filter and the location cache use.
+  // Varies the bytes that the location cache uses.
   for (let word = 0; word < 8; word += 1) {
     key.writeUInt32BE(Math.imul(number + 1, 0x9e3779b1 + 2 * word) >>> 0, 4 * word);
   }
   return key;
 }
 
-/** A fake key-value store that generates this many chunk entries as they are read. */
-function endlessKv(entries: number): Kv {
+/** A fake key-value store that has every chunk. */
+function endlessKv(): Kv {
   const entry = { segment: 1, epoch: 1, offsetBytes: 4096, lengthBytes: 4096, damaged: false };
   const value = encodeChunkEntry(entry);
-  let next = 0;
-  return {
-    get: () => value,
-    getMany: (keys) => keys.map(() => value),
-    getManyLater: async (keys) => keys.map(() => value),
-    write: () => {},
-    writeLater: (_batch, done) => done(null),
-    range: (_start, _end, limit) => {
-      const count = Math.min(limit, entries - next);
-      const found = Array.from({ length: count }, (_, at): [Buffer, Buffer] => {
-        return [chunkKvKey(keyOf(next + at)), value];
-      });
-      next += count;
-      return found;
-    },
-    scan: async () => [],
-    hasFailed: () => false,
-    unflushedBytes: () => 0,
-    reopen: () => {},
-    close: async () => {},
-  };
+  return { ...memoryKv(), get: () => value };
 }
 
 test("the chunk index of a 512 GiB brick stays within its memory budget", () => {
   const segments = { byNumber: new Map([[1, { epoch: 1 }]]) } as unknown as SegmentTable;
   // One brick's share of 1 TiB in 4 KiB chunks. Only the first 200,000 index entries are loaded.
   const totals = { count: 2 ** 27, bytes: 2 ** 39 };
-  const learnt = 200_000;
-  const index = new ChunkIndex(endlessKv(learnt), segments, totals, parts);
-  while (index.learn(10_000));
-  for (let number = 0; number < learnt; number += 1) {
+  const loaded = 200_000;
+  const index = new ChunkIndex(endlessKv(), segments, totals, parts);
+  for (let number = 0; number < loaded; number += 1) {
     const key = keyOf(number);
     assert.ok(index.find(key, keyName(key)) !== null, "a key that is there is never denied");
   }
   const cacheBytes = parts.locationCacheSlots * locationSlotBytes;
-  assert.ok(index.memoryBytes <= parts.keyFilterBytes + cacheBytes, `${index.memoryBytes}`);
-  assert.ok(index.memoryBytes > cacheBytes);
+  assert.equal(index.memoryBytes, cacheBytes);
   assert.equal(index.dirtyCount, 0);
 });
 

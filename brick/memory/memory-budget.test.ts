@@ -25,7 +25,6 @@ function fullBytes(parts: MemoryParts): number {
     parts.readAheadBytes +
     mapCache +
     parts.mapTableBytes +
-    parts.keyFilterBytes +
     parts.locationCacheSlots * locationSlotBytes +
     parts.stampBytes
   );
@@ -41,7 +40,6 @@ test("with any budget, full caches leave memory for requests in flight", () => {
       const least = name === "kvThreads" ? 0 : 1;
       assert.ok(value >= least && Number.isInteger(value), `${name} of ${bytes / MiB} MiB`);
     }
-    assert.equal(Math.log2(parts.keyFilterBytes) % 1, 0);
     assert.equal(Math.log2(parts.locationCacheSlots) % 1, 0);
     // The cache must fit two fully fragmented grains (128 extents each): one held, one being read.
     assert.ok(parts.mapCacheCellsMax >= 2 * 128);

@@ -1,3 +1,4 @@
+import { batchesInFlightMax } from "../host/kv-look-ups.ts";
 import { GiB, KiB, MiB } from "../sizes.ts";
 
 /**
@@ -41,7 +42,6 @@ export interface MemoryParts {
   /** Limits on changes awaiting a checkpoint: chunk index entries, and bytes of map records. */
   readonly changedChunksMax: number;
   readonly changedRecordBytes: number;
-  readonly keyFilterBytes: number;
   readonly locationCacheSlots: number;
   /**
    * Memory for the GC marks of all chunks (store/upkeep/stamps.ts). Very large bricks may exceed
@@ -70,7 +70,6 @@ const shares = {
   readAhead: 1 / 32,
   mapCache: 1 / 16,
   mapTable: 1 / 16,
-  keyFilter: 1 / 32,
   locationCache: 1 / 22,
   // With a 256 MiB budget, this holds the GC marks of a 512 GiB brick at one mark per 4 KiB.
   stamps: 19 / 64,
@@ -122,7 +121,6 @@ export function memoryParts(memoryBytes: number): MemoryParts {
     mapTableBytes: share(shares.mapTable),
     changedChunksMax: kvThreads === 0 ? changedChunksMin : changedChunksMax,
     changedRecordBytes: Math.max(changedRecordBytesMin, share(shares.mapTable)),
-    keyFilterBytes: powerOfTwo(share(shares.keyFilter)),
     locationCacheSlots: powerOfTwo(Math.min(locations, locationsMax)),
     stampBytes: share(shares.stamps, stampBytesMax),
     sendQueueBytes: Math.max(queueBytesMin, share(1 / 8, sendQueueBytesMax)),
@@ -146,6 +144,8 @@ export interface MemoryRuntime {
 
 /** Caps V8's young generation: it has three semi-spaces, and would grow each to 64 MiB. */
 const semiSpaceMiBMax = 16;
+/** Node's threads for disk calls. Look-ups on a slow disk must leave some of them to the log. */
+const poolThreads = 2 * batchesInFlightMax + 8;
 /** The lowest heap limit. It is generous, because V8 aborts the process if it is exceeded. */
 const heapMiBMin = 1024;
 
@@ -167,6 +167,7 @@ export function memoryRuntime(memoryBytes: number): MemoryRuntime {
     environment: {
       MALLOC_MMAP_THRESHOLD_: String(256 * MiB),
       MALLOC_TRIM_THRESHOLD_: String(trimBytes),
+      UV_THREADPOOL_SIZE: String(poolThreads),
       MALLOC_ARENA_MAX: "1",
       GLIBC_TUNABLES: "glibc.malloc.hugetlb=1",
     },

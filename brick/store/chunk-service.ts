@@ -89,7 +89,10 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
   calls.serve(messageType.chunkHas, (_from, body, reply) => {
     const keys = decodeChunkHas(body);
     if (keys === null) return;
-    reply(encodeChunkHasReply(keys.map((key) => store.chunks.has(key))));
+    const answer = () => reply(encodeChunkHasReply(keys.map((key) => store.chunks.has(key))));
+    const loading = store.chunks.load(keys);
+    if (loading === null) answer();
+    else void loading.then(answer);
   });
   calls.serve(messageType.chunkShared, (_from, body, reply) => {
     const keys = decodeChunkHas(body);

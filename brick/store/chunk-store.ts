@@ -60,6 +60,8 @@ export class ChunkStore {
   readonly #deps: ChunkStoreDeps;
   readonly #pending = new PendingChunks();
   #answers: (() => void)[] = [];
+  /** Bytes of the puts that wait for the index. */
+  #loadingBytes = 0;
 
   constructor(deps: ChunkStoreDeps) {
     this.slices = deps.slices;
@@ -77,7 +79,7 @@ export class ChunkStore {
     done: PutDone,
     { isRead = false, isBackground = false, purpose = "new" }: Partial<PutOptions> = {},
   ): void {
-    const { segments, throttle, counters } = this.#deps;
+    const { segments, index, logQueueBytesMax, counters } = this.#deps;
     counters.puts += 1;
     const parts = Buffer.isBuffer(data) ? [data] : data;
     const lengthBytes = parts.reduce((sum, part) => sum + part.length, 0);
@@ -88,7 +90,23 @@ export class ChunkStore {
     }
     const chunk: RecordChunk = { key, offsetBytes: 0, lengthBytes, origin };
     const put: Put = { name: keyName(key), chunk, parts, purpose, isRead, isBackground, done };
+    const loading = index.load([key]);
+    if (loading === null) this.#admit(put);
+    else if (this.#loadingBytes > logQueueBytesMax) this.#answer(done, this.#refusal(purpose));
+    else {
+      this.#loadingBytes += lengthBytes;
+      void loading.then(() => {
+        this.#loadingBytes -= lengthBytes;
+        this.#admit(put);
+      });
+    }
+  }
+
+  #admit(put: Put): void {
     if (this.#answerUnwritten(put)) return;
+    const { throttle } = this.#deps;
+    const { purpose, done } = put;
+    const { lengthBytes } = put.chunk;
     const isUpkeep = purpose === "upkeep";
     if (throttle.admitNow(lengthBytes, isUpkeep)) this.#write(put);
     else {
@@ -164,6 +182,11 @@ export class ChunkStore {
     });
   }
 
+  /** Makes `has` and `protect` cheap for these keys; see `ChunkIndex.load`. */
+  load(keys: readonly Buffer[]): Promise<void> | null {
+    return this.#deps.index.load(keys);
+  }
+
   /** Whether the chunk is durable, indexed and not known to be damaged. */
   has(key: Buffer): boolean {
     const entry = this.#deps.index.find(key);
@@ -206,6 +229,10 @@ export class ChunkStore {
 
   /** Reads and verifies a chunk. The caller owns the returned buffer. */
   read(key: Buffer): Promise<ChunkRead> {
+    return this.load([key])?.then(() => this.#readLoaded(key)) ?? this.#readLoaded(key);
+  }
+
+  #readLoaded(key: Buffer): Promise<ChunkRead> {
     const bytes = this.#pending.read(keyName(key));
     if (bytes !== null) return Promise.resolve({ ok: true, bytes });
     const entry = this.#deps.index.find(key);
@@ -215,6 +242,10 @@ export class ChunkStore {
 
   /** Reads chunks without verifying them. The caller must, and retries a bad one with `read`. */
   readMany(keys: readonly Buffer[]): Promise<ChunksRead> {
+    return this.load(keys)?.then(() => this.#readManyLoaded(keys)) ?? this.#readManyLoaded(keys);
+  }
+
+  #readManyLoaded(keys: readonly Buffer[]): Promise<ChunksRead> {
     const entries = keys.map((key) => {
       const name = keyName(key);
       return this.#pending.has(name) ? null : this.#deps.index.find(key, name);

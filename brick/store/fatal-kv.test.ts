@@ -7,6 +7,7 @@ const fails = () => {
   throw new Error("the disk does not answer");
 };
 const broken: Kv = {
+  mayBlock: () => true,
   get: fails,
   getMany: fails,
   getManyLater: fails,
@@ -34,25 +35,28 @@ test("an index failure stops a running brick, but only throws during startup", (
     () => kv.write([], { sync: true }),
     () => kv.writeLater([], () => {}),
     () => kv.range(key, key, 1),
-    () => kv.reopen(),
   ];
   for (const call of calls) assert.throws(call, /does not answer/);
   assert.equal(stopped, 0);
   kv.start();
   for (const call of calls) assert.throws(call, /stopped/);
-  assert.equal(stopped, 6);
+  assert.equal(stopped, 5);
 });
 
-test("a failed asynchronous read stops a running brick, but only rejects during startup", async () => {
+test("a failed asynchronous call stops a running brick, but only rejects during startup", async () => {
   let stopped = 0;
   const crash = () => {
     stopped += 1;
   };
   const kv = new FatalKv({ crash } as unknown as Host, broken);
-  const calls = [() => kv.getManyLater([key]), () => kv.scan({ start: key, end: key, limit: 1 })];
+  const calls = [
+    () => kv.getManyLater([key]),
+    () => kv.scan({ start: key, end: key, limit: 1 }),
+    () => kv.reopen(),
+  ];
   for (const call of calls) await assert.rejects(call, /does not answer/);
   assert.equal(stopped, 0);
   kv.start();
   for (const call of calls) await assert.rejects(call, /does not answer/);
-  assert.equal(stopped, 2);
+  assert.equal(stopped, 3);
 });

@@ -19,6 +19,10 @@ export class FatalKv implements Kv {
     this.#started = true;
   }
 
+  mayBlock(): boolean {
+    return this.#kv.mayBlock();
+  }
+
   get(key: Buffer): Buffer | undefined {
     return this.#act(() => this.#kv.get(key));
   }
@@ -60,8 +64,8 @@ export class FatalKv implements Kv {
     return this.#kv.unflushedBytes();
   }
 
-  reopen(): void {
-    this.#act(() => this.#kv.reopen());
+  reopen(): Promise<void> {
+    return this.#actLater(() => this.#kv.reopen());
   }
 
   close(): Promise<void> {

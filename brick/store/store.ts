@@ -12,7 +12,6 @@ import { Checkpoints, type LastCheckpoint } from "./checkpoints.ts";
 import { ChunkStore } from "./chunk-store.ts";
 import { FatalKv } from "./fatal-kv.ts";
 import { ChunkIndex } from "./index/chunk-index.ts";
-import { FilterLearning } from "./index/filter-learning.ts";
 import { MapRecordWriter } from "./map-record-writer.ts";
 import { ChunkReads } from "./reads/chunk-reads.ts";
 import { EarlyOutboards } from "./reads/early-outboards.ts";
@@ -90,7 +89,7 @@ export class Store {
   readonly #indexSpace: IndexSpace;
   readonly #startupReserve: StartupReserve;
   readonly #checkpoints: Checkpoints;
-  readonly #learning: FilterLearning;
+  readonly #index: ChunkIndex;
   #spaceWatch: SpaceWatch | null = null;
   #closed = false;
 
@@ -170,6 +169,7 @@ export class Store {
     this.#files = files;
     this.#segments = segments;
     this.#log = log;
+    this.#index = index;
     this.#startupReserve = opened.startupReserve;
     this.#indexSpace = new IndexSpace(host, kv, indexFloors(this.#diskFloorBytes), () => {
       if (!this.#closed) this.#checkpoints.beginPostponed();
@@ -227,7 +227,6 @@ export class Store {
       scrub,
     });
     log.onCommitted = () => this.#afterCommit();
-    this.#learning = new FilterLearning(clock, index);
   }
 
   /** Times of the log's writes and flushes. */
@@ -315,6 +314,7 @@ export class Store {
 
   /** Closes the store. A final record in the log shows the next startup that nothing is missing. */
   async close(): Promise<void> {
+    await this.#index.endLoads();
     this.throttle.close();
     this.#segments.endWaiting();
     this.#indexSpace.stop();
@@ -333,7 +333,6 @@ export class Store {
     });
     await this.#log.idle();
     this.#closed = true;
-    this.#learning.end();
     await this.#spaceWatch?.idle();
     await this.#segments.stop();
     await this.#files.closeAll();
@@ -343,7 +342,6 @@ export class Store {
 
   #afterCommit(): void {
     if (this.#closed) return;
-    this.#learning.wake();
     this.counters.flushes = this.#log.counters.flushes;
     this.counters.logBytesWritten = this.#log.counters.writtenBytes;
     this.counters.noSpace = this.#log.counters.refused;

@@ -246,7 +246,13 @@ export function examineDisk(
       for (let round = 0; round < 5; round += 1) {
         const asked = [1, 2, 3].map(() => kv.scan({ start, end, limit: 10_000 }));
         if (round % 2 === 1) await asked[0];
-        kv.reopen();
+        const keys = batch.map(({ key }) => key);
+        const before = kv.getManyLater(keys);
+        const reopened = kv.reopen();
+        for (const values of await Promise.all([before, kv.getManyLater(keys)])) {
+          assert.equal(values.filter((value) => String(value) === "value").length, batch.length);
+        }
+        await reopened;
         for (const pairs of await Promise.all(asked)) {
           assert.equal([...decodeBatch(pairs)].length, batch.length);
         }
@@ -311,7 +317,7 @@ export function examineDisk(
         kv.write(batch, { sync: prng.chance(0.02) });
         if (round % 20 === 0) compareRange(kv, model, prng);
         if (round % 100 === 49) {
-          kv.reopen();
+          await kv.reopen();
           assert.equal(kv.hasFailed(), false);
         }
         if (round % 100 === 99) {

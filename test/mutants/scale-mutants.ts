@@ -21,6 +21,22 @@ export const scaleMutants: readonly Mutant[] = [
       scenario: "a key that is not in a large index is rejected without reading the index",
     },
   ]),
+  ...inFile("brick/store/index/chunk-index.test.ts", [
+    {
+      name: "scale: a chunk's place that was read before a checkpoint is cached after it",
+      file: "brick/store/index/chunk-index.ts",
+      text: "if (version === this.storedVersion) this.#remember(",
+      instead: "if (version <= this.storedVersion) this.#remember(",
+      scenario: "a load does not cache an old entry if a checkpoint ends meanwhile",
+    },
+    {
+      name: "scale: a chunk's old place replaces the one that a checkpoint has cached",
+      file: "brick/store/index/chunk-index.ts",
+      text: "      if (this.#findUnwritten(name) !== undefined) continue;\n",
+      instead: "",
+      scenario: "a load does not cache an old entry if a checkpoint is under way meanwhile",
+    },
+  ]),
   ...inFile("test/sim/listings.test.ts", [
     {
       name: "scale: a list of snapshots goes through all volumes for each",

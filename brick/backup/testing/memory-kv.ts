@@ -8,6 +8,7 @@ export function memoryKv(): Kv {
     throw new Error("not here");
   };
   return {
+    mayBlock: () => true,
     get: (key) => pairs.get(nameOf(key)),
     getMany: (keys) => keys.map((key) => pairs.get(nameOf(key))),
     getManyLater: unused,

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { Kv } from "../../host/host.ts";
 import { TraceHost } from "../testing/trace-disk.ts";
 import { ChunkIndex, keyName } from "./chunk-index.ts";
-import { type ChunkEntry, decodeChunkEntry, indexEnd, indexStart } from "./store-keys.ts";
+import type { ChunkEntry } from "./store-keys.ts";
 import { checkpoint, entryOf, keyOf, segments } from "./testing/chunk-index.ts";
 
 /** Counts look-ups in the key-value store. */
@@ -17,68 +17,68 @@ async function countedKv(): Promise<{ kv: Kv; gets: () => number }> {
   return { kv: { ...kv, get }, gets: () => gets };
 }
 
-const waysToLearn = {
-  "on the spot": (index: ChunkIndex, limit: number) => index.learn(limit),
-  "while others go on": (index: ChunkIndex, limit: number) => index.learnLater(limit),
-};
-
-for (const [how, learn] of Object.entries(waysToLearn)) {
-  test(`a Bloom filter filled ${how} avoids reads for absent keys`, () => learnKeys(learn));
-}
-
-async function learnKeys(
-  learn: (index: ChunkIndex, limit: number) => boolean | Promise<boolean>,
-): Promise<void> {
+/** An index of chunks 0 to 99 with an empty cache, over a store that must not block. */
+async function coldIndex() {
   const { kv, gets } = await countedKv();
   const first = new ChunkIndex(kv, segments, { count: 0, bytes: 0 });
   for (let number = 0; number < 100; number += 1) {
     first.set(keyName(keyOf(number)), entryOf(number), null);
   }
   checkpoint(first, kv);
+  const batches: number[] = [];
+  const getManyLater = (keys: readonly Buffer[]) => {
+    batches.push(keys.length);
+    return kv.getManyLater(keys);
+  };
+  const cold = { ...kv, mayBlock: () => false, getManyLater };
+  const index = new ChunkIndex(cold, segments, { count: 100, bytes: 409_600 });
+  return { index, kv, gets, batches };
+}
 
-  const index = new ChunkIndex(kv, segments, { count: 100, bytes: 409_600 });
-  const before = gets();
-  assert.equal(index.find(keyOf(1000)), null);
-  assert.equal(gets() - before, 1, "it has learnt nothing yet");
-  // Keys change during the scan, and checkpoints store some in the range already scanned.
-  let steps = 0;
-  for (let goesOn = true; goesOn; ) {
-    const number = 100 + steps;
-    const learning = learn(index, 7);
-    index.set(keyName(keyOf(number)), entryOf(number), null);
-    index.remove(keyName(keyOf(number - 50)), entryOf(number - 50));
-    if (number % 3 === 0) checkpoint(index, kv);
-    steps += 1;
-    goesOn = await learning;
+test("the loads of one turn share a few batches, and nothing is read afterwards", async () => {
+  const { index, gets, batches } = await coldIndex();
+  const numbers = Array.from({ length: 60 }, (_, at) => 70 + at);
+  assert.equal(index.findNow(keyOf(70)), undefined);
+  await Promise.all(numbers.map((number) => index.load([keyOf(number)])));
+  assert.deepEqual(batches, [10, 10, 10, 10, 10, 10]);
+  for (const number of numbers) {
+    assert.deepEqual(index.find(keyOf(number)), number < 100 ? entryOf(number) : null);
   }
-  assert.ok(steps >= 10 && !index.needsLearning);
-  const learnt = gets();
-  let absent = 0;
-  for (let number = 0; number < 100 + steps; number += 1) {
-    const removed = number >= 50 && number < 50 + steps;
-    const found = index.find(keyOf(number));
-    if (removed) assert.equal(found, null);
-    else assert.deepEqual(found, entryOf(number));
-  }
-  const keys = Array.from({ length: 200 + steps }, (_, number) => keyOf(number));
+  assert.equal(index.load(numbers.map(keyOf)), null);
+  assert.equal(gets(), 0);
+});
+
+for (const when of ["ends", "is under way"]) {
+  test(`a load does not cache an old entry if a checkpoint ${when} meanwhile`, async () => {
+    const { index, kv, batches } = await coldIndex();
+    const keys = [keyOf(1), keyOf(2), keyOf(1000)];
+    const loading = index.load(keys);
+    while (batches.length === 0) await null;
+    index.set(keyName(keyOf(1)), entryOf(7), entryOf(1));
+    index.remove(keyName(keyOf(2)), entryOf(2));
+    index.set(keyName(keyOf(1000)), entryOf(8), null);
+    kv.write([...index.collect()], { sync: true });
+    if (when !== "ends") await loading;
+    index.collected();
+    await loading;
+    assert.deepEqual(
+      keys.map((key) => index.find(key)),
+      [entryOf(7), null, entryOf(8)],
+    );
+  });
+}
+
+test("a bulk look-up sees the stored entries and the changes since", async () => {
+  const { index, gets } = await coldIndex();
+  index.set(keyName(keyOf(100)), entryOf(100), null);
+  index.remove(keyName(keyOf(99)), entryOf(99));
   const found: (ChunkEntry | null)[] = [];
-  await index.findMany(keys, (at, entry) => {
+  await index.findMany([98, 99, 100, 101].map(keyOf), (at, entry) => {
     found[at] = entry;
   });
-  assert.deepEqual(
-    found,
-    keys.map((key) => index.find(key)),
-  );
-  for (const [kvKey, value] of kv.range(indexStart, indexEnd, 1000)) {
-    const key = kvKey.subarray(1);
-    assert.deepEqual(index.findStored(keyName(key), decodeChunkEntry(value)!), index.find(key));
-  }
-  for (let number = 1000; number < 2000; number += 1) {
-    if (index.find(keyOf(number)) === null) absent += 1;
-  }
-  assert.equal(absent, 1000);
-  assert.ok(gets() - learnt < 100 + steps + 50, `${gets() - learnt} look-ups`);
-}
+  assert.deepEqual(found, [entryOf(98), null, entryOf(100), null]);
+  assert.equal(gets(), 0);
+});
 
 test("a checkpoint writes the chunk locations as of its start, despite later changes", async () => {
   const { kv } = await countedKv();

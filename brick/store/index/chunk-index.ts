@@ -1,13 +1,9 @@
-import { assert } from "../../assert.ts";
-import { chunkKeyBytes } from "../../chunk/key.ts";
 import type { Kv, KvChange } from "../../host/host.ts";
-import { visitPairs } from "../../host/kv-batch.ts";
-import { keyAfter } from "../../host/kv-key.ts";
+import { KvLookUps } from "../../host/kv-look-ups.ts";
 import { recordBytesInBatch } from "../../log/batch-format.ts";
 import type { SegmentTable } from "../../log/segment-table.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../memory/memory-budget.ts";
 import { ChangedLocations } from "./changed-locations.ts";
-import { GrowingKeyFilter } from "./growing-key-filter.ts";
 import { LocationCache } from "./location-cache.ts";
 import {
   type ChunkEntry,
@@ -15,8 +11,6 @@ import {
   chunkKvKeyBytes,
   decodeChunkEntry,
   encodeChunkEntry,
-  indexEnd,
-  indexStart,
 } from "./store-keys.ts";
 
 /** A key as a latin1 string, the form that Map and our tables look up fastest. */
@@ -24,17 +18,15 @@ export function keyName(key: Buffer): string {
   return key.toString("latin1", 0, 32);
 }
 
-/** The state of the scan that fills a Bloom filter: the filter, and the next key to read. */
-interface Learning {
-  readonly filter: GrowingKeyFilter;
-  from: Buffer;
-}
+/** Keys in one synchronous read. After each, the store is asked again whether it may block. */
+const blockingKeysMax = 8;
 
 /**
  * Maps chunk keys to locations in the log. The key-value store holds the entries of the last
- * checkpoint; later changes are in memory. An entry is stale once its segment is recycled. Most
- * look-ups are for new data that is not stored here. A Bloom filter answers those, once it has been
- * filled with all keys of the last checkpoint.
+ * checkpoint; later changes are in memory. An entry is stale once its segment is recycled.
+ *
+ * `find` is always right, but blocks the brick if it has to read the disk. So commands call `load`
+ * first, which brings their entries into the cache, and background work uses `findMany`.
  */
 export class ChunkIndex {
   count: number;
@@ -49,35 +41,28 @@ export class ChunkIndex {
   #collecting = new ChangedLocations();
   /** Caches recently written or read entries of the key-value store. */
   readonly #cache: LocationCache;
-  readonly #filterBytesMax: number;
+  readonly #lookUps: KvLookUps;
+  readonly #loads = new Set<Promise<void>>();
+  #isClosing = false;
   readonly #scratch = Buffer.alloc(chunkKvKeyBytes);
-  /** A Bloom filter of all keys; null until it has been filled. */
-  #filter: GrowingKeyFilter | null = null;
-  #learning: Learning | null;
 
   constructor(
     kv: Kv,
     segments: SegmentTable,
     totals: { count: number; bytes: number },
-    memory: Pick<MemoryParts, "keyFilterBytes" | "locationCacheSlots"> = memoryPartsDefault,
+    memory: Pick<MemoryParts, "locationCacheSlots"> = memoryPartsDefault,
   ) {
     this.#kv = kv;
     this.#segments = segments;
     this.#cache = new LocationCache(memory.locationCacheSlots);
-    this.#filterBytesMax = memory.keyFilterBytes;
+    this.#lookUps = new KvLookUps(kv);
     this.count = totals.count;
     this.bytes = totals.bytes;
-    this.#learning = { filter: this.#newFilter(totals.count), from: indexStart };
   }
 
-  #newFilter(keys: number): GrowingKeyFilter {
-    return new GrowingKeyFilter(keys, this.#filterBytesMax);
-  }
-
-  /** The memory of the cache and the filters, excluding changes that await a checkpoint. */
+  /** The memory of the cache, excluding changes that await a checkpoint. */
   get memoryBytes(): number {
-    const filters = (this.#filter?.memoryBytes ?? 0) + (this.#learning?.filter.memoryBytes ?? 0);
-    return this.#cache.memoryBytes + filters;
+    return this.#cache.memoryBytes;
   }
 
   /** The number of changes since the last `collect`. */
@@ -91,12 +76,61 @@ export class ChunkIndex {
     return this.#currentOrNull(entry);
   }
 
+  /** Like `find`, but returns undefined if it would have to wait for the disk. */
+  findNow(key: Buffer, name = keyName(key)): ChunkEntry | null | undefined {
+    const entry = this.#findInMemory(name);
+    if (entry !== undefined) return this.#currentOrNull(entry);
+    return this.#mayBlock() ? this.#currentOrNull(this.#lookUp(key, name)) : undefined;
+  }
+
+  /**
+   * Brings the keys' entries into memory, so that `find` does not wait for the disk. Returns null
+   * if they are there now, as they nearly always are while the index fits into memory.
+   */
+  load(keys: readonly Buffer[]): Promise<void> | null {
+    const unknown = keys.filter((key) => this.#findInMemory(keyName(key)) === undefined);
+    while (unknown.length > 0 && this.#mayBlock()) {
+      const some = unknown.splice(-blockingKeysMax);
+      this.#remember(some.map(keyName), this.#kv.getMany(some.map((key) => chunkKvKey(key))));
+    }
+    if (unknown.length === 0) return null;
+    const loading = this.#loadLater(unknown).finally(() => this.#loads.delete(loading));
+    this.#loads.add(loading);
+    return loading;
+  }
+
+  async #loadLater(keys: readonly Buffer[]): Promise<void> {
+    const names = keys.map(keyName);
+    const kvKeys = keys.map((key) => chunkKvKey(key));
+    const version = this.storedVersion;
+    const values = await this.#lookUps.read(kvKeys);
+    // After a checkpoint the values may be stale. `find` reads them again, from RocksDB's cache.
+    if (version === this.storedVersion) this.#remember(names, values);
+  }
+
+  #remember(names: readonly string[], values: readonly (Buffer | undefined)[]): void {
+    for (const [at, name] of names.entries()) {
+      // A running checkpoint may have cached the key's newer entry already.
+      if (this.#findUnwritten(name) !== undefined) continue;
+      const value = values[at];
+      this.#cache.put(name, value === undefined ? null : decodeChunkEntry(value));
+    }
+  }
+
+  #mayBlock(): boolean {
+    return this.#kv.mayBlock() || this.#lookUps.isFull || this.#isClosing;
+  }
+
+  /** Resolves when the callers of `load` have gone on. No load waits afterwards. */
+  async endLoads(): Promise<void> {
+    this.#isClosing = true;
+    await Promise.allSettled(this.#loads);
+  }
+
   /** Looks in memory only. Returns undefined if the key-value store must be read. */
   #findInMemory(name: string): ChunkEntry | null | undefined {
     const changed = this.#findUnwritten(name);
-    if (changed !== undefined) return changed;
-    if (this.#filter !== null && !this.#filter.mayHave(name)) return null;
-    return this.#cache.get(name);
+    return changed === undefined ? this.#cache.get(name) : changed;
   }
 
   /** The key's change that is not durable yet, or undefined if it has none. */
@@ -155,7 +189,7 @@ export class ChunkIndex {
   #lookUp(key: Buffer, name: string): ChunkEntry | null {
     const value = this.#kv.get(chunkKvKey(key, this.#scratch));
     const entry = value === undefined ? null : decodeChunkEntry(value);
-    if (entry !== null) this.#cache.put(name, entry);
+    this.#cache.put(name, entry);
     return entry;
   }
 
@@ -167,8 +201,6 @@ export class ChunkIndex {
   /** Sets an entry. `previous` is the result of `find`. */
   set(name: string, entry: ChunkEntry, previous: ChunkEntry | null): void {
     this.#uncount(previous);
-    this.#filter?.add(name);
-    this.#learning?.filter.add(name);
     this.#changed.set(name, entry);
     this.count += 1;
     this.bytes += entry.lengthBytes;
@@ -194,59 +226,6 @@ export class ChunkIndex {
     this.count -= 1;
     this.bytes -= entry.lengthBytes;
     this.#segments.addLive(entry.segment, entry.epoch, -recordBytesInBatch(entry.lengthBytes));
-  }
-
-  get needsLearning(): boolean {
-    return this.#learning !== null || this.#filter?.needsRebuild(this.count) === true;
-  }
-
-  /**
-   * Adds up to `limit` stored keys to the filter, starting a new filter if the old one needs a
-   * rebuild. Returns whether more keys remain.
-   */
-  learn(limit: number): boolean {
-    const learning = this.#currentLearning();
-    if (learning === null) return false;
-    const found = this.#kv.range(learning.from, indexEnd, limit);
-    for (const [kvKey] of found) learning.filter.add(keyName(kvKey.subarray(1)));
-    return this.#advanceLearning(
-      learning,
-      found.length === limit ? keyAfter(found.at(-1)![0]) : null,
-    );
-  }
-
-  /** Like `learn`, without blocking the thread. Only one call at a time. */
-  async learnLater(limit: number): Promise<boolean> {
-    const learning = this.#currentLearning();
-    if (learning === null) return false;
-    const pairs = await this.#kv.scan({ start: learning.from, end: indexEnd, limit });
-    const next = visitPairs(pairs, limit, (bytes, _keyAt, valueAt) => {
-      learning.filter.add(bytes.toString("latin1", valueAt - chunkKeyBytes, valueAt));
-    });
-    return this.#advanceLearning(learning, next);
-  }
-
-  #currentLearning(): Learning | null {
-    if (this.#learning !== null || this.#filter?.needsRebuild(this.count) !== true)
-      return this.#learning;
-    this.#learning = { filter: this.#newFilter(this.count), from: indexStart };
-    // The scan reads only the key-value store, so add the keys changed since the last checkpoint.
-    for (const changes of [this.#collecting, this.#changed]) {
-      for (const [key] of changes) this.#learning.filter.add(keyName(key));
-    }
-    return this.#learning;
-  }
-
-  /** Records progress up to key `next`, or to the end. Returns whether there is more to read. */
-  #advanceLearning(learning: Learning, next: Buffer | null): boolean {
-    assert(learning === this.#learning, "only one scan fills the filter at a time");
-    if (next !== null) {
-      learning.from = next;
-      return true;
-    }
-    this.#filter = learning.filter;
-    this.#learning = null;
-    return false;
   }
 
   /** All changes that are not durable yet, as of now. Call `collected` when they are. */

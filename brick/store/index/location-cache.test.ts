@@ -36,8 +36,8 @@ test("the cache returns a chunk's latest location, and nothing once the chunk is
         } else {
           const entry = cache.get(name);
           if (entry === undefined) continue;
-          assert.equal(entry.segment, number);
-          assert.equal(entry.offsetBytes, model.get(number));
+          assert.equal(entry?.segment, number);
+          assert.equal(entry?.offsetBytes, model.get(number));
         }
       }
     }),
@@ -96,7 +96,7 @@ test("the cache grows up to its limit and keeps most entries while growing", () 
     for (let at = 0; at < upTo; at += 1) {
       const location = cache.get(names[at]!);
       if (location === undefined) continue;
-      assert.equal(location.offsetBytes, at);
+      assert.equal(location?.offsetBytes, at);
       count += 1;
     }
     return count;

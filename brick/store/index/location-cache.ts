@@ -13,11 +13,15 @@ const bytesBeforeTag = 2;
 /** The cache is two-way associative: a set has two slots, which fill one CPU cache line. */
 const wordsPerSet = 2 * wordsPerSlot;
 const segmentBits = 24;
+/** A length that no chunk has marks a key that the index lacks. */
+const absentSectors = 255;
+const absent = { segment: 0, epoch: 0, offsetBytes: 0 };
 
 /**
  * A two-way set-associative cache of the locations of recently used chunks, in one flat array. The
  * tag is 20 of the key's 32 bytes; finding a collision would take 2^80 hashes. A new entry evicts
- * the older one of its set. Damaged chunks are not cached. Keys are latin1 strings.
+ * the older one of its set. Damaged chunks are not cached. Absent ones are, as null, because a new
+ * chunk is looked up both before and after it is written. Keys are latin1 strings.
  */
 export class LocationCache {
   readonly #slotsMax: number;
@@ -37,11 +41,12 @@ export class LocationCache {
     return this.#words.byteLength;
   }
 
-  get(name: string): ChunkEntry | undefined {
+  get(name: string): ChunkEntry | null | undefined {
     const at = this.#find(name);
     if (at < 0) return undefined;
     const words = this.#words;
     const segmentAndLength = words[at + tagWords]!;
+    if (segmentAndLength >>> segmentBits === absentSectors) return null;
     return {
       damaged: false,
       segment: segmentAndLength & (2 ** segmentBits - 1),
@@ -51,11 +56,12 @@ export class LocationCache {
     };
   }
 
-  put(name: string, entry: ChunkEntry): void {
-    const sectors = entry.lengthBytes / sectorBytes;
+  put(name: string, entry: ChunkEntry | null): void {
+    const { segment, epoch, offsetBytes } = entry ?? absent;
+    const sectors = entry === null ? absentSectors : entry.lengthBytes / sectorBytes;
     // Larger numbers do not fit into a slot; such chunks are looked up each time.
-    const fits = entry.segment < 2 ** segmentBits && sectors < 256 && Number.isInteger(sectors);
-    if (entry.damaged || !fits) {
+    const fits = segment < 2 ** segmentBits && sectors < absentSectors && Number.isInteger(sectors);
+    if (entry !== null && (entry.damaged || !fits)) {
       this.drop(name);
       return;
     }
@@ -68,9 +74,9 @@ export class LocationCache {
     // The newest entry is always the first of its set.
     else if (found !== first) words.copyWithin(found, first, first + wordsPerSlot);
     words.set(this.#tag, first);
-    words[first + tagWords] = entry.segment | (sectors << segmentBits);
-    words[first + tagWords + 1] = entry.epoch;
-    words[first + tagWords + 2] = entry.offsetBytes;
+    words[first + tagWords] = segment | (sectors << segmentBits);
+    words[first + tagWords + 1] = epoch;
+    words[first + tagWords + 2] = offsetBytes;
   }
 
   drop(name: string): void {

@@ -53,6 +53,11 @@ export class SliceReads {
 
   /** Reads `count` slices and the hashes that verify them. It is synchronous if they are cached. */
   read(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead> {
+    const readLoaded = () => this.#readLoaded(key, first, count);
+    return this.#index.load([key])?.then(readLoaded) ?? readLoaded();
+  }
+
+  #readLoaded(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead> {
     const entry = this.#index.find(key);
     if (entry === null || !isWithin(entry, first, count)) return absent;
     const wanted = { key, entry, first, count };
@@ -62,8 +67,8 @@ export class SliceReads {
 
   /** Like `read`, but returns null if it would have to wait for the disk. */
   readNow(key: Buffer, first: number, count: number): SliceRead | null {
-    const entry = this.#index.find(key);
-    if (entry === null || !isWithin(entry, first, count)) return null;
+    const entry = this.#index.findNow(key);
+    if (!entry || !isWithin(entry, first, count)) return null;
     const wanted = { key, entry, first, count };
     return this.#readSlicesNow(wanted, this.#findOutboard(wanted));
   }
@@ -72,8 +77,8 @@ export class SliceReads {
    * The whole chunk, unverified, if it can be read without waiting. On null, use `ChunkStore.read`.
    */
   readWholeNow(key: Buffer): Buffer | null {
-    const entry = this.#index.find(key);
-    if (entry === null || entry.damaged) return null;
+    const entry = this.#index.findNow(key);
+    if (!entry || entry.damaged) return null;
     const { segment, offsetBytes, lengthBytes } = entry;
     if (this.#files.bypassesCache(segment, lengthBytes)) return null;
     try {

@@ -138,7 +138,8 @@ export class IndexSpace {
         return;
       }
       if (this.#isStopped) return;
-      this.#kv.reopen();
+      await this.#kv.reopen();
+      if (this.#isStopped) return;
     }
     this.#isOutOfSpace = false;
     this.#host.log(`index: there is space again${failed ? ", it was reopened" : ""}`);

@@ -434,6 +434,7 @@ export class TraceHost implements Host {
     const toldSoon = <T>(found: T): Promise<T> =>
       new Promise((resolve) => this.clock.soon(() => resolve(found)));
     return {
+      mayBlock: () => true,
       get,
       getMany: (keys) => keys.map(get),
       getManyLater: (keys) => toldSoon(keys.map(get)),
@@ -463,7 +464,7 @@ export class TraceHost implements Host {
         toldSoon(encodeBatch(rangeOf(start, end, limit).map(([key, value]) => ({ key, value })))),
       hasFailed: () => failed,
       unflushedBytes: () => 0,
-      reopen: () => {
+      reopen: async () => {
         assert(!writing, "a batch is being written");
         this.#check("openKv", "index");
         failed = false;

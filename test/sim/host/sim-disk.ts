@@ -4,7 +4,7 @@ import type { Prng } from "../../../brick/host/prng.ts";
 import { TiB } from "../../../brick/sizes.ts";
 import { type EventOwner, eventKind, type Guard, type SimClock } from "./sim-clock.ts";
 import { SimFile } from "./sim-file.ts";
-import { openSimKv, SimKvStore } from "./sim-kv.ts";
+import { type KvMachine, openSimKv, SimKvStore } from "./sim-kv.ts";
 
 /** Disk operation codes, as recorded in the trace hash. */
 const operation = {
@@ -46,6 +46,9 @@ export interface DiskDials {
   /** Chance that a synced or unsynced key-value batch fails to be written. */
   kvErrorChance: number;
   kvReadErrorChance: number;
+  /** See `KvDials`. With a chance of 0 the whole index is in memory. */
+  kvColdChance: number;
+  kvReadMs: number;
 }
 
 function healthyDisk(): DiskDials {
@@ -62,6 +65,8 @@ function healthyDisk(): DiskDials {
     flipChance: 0,
     kvErrorChance: 0,
     kvReadErrorChance: 0,
+    kvColdChance: 0,
+    kvReadMs: 0.5,
   };
 }
 
@@ -342,8 +347,8 @@ export class SimDiskStore {
         guard();
         checkPath(folder);
         return later(operation.openKv, dials.syncMs, () => {
-          const afterWriting = (action: () => void) => {
-            clock.schedule(delayOf(dials.syncMs), owner, eventKind.disk, operation.writeKv, action);
+          const afterWriting = (action: () => void, delayMs = delayOf(dials.syncMs)) => {
+            clock.schedule(delayMs, owner, eventKind.disk, operation.writeKv, action);
           };
           return this.#openKv(folder, guard, afterWriting);
         });
@@ -464,7 +469,7 @@ export class SimDiskStore {
     });
   }
 
-  #openKv(folder: string, guard: Guard, later: (action: () => void) => void): Kv {
+  #openKv(folder: string, guard: Guard, later: KvMachine["later"]): Kv {
     let store = this.#kvs.get(folder);
     if (store === undefined) this.#kvs.set(folder, (store = new SimKvStore()));
     const hasSpace = () => {

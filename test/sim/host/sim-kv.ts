@@ -12,6 +12,10 @@ const leafKeysMax = 256;
 export interface KvDials {
   kvErrorChance: number;
   kvReadErrorChance?: number;
+  /** The chance that the store says that a synchronous read would wait for the disk. */
+  kvColdChance?: number;
+  /** What a thread then takes to read one key. */
+  kvReadMs?: number;
 }
 
 /**
@@ -19,6 +23,8 @@ export interface KvDials {
  * which hash quickly and compare like the bytes.
  */
 export class SimKvStore {
+  /** Keys and ranges read so far: synchronously, and on other threads. */
+  readonly reads = { blocking: 0, onThreads: 0 };
   readonly #values = new Map<string, Buffer>();
   /** All keys in sorted order, split into non-empty arrays like the leaves of a B-tree. */
   #leaves: string[][] = [];
@@ -166,8 +172,8 @@ export interface KvMachine {
   /** Throws if the process that opened the store has crashed. */
   readonly guard: Guard;
   readonly hasSpace: () => boolean;
-  /** Runs the action after the latency of a synced write, unless the process crashes first. */
-  readonly later: (action: () => void) => void;
+  /** Runs the action later, unless the process crashes first. By default, after a synced write. */
+  readonly later: (action: () => void, delayMs?: number) => void;
 }
 
 /** Opens the key-value store for one run of the brick's process. */
@@ -206,27 +212,29 @@ export function openSimKv(
   };
   const copy = (value: Buffer | undefined) =>
     value === undefined ? undefined : Buffer.from(value);
-  const readLater = <T>(read: () => T): Promise<T> => {
+  const readNow = <T>(count: number, read: () => T): T => {
     checkRead();
+    store.reads.blocking += count;
+    return read();
+  };
+  const readLater = <T>(count: number, read: () => T): Promise<T> => {
+    checkRead();
+    store.reads.onThreads += count;
+    const halfMs = dials.kvColdChance ? (count * (dials.kvReadMs ?? 0)) / 2 : undefined;
     return new Promise((resolve) => {
       later(() => {
         const found = read();
         // Delay the result, so that it can be stale by the time the caller gets it.
-        later(() => resolve(found));
-      });
+        later(() => resolve(found), halfMs);
+      }, halfMs);
     });
   };
+  const get = (key: Buffer) => copy(store.get(key.toString("latin1")));
   return {
-    get: (key) => {
-      checkRead();
-      return copy(store.get(key.toString("latin1")));
-    },
-    getMany: (keys) => {
-      checkRead();
-      return keys.map((key) => copy(store.get(key.toString("latin1"))));
-    },
-    getManyLater: (keys) =>
-      readLater(() => keys.map((key) => copy(store.get(key.toString("latin1"))))),
+    mayBlock: () => !dials.kvColdChance || !prng.chance(dials.kvColdChance),
+    get: (key) => readNow(1, () => get(key)),
+    getMany: (keys) => readNow(keys.length, () => keys.map(get)),
+    getManyLater: (keys) => readLater(keys.length, () => keys.map(get)),
     write: (batch, { sync }) => {
       check(sync ? "synced batch" : "batch");
       assert(!writing, "a batch is being written");
@@ -254,19 +262,17 @@ export function openSimKv(
     },
     hasFailed: () => failed,
     unflushedBytes: () => 0,
-    reopen: () => {
+    reopen: async () => {
       check();
       assert(!writing, "a batch is being written");
       checkSpace();
       store.settle(prng);
       failed = false;
     },
-    range: (start, end, limit) => {
-      checkRead();
-      return store.range(start.toString("latin1"), end.toString("latin1"), limit);
-    },
+    range: (start, end, limit) =>
+      readNow(1, () => store.range(start.toString("latin1"), end.toString("latin1"), limit)),
     scan: ({ start, end, limit }) =>
-      readLater(() => {
+      readLater(1, () => {
         const found = store.range(start.toString("latin1"), end.toString("latin1"), limit);
         return encodeBatch(found.map(([key, value]) => ({ key, value })));
       }),
