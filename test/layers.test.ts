@@ -139,6 +139,7 @@ const layers = [
   "tools/bench/jobs",
   "tools/bench/floor",
   "tools/bench/start-up",
+  "tools/bench/large",
   "tools/bench/snapshots",
   "tools/bench/backup",
   "tools/bench/mirror",

@@ -17,6 +17,15 @@ export function cpuSeconds(pids: readonly number[]): number {
   return ticks / ticksPerSecond;
 }
 
+/** System calls that read: from files, cached or not, and from sockets too. */
+export function readCalls(pids: readonly number[]): number {
+  let calls = 0;
+  for (const pid of pids) {
+    calls += Number(/^syscr: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, "latin1"))![1]);
+  }
+  return calls;
+}
+
 /** Proportional set size: pages that the processes share, such as the program, count once. */
 export function memoryBytes(pids: readonly number[]): number {
   let kib = 0;
