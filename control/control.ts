@@ -80,15 +80,18 @@ interface ControlOptions {
   readonly openRaft: OpenRaft;
 }
 
-/** How a new cluster shards its address map. This cannot be changed later. */
+/** How a new cluster shards its address map (state/shard-choice.ts). */
 export interface Bootstrap {
+  /** The number of shards at first. */
   readonly shardCount: number;
   /** The number of map shards that one volume uses, together with its snapshots and clones. */
   readonly shardSpan: number;
+  /** How many shards there may be for each brick before volumes share them. Absent: none added. */
+  readonly shardsPerBrick?: number;
 }
 
-/** Gives each of 16 volumes four shards of its own, which can be on different bricks. */
-export const bootstrapDefault: Bootstrap = { shardCount: 64, shardSpan: 4 };
+/** Begins with the shards of one volume. 64 volumes, or two for each brick, get their own. */
+export const bootstrapDefault: Bootstrap = { shardCount: 4, shardSpan: 4, shardsPerBrick: 8 };
 const refreshTimeoutMs = 5000;
 /** How long a removed brick stays a peer, so that it can still learn of its removal. */
 const farewellMs = 60_000;
@@ -386,12 +389,10 @@ export class Control {
 
   #foundingCommand(): Command {
     const { clusterId } = this.#options.superblock;
-    const { shardCount, shardSpan } = this.#options.bootstrap ?? bootstrapDefault;
     return {
       type: "initCluster",
       clusterId,
-      shardCount,
-      shardSpan,
+      ...(this.#options.bootstrap ?? bootstrapDefault),
       level: this.#levels.newest,
       ...this.#brickFacts(),
     };

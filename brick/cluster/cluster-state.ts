@@ -37,10 +37,12 @@ export interface ClusterState {
   readonly wallTimeMs: number;
   readonly bricks: { readonly [number: string]: BrickRecord };
   readonly brickNumberNext: BrickNumber;
-  /** The shards of the address map, by number. How many there are is fixed at init. */
+  /** The shards of the address map, by number. They are only ever appended. */
   readonly shards: readonly ShardRecord[];
   /** How many consecutive shards hold the map of one volume and its clones. Fixed at init. */
   readonly shardSpan: number;
+  /** How many shards there may be for each brick before volumes share them. 0: none are added. */
+  readonly shardsPerBrick: number;
   /** Volumes by name. */
   readonly volumes: { readonly [name: string]: VolumeRecord };
   /** Deleted volumes that can still be restored, by uuid. */
@@ -330,8 +332,12 @@ export interface VolumeRecord {
   readonly degradedWrites: boolean;
   /** The branch of the volume's history that receives its writes. */
   readonly branch: number;
-  /** The first branch of the original volume. Its clones share this, and so share its shards. */
+  /** The first branch of the original volume. Its clones share this. */
   readonly family: number;
+  /** The shards that map the volume, its snapshots and its clones. Fixed unless `isNew`. */
+  readonly shards: readonly number[];
+  /** Set until the first attachment, snapshot or pin. No shard has a record of the volume yet. */
+  readonly isNew?: true;
   /** Starts at 1 and increases with each snapshot. */
   readonly generation: number;
   /**
@@ -481,23 +487,17 @@ export function runOf(grain: number): number {
   return Math.floor(grain / grainsPerShardRun);
 }
 
-/** The shard that maps a grain. `family` identifies a volume together with its clones. */
-export function shardOf(state: ClusterState, family: number, grain: number): number {
-  return shardOfRun(state, family, runOf(grain));
+/** The most shards that a cluster can have. */
+export const shardsMax = 8192;
+
+/** The shard that maps a grain. A volume's shards take its runs in turn. */
+export function shardOf({ shards }: Pick<VolumeRecord, "shards">, grain: number): number {
+  return shards[runOf(grain) % shards.length]!;
 }
 
-/** Every shard that may map grains of a volume family (a volume and its clones). */
-export function shardsOfFamily(state: ClusterState, family: number): number[] {
-  const span = Math.min(state.shardSpan, state.shards.length);
-  return Array.from({ length: span }, (_, run) => shardOfRun(state, family, run));
-}
-
-/**
- * Stripes the 64 MiB runs of a volume and its clones round-robin over `shardSpan` consecutive
- * shards. Each further `family` number starts `shardSpan` shards later.
- */
-function shardOfRun({ shards, shardSpan }: ClusterState, family: number, run: number): number {
-  return ((family % shards.length) * shardSpan + (run % shardSpan)) % shards.length;
+/** The numbers of `shardSpan` consecutive shards. */
+export function shardSetFrom(first: number, shardSpan: number): number[] {
+  return Array.from({ length: shardSpan }, (_, at) => first + at);
 }
 
 /** Every volume whose data are kept: those in use, and deleted ones that can still be restored. */

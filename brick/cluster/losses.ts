@@ -5,7 +5,6 @@ import {
   keptVolumes,
   replicasOf,
   type ShardRecord,
-  shardsOfFamily,
   type VolumeRecord,
 } from "./cluster-state.ts";
 import type { AuditRecord, ShardLoss } from "./loss-records.ts";
@@ -52,8 +51,8 @@ export function isGone(state: ClusterState, number: number): boolean {
 
 /** The volumes, live or deleted, that use any of these shards. */
 export function volumesIn(state: ClusterState, shards: readonly number[]): VolumeRecord[] {
-  return keptVolumes(state).filter(({ family }) =>
-    shardsOfFamily(state, family).some((shard) => shards.includes(shard)),
+  return keptVolumes(state).filter((volume) =>
+    volume.shards.some((shard) => shards.includes(shard)),
   );
 }
 
@@ -72,5 +71,5 @@ export function copiesLeft(state: ClusterState, volume: VolumeRecord): number {
     const isHit = loss?.isPartial || loss?.branches.some(({ branch }) => branch === volume.branch);
     return !isHit && !isAuditDue(state, shard) && !isShardLost(state, state.shards[shard]!);
   };
-  return shardsOfFamily(state, volume.family).every(isFound) ? 1 : 0;
+  return volume.shards.every(isFound) ? 1 : 0;
 }

@@ -1,5 +1,5 @@
 import type { BrickNumber } from "../sizes.ts";
-import { brickOf, type ClusterState, shardsOfFamily, type VolumeRecord } from "./cluster-state.ts";
+import { brickOf, type ClusterState, type VolumeRecord } from "./cluster-state.ts";
 import { domainCount } from "./failure-domain.ts";
 import { isOutOfSpace } from "./full-bricks.ts";
 import { isLasting, takesNew } from "./placement.ts";
@@ -13,28 +13,24 @@ import { isLasting, takesNew } from "./placement.ts";
 
 type VolumesByShard = ReadonlyMap<number, readonly VolumeRecord[]>;
 
-/** Cached by the immutable table of volumes. A volume's shards never change. */
+/** Cached by the immutable table of volumes. */
 const derived = new WeakMap<ClusterState["volumes"], VolumesByShard>();
 const none: readonly VolumeRecord[] = [];
 
-function withPinIn(
-  state: ClusterState,
-  table: ClusterState["volumes"],
-  shard: number,
-): readonly VolumeRecord[] {
+function withPinIn(table: ClusterState["volumes"], shard: number): readonly VolumeRecord[] {
   let known = derived.get(table);
   if (known === undefined) {
-    known = byShard(state, Object.values(table));
+    known = byShard(Object.values(table));
     derived.set(table, known);
   }
   return known.get(shard) ?? none;
 }
 
-function byShard(state: ClusterState, volumes: readonly VolumeRecord[]): VolumesByShard {
+function byShard(volumes: readonly VolumeRecord[]): VolumesByShard {
   const found = new Map<number, VolumeRecord[]>();
   for (const volume of volumes) {
     if (volume.pin === undefined) continue;
-    for (const shard of shardsOfFamily(state, volume.family)) {
+    for (const shard of volume.shards) {
       const others = found.get(shard);
       if (others === undefined) found.set(shard, [volume]);
       else others.push(volume);
@@ -45,8 +41,8 @@ function byShard(state: ClusterState, volumes: readonly VolumeRecord[]): Volumes
 
 /** The shard's volumes that have a pinned copy, including deleted ones not yet destroyed. */
 export function volumesWithPin(state: ClusterState, shard: number): readonly VolumeRecord[] {
-  const inUse = withPinIn(state, state.volumes, shard);
-  const deleted = withPinIn(state, state.deleted, shard);
+  const inUse = withPinIn(state.volumes, shard);
+  const deleted = withPinIn(state.deleted, shard);
   return deleted.length === 0 ? inUse : [...inUse, ...deleted];
 }
 

@@ -5,7 +5,6 @@ import {
   replicasOf,
   type ShardRecord,
   type ShardView,
-  shardsOfFamily,
   volumeByUuid,
 } from "../cluster/cluster-state.ts";
 import { spaceInView } from "../cluster/full-bricks.ts";
@@ -111,7 +110,7 @@ export class MapService {
       const volume = volumeByUuid(state, uuid);
       const recoveryPoint = newestRecoveryPoint(journal);
       if (volume === undefined || recoveryPoint === null) return [];
-      const isChanged = shardsOfFamily(state, volume.family).some((shard) => {
+      const isChanged = volume.shards.some((shard) => {
         const replica = this.log.get(shard);
         if (replica?.role.is !== "primary") return false;
         return replica.facts.windows.changedIn(volume.branch) >= recoveryPoint.generation;

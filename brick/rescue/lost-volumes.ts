@@ -61,6 +61,7 @@ function lostVolume(branch: number, { endGrain, keyDomain, shardByRun }: FoundBr
     degradedWrites: false,
     branch,
     family: branch,
+    shards: [...new Set(shardByRun.values())],
     generation: 1,
     origins: [],
     readOnly: true,
@@ -70,7 +71,7 @@ function lostVolume(branch: number, { endGrain, keyDomain, shardByRun }: FoundBr
     loopback: true,
   };
   const shards = {
-    all: [...new Set(shardByRun.values())],
+    all: record.shards,
     of: (grain: number) => shardByRun.get(runOf(grain)) ?? null,
   };
   return { record, shards };

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { shardsOfFamily } from "../../brick/cluster/cluster-state.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { jobsOf } from "./jobs.ts";
 import { pinnedCopyOf } from "./pinned-copy.ts";
@@ -8,7 +7,7 @@ import { healthyInput, stats, withBrick } from "./testing/healthy-input.ts";
 
 const well = healthyInput();
 const disk0 = { ...well.state.volumes.disk0!, pin: 3 };
-const shards = shardsOfFamily(well.state, disk0.family);
+const shards = [...disk0.shards];
 
 /** Builds a health input with the given progress reports about disk0's pinned copy. */
 function factsWith(...pins: Partial<BrickStats["pins"][number]>[]) {

@@ -1,7 +1,6 @@
 import {
   brickOf,
   type ClusterState,
-  shardsOfFamily,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import { progressOf } from "../../brick/metrics/progress.ts";
@@ -14,14 +13,14 @@ import type { HealthInput } from "./health-input.ts";
 /** The progress of a volume's pinned copy; undefined if it has none. */
 export function pinnedCopyOf(
   { state, stats }: Pick<HealthInput, "state" | "stats">,
-  { uuid, pin, family }: VolumeRecord,
+  { uuid, pin, shards }: VolumeRecord,
 ): Volume["pin"] {
   if (pin === undefined) return undefined;
   const all = pinReportsIn(stats);
   const reports = all.byVolume.get(uuid) ?? [];
   const isInAll = (pick: (report: (typeof reports)[number]) => readonly number[]) => {
     const found = new Set(reports.flatMap(pick));
-    return shardsOfFamily(state, family).every((shard) => found.has(shard));
+    return shards.every((shard) => found.has(shard));
   };
   const complete = isInAll((report) => report.complete);
   const doneBytes = reports.reduce((sum, report) => sum + report.doneBytes, 0);

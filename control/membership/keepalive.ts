@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { shardsMax } from "../../brick/cluster/cluster-state.ts";
 import { brickHealth, spacePressure } from "../state/brick-commands.ts";
 import { journalsMax } from "../state/snapshot-schema.ts";
 import type { PeerAddress } from "./peers.ts";
@@ -9,8 +10,6 @@ import type { PeerAddress } from "./peers.ts";
  */
 const keepaliveVersion = 1;
 const keepaliveBytesMax = 1024 * 1024;
-/** The most shards that one keepalive reports on. */
-const shardStatusMax = 4096;
 
 const counter = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
 const text = z.string().max(255);
@@ -55,7 +54,7 @@ const keepalive = z.object({
   setBackBoot: counter.optional(),
   /** The brick was declared lost, and has since discarded its map replicas. */
   discarded: z.boolean(),
-  shards: z.array(shardStatus).max(shardStatusMax),
+  shards: z.array(shardStatus).max(shardsMax),
   /** The range of feature levels (cluster format versions) that the brick's build supports. */
   levels: z.object({ oldest: counter, newest: counter }),
   health: brickHealth,
@@ -83,7 +82,7 @@ const answer = z.discriminatedUnion("type", [
     leaseMs: z.number().min(0).max(60_000),
     stateVersion: counter,
     /** Shards whose primary this brick must stop being, each with the view that this applies to. */
-    release: z.array(z.object({ shard: counter, view: counter })).max(shardStatusMax),
+    release: z.array(z.object({ shard: counter, view: counter })).max(shardsMax),
   }),
   /** A redirect: the answering brick is not the Raft leader. `leader` is 0 if unknown. */
   z.object({

@@ -27,7 +27,8 @@ export function planGc(
   const { marked, begunMs } = state.gc;
   const { gcEpoch: epoch } = state;
   if (marked < epoch) {
-    return seen.marked.size === state.shards.length ? { type: "finishGc", epoch } : null;
+    const shards = seen.marked.size;
+    return shards === state.shards.length ? { type: "finishGc", epoch, shards } : null;
   }
   const wanted = seen.garbage.filter(({ wantedEpoch }) => wantedEpoch > epoch);
   if (wanted.length === 0) return null;

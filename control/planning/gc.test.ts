@@ -8,7 +8,7 @@ function round(cluster: TestCluster, between: () => void = () => {}): void {
   const { gcEpoch } = cluster.state;
   cluster.ok({ type: "beginGc", expect: gcEpoch });
   between();
-  cluster.ok({ type: "finishGc", epoch: gcEpoch + 1 });
+  cluster.ok({ type: "finishGc", epoch: gcEpoch + 1, shards: 4 });
 }
 
 const before = (cluster: TestCluster, brick: number, boot = 1) =>
@@ -24,7 +24,7 @@ test("a brick that was up for two whole GC epochs may sweep garbage from before 
   cluster.ok({ type: "beginGc", expect: 2 });
   // Marking in epoch 3 is unfinished, so the brick still sweeps only chunks from before epoch 1.
   assert.equal(before(cluster, 1), 1);
-  cluster.ok({ type: "finishGc", epoch: 3 });
+  cluster.ok({ type: "finishGc", epoch: 3, shards: 4 });
   assert.equal(before(cluster, 1), 2);
   assert.equal(before(cluster, 1, 2), null);
 });
@@ -60,9 +60,9 @@ test("a GC epoch begins only after the previous one has finished, and finishes o
   cluster.ok({ type: "beginGc", expect: 0 });
   assert.equal(cluster.refused({ type: "beginGc", expect: 0 }), "stale");
   assert.equal(cluster.refused({ type: "beginGc", expect: 1 }), "not_now");
-  assert.equal(cluster.refused({ type: "finishGc", epoch: 2 }), "stale");
-  cluster.ok({ type: "finishGc", epoch: 1 });
-  assert.equal(cluster.refused({ type: "finishGc", epoch: 1 }), "no_change");
+  assert.equal(cluster.refused({ type: "finishGc", epoch: 2, shards: 4 }), "stale");
+  cluster.ok({ type: "finishGc", epoch: 1, shards: 4 });
+  assert.equal(cluster.refused({ type: "finishGc", epoch: 1, shards: 4 }), "no_change");
 });
 
 test("a GC epoch begins on a brick's request, and ends when all shards finish marking", () => {
@@ -75,7 +75,7 @@ test("a GC epoch begins on a brick's request, and ends when all shards finish ma
   assert.deepEqual(planGc(cluster.state, { ...seen, garbage: wanted }), begin);
   cluster.ok(begin);
   assert.equal(planGc(cluster.state, { ...seen, marked: new Set([1]) }), null);
-  const finish = { type: "finishGc", epoch: 1 } as const;
+  const finish = { type: "finishGc", epoch: 1, shards: 2 } as const;
   assert.deepEqual(planGc(cluster.state, { ...seen, marked: new Set([0, 1]) }), finish);
   cluster.ok(finish);
   const begunMs = cluster.state.gc!.begunMs;

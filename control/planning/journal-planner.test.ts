@@ -119,7 +119,7 @@ test("low space trims the oldest recovery points, then waits for garbage collect
   assert.equal(next(), null, "garbage collection has to free the space first");
   for (const expect of [0, 1]) {
     cluster.ok({ type: "beginGc", expect });
-    cluster.ok({ type: "finishGc", epoch: expect + 1 });
+    cluster.ok({ type: "finishGc", epoch: expect + 1, shards: 4 });
   }
   cluster.wait(60 * second);
   cluster.ok(next()!);

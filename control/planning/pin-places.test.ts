@@ -29,7 +29,7 @@ test("the pinned brick and the gateway both hold a replica of the volume's shard
 test("a shard shared by several volumes has a replica on each of their pinned bricks", () => {
   const cluster = modelWithPin(2);
   const shards = cluster.shardsOf("disk");
-  const others = ["b", "c", "d", "e"];
+  const others = ["b", "c", "d"];
   for (const name of others) cluster.attach(name, 1);
   const shared = others.filter((name) => cluster.shardsOf(name)[0] === shards[0]);
   assert.equal(shared.length, 2);

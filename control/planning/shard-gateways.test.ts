@@ -1,14 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { shardOf, shardsOfFamily } from "../../brick/cluster/cluster-state.ts";
 import { deletion, uuid } from "../state/testing/test-cluster.ts";
-import {
-  emptyModel,
-  type Model,
-  model,
-  transferAfterMs,
-  writeAll,
-} from "./testing/planner-model.ts";
+import { emptyModel, type Model, transferAfterMs, writeAll } from "./testing/planner-model.ts";
 
 /** All shards have been written, and `gateway` serves the volume "disk" from the beginning. */
 function servedModel(brickCount: number, gateway: number): Model {
@@ -37,25 +30,6 @@ function makeStable(cluster: Model): void {
 function membersOf(cluster: Model): (readonly number[])[] {
   return cluster.state.shards.map(({ members }) => members);
 }
-
-test("a volume is striped over its group of shards, and the next volume uses the next group", () => {
-  const { state } = model(1, 8, 2);
-  const runBytes = 1024;
-  assert.deepEqual(shardsOfFamily(state, 1), [2, 3]);
-  assert.deepEqual(shardsOfFamily(state, 2), [4, 5]);
-  assert.deepEqual(shardsOfFamily(state, 9), [2, 3]);
-  for (let run = 0; run < 6; run += 1) {
-    assert.equal(shardOf(state, 1, run * runBytes + 7), 2 + (run % 2));
-  }
-  // Even the largest possible family number must map to valid shards.
-  for (const shard of shardsOfFamily(state, 2 ** 53 - 1)) assert.ok(shard >= 0 && shard < 8);
-});
-
-test("a shard span larger than the shard count uses every shard", () => {
-  const { state } = model(1, 3, 4);
-  assert.deepEqual(shardsOfFamily(state, 1).sort(), [0, 1, 2]);
-  for (let run = 0; run < 9; run += 1) assert.ok(shardOf(state, 2, run * 1024) < 3);
-});
 
 test("a new volume's gateway leads all its shards, with all backup replicas on one brick", () => {
   for (let gateway = 1; gateway <= 5; gateway += 1) {

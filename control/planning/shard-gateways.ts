@@ -1,7 +1,6 @@
 import {
   brickOf,
   type ClusterState,
-  shardsOfFamily,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import { spreadOverDomains } from "../../brick/cluster/failure-domain.ts";
@@ -83,10 +82,10 @@ export class ShardGateways {
     );
   }
 
-  #count({ uuid, family }: VolumeRecord, stableVolumes: ReadonlySet<string>): void {
+  #count({ uuid, shards }: VolumeRecord, stableVolumes: ReadonlySet<string>): void {
     const held = this.#state.attachments[uuid];
     if (held === undefined) return;
-    for (const shard of shardsOfFamily(this.#state, family)) {
+    for (const shard of shards) {
       const gateways = this.#gateways.get(shard) ?? new Map<BrickNumber, Tally>();
       const tally = gateways.get(held.brick) ?? { volumes: 0, isStable: false };
       tally.volumes += 1;

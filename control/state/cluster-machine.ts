@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { assert } from "../../brick/assert.ts";
 import { noAccounts } from "../../brick/cluster/accounts.ts";
-import type { ClusterState, ShardRecord } from "../../brick/cluster/cluster-state.ts";
+import { type ClusterState, shardsMax } from "../../brick/cluster/cluster-state.ts";
 import { machineAtStart } from "../../brick/cluster/machines.ts";
 import { accessCommands } from "./access-commands.ts";
 import { accountCommands } from "./account-commands.ts";
@@ -33,6 +33,7 @@ import { restoreCommands } from "./restore-commands.ts";
 import { scheduleCommands } from "./schedule-commands.ts";
 import { secretCommands } from "./secret-commands.ts";
 import { settingsCommands } from "./settings-commands.ts";
+import { firstView } from "./shard-choice.ts";
 import { shardCommands, withShortage } from "./shard-commands.ts";
 import { siteCommands } from "./site-commands.ts";
 import { snapshotCommands } from "./snapshot-commands.ts";
@@ -55,6 +56,7 @@ export const emptyClusterState: ClusterState = {
   brickNumberNext: 1,
   shards: [],
   shardSpan: 1,
+  shardsPerBrick: 0,
   volumes: {},
   deleted: {},
   snapshots: [],
@@ -86,16 +88,17 @@ export const emptyClusterState: ClusterState = {
 };
 
 const joinTokensMax = 1024;
-const shardCountMax = 4096;
 
 const clusterCommands = {
   advanceTime: leaderCommand(applyTime, { toMs: counter }),
   /** The first command of every cluster. It creates brick 1 as the only replica of every shard. */
   initCluster: leaderCommand(initCluster, {
     clusterId: id128,
-    shardCount: z.number().int().min(1).max(shardCountMax),
+    shardCount: z.number().int().min(1).max(shardsMax),
     /** The number of shards over which a volume and its clones are spread. */
-    shardSpan: z.number().int().min(1).max(shardCountMax),
+    shardSpan: z.number().int().min(1).max(shardsMax),
+    /** How many shards may be added for each brick (shard-choice.ts). Absent: none. */
+    shardsPerBrick: z.number().int().min(0).max(shardsMax).optional(),
     /** The cluster's initial feature level. */
     level: z.number().int().min(1),
     ...brickFacts,
@@ -196,6 +199,11 @@ function initCluster(state: ClusterState, command: CommandOf<"initCluster">): Ap
     const message = `cannot initialise: this is cluster ${state.clusterId} already`;
     return refuse(state, "already_initialised", message);
   }
+  const { shardCount, shardSpan, shardsPerBrick = 0 } = command;
+  if (shardCount % shardSpan !== 0) {
+    const message = `cannot initialise: ${shardCount} shards are no multiple of the span, ${shardSpan}`;
+    return refuse(state, "bad_value", message);
+  }
   const number = 1;
   const record = {
     ...newBrick(number, command),
@@ -206,18 +214,7 @@ function initCluster(state: ClusterState, command: CommandOf<"initCluster">): Ap
     incarnation: command.incarnation,
     voter: true,
   };
-  const shard: ShardRecord = {
-    view: 1,
-    primary: number,
-    primaryBoot: command.boot,
-    members: [number],
-    candidates: [],
-    transfer: false,
-    chain: [],
-    shortSinceMs: 0,
-    damaged: [],
-    interrupted: false,
-  };
+  const shard = firstView(record, [number]);
   const made: ClusterState = {
     ...emptyClusterState,
     clusterId: command.clusterId,
@@ -225,8 +222,9 @@ function initCluster(state: ClusterState, command: CommandOf<"initCluster">): Ap
     clusterTimeMs: 1,
     bricks: { [number]: record },
     brickNumberNext: number + 1,
-    shards: Array.from({ length: command.shardCount }, () => shard),
-    shardSpan: command.shardSpan,
+    shards: Array.from({ length: shardCount }, () => shard),
+    shardSpan,
+    shardsPerBrick,
     level: command.level,
   };
   return done(made, number);

@@ -205,7 +205,7 @@ test("after a deleted volume is destroyed for space, the next is spared until GC
     cluster.ok({ type: "beginGc", expect: epoch - 1 });
     cluster.ok({ type: "advanceTime", toMs });
     assert.deepEqual(due(cluster.state, toMs), [], "although writes are refused");
-    cluster.ok({ type: "finishGc", epoch });
+    cluster.ok({ type: "finishGc", epoch, shards: 4 });
   };
   collect(1, 5 * minute);
   collect(2, 8 * minute);

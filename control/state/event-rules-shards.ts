@@ -16,12 +16,12 @@ export function shardEvents(
   after: ClusterState,
   command: Command,
 ): EventDraft[] {
-  if (before.shards.length !== after.shards.length) return [];
   const moved = hasReachabilityChanged(before, after);
   if (!moved && before.shards === after.shards) return [];
   const counts = new Counts();
-  for (const [at, now] of after.shards.entries()) {
+  for (let at = 0; at < before.shards.length; at += 1) {
     const old = before.shards[at]!;
+    const now = after.shards[at]!;
     if (old === now && !moved) continue;
     const wasLive = liveMembers(before, old).length > 0;
     const isLive = liveMembers(after, now).length > 0;

@@ -10,8 +10,8 @@ import { type CommandIn, counter, leaderCommand } from "./command-row.ts";
 export const gcCommands = {
   /** Starts epoch `expect + 1` of garbage collection, in which the shards mark live chunks. */
   beginGc: leaderCommand(beginGc, { expect: counter }),
-  /** Every shard has finished marking in that epoch: the bricks may sweep. */
-  finishGc: leaderCommand(finishGc, { epoch: counter }),
+  /** All `shards` have finished marking in that epoch: the bricks may sweep. */
+  finishGc: leaderCommand(finishGc, { epoch: counter, shards: counter }),
 };
 type CommandOf<Type> = CommandIn<typeof gcCommands, Type>;
 
@@ -41,11 +41,16 @@ function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): Applied
  * Ends a GC epoch's marking. A brick that was down meanwhile may not know all of its live chunks,
  * so it is dropped from `steady` and does not sweep.
  */
-function finishGc(state: ClusterState, { epoch }: CommandOf<"finishGc">): Applied {
+function finishGc(state: ClusterState, { epoch, shards }: CommandOf<"finishGc">): Applied {
   const { begunMs, steady, marked } = state.gc;
   if (state.gcEpoch !== epoch) return stale(state, epoch);
   if (marked === epoch) {
     return refuse(state, "no_change", `epoch ${epoch} of garbage collection is marked already`);
+  }
+  // A shard may have been appended between the leader's count and this command.
+  if (shards !== state.shards.length) {
+    const message = `${shards} of ${state.shards.length} shards are marked in epoch ${epoch}; try again`;
+    return refuse(state, "stale", message);
   }
   const stayed = Object.entries(steady).filter(([number]) => isSteady(state, Number(number)));
   const gc = { marked: epoch, begunMs, steady: Object.fromEntries(stayed) };

@@ -80,7 +80,12 @@ function noteAudit(state: ClusterState, command: CommandOf<"noteAudit">): Applie
   return done(withAudited(state, shard, round, loss && { ...loss, sinceMs }));
 }
 
-function withAudited(state: ClusterState, shard: number, round: number, loss: ShardLoss | null) {
+export function withAudited(
+  state: ClusterState,
+  shard: number,
+  round: number,
+  loss: ShardLoss | null,
+) {
   const audit = auditOf(state);
   const shards = { ...audit.shards, [shard]: loss === null ? { round } : { round, loss } };
   return { ...state, audit: { ...audit, shards } };

@@ -8,6 +8,7 @@ import {
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
 import { type MirrorRecord, mirrorOf, uuidsOf } from "../../brick/cluster/mirrors.ts";
+import { withShardsFixed } from "./shard-choice.ts";
 
 /** The rules of mirrors that the commands of volumes, attachments and snapshots must follow. */
 
@@ -55,7 +56,12 @@ export function withAttachments(
   const first = state.attachmentEpochNext;
   const renewed = uuids.map((uuid, at) => [uuid, { brick, boot, epoch: first + at }] as const);
   const attachments = { ...state.attachments, ...Object.fromEntries(renewed) };
-  return { ...state, attachments, attachmentEpochNext: first + uuids.length };
+  let after: ClusterState = { ...state, attachments, attachmentEpochNext: first + uuids.length };
+  for (const uuid of uuids) {
+    const volume = volumeByUuid(after, uuid);
+    if (volume !== undefined) after = withShardsFixed(after, volume, brick);
+  }
+  return after;
 }
 
 /** Stores the mirror under a new epoch. That ends its gateways and its session. */

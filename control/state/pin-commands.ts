@@ -3,7 +3,6 @@ import {
   type ClusterState,
   type DeletedVolume,
   keptVolumes,
-  shardsOfFamily,
   type VolumeRecord,
   volumeCalled,
 } from "../../brick/cluster/cluster-state.ts";
@@ -12,6 +11,7 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { brickNumber, type CommandIn, plainCommand } from "./command-row.ts";
 import { bricksText } from "./counted-text.ts";
+import { withShardsFixed } from "./shard-choice.ts";
 import { volumeName } from "./values.ts";
 import { unknownVolume, withNewPlacement } from "./volume-commands.ts";
 
@@ -37,8 +37,10 @@ function pinVolume(state: ClusterState, { name, brick: number }: CommandOf<"pinV
   if (volume.pin === number) {
     return refuse(state, "no_change", `volume ${name} is already pinned to brick ${number}`);
   }
-  const wrong = wrongPin(state, volume, number);
-  if (wrong === null) return done(withNewPlacement(state, { ...volume, pin: number }));
+  const after = withShardsFixed(state, volume, number);
+  const fixed = after.volumes[volume.name]!;
+  const wrong = wrongPin(after, fixed, number);
+  if (wrong === null) return done(withNewPlacement(after, { ...fixed, pin: number }));
   const message = `cannot pin volume ${name} to brick ${number}: ${wrong}`;
   return refuse(state, isThere(state, number) ? "bad_value" : "unknown", message);
 }
@@ -50,7 +52,7 @@ function isThere(state: ClusterState, number: BrickNumber): boolean {
 /** Returns why the volume cannot be pinned to the brick, or null if it can. */
 function wrongPin(
   state: ClusterState,
-  { family }: VolumeRecord,
+  { shards }: VolumeRecord,
   number: BrickNumber,
 ): string | null {
   const brick = brickOf(state, number);
@@ -61,7 +63,7 @@ function wrongPin(
   if (brick === undefined || !isThere(state, number)) return `there is no such brick; ${choose}`;
   if (brick.spare) return `it is a spare, which holds no data; ${choose}`;
   if (!fits.includes(number)) return `it is ${brick.status}; ${choose}`;
-  for (const shard of shardsOfFamily(state, family)) {
+  for (const shard of shards) {
     const pins = pinsOfShard(state, shard);
     if (pins.includes(number) || pins.length < pinsPerShardMax) continue;
     return `volumes that share its part of the address map are already pinned to ${pins.length} bricks, which is the limit; choose one of ${bricksText(pins)}`;

@@ -35,6 +35,7 @@ import {
   withMirror,
 } from "./mirror-rules.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
+import { withShardsFixed } from "./shard-choice.ts";
 import { snapshotIdsMax } from "./snapshot-schema.ts";
 import { backupPrefix, mirrorPrefix, scheduledPrefix, snapshotName } from "./values.ts";
 
@@ -141,15 +142,11 @@ function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">)
   });
   const begunMs = state.clusterTimeMs;
   const cut: PendingSnapshot = { id, name, kind, by, begunMs, volumes: Object.fromEntries(parts) };
-  const raised = volumes.map((volume) => [volume.name, { ...volume, generation }] as const);
-  return done(
-    {
-      ...state,
-      volumes: { ...state.volumes, ...Object.fromEntries(raised) },
-      cuts: { ...state.cuts, [id]: cut },
-    },
-    generation,
-  );
+  const raised = volumes.map((volume) => ({ ...volume, generation }));
+  const byName = Object.fromEntries(raised.map((volume) => [volume.name, volume]));
+  let after: ClusterState = { ...state, volumes: { ...state.volumes, ...byName } };
+  for (const volume of raised) after = withShardsFixed(after, volume, by.brick);
+  return done({ ...after, cuts: { ...state.cuts, [id]: cut } }, generation);
 }
 
 function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot">): Applied {

@@ -6,7 +6,6 @@ import {
   type DeletedVolume,
   isReachable,
   keptVolumes,
-  shardsOfFamily,
   type VolumeRecord,
   volumeByUuid,
   volumeCalled,
@@ -31,9 +30,9 @@ import {
   uuids,
 } from "./command-row.ts";
 import { counted } from "./counted-text.ts";
-import { isShardStranded } from "./loss-commands.ts";
 import { mirrorObstacle, withAttachments, withNewEpoch, withNewSession } from "./mirror-rules.ts";
 import { pendingUnknown, takePending } from "./pending-keys.ts";
+import { firstShards } from "./shard-choice.ts";
 import { clientId, volumeName, wrongCopies, wrongVolumeSize } from "./values.ts";
 
 export const volumesMax = 16_384;
@@ -101,8 +100,9 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
     keyCheck: key.pending.check,
     keyUuid: uuid,
   };
-  const family = soundFamily(state);
-  if (family === null) {
+  const family = state.branchNext;
+  const choice = firstShards(key?.state ?? state);
+  if (choice === null) {
     const message = `cannot create volume ${name}: it would lie in a lost part of the address map; destroy the volumes that \`endisk status\` names as lost first`;
     return refuse(state, "not_now", message);
   }
@@ -116,6 +116,8 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
     degradedWrites: command.degradedWrites,
     ...made,
     family,
+    shards: choice.shards,
+    isNew: true,
     generation: 1,
     readOnly: false,
     access: {},
@@ -124,17 +126,7 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
     ...encrypted,
   };
   const { branch } = made;
-  return done({ ...withVolume(key?.state ?? state, volume), branchNext: branch + 1 }, branch);
-}
-
-/** The next branch number for a new volume that avoids all lost map shards, or null. */
-function soundFamily(state: ClusterState): number | null {
-  const { shards, branchNext } = state;
-  for (let family = branchNext; family < branchNext + shards.length; family += 1) {
-    if (!shardsOfFamily(state, family).some((at) => isShardStranded(state, shards[at]!)))
-      return family;
-  }
-  return null;
+  return done({ ...withVolume(choice.state, volume), branchNext: branch + 1 }, branch);
 }
 
 /** Assigns a new volume its branch (line of history). Restored data gets a separate one. */

@@ -368,8 +368,8 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "an epoch ends when some shard is marked",
       file: "control/planning/gc-planner.ts",
-      text: "seen.marked.size === state.shards.length",
-      instead: "seen.marked.size > 0",
+      text: "shards === state.shards.length ?",
+      instead: "shards > 0 ?",
       scenario: "a GC epoch begins on a brick's request, and ends when all shards finish marking",
     },
     {

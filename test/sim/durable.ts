@@ -4,7 +4,7 @@ import { isOutOfSpace } from "../../brick/cluster/full-bricks.ts";
 import { type BrickNumber, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
 import { isNamed } from "./copies.ts";
 import { patienceMs } from "./scene.ts";
-import type { SimCluster } from "./sim-cluster.ts";
+import { type SimCluster, volumeName } from "./sim-cluster.ts";
 
 /** An acknowledgement may arrive this long after a brick that stored the write was lost. */
 const lateAnswerMs = 2 * patienceMs;
@@ -47,7 +47,7 @@ export function notDurable(
     const isShort = possible.size < wanted || (mustBeApart && machines.count(possible) < 2);
     if (isShort && isNamed(cluster, key)) {
       const where = JSON.stringify(
-        state.shards[shardOf(state, 1, Math.floor(sector / sectorsPerGrain))],
+        state.shards[shardOf(state.volumes[volumeName]!, Math.floor(sector / sectorsPerGrain))],
       );
       return `sector ${sector}: acknowledged with durable copies on bricks [${holders}] of ${wanted}; ${where}`;
     }

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { shardsOfFamily } from "../../brick/cluster/cluster-state.ts";
 import { auditOf, shardLosses } from "../../brick/cluster/losses.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../brick/sizes.ts";
 import { clusterGauges } from "../../tools/endisk/server/metrics/brick-metrics.ts";
@@ -241,7 +240,7 @@ async function withoutShard(timing = {}) {
   const scene = await ClusterScene.begin({ bricks: 5, shardCount: 4, shardSpan: 1, timing });
   await scene.write(1, 1, "precious");
   await scene.run(3000);
-  const [shard] = shardsOfFamily(scene.state, scene.state.volumes[volumeName]!.family);
+  const [shard] = scene.state.volumes[volumeName]!.shards;
   const { members } = scene.shard(shard);
   scene.crash(...members);
   await scene.until(() => members.every((brick) => scene.isDown(brick)));
@@ -284,7 +283,7 @@ test("if all replicas of a shard lose the same record, status names the volumes 
   const scene = await ClusterScene.begin({ shardCount: 4, shardSpan: 1 });
   const texts = ["first", "precious", "second", "third"];
   for (const [grain, text] of texts.entries()) await scene.write(1, grain, text);
-  const [shard] = shardsOfFamily(scene.state, scene.state.volumes[volumeName]!.family);
+  const [shard] = scene.state.volumes[volumeName]!.shards;
   const { members } = scene.shard(shard);
   for (const brick of members) scene.kill(brick);
   for (const brick of members) flipBit(scene, "precious", brick);

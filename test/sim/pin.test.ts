@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isReachable, shardsOfFamily } from "../../brick/cluster/cluster-state.ts";
+import { isReachable } from "../../brick/cluster/cluster-state.ts";
 import { type BrickNumber, grainBytes } from "../../brick/sizes.ts";
 import { pinnedCopyOf } from "../../control/health/pinned-copy.ts";
 import { brickStats } from "../../control/node/brick-stats.ts";
@@ -53,7 +53,7 @@ class PinScene extends RescueScene {
     await this.stop(this.pin);
     const isWhole = () => {
       const { shards, volumes } = this.state;
-      return shardsOfFamily(this.state, volumes[volumeName]!.family).every((number) => {
+      return volumes[volumeName]!.shards.every((number) => {
         const { members, candidates, chain } = shards[number]!;
         const isSettled = candidates.length === 0 && chain.length === 0;
         return isSettled && members.length === 2 && !members.includes(this.pin);

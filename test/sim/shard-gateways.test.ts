@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type ShardRecord, shardsOfFamily } from "../../brick/cluster/cluster-state.ts";
+import type { ShardRecord } from "../../brick/cluster/cluster-state.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { ClusterScene } from "./rules/testing/cluster-scene.ts";
 import { volumeName } from "./sim-cluster.ts";
@@ -11,8 +11,8 @@ const runGrains = 1024;
 const transferMs = 60_000;
 
 function shardsOf(scene: ClusterScene): ShardRecord[] {
-  const { family } = scene.state.volumes[volumeName]!;
-  return shardsOfFamily(scene.state, family).map((shard) => scene.state.shards[shard]!);
+  const { shards } = scene.state.volumes[volumeName]!;
+  return shards.map((shard) => scene.state.shards[shard]!);
 }
 
 function isLedBy(scene: ClusterScene, brick: BrickNumber): boolean {

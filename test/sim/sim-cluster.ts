@@ -33,6 +33,8 @@ export interface SimClusterOptions {
   readonly shardCount: number;
   /** Number of shards per volume. Default: two, or one if the cluster has only one. */
   readonly shardSpan?: number;
+  /** Lets the number of shards grow, as in the product. Default: it stays `shardCount`. */
+  readonly shardsPerBrick?: number;
   readonly volumeBytes: number;
   readonly copies: number;
   /** Minimum length of a GC epoch. Setting it also makes the bricks small. */
@@ -298,8 +300,8 @@ export class SimCluster {
   }
 
   #bootstrap(): Bootstrap {
-    const { shardCount, shardSpan = Math.min(2, shardCount) } = this.options;
-    return { shardCount, shardSpan };
+    const { shardCount, shardSpan = Math.min(2, shardCount), shardsPerBrick } = this.options;
+    return { shardCount, shardSpan, ...(shardsPerBrick !== undefined && { shardsPerBrick }) };
   }
 
   #timing() {

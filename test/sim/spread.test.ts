@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type ClusterState, shardsOfFamily } from "../../brick/cluster/cluster-state.ts";
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../brick/sizes.ts";
 import { choosePortal, keepDoing, patiently, type Scene } from "./scene.ts";
@@ -111,8 +111,8 @@ function movedFamilies(before: readonly string[], state: ClusterState): number[]
 /** Counts the volumes for which the brick is a backup replica, and those that it leads. */
 function dutiesOf(state: ClusterState, brick: BrickNumber): { backs: number; leads: number } {
   let [backs, leads] = [0, 0];
-  for (const { family } of Object.values(state.volumes)) {
-    const shards = shardsOfFamily(state, family).map((shard) => state.shards[shard]!);
+  for (const volume of Object.values(state.volumes)) {
+    const shards = volume.shards.map((shard) => state.shards[shard]!);
     if (shards.every(({ primary }) => primary === brick)) leads += 1;
     else if (shards.every(({ members }) => members.includes(brick))) backs += 1;
   }

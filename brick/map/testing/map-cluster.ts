@@ -322,7 +322,15 @@ export class MapCluster {
 export function volumesOf(branches: readonly number[]): ClusterState["volumes"] {
   const volumeOf = (branch: number) => {
     const uuid = `volume${branch}`;
-    const facts = { uuid, branch, family: branch, copies: 2, generation: 1, origins: [] };
+    const facts = {
+      uuid,
+      branch,
+      family: branch,
+      shards: [0],
+      copies: 2,
+      generation: 1,
+      origins: [],
+    };
     return [uuid, facts as Partial<VolumeRecord> as VolumeRecord] as const;
   };
   return Object.fromEntries(branches.map(volumeOf));

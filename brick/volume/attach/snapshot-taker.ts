@@ -4,7 +4,6 @@ import {
   isLed,
   type PendingSnapshot,
   type SnapshotKind,
-  shardsOfFamily,
   snapshotById,
   type VolumeRecord,
   volumeByUuid,
@@ -257,6 +256,6 @@ interface CutOf extends HoldRequest {
 }
 
 /** Whether every shard of the volume has a primary that is up. */
-function isWhollyLed(state: ClusterState, { family }: VolumeRecord): boolean {
-  return shardsOfFamily(state, family).every((shard) => isLed(state, state.shards[shard]!));
+function isWhollyLed(state: ClusterState, { shards }: VolumeRecord): boolean {
+  return shards.every((shard) => isLed(state, state.shards[shard]!));
 }

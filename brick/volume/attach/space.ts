@@ -30,14 +30,18 @@ export function spaceOf(
 const refreshEveryMs = 1000;
 const askedForMs = 10_000;
 
-/** Mapped bytes by branch, summed from the latest reports of the shards' primaries. */
+/**
+ * Mapped bytes by branch, summed from the latest reports of the shards' primaries. Only the
+ * primaries of the volumes that callers read are asked, or every brick would ask every other.
+ */
 export class MappedBytes {
   readonly #host: Host;
   readonly #state: () => ClusterState;
   readonly #ask: (brick: BrickNumber) => Promise<ReadonlyMap<number, number> | null>;
   /** Each brick's last report about the shards that it leads. */
   readonly #reports = new Map<BrickNumber, ReadonlyMap<number, number>>();
-  #askedMs = Number.NEGATIVE_INFINITY;
+  /** By shard: when a caller last asked about one of its volumes. */
+  readonly #askedMs = new Map<number, number>();
   #refreshing = false;
   #closed = false;
 
@@ -52,8 +56,8 @@ export class MappedBytes {
     this.#ask = deps.ask;
   }
 
-  of(branch: number): number {
-    this.#askedMs = this.#host.clock.nowMs();
+  of({ branch, shards }: VolumeRecord): number {
+    for (const shard of shards) this.#askedMs.set(shard, this.#host.clock.nowMs());
     if (!this.#refreshing && !this.#closed) this.#refresh();
     let bytes = 0;
     for (const mapped of this.#reports.values()) bytes += mapped.get(branch) ?? 0;
@@ -67,8 +71,13 @@ export class MappedBytes {
   async #refresh(): Promise<void> {
     this.#refreshing = true;
     const { clock } = this.#host;
-    while (!this.#closed && clock.nowMs() - this.#askedMs < askedForMs) {
-      const leaders = new Set(this.#state().shards.map((shard) => shard.primary));
+    while (!this.#closed) {
+      const leaders = new Set<BrickNumber>();
+      for (const [shard, askedMs] of this.#askedMs) {
+        if (clock.nowMs() - askedMs < askedForMs) leaders.add(this.#state().shards[shard]!.primary);
+        else this.#askedMs.delete(shard);
+      }
+      if (leaders.size === 0) break;
       for (const brick of this.#reports.keys())
         if (!leaders.has(brick)) this.#reports.delete(brick);
       await Promise.all(

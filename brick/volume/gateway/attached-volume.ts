@@ -212,13 +212,13 @@ export class AttachedVolume implements ShardLinkDeps {
   // Access to map shards and chunks.
 
   linkOf(grain: number): ShardLink {
-    return this.linkTo(shardOf(this.state(), this.record.family, grain));
+    return this.linkTo(shardOf(this.record, grain));
   }
 
   /** Whether the grain's map shard is permanently lost, so that a look-up would never return. */
   isMapLostAt(grain: number): boolean {
     const state = this.state();
-    return isShardLost(state, state.shards[shardOf(state, this.record.family, grain)]!);
+    return isShardLost(state, state.shards[shardOf(this.record, grain)]!);
   }
 
   /** Reports that a read has failed because no brick has this chunk. */

@@ -159,7 +159,7 @@ export class ForeignLookup implements CopyLookup {
       this.#epoch = epoch;
       this.#endLinks();
     }
-    const shard = shardOf(this.#attached.state(), this.#volume.family, grain);
+    const shard = shardOf(this.#volume, grain);
     let link = this.#links.get(shard);
     if (link === undefined) {
       const { host, calls, options, stats } = this.#attached;

@@ -6,6 +6,7 @@ import { newUnit, reservationType } from "../../logical-unit/unit-record.ts";
 import { GiB, grainBytes, MiB, sectorBytes } from "../../sizes.ts";
 import { copyBytesMax } from "../limits.ts";
 import { readAt, scribble, until } from "../testing/copy-scene.ts";
+import { fakeShards } from "../testing/fake-cluster.ts";
 import { type Bench, makeBench, makeCluster } from "../testing/gateway-bench.ts";
 import { fillWith } from "../testing/sector-model.ts";
 import { type VolumeDone, VolumeTask } from "../volume.ts";
@@ -25,7 +26,14 @@ function codeOf(result: VolumeDone): string {
 /** Adds a second volume, which is attached to another brick, or to none if `epoch` is null. */
 function withOther(bench: Bench, epoch: number | null): Bench {
   const { cluster } = bench;
-  const other = { ...cluster.volume, name: "other", uuid: otherUuid, branch: 9, family: 9 };
+  const other = {
+    ...cluster.volume,
+    name: "other",
+    uuid: otherUuid,
+    branch: 9,
+    family: 9,
+    shards: fakeShards(9, cluster.shards.length),
+  };
   cluster.setState({
     volumes: { ...cluster.state.volumes, other },
     attachments: epoch === null ? {} : { [otherUuid]: { brick: 2, boot: 1, epoch } },
@@ -66,10 +74,8 @@ test("a copy equals its source, moves no data, and is unaffected by later source
 
 /** Defragments a grain into one chunk, and deletes its old chunks from every brick. */
 function compact({ cluster }: Bench, grain: number): void {
-  const { branch, family } = cluster.volume;
-  const sectors = cluster.shards[shardOf(cluster.state, family, grain)]!.grains.get(
-    `${branch}/${grain}`,
-  )!;
+  const { branch } = cluster.volume;
+  const sectors = cluster.shards[shardOf(cluster.volume, grain)]!.grains.get(`${branch}/${grain}`)!;
   const chunks = [...cluster.bricks.values()].map((brick) => brick.chunks);
   const bytesOfKey = (key: Buffer) =>
     chunks.map((kept) => kept.get(key.toString("hex"))).find((bytes) => bytes !== undefined)!;

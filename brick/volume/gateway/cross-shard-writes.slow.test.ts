@@ -26,7 +26,7 @@ async function readAt(bench: Bench, offsetBytes: number, length: number): Promis
 }
 
 function shardAt({ cluster }: Bench, offsetBytes: number): number {
-  return shardOf(cluster.state, cluster.volume.family, Math.floor(offsetBytes / grainBytes));
+  return shardOf(cluster.volume, Math.floor(offsetBytes / grainBytes));
 }
 
 /** The number of grains that one shard has committed for another and not yet handed over. */

@@ -1,4 +1,4 @@
-import { grainsPerShardRun, runOf, shardOf, shardsOfFamily } from "../../cluster/cluster-state.ts";
+import { grainsPerShardRun, runOf, shardOf } from "../../cluster/cluster-state.ts";
 import { type GroupPart, groupPartsMax } from "../../map/messages/group.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import { grainBytes } from "../../sizes.ts";
@@ -68,8 +68,7 @@ export class CrossShardWrites {
 
   /** Runs the action once all cross-shard writes of older attachments have completed. */
   whenAllClear(action: () => void): void {
-    const { family } = this.#attached.record;
-    const shards = shardsOfFamily(this.#attached.state(), family);
+    const { shards } = this.#attached.record;
     const unclear = shards.length > 1 ? shards.filter((shard) => !this.#clear.has(shard)) : [];
     let waiting = unclear.length + 1;
     const ready = () => {
@@ -114,13 +113,13 @@ export class CrossShardWrites {
   }
 
   #shardOf(grain: number): number {
-    return shardOf(this.#attached.state(), this.#attached.record.family, grain);
+    return shardOf(this.#attached.record, grain);
   }
 
   /** The shards that may hold unfinished writes into these ranges: the one before each boundary. */
   #shardsToAsk(ranges: readonly Range[]): Set<number> | null {
     let shards: Set<number> | null = null;
-    const shardCount = this.#attached.state().shards.length;
+    const shardCount = this.#attached.record.shards.length;
     for (const { offsetBytes, lengthBytes } of ranges) {
       const firstGrain = Math.floor(offsetBytes / grainBytes);
       const endRun = runOf(Math.ceil((offsetBytes + lengthBytes) / grainBytes) - 1) + 1;

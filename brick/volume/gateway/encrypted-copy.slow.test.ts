@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { readAt, scribble, until } from "../testing/copy-scene.ts";
 import type { FakeBrick } from "../testing/fake-brick.ts";
+import { fakeShards } from "../testing/fake-cluster.ts";
 import { makeBench, makeCluster } from "../testing/gateway-bench.ts";
 import { fillWith } from "../testing/sector-model.ts";
 
@@ -43,7 +44,15 @@ for (const [sourceKey, targetKey] of [
     const bench = makeBench(cluster, noCache, 3);
     const { keyDomain: _domain, keyCheck: _check, ...plain } = cluster.volume;
     const key = sourceKey === undefined ? {} : sealedBy(sourceKey);
-    const other = { ...plain, ...key, name: "other", uuid: otherUuid, branch: 9, family: 9 };
+    const other = {
+      ...plain,
+      ...key,
+      name: "other",
+      uuid: otherUuid,
+      branch: 9,
+      family: 9,
+      shards: fakeShards(9, cluster.shards.length),
+    };
     cluster.setState({
       volumes: { ...cluster.state.volumes, other },
       attachments: { [otherUuid]: { brick: 2, boot: 1, epoch: 5 } },

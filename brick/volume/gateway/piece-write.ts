@@ -136,7 +136,7 @@ export class PieceWrite {
   #mayInline(): boolean {
     const { attached } = this.#owner;
     const state = attached.state();
-    const view = state.shards[shardOf(state, attached.record.family, this.piece.grain)]!;
+    const view = state.shards[shardOf(attached.record, this.piece.grain)]!;
     const replicas = replicasOf(view);
     const pin = openPin(state, attached.record);
     if (pin !== null && !replicas.includes(pin)) return false;

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { handoffBranch } from "../../cluster/branch-numbers.ts";
 import type { PendingSnapshot } from "../../cluster/cluster-state.ts";
 import { KiB, MiB } from "../../sizes.ts";
+import { fakeShards } from "../testing/fake-cluster.ts";
 import { type Bench, bytesOf, makeBench, makeCluster } from "../testing/gateway-bench.ts";
 import { fillWith } from "../testing/sector-model.ts";
 
@@ -92,7 +93,14 @@ test("a copy from a volume with a pending snapshot waits until the snapshot is r
   const bench = makeBench(makeCluster(3), noCache);
   const { cluster } = bench;
   const uuid = "e".repeat(32);
-  const source = { ...cluster.volume, name: "source", uuid, branch: 9, family: 9 };
+  const source = {
+    ...cluster.volume,
+    name: "source",
+    uuid,
+    branch: 9,
+    family: 9,
+    shards: fakeShards(9, cluster.shards.length),
+  };
   const withSource = (generation: number, cuts: Record<string, PendingSnapshot>) =>
     cluster.setState({
       volumes: { ...cluster.state.volumes, source: { ...source, generation } },

@@ -1,4 +1,3 @@
-import { shardsOfFamily } from "../../cluster/cluster-state.ts";
 import type { HoldRequest } from "./answer-hold.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import type { CrossShardWrites } from "./cross-shard-writes.ts";
@@ -27,7 +26,7 @@ export class VolumeCut {
   /** Makes every shard start the snapshot's generation. Never resolves if the attempt expires. */
   cutShards(generation: number): Promise<void> {
     const { record, hold } = this.#attached;
-    const shards = shardsOfFamily(this.#attached.state(), record.family);
+    const { shards } = record;
     const isWanted = () => hold.isHolding;
     const cut = (shard: number) =>
       new Promise<void>((resolve) => {

@@ -284,7 +284,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
   }
 
   space(volume: VolumeRecord): VolumeSpace {
-    return spaceOf(this.#deps.state(), volume, this.#mapped.of(volume.branch));
+    return spaceOf(this.#deps.state(), volume, this.#mapped.of(volume));
   }
 
   /** The uuids of volumes with stalled commands, at this brick's gateways or its portal. */

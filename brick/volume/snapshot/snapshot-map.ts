@@ -1,4 +1,10 @@
-import { isReachable, type Point, runOf, shardOf } from "../../cluster/cluster-state.ts";
+import {
+  isReachable,
+  type Point,
+  runOf,
+  shardOf,
+  type VolumeRecord,
+} from "../../cluster/cluster-state.ts";
 import { pauseFor } from "../../host/pause.ts";
 import {
   decodeLookupReply,
@@ -37,7 +43,7 @@ function decodeExtents(body: Buffer): MapLookupReply | null {
 /** Looks up a snapshot's map at the shards' primaries, with retries until a deadline. */
 export class SnapshotMap {
   readonly #context: ChunkContext;
-  readonly #family: number;
+  readonly #volume: Pick<VolumeRecord, "shards">;
   readonly #points: readonly Point[];
   /** Throws if the snapshot is no longer readable. */
   readonly #checkIsThere: () => void;
@@ -46,12 +52,12 @@ export class SnapshotMap {
 
   constructor(
     context: ChunkContext,
-    family: number,
+    volume: Pick<VolumeRecord, "shards">,
     points: readonly Point[],
     checkIsThere: () => void,
   ) {
     this.#context = context;
-    this.#family = family;
+    this.#volume = volume;
     this.#points = points;
     this.#checkIsThere = checkIsThere;
   }
@@ -59,7 +65,7 @@ export class SnapshotMap {
   /** Reports each grain's `grainState` relative to an older snapshot of generation `since`. */
   async changes(range: GrainRange, since: number): Promise<Uint8Array> {
     const states = new Uint8Array(range.grainCount);
-    const shard = shardOf(this.#context.state(), this.#family, range.firstGrain);
+    const shard = shardOf(this.#volume, range.firstGrain);
     for (let done = 0; done < states.length; ) {
       const left = { firstGrain: range.firstGrain + done, grainCount: states.length - done };
       const known = this.#stretches.get(shard);
@@ -118,7 +124,7 @@ export class SnapshotMap {
   #askOnce(type: number, range: GrainRange, since: number): Promise<Buffer | null> {
     const { calls, options } = this.#context;
     const state = this.#context.state();
-    const shard = shardOf(state, this.#family, range.firstGrain);
+    const shard = shardOf(this.#volume, range.firstGrain);
     const { primary } = state.shards[shard]!;
     if (!isReachable(state.bricks[String(primary)])) return Promise.resolve(null);
     const body = encodeMapPast({ shard, points: this.#points, ...range, since });

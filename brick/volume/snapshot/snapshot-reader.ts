@@ -75,7 +75,7 @@ export class SnapshotReader implements SnapshotSource {
   private constructor(
     deps: SnapshotReaderDeps,
     choice: SnapshotChoice,
-    { family }: VolumeRecord,
+    volume: VolumeRecord,
     part: SnapshotVolume,
     older: Bookmark | undefined,
   ) {
@@ -86,7 +86,7 @@ export class SnapshotReader implements SnapshotSource {
     this.#deps = deps;
     this.#choice = choice;
     const points = [{ branch, generation }, ...origins];
-    this.#map = new SnapshotMap(context, family, points, () => this.#volume());
+    this.#map = new SnapshotMap(context, volume, points, () => this.#volume());
     this.#grains = new GrainChunks(chunks, reader, (action) => clock.soon(action));
     this.#pace = new ReadPace(clock, () => context.stats.reads + context.stats.writes);
     this.#compared =

@@ -1,6 +1,6 @@
 import type { Command } from "../../../control/state/commands.ts";
 import { green, red, SnapshotScene } from "../../../control/state/testing/snapshot-scene.ts";
-import { type ClusterState, shardsOfFamily, volumeByUuid } from "../../cluster/cluster-state.ts";
+import { type ClusterState, shardSetFrom, volumeByUuid } from "../../cluster/cluster-state.ts";
 import type { Host } from "../../host/host.ts";
 import { Prng } from "../../host/prng.ts";
 import {
@@ -70,7 +70,10 @@ export class CutScene {
     const shards = this.#cluster.state.shards.map((shard) => {
       return { ...shard, primary: 1, primaryBoot: 1 };
     });
-    this.#cluster.state = { ...this.#cluster.state, shards, shardSpan: 2 };
+    const volumes = Object.values(this.#cluster.state.volumes).map(({ isNew: _new, ...volume }) => {
+      return [volume.name, { ...volume, shards: shardSetFrom((2 * volume.family) % 4, 2) }];
+    });
+    this.#cluster.state = { ...this.#cluster.state, shards, volumes: Object.fromEntries(volumes) };
     for (const uuid of [red, green]) this.#attach(uuid);
     const { clock } = this;
     this.#taker = new SnapshotTaker({
@@ -188,8 +191,8 @@ export class CutScene {
   }
 
   #shardsOf(uuid: string): Shard[] {
-    const { family } = volumeByUuid(this.#state, uuid)!;
-    return shardsOfFamily(this.#state, family).map((number) => this.#shardOf(uuid, number));
+    const { shards } = volumeByUuid(this.#state, uuid)!;
+    return shards.map((number) => this.#shardOf(uuid, number));
   }
 
   #shardOf(uuid: string, number: number): Shard {

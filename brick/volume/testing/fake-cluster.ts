@@ -107,7 +107,7 @@ export class FakeCluster {
 
   shardRecordOf(offsetBytes: number): ShardRecord {
     const grain = Math.floor(offsetBytes / grainBytes);
-    return this.state.shards[shardOf(this.state, this.volume.family, grain)]!;
+    return this.state.shards[shardOf(this.volume, grain)]!;
   }
 
   setState(change: Partial<ClusterState>): void {
@@ -349,8 +349,8 @@ export class FakeCluster {
   ): void {
     const branch = isHandoff ? handoffBranch(request.branch) : request.branch;
     const { volumes } = this.state;
-    const { family } = Object.values(volumes).find(({ branch }) => branch === request.branch)!;
-    const isForeign = shardOf(this.state, family, grain) !== request.shard;
+    const volume = Object.values(volumes).find(({ branch }) => branch === request.branch)!;
+    const isForeign = shardOf(volume, grain) !== request.shard;
     if (isForeign !== (isHandoff ?? false)) {
       this.violations.push("a change of a grain of another shard");
     }
@@ -358,7 +358,7 @@ export class FakeCluster {
       for (let index = 0; index < grainCount; index += 1) {
         // Skip empty shards, or unmapping a whole volume would build a million keys for nothing.
         if (shard.grains.size > 0) shard.grains.delete(`${branch}/${grain + index}`);
-        const at = shardOf(this.state, family, grain + index);
+        const at = shardOf(volume, grain + index);
         if (at !== request.shard) this.violations.push("a run of grains leaves its shard");
       }
       return;
@@ -507,6 +507,7 @@ function makeState(
     degradedWrites: true,
     branch: 7,
     family: 7,
+    shards: fakeShards(7, shardCount),
     generation: 1,
     origins: [],
     readOnly: false,
@@ -522,9 +523,13 @@ function makeState(
     brickNumberNext: brickCount + 1,
     shards,
     volumes: { disk: record },
-    // Wide enough that a volume spans several shards, and volumes begin at different ones.
-    shardSpan: Math.max(1, shardCount - 1),
     branchNext: 8,
     gcEpoch: 1,
   };
+}
+
+/** The shards of a volume: several, and different families begin at different ones. */
+export function fakeShards(family: number, shardCount: number): number[] {
+  const span = Math.max(1, shardCount - 1);
+  return Array.from({ length: span }, (_, run) => (family * span + run) % shardCount);
 }

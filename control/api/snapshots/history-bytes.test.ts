@@ -7,8 +7,10 @@ import { HistoryBytes } from "./history-bytes.ts";
 /** Two volumes, of which each has two of the four shards. */
 const state = {
   shards: [{}, {}, {}, {}],
-  shardSpan: 2,
-  volumes: { a: { uuid: "a", family: 2, branch: 5 }, b: { uuid: "b", family: 1, branch: 1 } },
+  volumes: {
+    a: { uuid: "a", shards: [0, 1], branch: 5 },
+    b: { uuid: "b", shards: [2, 3], branch: 1 },
+  },
   deleted: {},
 } as unknown as ClusterState;
 

@@ -3,7 +3,6 @@ import {
   type JournalRecord,
   keptVolume,
   type SnapshotRecord,
-  shardsOfFamily,
 } from "../../../brick/cluster/cluster-state.ts";
 import type { BrickStats } from "../../node/brick-stats.ts";
 
@@ -51,8 +50,6 @@ export class HistoryBytes {
 
   #areCounted(uuids: readonly string[]): boolean {
     const volumes = uuids.flatMap((uuid) => keptVolume(this.#state, uuid) ?? []);
-    return volumes.every(({ family }) =>
-      shardsOfFamily(this.#state, family).every((shard) => this.#shards.has(shard)),
-    );
+    return volumes.every(({ shards }) => shards.every((shard) => this.#shards.has(shard)));
   }
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { type ShardRecord, shardsOfFamily } from "../../../brick/cluster/cluster-state.ts";
+import type { ShardRecord } from "../../../brick/cluster/cluster-state.ts";
 import { pinsWithSpace } from "../../../brick/cluster/pins.ts";
 import { noPressure } from "../../../brick/cluster/space-pressure.ts";
 import { nextQuiescence, type Quiescence } from "../../membership/quiescence.ts";
@@ -224,7 +224,7 @@ export class Model extends TestCluster {
 
   /** The shards of a volume. */
   shardsOf(name: string): ShardRecord[] {
-    const numbers = shardsOfFamily(this.state, this.state.volumes[name]!.family);
+    const numbers = this.state.volumes[name]!.shards;
     return numbers.map((number) => this.state.shards[number]!);
   }
 

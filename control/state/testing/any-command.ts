@@ -186,7 +186,7 @@ const examples: Examples = {
   restartShard: [{ type: "restartShard", shard: 0 }],
   markDamaged: [{ type: "markDamaged", shard: 0, view: 1, brick: 1 }],
   beginGc: [{ type: "beginGc", expect: 0 }],
-  finishGc: [{ type: "finishGc", epoch: 1 }],
+  finishGc: [{ type: "finishGc", epoch: 1, shards: 4 }],
   createVolume: [
     {
       type: "createVolume",

@@ -10,8 +10,8 @@ export const firstWallMs = 1_798_113_600_000;
 export class TestCluster {
   state: ClusterState = emptyClusterState;
 
-  constructor(brickCount: number, shardCount = 4, shardSpan = 1) {
-    const layout = { shardCount, shardSpan, level: 1 };
+  constructor(brickCount: number, shardCount = 4, shardSpan = 1, shardsPerBrick = 0) {
+    const layout = { shardCount, shardSpan, shardsPerBrick, level: 1 };
     this.ok({ type: "initCluster", clusterId: uuid(999), ...layout, ...facts(1, 1) });
     for (let number = 2; number <= brickCount; number += 1) this.join(number);
   }

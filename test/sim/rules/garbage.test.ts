@@ -101,8 +101,7 @@ test("chunks of an unfinished cross-shard write are kept for any number of GC ep
   const scene = await ClusterScene.begin({ bricks: 4, shardCount: 2, gcEveryMs });
   // The first grain past a shard boundary.
   const grain = grainsPerShardRun;
-  const { family } = scene.state.volumes[volumeName]!;
-  const second = shardOf(scene.state, family, grain);
+  const second = shardOf(scene.state.volumes[volumeName]!, grain);
   const gateway = scene.otherThan(scene.shard(second).primary);
   await scene.write(gateway, 1, "first");
   const { network } = scene.cluster.world;

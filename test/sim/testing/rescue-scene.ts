@@ -74,7 +74,7 @@ export class RescueScene {
   /** The shard that maps the workload's sectors. */
   get shard(): ShardRecord {
     const state = this.cluster.anyNode()!.control.state();
-    return state.shards[shardOf(state, state.volumes[volumeName]!.family, 0)]!;
+    return state.shards[shardOf(state.volumes[volumeName]!, 0)]!;
   }
 
   /** Waits for a joining replica, which has new writes but no older data. Returns its brick. */

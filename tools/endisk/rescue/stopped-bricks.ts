@@ -2,7 +2,7 @@ import {
   type ClusterState,
   type SnapshotVolume,
   shardOf,
-  shardsOfFamily,
+  shardSetFrom,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
 import type { VolumeCipher } from "../../../brick/crypt/volume-cipher.ts";
@@ -72,6 +72,8 @@ export class StoppedBricks {
   readonly #shards = new Map<number, MergedShard | null>();
   /** Volumes found in the address map but not in the cluster state, which may be stale. */
   readonly #lost: readonly LostVolume[];
+  /** What the map holds, from the oldest volume on that the cluster state knows as unused. */
+  #sinceUnused: readonly LostVolume[] | null = null;
 
   static async open(
     host: Pick<Host, "log">,
@@ -110,13 +112,17 @@ export class StoppedBricks {
 
   /** Finds volumes newer than the cluster state, by branch numbers that it has not assigned yet. */
   #findLost(): LostVolume[] {
+    return findLostVolumes(this.#allShards(), this.state.branchNext);
+  }
+
+  #allShards(): Map<number, MergedShard> {
     const numbers = this.stores.flatMap(({ maps }) => maps.flatMap(({ shards }) => shards));
     const merged = new Map<number, MergedShard>();
     for (const number of numbers) {
       const shard = this.#shard(number);
       if (shard !== null) merged.set(number, shard);
     }
-    return findLostVolumes(merged, this.state.branchNext);
+    return merged;
   }
 
   get state(): ClusterState {
@@ -141,12 +147,25 @@ export class StoppedBricks {
   #shardsOf(record: VolumeRecord): VolumeShards {
     const lost = this.#lost.find((volume) => volume.record === record);
     if (lost !== undefined) return lost.shards;
-    const { state } = this;
-    const { family } = record;
-    return {
-      all: shardsOfFamily(state, family),
-      of: (grain) => shardOf(state, family, grain),
-    };
+    const shards = (record.isNew && this.#findShards(record)) || record.shards;
+    return { all: shards, of: (grain) => shardOf({ shards }, grain) };
+  }
+
+  /**
+   * Searches the map for a volume that was still unused in this cluster state. The state may be
+   * older than the volume's first use, which may have given it other shards.
+   */
+  #findShards({ family, branch }: VolumeRecord): number[] | null {
+    if (this.#isStateNewest) return null;
+    const { shardSpan } = this.state;
+    if (this.#sinceUnused === null) {
+      const families = this.volumes.flatMap((volume) => (volume.isNew ? volume.family : []));
+      this.#sinceUnused = findLostVolumes(this.#allShards(), Math.min(...families));
+    }
+    const [shard] = this.#sinceUnused.flatMap(({ record }) =>
+      record.branch === family || record.branch === branch ? record.shards : [],
+    );
+    return shard === undefined ? null : shardSetFrom(shard - (shard % shardSpan), shardSpan);
   }
 
   /** Opens the volume, or one of its snapshots. Without `cipher`, only its map can be examined. */
