@@ -55,6 +55,11 @@ export class KvLookUps {
     });
   }
 
+  /** Forgets the look-ups that have not begun. Their callers get no answer. */
+  dropWaiting(): void {
+    this.#waiting.length = 0;
+  }
+
   #beginBatches(): void {
     const share = Math.ceil(this.#waiting.length / batchesInFlightMax);
     while (this.#waiting.length > 0 && this.#batchesInFlight < batchesInFlightMax) {

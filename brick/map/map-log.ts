@@ -14,6 +14,8 @@ import { MapTable } from "./table/map-table.ts";
 /** Background cleanup of discarded replica tables: records deleted per step, and the interval. */
 const sweepStepRecords = 1024;
 const sweepEveryMs = 1000;
+/** The memory of a small cached record, with V8's objects and the buffer that RocksDB allocates. */
+const cachedRecordBytes = 640;
 /** The key of a persistent flag which says that this brick has lost map records. */
 const lossNote = "lost-records";
 /** After an unreadable checkpoint, a replica's table gets this number, higher than any before. */
@@ -61,7 +63,8 @@ export class MapLog implements StoreParticipant {
     memory: Pick<MemoryParts, "mapTableBytes">,
     effects: Omit<ReplicaEffects, keyof StoreEffects>,
   ) {
-    this.table = new MapTable({ cacheBytesMax: memory.mapTableBytes });
+    const cacheEntriesMax = Math.floor(memory.mapTableBytes / cachedRecordBytes);
+    this.table = new MapTable({ cacheBytesMax: memory.mapTableBytes, cacheEntriesMax });
     this.#host = host;
     this.#self = self;
     this.effects = { ...effects, ...this.#storeEffects() };
@@ -189,8 +192,14 @@ export class MapLog implements StoreParticipant {
     });
   }
 
+  /** Makes the replicas' look-ups of this chunk cheap; see `ChunkIndex.load`. */
+  loadChunk(key: Buffer): Promise<void> | null {
+    return this.#store!.chunks.load([key]);
+  }
+
   close(): void {
     this.#closed = true;
+    this.table.close();
     for (const replica of this.#replicas.values()) replica.role = { is: "idle" };
   }
 

@@ -2,6 +2,7 @@ import { LocalMessage } from "../host/codec.ts";
 import type { Calls, Received } from "../rpc/calls.ts";
 import { messageType } from "../rpc/message-types.ts";
 import type { BrickNumber } from "../sizes.ts";
+import { ColdReads } from "./cold-reads.ts";
 import type { MapLog } from "./map-log.ts";
 import { decodeMapGroup } from "./messages/group-messages.ts";
 import {
@@ -24,7 +25,7 @@ import { learnCommit, onOverlay, onPrepare, onRecords, onStart } from "./replica
 import { lookUp } from "./replica/look-up.ts";
 import { onAck, onHello, onNeed } from "./replica/primary.ts";
 import { answerFetch, decodeFetch } from "./replica/recovery.ts";
-import { decodeReplicaHead } from "./replica/replica-messages.ts";
+import { decodeReplicaHead, type ReplicaHead } from "./replica/replica-messages.ts";
 import type { Replica } from "./replica/replica-state.ts";
 import { onCancel, onFence, onGroup, onRehint, onWrite } from "./replica/requests.ts";
 import { findChanges, lookUpSnapshot } from "./replica/snapshot-lookup.ts";
@@ -36,16 +37,24 @@ const nothingFound = { view: 0, generation: 0, coveredCount: 0, grains: new Map(
 export class MessageDispatch {
   readonly #calls: Calls;
   readonly #log: MapLog;
+  readonly #cold: ColdReads;
   /** Each shard's buffered `start` message, if it arrived before this brick knew the new view. */
   readonly #earlyStarts = new Map<number, { from: BrickNumber; view: number; body: Buffer }>();
 
   constructor(calls: Calls, log: MapLog) {
     this.#calls = calls;
     this.#log = log;
+    const cold = new ColdReads(log);
+    this.#cold = cold;
     calls.serve(messageType.mapReplica, (from, body) => this.#onReplicaMessage(from, body));
     const readWrite = (received: Received) => received.read(mapWriteWire);
-    this.#serveChange(messageType.mapWrite, readWrite, onWrite);
-    this.#serveChange(messageType.mapGroup, ({ body }) => decodeMapGroup(body), onGroup);
+    this.#serveChange(messageType.mapWrite, readWrite, (replica, request, answer) =>
+      cold.beforeChange(replica, request, () => onWrite(replica, request, answer)),
+    );
+    const readGroup = ({ body }: Received) => decodeMapGroup(body);
+    this.#serveChange(messageType.mapGroup, readGroup, (replica, request, answer) =>
+      cold.beforeChange(replica, request, () => onGroup(replica, request, answer)),
+    );
     this.#serveChange(messageType.mapFence, ({ body }) => decodeMapFence(body), onFence);
     this.#serveChange(messageType.mapCancel, ({ body }) => decodeMapCancel(body), onCancel);
     this.#serveChange(messageType.mapRehint, ({ body }) => decodeMapRehint(body), onRehint);
@@ -53,7 +62,10 @@ export class MessageDispatch {
       const request = decodeMapLookup(body);
       const replica = request === null ? undefined : log.get(request.shard);
       if (request !== null && replica !== undefined) {
-        reply(encodeLookupReply(lookUp(replica, request)));
+        cold.query(
+          () => lookUp(replica, request),
+          (found) => reply(encodeLookupReply(found)),
+        );
         return;
       }
       const status = statusWithoutReplica(request);
@@ -100,14 +112,27 @@ export class MessageDispatch {
     this.#calls.serve(type, (_from, body, reply) => {
       const request = decodeMapPast(body);
       const replica = request === null ? undefined : this.#log.get(request.shard);
-      if (request !== null && replica !== undefined) reply(encode(find(replica, request)));
-      else reply(encode({ ...nothing, status: statusWithoutReplica(request) } as Answer));
+      if (request !== null && replica !== undefined) {
+        this.#cold.query(
+          () => find(replica, request),
+          (found) => reply(encode(found)),
+        );
+      } else reply(encode({ ...nothing, status: statusWithoutReplica(request) } as Answer));
     });
   }
 
   #onReplicaMessage(from: BrickNumber, body: Buffer): void {
     const head = decodeReplicaHead(body);
     if (head === null) return;
+    const replica = this.#log.get(head.shard);
+    if (replica?.role.is !== "backup") this.#deliver(from, head, body);
+    else {
+      const prepare = head.kind === "prepare" ? body : null;
+      this.#cold.beforeMessage(replica, prepare, () => this.#deliver(from, head, body));
+    }
+  }
+
+  #deliver(from: BrickNumber, head: ReplicaHead, body: Buffer): void {
     const replica = this.#log.get(head.shard);
     const view = replica?.view ?? null;
     if (replica === undefined || view === null || head.view > view.view) {

@@ -37,6 +37,22 @@ export const scaleMutants: readonly Mutant[] = [
       scenario: "a load does not cache an old entry if a checkpoint is under way meanwhile",
     },
   ]),
+  ...inFile("brick/map/table/stored-reads.test.ts", [
+    {
+      name: "scale: a map record that is not fetched yet is cached as absent",
+      file: "brick/map/table/map-table.ts",
+      text: "      else if (this.#storedReads?.isComplete === false) return undefined;\n",
+      instead: "",
+      scenario: "a record that a query has yet to fetch is not cached as absent",
+    },
+    {
+      name: "scale: a query uses map records that a checkpoint has replaced",
+      file: "brick/map/table/map-table.ts",
+      text: "if (countBefore !== this.#checkpointCount) reads",
+      instead: "if (countBefore > this.#checkpointCount) reads",
+      scenario: "a query does not use what it fetched before a checkpoint",
+    },
+  ]),
   ...inFile("test/sim/listings.test.ts", [
     {
       name: "scale: a list of snapshots goes through all volumes for each",

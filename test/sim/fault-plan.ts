@@ -67,6 +67,10 @@ export class FaultInjector {
     const { lossChance, duplicateChance, reorderChance } = dials;
     this.#setLinks({ lossChance, duplicateChance, reorderChance });
     if (dials.driftShare > 0) this.#driftClocks();
+    // On every other brick, most look-ups wait for the disk.
+    for (const brick of this.#cluster.bricks.filter((number) => number % 2 === 1)) {
+      this.#cluster.world.machine(brick).disk.dials.kvColdChance = 0.75;
+    }
     this.#again(dials.crashEveryMs, () => this.#crashOne());
     this.#again(dials.powerCutEveryMs, () => this.#cutPower());
     this.#again(dials.partitionEveryMs, () => this.partitions.part());

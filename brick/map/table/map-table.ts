@@ -1,6 +1,7 @@
 import { assert } from "../../assert.ts";
 import type { Kv, KvChange } from "../../host/host.ts";
 import { keyAfter } from "../../host/kv-key.ts";
+import { KvLookUps } from "../../host/kv-look-ups.ts";
 import { LinkedSet } from "../../memory/linked-set.ts";
 import {
   addCached,
@@ -39,6 +40,7 @@ import {
   tablePrefixBytes,
   uint32Max,
 } from "./map-table-keys.ts";
+import { StoredReads } from "./stored-reads.ts";
 
 export interface MapTableOptions {
   readonly cacheEntriesMax: number;
@@ -50,6 +52,8 @@ const optionsDefault: MapTableOptions = {
   cacheBytesMax: 32 * 1024 * 1024,
 };
 
+/** A query that still lacks records after this many fetches reads the rest synchronously. */
+const fetchesMax = 8;
 /** The most tables that one call of `sweep` checks. */
 const sweepTablesMax = 16;
 /** Up to this many grains are read key by key: opening an iterator costs as much as eight reads. */
@@ -75,6 +79,10 @@ interface UncachedChange {
 export class MapTable {
   readonly #options: MapTableOptions;
   #kv: Kv | null = null;
+  #lookUps: KvLookUps | null = null;
+  /** Set while `read` runs a query that must not wait for the disk. */
+  #storedReads: StoredReads | null = null;
+  #isClosed = false;
   readonly #tables = new Map<number, Table>();
   #bucketLast: Bucket | null = null;
   /** The changed cache entries. It may still list entries of dropped tables, which are skipped. */
@@ -88,6 +96,7 @@ export class MapTable {
   #uncachedDirty = new Map<string, UncachedChange>();
   #uncachedCollecting = new Map<string, UncachedChange>();
   #sweepFrom: Buffer | null = null;
+  #checkpointCount = 0;
 
   constructor(options: Partial<MapTableOptions> = {}) {
     this.#options = { ...optionsDefault, ...options };
@@ -96,6 +105,45 @@ export class MapTable {
   attach(kv: Kv): void {
     assert(this.#kv === null);
     this.#kv = kv;
+    this.#lookUps = new KvLookUps(kv);
+  }
+
+  /** Gives up the queries that wait in `read`, because the key-value store is about to close. */
+  close(): void {
+    this.#isClosed = true;
+    this.#lookUps?.dropWaiting();
+  }
+
+  /** False while reads of the table tend to wait for the disk. Use `read` then. */
+  mayBlock(): boolean {
+    return this.#kv!.mayBlock() || this.#lookUps!.isFull;
+  }
+
+  /**
+   * Runs a query of the table without blocking the thread. The query is run until it lacks no
+   * stored record, and those that it lacked are fetched in between, so it must change nothing.
+   * `done` gets the result in the same turn as the last run.
+   */
+  async read<T>(query: () => T, done: (result: T) => void): Promise<void> {
+    let reads = new StoredReads();
+    for (let fetches = 0; !this.#isClosed; fetches += 1) {
+      if (fetches === fetchesMax) return done(query());
+      const result = this.#runOver(reads, query);
+      if (reads.isComplete) return done(result);
+      const countBefore = this.#checkpointCount;
+      await reads.fetch(this.#kv!, this.#lookUps!);
+      // A checkpoint lets the cache evict changes that are newer than what was fetched.
+      if (countBefore !== this.#checkpointCount) reads = new StoredReads();
+    }
+  }
+
+  #runOver<T>(reads: StoredReads, query: () => T): T {
+    this.#storedReads = reads;
+    try {
+      return query();
+    } finally {
+      this.#storedReads = null;
+    }
   }
 
   get(kind: TableKind, shard: number, incarnation: number, key: GrainKey): Grain | undefined {
@@ -115,6 +163,7 @@ export class MapTable {
     if (entry === undefined) {
       const bytes = this.#store().get(recordKey(bucket.table, key)) ?? null;
       if (bytes !== null) decode(bytes);
+      else if (this.#storedReads?.isComplete === false) return undefined;
       entry = addCached(bucket, key, bytes);
       this.#cache(entry);
     }
@@ -330,6 +379,7 @@ export class MapTable {
 
   /** Call when the key-value store has written the last collected batch. */
   collected(): void {
+    this.#checkpointCount += 1;
     for (const entry of this.#collecting) {
       entry.collecting = false;
       if (entry.dirty || entry.bucket.table.dropped) continue;
@@ -376,9 +426,9 @@ export class MapTable {
     return removed;
   }
 
-  #store(): Kv {
+  #store(): Pick<Kv, "get" | "range"> {
     assert(this.#kv !== null, "the map table has no key-value store yet");
-    return this.#kv;
+    return this.#storedReads ?? this.#kv;
   }
 
   /** Queues the removal of a stored key for the next checkpoint. False if it is already queued. */

@@ -165,7 +165,8 @@ export class ChunkIndex {
     let values: (Buffer | undefined)[];
     do {
       version = this.storedVersion;
-      values = await this.#kv.getManyLater(kvKeys);
+      const isQuick = kvKeys.length <= blockingKeysMax && this.#kv.mayBlock();
+      values = isQuick ? this.#kv.getMany(kvKeys) : await this.#kv.getManyLater(kvKeys);
     } while (version !== this.storedVersion);
     for (const [nth, at] of unknown.entries()) {
       const value = values[nth];

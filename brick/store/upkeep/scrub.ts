@@ -1,6 +1,6 @@
-import { chunkKey, keyEquals } from "../../chunk/key.ts";
+import { chunkKey, chunkKeyBytes, keyEquals } from "../../chunk/key.ts";
 import { type Clock, DiskError, type DiskFile, type Kv, type KvChange } from "../../host/host.ts";
-import { keyAfter } from "../../host/kv-key.ts";
+import { visitPairs } from "../../host/kv-batch.ts";
 import { ShortTurns } from "../../host/short-turns.ts";
 import { decodeBatch } from "../../log/batch.ts";
 import { alignUp, batchAlignBytes, decodeBatchHeader } from "../../log/batch-format.ts";
@@ -11,10 +11,12 @@ import { SegmentReader } from "../../log/segment-reader.ts";
 import type { SegmentTable } from "../../log/segment-table.ts";
 import type { ChunkIndex } from "../index/chunk-index.ts";
 import {
+  type ChunkEntry,
   decodeChunkEntry,
   decodeScrubPosition,
   encodeScrubPosition,
-  kvPrefix,
+  indexEnd,
+  indexStart,
   type ScrubPosition,
   scrubKvKey,
 } from "../index/store-keys.ts";
@@ -165,13 +167,17 @@ export class Scrub {
       const bytes = await reader.read(at, header.lengthBytes);
       if (segment.epoch !== epoch) return;
       const decoded = decodeBatch(bytes, header, salt);
-      for (const { header: record, bodyAt } of decoded.records) {
-        if (record.chunk === null) continue;
-        const { offsetBytes, lengthBytes } = record.chunk;
+      const chunks = decoded.records.flatMap(({ header: { chunk }, bodyAt }) =>
+        chunk === null ? [] : [{ ...chunk, from: bodyAt + chunk.offsetBytes }],
+      );
+      const entries = await this.#entriesOf(chunks.map(({ key }) => key));
+      if (segment.epoch !== epoch) return;
+      for (const [nth, { key, from, lengthBytes }] of chunks.entries()) {
+        const entry = entries[nth];
+        // Only the copy that the index points to is checked.
+        if (entry?.segment !== segment.number || entry.offsetBytes !== at + from) continue;
         // A copy, because the reader's memory is reused and keys of damaged chunks are kept.
-        const key = Buffer.from(record.chunk.key);
-        const from = bodyAt + offsetBytes;
-        this.#verify(key, bytes.subarray(from, from + lengthBytes), segment, at + from, step);
+        this.#verify(Buffer.from(key), bytes.subarray(from, from + lengthBytes), entry, step);
         if (this.#turns.spend(lengthBytes)) {
           await this.#turns.next();
           if (segment.epoch !== epoch) return;
@@ -188,11 +194,15 @@ export class Scrub {
     endDamage(this.#atBytes);
   }
 
-  /** Checks the chunk, if the index points to this copy. */
-  #verify(key: Buffer, bytes: Buffer, segment: Segment, offsetBytes: number, step: ScrubStep) {
-    const entry = this.#deps.index.find(key);
-    if (entry === null) return;
-    if (entry.segment !== segment.number || entry.offsetBytes !== offsetBytes) return;
+  async #entriesOf(keys: readonly Buffer[]): Promise<(ChunkEntry | null)[]> {
+    const entries: (ChunkEntry | null)[] = [];
+    await this.#deps.index.findMany(keys, (nth, entry) => {
+      entries[nth] = entry;
+    });
+    return entries;
+  }
+
+  #verify(key: Buffer, bytes: Buffer, entry: ChunkEntry, step: ScrubStep): void {
     // The chunk was found damaged earlier and is still not repaired, so it is reported again.
     if (entry.damaged) {
       this.#reads.onDamaged(key);
@@ -208,20 +218,17 @@ export class Scrub {
   async #findDamagedEntries(step: ScrubStep): Promise<void> {
     if (step.damagedRanges.length === 0) return;
     const { index, kv } = this.#deps;
-    let start = Buffer.from([kvPrefix.chunk]);
-    const end = Buffer.from([kvPrefix.chunk + 1]);
     const suspects: Buffer[] = index.dirtyKeys();
-    for (;;) {
-      const found = kv.range(start, end, indexEntriesPerRead);
-      for (const [kvKey, value] of found) {
-        const entry = decodeChunkEntry(value);
-        if (entry !== null && inRanges(entry, step)) suspects.push(kvKey.subarray(1));
-      }
-      if (found.length < indexEntriesPerRead) break;
-      start = keyAfter(found.at(-1)![0]);
-      await this.#turns.next();
+    for (let start: Buffer | null = indexStart; start !== null; ) {
+      const pairs = await kv.scan({ start, end: indexEnd, limit: indexEntriesPerRead });
+      start = visitPairs(pairs, indexEntriesPerRead, (bytes, _keyAt, valueAt, endAt) => {
+        const entry = decodeChunkEntry(bytes, valueAt, endAt);
+        if (entry === null || !inRanges(entry, step)) return;
+        suspects.push(Buffer.from(bytes.subarray(valueAt - chunkKeyBytes, valueAt)));
+      });
     }
     for (const key of suspects) {
+      await index.load([key]);
       const entry = index.find(key);
       if (entry === null || !inRanges(entry, step)) continue;
       if (entry.damaged) {

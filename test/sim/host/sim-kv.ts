@@ -23,8 +23,8 @@ export interface KvDials {
  * which hash quickly and compare like the bytes.
  */
 export class SimKvStore {
-  /** Keys and ranges read so far: synchronously, and on other threads. */
-  readonly reads = { blocking: 0, onThreads: 0 };
+  /** What was read so far: synchronously, and (keys and ranges) on other threads. */
+  readonly reads = { blockingKeys: 0, blockingRanges: 0, onThreads: 0 };
   readonly #values = new Map<string, Buffer>();
   /** All keys in sorted order, split into non-empty arrays like the leaves of a B-tree. */
   #leaves: string[][] = [];
@@ -212,9 +212,9 @@ export function openSimKv(
   };
   const copy = (value: Buffer | undefined) =>
     value === undefined ? undefined : Buffer.from(value);
-  const readNow = <T>(count: number, read: () => T): T => {
+  const readNow = <T>(kind: keyof SimKvStore["reads"], count: number, read: () => T): T => {
     checkRead();
-    store.reads.blocking += count;
+    store.reads[kind] += count;
     return read();
   };
   const readLater = <T>(count: number, read: () => T): Promise<T> => {
@@ -232,8 +232,8 @@ export function openSimKv(
   const get = (key: Buffer) => copy(store.get(key.toString("latin1")));
   return {
     mayBlock: () => !dials.kvColdChance || !prng.chance(dials.kvColdChance),
-    get: (key) => readNow(1, () => get(key)),
-    getMany: (keys) => readNow(keys.length, () => keys.map(get)),
+    get: (key) => readNow("blockingKeys", 1, () => get(key)),
+    getMany: (keys) => readNow("blockingKeys", keys.length, () => keys.map(get)),
     getManyLater: (keys) => readLater(keys.length, () => keys.map(get)),
     write: (batch, { sync }) => {
       check(sync ? "synced batch" : "batch");
@@ -270,7 +270,9 @@ export function openSimKv(
       failed = false;
     },
     range: (start, end, limit) =>
-      readNow(1, () => store.range(start.toString("latin1"), end.toString("latin1"), limit)),
+      readNow("blockingRanges", 1, () =>
+        store.range(start.toString("latin1"), end.toString("latin1"), limit),
+      ),
     scan: ({ start, end, limit }) =>
       readLater(1, () => {
         const found = store.range(start.toString("latin1"), end.toString("latin1"), limit);
