@@ -15,7 +15,9 @@ const contentOf = (grain: number, round: number, lengthBytes: number) =>
 
 /** Two bricks that have restarted, so that no cache knows the grains that were written before. */
 async function coldScene(lengthBytes: number): Promise<ClusterScene> {
-  const scene = await ClusterScene.begin({ bricks: bricks.length });
+  // The scrub's look-ups would count as those of the commands.
+  const healOptions = { scrubBytesPerSecondMin: 1, scrubBytesPerSecondMax: 1 };
+  const scene = await ClusterScene.begin({ bricks: bricks.length, healOptions });
   await scene.write(1, grainCount, "attached");
   await measure(scene, 0, grainCount, 32, (grain) => write(scene, grain, 0, lengthBytes));
   await scene.run(1000);
@@ -24,8 +26,8 @@ async function coldScene(lengthBytes: number): Promise<ClusterScene> {
   scene.crash(...bricks);
   await scene.start(...bricks);
   await scene.write(1, grainCount, "attached again");
-  // The work that follows a start, such as the first pass of the scrub, reads the index too.
-  await scene.run(150_000);
+  // The work that follows a start reads the index, too.
+  await scene.run(60_000);
   for (const brick of bricks) scene.cluster.world.machine(brick).disk.dials.kvColdChance = 1;
   return scene;
 }
