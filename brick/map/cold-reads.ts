@@ -92,7 +92,7 @@ export class ColdReads {
   }
 
   #mayBlock(): boolean {
-    return this.#waitingCount >= waitingMax || this.#log.table.mayBlock();
+    return this.#waitingCount >= waitingMax || this.#log.queries.mayBlock();
   }
 
   #load<T>(query: () => T, chunkKey: Buffer | null, done: (result: T) => void): void {
@@ -102,7 +102,7 @@ export class ColdReads {
       this.#waitingCount -= 1;
       done(result);
     };
-    void this.#log.table.read(query, (result) => {
+    void this.#log.queries.read(query, (result) => {
       if (loadingChunk === null) finish(result);
       else void loadingChunk.then(() => finish(result));
     });

@@ -10,6 +10,7 @@ import { isLiveIncarnation, newReplica, truncate } from "./replica/replica.ts";
 import { emptyMetadata } from "./replica/replica-metadata.ts";
 import type { Replica, ReplicaEffects } from "./replica/replica-state.ts";
 import { MapTable } from "./table/map-table.ts";
+import { TableQueries } from "./table-queries.ts";
 
 /** Background cleanup of discarded replica tables: records deleted per step, and the interval. */
 const sweepStepRecords = 1024;
@@ -46,6 +47,7 @@ export class MapLog implements StoreParticipant {
   readonly #self: BrickNumber;
   readonly #replicas = new Map<number, Replica>();
   #store: Store | null = null;
+  #queries: TableQueries | null = null;
   /** Callbacks that wait for the next checkpoint, and for the checkpoint in progress. */
   #onCollected: (() => void)[] = [];
   #collecting: (() => void)[] = [];
@@ -91,6 +93,7 @@ export class MapLog implements StoreParticipant {
 
   begin(kv: Kv): void {
     this.table.attach(kv);
+    this.#queries = new TableQueries(this.table, kv);
     this.#hasLostRecords = this.table.getNote(lossNote) !== undefined;
     for (const { shard, state } of this.table.states()) {
       const replica = this.getOrMake(shard);
@@ -192,6 +195,10 @@ export class MapLog implements StoreParticipant {
     });
   }
 
+  get queries(): TableQueries {
+    return this.#queries!;
+  }
+
   /** Makes the replicas' look-ups of this chunk cheap; see `ChunkIndex.load`. */
   loadChunk(key: Buffer): Promise<void> | null {
     return this.#store!.chunks.load([key]);
@@ -199,7 +206,7 @@ export class MapLog implements StoreParticipant {
 
   close(): void {
     this.#closed = true;
-    this.table.close();
+    this.#queries?.close();
     for (const replica of this.#replicas.values()) replica.role = { is: "idle" };
   }
 

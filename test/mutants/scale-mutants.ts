@@ -37,7 +37,7 @@ export const scaleMutants: readonly Mutant[] = [
       scenario: "a load does not cache an old entry if a checkpoint is under way meanwhile",
     },
   ]),
-  ...inFile("brick/map/table/stored-reads.test.ts", [
+  ...inFile("brick/map/table-queries.test.ts", [
     {
       name: "scale: a map record that is not fetched yet is cached as absent",
       file: "brick/map/table/map-table.ts",
@@ -47,9 +47,9 @@ export const scaleMutants: readonly Mutant[] = [
     },
     {
       name: "scale: a query uses map records that a checkpoint has replaced",
-      file: "brick/map/table/map-table.ts",
-      text: "if (countBefore !== this.#checkpointCount) reads",
-      instead: "if (countBefore > this.#checkpointCount) reads",
+      file: "brick/map/table-queries.ts",
+      text: "if (version !== this.#table.storedVersion) reads",
+      instead: "if (version > this.#table.storedVersion) reads",
       scenario: "a query does not use what it fetched before a checkpoint",
     },
   ]),

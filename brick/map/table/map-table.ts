@@ -1,7 +1,6 @@
 import { assert } from "../../assert.ts";
 import type { Kv, KvChange } from "../../host/host.ts";
 import { keyAfter } from "../../host/kv-key.ts";
-import { KvLookUps } from "../../host/kv-look-ups.ts";
 import { LinkedSet } from "../../memory/linked-set.ts";
 import {
   addCached,
@@ -40,7 +39,6 @@ import {
   tablePrefixBytes,
   uint32Max,
 } from "./map-table-keys.ts";
-import { StoredReads } from "./stored-reads.ts";
 
 export interface MapTableOptions {
   readonly cacheEntriesMax: number;
@@ -52,8 +50,6 @@ const optionsDefault: MapTableOptions = {
   cacheBytesMax: 32 * 1024 * 1024,
 };
 
-/** A query that still lacks records after this many fetches reads the rest synchronously. */
-const fetchesMax = 8;
 /** The most tables that one call of `sweep` checks. */
 const sweepTablesMax = 16;
 /** Up to this many grains are read key by key: opening an iterator costs as much as eight reads. */
@@ -63,6 +59,11 @@ const pastPageMax = 64;
 
 /** The record of a grain, decoded and as it is stored. */
 export type FoundRecord = Pick<TableEntry, "grain" | "value" | "bytes">;
+
+/** Stands in for the key-value store. While it is not complete, its answers may be made up. */
+export interface StoredReads extends Pick<Kv, "get" | "range"> {
+  readonly isComplete: boolean;
+}
 
 /** A pending write that bypasses the record cache, such as a shard's state or a deletion. */
 interface UncachedChange {
@@ -79,10 +80,8 @@ interface UncachedChange {
 export class MapTable {
   readonly #options: MapTableOptions;
   #kv: Kv | null = null;
-  #lookUps: KvLookUps | null = null;
-  /** Set while `read` runs a query that must not wait for the disk. */
+  /** Set while `runOver` runs a query. */
   #storedReads: StoredReads | null = null;
-  #isClosed = false;
   readonly #tables = new Map<number, Table>();
   #bucketLast: Bucket | null = null;
   /** The changed cache entries. It may still list entries of dropped tables, which are skipped. */
@@ -105,39 +104,15 @@ export class MapTable {
   attach(kv: Kv): void {
     assert(this.#kv === null);
     this.#kv = kv;
-    this.#lookUps = new KvLookUps(kv);
   }
 
-  /** Gives up the queries that wait in `read`, because the key-value store is about to close. */
-  close(): void {
-    this.#isClosed = true;
-    this.#lookUps?.dropWaiting();
+  /** Increments with each checkpoint, which makes earlier reads of the key-value store stale. */
+  get storedVersion(): number {
+    return this.#checkpointCount;
   }
 
-  /** False while reads of the table tend to wait for the disk. Use `read` then. */
-  mayBlock(): boolean {
-    return this.#kv!.mayBlock() || this.#lookUps!.isFull;
-  }
-
-  /**
-   * Runs a query of the table without blocking the thread. The query is run until it lacks no
-   * stored record, and those that it lacked are fetched in between, so it must change nothing.
-   * `done` gets the result in the same turn as the last run.
-   */
-  async read<T>(query: () => T, done: (result: T) => void): Promise<void> {
-    let reads = new StoredReads();
-    for (let fetches = 0; !this.#isClosed; fetches += 1) {
-      if (fetches === fetchesMax) return done(query());
-      const result = this.#runOver(reads, query);
-      if (reads.isComplete) return done(result);
-      const countBefore = this.#checkpointCount;
-      await reads.fetch(this.#kv!, this.#lookUps!);
-      // A checkpoint lets the cache evict changes that are newer than what was fetched.
-      if (countBefore !== this.#checkpointCount) reads = new StoredReads();
-    }
-  }
-
-  #runOver<T>(reads: StoredReads, query: () => T): T {
+  /** Runs a query with `reads` in the place of the key-value store. */
+  runOver<T>(reads: StoredReads, query: () => T): T {
     this.#storedReads = reads;
     try {
       return query();

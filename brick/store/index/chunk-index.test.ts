@@ -48,24 +48,28 @@ test("the loads of one turn share a few batches, and nothing is read afterwards"
   assert.equal(gets(), 0);
 });
 
-for (const when of ["ends", "is under way"]) {
-  test(`a load does not cache an old entry if a checkpoint ${when} meanwhile`, async () => {
-    const { index, kv, batches } = await coldIndex();
-    const keys = [keyOf(1), keyOf(2), keyOf(1000)];
-    const loading = index.load(keys);
-    while (batches.length === 0) await null;
-    index.set(keyName(keyOf(1)), entryOf(7), entryOf(1));
-    index.remove(keyName(keyOf(2)), entryOf(2));
-    index.set(keyName(keyOf(1000)), entryOf(8), null);
-    kv.write([...index.collect()], { sync: true });
-    if (when !== "ends") await loading;
-    index.collected();
-    await loading;
-    assert.deepEqual(
-      keys.map((key) => index.find(key)),
-      [entryOf(7), null, entryOf(8)],
-    );
-  });
+test("a load does not cache an old entry if a checkpoint ends meanwhile", () =>
+  loadAcrossCheckpoint("ends"));
+
+test("a load does not cache an old entry if a checkpoint is under way meanwhile", () =>
+  loadAcrossCheckpoint("is under way"));
+
+async function loadAcrossCheckpoint(when: "ends" | "is under way"): Promise<void> {
+  const { index, kv, batches } = await coldIndex();
+  const keys = [keyOf(1), keyOf(2), keyOf(1000)];
+  const loading = index.load(keys);
+  while (batches.length === 0) await null;
+  index.set(keyName(keyOf(1)), entryOf(7), entryOf(1));
+  index.remove(keyName(keyOf(2)), entryOf(2));
+  index.set(keyName(keyOf(1000)), entryOf(8), null);
+  kv.write([...index.collect()], { sync: true });
+  if (when !== "ends") await loading;
+  index.collected();
+  await loading;
+  assert.deepEqual(
+    keys.map((key) => index.find(key)),
+    [entryOf(7), null, entryOf(8)],
+  );
 }
 
 test("a bulk look-up sees the stored entries and the changes since", async () => {

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Kv } from "../../host/host.ts";
-import { TraceHost } from "../../store/testing/trace-disk.ts";
-import type { Grain } from "./grain.ts";
-import { MapTable } from "./map-table.ts";
+import type { Kv } from "../host/host.ts";
+import { TraceHost } from "../store/testing/trace-disk.ts";
+import type { Grain } from "./table/grain.ts";
+import { MapTable } from "./table/map-table.ts";
+import { TableQueries } from "./table-queries.ts";
 
 const keyOf = (grain: number) => ({ branch: 1, grain, generation: 0 });
 const recordOf = (op: number): Grain => ({ op, generation: 1, extents: [] });
@@ -22,8 +23,9 @@ async function coldTable() {
   const table = new MapTable({ cacheEntriesMax: 2 });
   const blocks = () => assert.fail("the store was read synchronously");
   table.attach({ ...kv, get: blocks, range: blocks });
+  const queries = new TableQueries(table, kv);
   const read = <T>(query: () => T) =>
-    new Promise<T>((resolve, reject) => table.read(query, resolve).catch(reject));
+    new Promise<T>((resolve, reject) => queries.read(query, resolve).catch(reject));
   return { kv, table, read };
 }
 
