@@ -1,7 +1,13 @@
 import { Command } from "commander";
 import { KiB, MiB } from "../../../brick/sizes.ts";
-import { brickCountSchema, parseOption } from "../../../tools/endisk/command-line/options.ts";
+import { bricksMax } from "../../../control/state/brick-commands.ts";
+import {
+  brickCountSchema,
+  parseOption,
+  wholeNumberSchema,
+} from "../../../tools/endisk/command-line/options.ts";
 import { table } from "../../../tools/endisk/command-line/table.ts";
+import { measureLeaders } from "./leaders-run.ts";
 import { measureRepair } from "./repair-run.ts";
 import { linearityOf, measureScaling, type ScalingResult, scalingJobs } from "./scaling-run.ts";
 
@@ -21,6 +27,7 @@ await new Command("scaling")
   .option("--evened", "measure once backup replicas have been spread evenly")
   .option("--depth <N>", "of each volume", "16")
   .option("--measure <MS>", "of simulated time for each job", "100")
+  .option("--leaders", "count instead the bricks that lead shards, and the idle messages")
   .option("--repair", "measure instead how fast a brick is drained, in large and in small chunks")
   .action(
     async (
@@ -29,10 +36,15 @@ await new Command("scaling")
         madeOn?: string;
         evened?: true;
         repair?: true;
+        leaders?: true;
       },
     ) => {
       const number = (name: string) => Number.parseInt(given[name]!, 10);
       if (given.repair) return printRepair(number("seed"));
+      if (given.leaders) {
+        const madeOn = given.madeOn === undefined ? bricksMax : number("madeOn");
+        return printLeaders(number("seed"), given.bricks, madeOn);
+      }
       const results: ScalingResult[] = [];
       for (const size of given.bricks) {
         const bricks = parseOption("--bricks", size, brickCountSchema);
@@ -71,6 +83,17 @@ async function printRepair(seed: number): Promise<void> {
     rows.push([`${kib} KiB`, Math.round(bytesPerSecond / MiB), messagesPerChunk.toFixed(2)]);
   }
   process.stdout.write(`${table(["chunks", "MiB/s", "messages a chunk"], rows)}\n`);
+}
+
+async function printLeaders(seed: number, sizes: string[], madeOn: number): Promise<void> {
+  const rows: number[][] = [];
+  for (const size of sizes) {
+    const bricks = parseOption("--bricks", size, wholeNumberSchema(3, bricksMax));
+    const found = await measureLeaders({ seed, bricks, madeOn: Math.min(bricks, madeOn) });
+    rows.push([bricks, found.shards, found.leaders, Math.round(found.idleMessagesPerBrick)]);
+  }
+  const heads = ["bricks", "shards", "bricks that lead", "idle messages/s a brick"];
+  process.stdout.write(`${table(heads, rows)}\n`);
 }
 
 function rowsOf(results: readonly ScalingResult[]): (string | number)[][] {

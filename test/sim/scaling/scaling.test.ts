@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { measureLeaders } from "./leaders-run.ts";
 import { linearityOf, measureScaling, type ScalingPlan, scalingJobs } from "./scaling-run.ts";
 
 const plan = (bricks: number, more: Partial<ScalingPlan> = {}): ScalingPlan => ({
@@ -42,4 +43,9 @@ test("volumes created on two bricks are faster once backup replicas use all four
   const [after] = await measureScaling(plan(4, { ...shape, evened: true }));
   const gain = after!.operationsPerSecond / before!.operationsPerSecond;
   assert.ok(gain > 1.05, `${gain}`);
+});
+
+test("every brick leads shards after the cluster has grown from three to eight", async () => {
+  const { shards, leaders } = await measureLeaders({ seed: 7, bricks: 8, madeOn: 3 });
+  assert.deepEqual({ shards, leaders }, { shards: 32, leaders: 8 });
 });
