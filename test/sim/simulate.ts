@@ -1,5 +1,6 @@
 import { Prng } from "../../brick/host/prng.ts";
 import { type BrickNumber, MiB, sectorsPerGrain } from "../../brick/sizes.ts";
+import { bootstrapDefault } from "../../control/control.ts";
 import { Client, type ClientCounts } from "./client.ts";
 import { Convergence, type ConvergenceCounts } from "./convergence.ts";
 import { Copier, type CopyArea } from "./copier.ts";
@@ -27,6 +28,7 @@ import { ReservationContest, type ReservationContestCounts } from "./reservation
 import { Resets } from "./resets.ts";
 import {
   defragOptions,
+  growsShards,
   isDefragging,
   isEncrypted,
   isNarrow,
@@ -171,6 +173,7 @@ class Run {
       bricks,
       shardCount: 8,
       shardSpan: isNarrow(seed) ? 2 : 8,
+      ...(growsShards(seed) && bootstrapDefault),
       volumeBytes,
       copies,
       encrypt: isEncrypted(seed),
