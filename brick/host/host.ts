@@ -61,6 +61,8 @@ export function isNoSpace(error: unknown): boolean {
 
 /** One brick's data directory. Paths are relative to it, with "/" between parts. */
 export interface Disk {
+  /** How many files the log may keep open, if the process's limit is known. */
+  readonly keptFilesMax?: number | undefined;
   /**
    * Opens a file for reading and writing. `create` makes it, and its folders, if absent. `uncached`
    * uses direct I/O where possible; the file must then not be in use through another handle.

@@ -3,8 +3,8 @@ import type { Disk, DiskFile } from "../host/host.ts";
 import { KiB } from "../sizes.ts";
 
 export const logFolder = "log";
-/** The number of segment files kept open. */
-const openFilesMax = 256;
+/** The number of segment files kept open, unless the disk allows more. */
+const openFilesMin = 256;
 /** Chunks below this size are read through the page cache, as adjacent ones are often read next. */
 const passingBytesMin = 32 * KiB;
 
@@ -143,6 +143,7 @@ export class SegmentFiles {
       },
     );
     this.#open.set(handle, opened);
+    const openFilesMax = Math.max(openFilesMin, this.#disk.keptFilesMax ?? 0);
     if (this.#open.size > openFilesMax) this.#closeLeastRecent();
     return opened;
   }

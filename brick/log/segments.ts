@@ -21,7 +21,7 @@ import {
 
 export const segmentBytesDefault = 64 * MiB;
 const segmentBytesMin = 16 * 1024;
-const segmentBytesMax = 1024 * MiB;
+export const segmentBytesMax = 1024 * MiB;
 /** Limit for any record, even if a segment could hold more: a commit must not take too long. */
 export const recordBodyBytesMax = 1 * MiB;
 

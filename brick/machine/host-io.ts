@@ -46,6 +46,8 @@ export interface RealHostOptions {
   log: (line: string) => void;
   /** Memory of the key-value store. */
   memory?: KvMemory;
+  /** See `Disk.keptFilesMax`. */
+  keptFilesMax?: number;
 }
 
 export async function openRealHost(options: RealHostOptions): Promise<Host> {
@@ -90,7 +92,7 @@ export const realClock: Clock = {
 /** Opens only the data directory, for files that are needed before the network can be set up. */
 export async function openRealDisk(
   dataFolder: string,
-  options: { memory?: KvMemory } = {},
+  options: Pick<RealHostOptions, "memory" | "keptFilesMax"> = {},
 ): Promise<Disk> {
   const root = path.resolve(dataFolder);
   await makeFolder(root);
@@ -109,6 +111,7 @@ export async function openRealDisk(
   // Memory for direct I/O. Undefined until first needed, and null if direct I/O is unavailable.
   let aligned: AlignedMemory | null | undefined;
   return {
+    keptFilesMax: options.keptFilesMax,
     open: async (relative, { create = false, uncached = false, synced = true } = {}) => {
       const full = at(relative);
       if (create) await makeFolder(path.dirname(full));

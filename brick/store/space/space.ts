@@ -1,6 +1,6 @@
 import { chunkBytesMax } from "../../chunk/key.ts";
 import { batchAlignBytes } from "../../log/batch-format.ts";
-import { segmentBytesDefault } from "../../log/segments.ts";
+import { segmentBytesDefault, segmentBytesMax } from "../../log/segments.ts";
 import { MiB } from "../../sizes.ts";
 
 /**
@@ -69,9 +69,15 @@ export function packedBytesOf(segmentBytes: number): number {
   return segmentBytes - Math.min(segmentBytes / 8, chunkBytesMax + batchAlignBytes);
 }
 
+/** Above 2 TiB, segments grow instead of their number, so that all their files can stay open. */
+const segmentCountMax = 32_768;
+
 /** Small bricks get small segments, because the reserve is several of them. */
 export function segmentBytesFor(capacityBytes: number): number {
   let segmentBytes = segmentBytesDefault;
   while (segmentBytes > 2 * MiB && capacityBytes < 128 * segmentBytes) segmentBytes /= 2;
+  while (segmentBytes < segmentBytesMax && capacityBytes > segmentCountMax * segmentBytes) {
+    segmentBytes *= 2;
+  }
   return segmentBytes;
 }

@@ -57,6 +57,9 @@ import { storeFolderName, withStartSpace } from "./start-space-io.ts";
 
 /** The folder that caches which blocks each repository holds. It can be deleted at any time. */
 const backupCacheName = "backup-cache";
+/** Segments' share of the limit of open files. A segment with direct I/O takes two descriptors. */
+const segmentFilesShare = 1 / 8;
+const segmentFilesMax = 65_536;
 
 /**
  * Starts a brick on a real machine: builds the node on the real disk and network, then opens the
@@ -80,7 +83,15 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   const encrypt = encryptsTraffic(options, identity.listen);
   const member = { self, clusterId, ...secrets.held, encrypt };
   const network = new LateNetwork();
-  const host = await openRealHost({ dataFolder: storeFolder, network, log, memory: parts });
+  const files = openFilesMax();
+  const keptFilesMax = Math.min(segmentFilesMax, Math.floor(files * segmentFilesShare));
+  const host = await openRealHost({
+    dataFolder: storeFolder,
+    network,
+    log,
+    memory: parts,
+    keptFilesMax,
+  });
   if (identity.begun && (await host.disk.list("")).length === 0) {
     const lost = `${storeFolder} is empty, but brick ${self} has stored data there`;
     throw new BrickStartError("invalid", `${lost}: mount it, or replace the brick by a new one`);
@@ -171,7 +182,6 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     ),
     log,
   });
-  const files = openFilesMax();
   const limits = connectionLimitsFor({ memoryBytes: parts.connectionBytes, openFilesMax: files });
   const portalParts = { identity, node, authority, commands, limits, log };
   const portal = await LateListener.open({
