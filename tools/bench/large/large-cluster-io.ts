@@ -45,7 +45,8 @@ export async function buildLargeCluster(
   try {
     await cluster.start();
     await cluster.waitFullyReplicated();
-    await writeProbes(cluster, sizeGiB * GiB);
+    // A backup replica learns that an entry has committed only from a later one.
+    for (let pass = 0; pass < 3; pass += 1) await writeProbes(cluster, sizeGiB * GiB);
     await cluster.waitFullyReplicated();
     await cluster.stop();
     for (const brick of bricks) {
@@ -122,8 +123,6 @@ function addRecords(kv: Kv, volume: SparseVolume): void {
     const image = metadata.decodeCheckpoint(value)!;
     const { shard, facts, mapped, pending } = image;
     const [branch, sectors] = [...mapped].find(([, count]) => count > 0) ?? [];
-    const probe = pending.find(({ inlineBytes }) => inlineBytes > 0);
-    if (probe !== undefined) throw new Error(`shard ${shard} has not committed its probe`);
     if (branch === undefined || sectors === undefined) continue;
     const table = { kind: "base", shard, incarnation: facts.incarnation } as const;
     const firstRun = (sectors * sectorBytes) / probeBytes - 1;
