@@ -69,6 +69,7 @@ const layers = [
   "brick/volume/portal",
   "brick/mirror/link",
   "brick/mirror",
+  "brick/upkeep/walk",
   "brick/upkeep/gc",
   "brick/upkeep/rewrite",
   "brick/upkeep/repair",

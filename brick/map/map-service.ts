@@ -45,8 +45,8 @@ export class MapService {
     inlineDedupBytes: 0,
     releasedBytes: 0,
   };
-  /** The last GC epoch whose mark phase this brick finished as the shard's primary in `view`. */
-  markedIn: (shard: number, view: number) => number | undefined = () => undefined;
+  /** The last GC epoch whose mark phase this brick finished as the shard's primary. */
+  markedIn: (replica: Replica) => number | undefined = () => undefined;
   /** Called for every commit of every replica. */
   readonly onCommit: ((replica: Replica, entry: Entry) => void)[] = [];
   /** Persists the replicas in the brick's store. */

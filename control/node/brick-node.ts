@@ -3,11 +3,13 @@ import { releaseVersion } from "../../brick/build-version.ts";
 import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import type { MachineFacts } from "../../brick/cluster/machine-record.ts";
+import { backgroundShareOf } from "../../brick/cluster/settings.ts";
 import type { ClusterSecrets } from "../../brick/crypt/cluster-secrets.ts";
 import { KeyService } from "../../brick/crypt/key-service.ts";
 import { Keyring } from "../../brick/crypt/keyring.ts";
 import type { Host, Inquiries } from "../../brick/host/host.ts";
 import type { SiteNetwork } from "../../brick/host/site-network.ts";
+import { TimeShare } from "../../brick/host/time-share.ts";
 import { MapService } from "../../brick/map/map-service.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../brick/memory/memory-budget.ts";
 import { LoopDelay } from "../../brick/metrics/loop-delay.ts";
@@ -29,6 +31,7 @@ import { Repair } from "../../brick/upkeep/repair/repair.ts";
 import { Defrag } from "../../brick/upkeep/rewrite/defrag.ts";
 import type { DefragOptions } from "../../brick/upkeep/rewrite/defrag-options.ts";
 import { Splitter } from "../../brick/upkeep/rewrite/splitter.ts";
+import { MapWalk } from "../../brick/upkeep/walk/map-walk.ts";
 import type { VolumeOptions } from "../../brick/volume/options.ts";
 import { Volumes } from "../../brick/volume/portal/volumes.ts";
 import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts";
@@ -259,7 +262,14 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   const clusterSecret = () => secrets.current;
   const state = () => control.state();
   const submit = (command: Command, by?: string) => control.submit(command, by);
-  const deps = { host, calls, self: options.self, map, store, state, submit };
+  const share: TimeShare = new TimeShare({
+    clock: host.clock,
+    share: () => backgroundShareOf(state()),
+    servedCount: () => volumes.stats.readBytes + volumes.stats.writeBytes,
+  });
+  map.onCommit.push((_replica, { epoch }) => epoch > 0 && share.noteBusy());
+  const walk = new MapWalk({ clock: host.clock, share, led: () => map.led() });
+  const deps = { host, calls, self: options.self, map, store, state, submit, share, walk };
   const changed = (): void => volumes.onState(state());
   const keys = new KeyService({ ...deps, keyring, clusterSecret, random, changed });
   keys.onState(state());
@@ -342,6 +352,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     sites,
     volumes,
     mirrors,
+    walk,
     splitter,
     defrag,
     audit,

@@ -29,6 +29,7 @@ import { spaceMutants } from "./space-mutants.ts";
 import { statusMutants } from "./status-mutants.ts";
 import { storeMutants } from "./store-mutants.ts";
 import { verbMutants } from "./verb-mutants.ts";
+import { walkMutants } from "./walk-mutants.ts";
 
 const crashTests = ["brick/store/store-crash.slow.test.ts"];
 const storeTests = ["brick/store/store.test.ts", "brick/store/store-model.test.ts"];
@@ -73,6 +74,7 @@ export const mutants: readonly Mutant[] = [
   ...operatorMutants,
   ...accessMutants,
   ...scaleMutants,
+  ...walkMutants,
   ...secretMutants,
   ...siteMutants,
   ...mirrorMutants,

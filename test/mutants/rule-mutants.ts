@@ -275,18 +275,18 @@ const collecting = inFile("test/sim/rules/garbage.test.ts", [
     scenario: "chunks of an unfinished cross-shard write are kept for any number of GC epochs",
   },
   {
-    name: "marking continues in the next view",
-    file: "brick/upkeep/gc/mark-walk.ts",
-    text: "return replica.view?.view === view && isLeadConfirmed(replica);",
-    instead: "return view > 0 && isLeadConfirmed(replica);",
-    scenario: "GC marking of a shard starts over when its view changes",
+    name: "marking continues after another brick has led the shard",
+    file: "brick/upkeep/walk/map-walk.ts",
+    text: "if (walks.get(replica)?.sinceView !== sinceView) {",
+    instead: "if (!walks.has(replica)) {",
+    scenario: "GC marking of a shard starts over when another brick has led it meanwhile",
   },
   {
-    name: "the marks of one view count for the next",
+    name: "the marks of one view count for the next before its replicas have accepted it",
     file: "brick/upkeep/gc/mark-walk.ts",
-    text: "if (done?.view !== view || done.epoch !== state.gcEpoch) return undefined;",
-    instead: "if (done === undefined || done.epoch !== state.gcEpoch) return undefined;",
-    scenario: "GC marking of a shard starts over when its view changes",
+    text: "walk?.isMarked && isLeadConfirmed(replica) ?",
+    instead: "walk?.isMarked ?",
+    scenario: "GC marking continues in a new view with the same primary, once that is confirmed",
   },
 ]);
 

@@ -208,7 +208,7 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: an origin is counted only once",
       file: "brick/upkeep/gc/visible-space.ts",
-      text: "if (marked !== this.#marked) this.#origins.clear();",
+      text: "if (marked !== counts.marked) counts.origins.clear();",
       instead: "",
       scenario: "after a rollback, a volume that is trimmed shows no used space",
     },

@@ -64,8 +64,10 @@ export function becomePrimary(replica: Replica): void {
     replica.role = { is: "idle" };
     return;
   }
+  const before = facts.accepted === view.view - 1 ? replica.role : null;
   const role: Primary = {
     is: "primary",
+    sinceView: before?.is === "primary" ? before.sinceView : view.view,
     peers: new Map(),
     startOp: facts.lastOp,
     hintedOp: 0,

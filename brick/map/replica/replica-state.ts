@@ -137,6 +137,8 @@ export interface Fencing {
 export interface Primary {
   readonly is: "primary";
   readonly peers: Map<BrickNumber, PeerReplica>;
+  /** The first of the consecutive views that this brick has led without a break. */
+  readonly sinceView: number;
   /** The last op when the view began. Look-ups wait until it has committed. */
   readonly startOp: number;
   /**

@@ -19,7 +19,7 @@ export interface ShardStatus {
 export function statusOf(
   replica: Replica,
   present: ShardRecord | undefined,
-  markedIn: (shard: number, view: number) => number | undefined,
+  markedIn: (replica: Replica) => number | undefined,
 ): ShardStatus | null {
   const { shard, view, role, facts } = replica;
   if (view === null) return releasedByPromise(replica, present);
@@ -29,7 +29,7 @@ export function statusOf(
   if (role.is === "primary") {
     if (role.released) status.released = true;
     if (facts.lastOp === 0) status.empty = true;
-    const marked = markedIn(shard, view.view);
+    const marked = markedIn(replica);
     if (marked !== undefined) status.marked = marked;
   }
   return Object.keys(status).length > 2 ? status : null;

@@ -1,4 +1,5 @@
 import { assert } from "../../assert.ts";
+import { keyAfter } from "../../host/kv-key.ts";
 
 /**
  * The key of a map record. `branch` is one line of a volume's history; `generation` is the counter
@@ -81,6 +82,14 @@ export function keyIn(prefix: Buffer, key: GrainKey): Buffer {
   prefix.copy(out);
   writeKey(out, key.branch, key.grain, key.generation);
   return out;
+}
+
+/** The range of a table's keys after `after` and up to `last`. Null means the table's edge. */
+export function keysBetween(prefix: Buffer, after: GrainKey | null, last: GrainKey | null) {
+  return {
+    start: after === null ? prefix : keyAfter(keyIn(prefix, after)),
+    end: last === null ? Buffer.concat([prefix, aboveRecords]) : keyAfter(keyIn(prefix, last)),
+  };
 }
 
 export function parseKey(key: Buffer): GrainKey {

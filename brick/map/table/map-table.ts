@@ -27,6 +27,7 @@ import {
   type GrainKey,
   keyIn,
   keyPrefix,
+  keysBetween,
   noteByte,
   noteKey,
   parseKey,
@@ -183,7 +184,8 @@ export class MapTable {
   /**
    * Returns up to `limit` records in key order, after `after` (null: from the start) and up to
    * `last` (null: to the end). `next` is the cursor for the following call, or null at the end.
-   * Changes between two calls may or may not be seen.
+   * Changes between two calls may or may not be seen. If the caller has `read` the range from the
+   * store since the last checkpoint, the store is not asked, and the page may be short or empty.
    */
   scan(
     kind: TableKind,
@@ -192,18 +194,17 @@ export class MapTable {
     after: GrainKey | null,
     limit: number,
     last: GrainKey | null = null,
+    read?: readonly [Buffer, Buffer][],
   ): { entries: TableEntry[]; next: GrainKey | null } {
     assert(limit >= 1);
     const prefix = tablePrefix(kind, shard, incarnation);
-    const end =
-      last === null ? Buffer.concat([prefix, aboveRecords]) : keyAfter(keyIn(prefix, last));
     const table = this.#tables.get(tableId(kind, shard, incarnation));
     const entries: TableEntry[] = [];
     let position = after;
     while (entries.length < limit) {
       const want = limit - entries.length;
-      const start = position === null ? prefix : keyAfter(keyIn(prefix, position));
-      const stored = this.#store().range(start, end, want);
+      const { start, end } = keysBetween(prefix, position, last);
+      const stored = read ?? this.#store().range(start, end, want);
       // Each page, stored and cached, is complete only up to its last key (null: to the end).
       const storedTo = stored.length < want ? last : parseKey(stored.at(-1)![0]);
       const changed = table === undefined ? [] : firstCached(table, position, storedTo, want);
@@ -212,6 +213,7 @@ export class MapTable {
       mergeInto(entries, limit, stored, changed, until);
       if (entries.length >= limit) break;
       if (until === last) return { entries, next: null };
+      if (read !== undefined) return { entries, next: until };
       position = until;
     }
     const { branch, grain, generation } = entries.at(-1)!;
@@ -399,6 +401,15 @@ export class MapTable {
     }
     this.#sweepFrom = from;
     return removed;
+  }
+
+  get checkpointCount(): number {
+    return this.#checkpointCount;
+  }
+
+  get kv(): Kv {
+    assert(this.#kv !== null);
+    return this.#kv;
   }
 
   #store(): Pick<Kv, "get" | "range"> {

@@ -4,12 +4,14 @@ import { type ClusterState, isReachable, type SpacePressure } from "../../cluste
 import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
 import { type GarbageBytes, garbageShares } from "../../cluster/space-pressure.ts";
 import type { Host, TimerHandle } from "../../host/host.ts";
+import type { TimeShare } from "../../host/time-share.ts";
 import type { MapService } from "../../map/map-service.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { GarbageEstimate } from "../../store/space/space-gauge.ts";
 import type { Store } from "../../store/store.ts";
+import type { MapWalk } from "../walk/map-walk.ts";
 import { EpochDemand, epochsToWait } from "./epoch-demand.ts";
 import { GarbageLedger, type GarbageTotals } from "./garbage-ledger.ts";
 import { type GcOptions, gcOptionsDefault } from "./gc-options.ts";
@@ -22,7 +24,7 @@ import { Sweeper } from "./sweep.ts";
 import { VisibleSpace } from "./visible-space.ts";
 
 /**
- * The poll intervals while there is nothing to mark or sweep: when space is short, and normally.
+ * The poll intervals while there is nothing to sweep: when space is short, and normally.
  */
 const urgentIdleMs = 100;
 const idleMs = 1000;
@@ -40,6 +42,8 @@ interface GcDeps {
   readonly self: BrickNumber;
   readonly map: MapService;
   readonly store: Store;
+  readonly walk: MapWalk;
+  readonly share: TimeShare;
   state(): ClusterState;
   /** Sends the next keepalive at once, because the leader is waiting for the GC status in it. */
   nudge(): void;
@@ -87,21 +91,19 @@ export class Gc {
       replicas: () => deps.map.replicas(),
       isClosed: () => this.#closed,
       urgency: () => this.#urgency(),
+      untilDone: <T>(running: Promise<T>) => this.#untilDone(running),
     };
     this.#marks = new MarkWalk(shared);
     this.#sweeper = new Sweeper(shared);
     this.#demand = new EpochDemand(this.#options);
     this.#pastSpace = new SnapshotSpaceWalk(shared);
     this.#visibleSpace = new VisibleSpace(shared);
-    deps.map.markedIn = (shard, view) => this.#marks.markedIn(shard, view);
+    deps.map.markedIn = (replica) => this.#marks.markedIn(replica);
     deps.store.gauge.garbage = () => this.#estimate();
     this.#serve();
     this.onState(deps.state());
-    this.#repeat(() => this.#mark());
     this.#repeat(() => this.#sweep());
     this.#repeat(() => this.#sweeper.cleanSegments());
-    this.#repeat(() => this.#pastSpace.step());
-    this.#repeat(() => this.#visibleSpace.step());
   }
 
   get counters(): MarkCounters {
@@ -132,6 +134,7 @@ export class Gc {
     this.#deps.store.stamps.advanceTo(state.gcEpoch);
     this.#ledger.onState(state, this.#totals(), this.#nowMs());
     const release = this.#seen && releaseBetween(this.#seen, state);
+    if (this.#seen?.gcEpoch !== state.gcEpoch) this.#deps.walk.wake();
     this.#seen = state;
     if (release === "deleted") this.#pastSpace.noteChange();
     if (release === "expired") this.#noteExpiry(state.gcEpoch);
@@ -255,12 +258,6 @@ export class Gc {
       if (marks === null || this.#closed) return;
       reply(encodeChunkHasReply(await this.#untilDone(store.chunks.protectMany(marks))));
     });
-  }
-
-  async #mark(): Promise<number> {
-    if (!(await this.#marks.step())) return this.#pollMs();
-    this.#deps.nudge();
-    return this.#options.pauseMs;
   }
 
   async #sweep(): Promise<number> {

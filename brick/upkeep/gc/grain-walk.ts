@@ -1,54 +1,82 @@
 import { liveGeneration } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import type { Host } from "../../host/host.ts";
-import { pauseFor } from "../../host/pause.ts";
-import { leads } from "../../map/replica/replica.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import type { GrainKey } from "../../map/table/map-table-keys.ts";
-import { restMs } from "./pace.ts";
+import { uint48Max } from "../../map/table/map-table-keys.ts";
+import type { MapWalk, WalkJob } from "../walk/map-walk.ts";
+import { ShardWalk } from "../walk/shard-walk.ts";
 
-const pageRecords = 256;
-const pauseMs = 2;
-/** The largest fraction of a brick's time that space accounting may use. */
-const timeShare = 0.02;
+/** The shortest time between two counts of the same space. */
+const countEveryMs = 60_000;
+/** A long count is followed by a pause of this many times its length, to leave time for others. */
+const pausePerCount = 4;
 /** The highest possible map key of a branch (one line of a volume's history). */
-const lastOf = (branch: number) => ({ branch, grain: 2 ** 48 - 1, generation: liveGeneration });
+const lastOf = (branch: number) => ({ branch, grain: uint48Max, generation: liveGeneration });
 
-/** What the space-accounting walks need from the brick. */
+/** What the counts of space need from the brick. */
 export interface CountDeps {
   readonly host: Host;
+  readonly walk: MapWalk;
   replicas(): Iterable<Replica>;
   state(): ClusterState;
-  isClosed(): boolean;
 }
 
-export function isLed(deps: Pick<CountDeps, "isClosed">, replica: Replica): boolean {
-  return leads(replica) && !deps.isClosed();
+/** Asks the walk to call `take` with the records of each grain of a branch. */
+interface EachGrain {
+  readonly branch: number;
+  take(records: readonly TableEntry[]): void;
 }
 
-/** Calls `take` with each grain's records in a branch. Stops if this brick ceases to lead. */
-export async function eachGrain(
-  deps: Pick<CountDeps, "host" | "isClosed">,
-  replica: Replica,
-  branch: number,
-  take: (records: readonly TableEntry[]) => void,
-): Promise<void> {
-  const { clock } = deps.host;
-  const { table, shard, facts } = replica;
-  let after: GrainKey | null = lastOf(branch - 1);
-  const records: TableEntry[] = [];
-  while (after !== null && isLed(deps, replica)) {
-    const begunMs = clock.nowMs();
-    const { incarnation } = facts;
-    const page = table.scan("base", shard, incarnation, after, pageRecords, lastOf(branch));
-    for (const entry of page.entries) {
-      if (records.length > 0 && records[0]!.grain !== entry.grain) take(records.splice(0));
-      records.push(entry);
-    }
-    after = page.next;
-    if (after === null) break;
-    await pauseFor(clock, restMs(clock.nowMs() - begunMs, timeShare, pauseMs));
+/** A count of space in one shard. It resumes when the branch that it has yielded has been read. */
+export type Count<Result = void> = Generator<EachGrain, Result>;
+
+/** When to repeat a count that has just ended. */
+export function nextCountMs(begunMs: number, nowMs: number): number {
+  return nowMs + Math.max(countEveryMs, pausePerCount * (nowMs - begunMs));
+}
+
+/** Runs a shard's counts, with one pass for each branch that they ask for. */
+export class GrainWalk extends ShardWalk {
+  #count: Count | null = null;
+  #wanted: EachGrain | undefined;
+  /** The records of the last grain, which may continue on the next page. */
+  readonly #records: TableEntry[] = [];
+
+  /** The job that runs `count` again and again. A count that is not due yields nothing. */
+  static job(count: (replica: Replica) => Count): WalkJob<GrainWalk> {
+    return {
+      newWalk: () => new GrainWalk(),
+      goalOf: () => "",
+      mayRun: (replica, walk) => walk.#wanted !== undefined || walk.#resume(() => count(replica)),
+      visit: ({ walk, entries }) => {
+        for (const entry of entries) {
+          if (walk.#records[0]?.grain !== entry.grain) walk.#endGrain();
+          walk.#records.push(entry);
+        }
+        return true;
+      },
+    };
   }
-  if (records.length > 0) take(records);
+
+  #resume(newCount: () => Count): boolean {
+    this.#count ??= newCount();
+    this.#wanted = this.#count.next().value ?? undefined;
+    if (this.#wanted === undefined) this.#count = null;
+    else {
+      this.restart();
+      [this.after, this.last] = [lastOf(this.#wanted.branch - 1), lastOf(this.#wanted.branch)];
+    }
+    return this.#wanted !== undefined;
+  }
+
+  #endGrain(): void {
+    if (this.#records.length > 0) this.#wanted!.take(this.#records.splice(0));
+  }
+
+  override finish(nowMs: number): void {
+    super.finish(nowMs);
+    this.#endGrain();
+    this.#wanted = undefined;
+  }
 }

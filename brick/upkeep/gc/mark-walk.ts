@@ -4,23 +4,23 @@ import { type ChunkMarks, encodeChunkMark, markKeysMax } from "../../chunk/mark-
 import { ownBranch } from "../../cluster/branch-numbers.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
-import { backgroundShareOf } from "../../cluster/settings.ts";
 import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
+import type { TimeShare } from "../../host/time-share.ts";
 import { chunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeHolders } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
-import type { GrainKey } from "../../map/table/map-table-keys.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { mayBeShared } from "../../store/upkeep/chunk-stamps.ts";
+import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
+import { ShardWalk } from "../walk/shard-walk.ts";
 import type { GcOptions } from "./gc-options.ts";
 import { MarkPage } from "./mark-page.ts";
-import { restMs, timeShareAt } from "./pace.ts";
 import { UnreadRecords } from "./unread-records.ts";
 
 const markTimeoutMs = 2000;
@@ -51,7 +51,12 @@ interface MarkDeps {
   readonly self: BrickNumber;
   readonly store: Store;
   readonly options: GcOptions;
-  replicas(): Iterable<Replica>;
+  readonly walk: MapWalk;
+  readonly share: TimeShare;
+  /** Keeps the store open until the promise resolves. */
+  untilDone<T>(running: Promise<T>): Promise<T>;
+  /** Called when a shard has been marked. */
+  nudge(): void;
   state(): ClusterState;
   isClosed(): boolean;
   suspect(key: Buffer): void;
@@ -59,10 +64,46 @@ interface MarkDeps {
   urgency(): number;
 }
 
+/** One shard's marks in one epoch. */
+class ShardMarks extends ShardWalk {
+  epoch = 0;
+  isMarked = false;
+  /** The chunks of the entries that had not committed when the pass began, until they are marked. */
+  pending = new MarkPage();
+  readonly #hooks: { begin(): MarkPage; finish(): void };
+
+  constructor(hooks: { begin(): MarkPage; finish(): void }) {
+    super();
+    this.#hooks = hooks;
+  }
+
+  override restart(): void {
+    super.restart();
+    this.epoch = Number(this.goal);
+    this.isMarked = false;
+  }
+
+  override begin(nowMs: number): void {
+    super.begin(nowMs);
+    this.pending = this.#hooks.begin();
+  }
+
+  override finish(nowMs: number): void {
+    super.finish(nowMs);
+    this.isMarked = true;
+    this.#hooks.finish();
+  }
+}
+
+/** A page of the map, and the epoch in which it is marked. */
+interface Marking extends Page<ShardMarks> {
+  readonly epoch: number;
+}
+
 /**
  * The GC mark phase: marks every chunk referenced by the shards that this brick leads, first in
  * uncommitted entries and then in map records. Entries proposed after the walk began need no mark
- * in this epoch (docs/internals/garbage.md). After a view change, the new primary walks it again.
+ * in this epoch (docs/internals/garbage.md). A new primary walks the shard again.
  */
 export class MarkWalk {
   readonly counters: MarkCounters = {
@@ -77,89 +118,82 @@ export class MarkWalk {
   };
   readonly #deps: MarkDeps;
   readonly #unread: UnreadRecords;
-  /** The view and the GC epoch of each shard's last completed mark pass. */
-  readonly #done = new Map<number, { view: number; epoch: number }>();
+  readonly #walkOf: WalkOf<ShardMarks>;
 
   constructor(deps: MarkDeps) {
     this.#deps = deps;
     this.#unread = new UnreadRecords(deps.host.clock, deps.state);
+    const finish = () => {
+      this.counters.walks += 1;
+      deps.nudge();
+    };
+    this.#walkOf = deps.walk.add({
+      pageRecords: deps.options.markPageRecords,
+      newWalk: (replica) => new ShardMarks({ begin: () => this.#pendingIn(replica), finish }),
+      goalOf: () => {
+        const { gc, gcEpoch } = deps.state();
+        return gc.marked < gcEpoch && !deps.isClosed() ? String(gcEpoch) : null;
+      },
+      mayRun: isLeadConfirmed,
+      visit: (page) => deps.untilDone(this.#visit({ ...page, epoch: page.walk.epoch })),
+      urgency: deps.urgency,
+    });
   }
 
-  /** The current GC epoch, if this view has marked the shard but the cluster is still marking. */
-  markedIn(shard: number, view: number): number | undefined {
-    const done = this.#done.get(shard);
-    const state = this.#deps.state();
-    if (done?.view !== view || done.epoch !== state.gcEpoch) return undefined;
-    return state.gc.marked < done.epoch ? done.epoch : undefined;
+  /** The current GC epoch, if this primary has marked the shard but the cluster is still marking. */
+  markedIn(replica: Replica): number | undefined {
+    const walk = this.#walkOf(replica);
+    return walk?.isMarked && isLeadConfirmed(replica) ? walk.epoch : undefined;
   }
 
-  /** Marks one shard; false when none is left to mark. */
-  async step(): Promise<boolean> {
-    const state = this.#deps.state();
-    if (state.gc.marked >= state.gcEpoch) return false;
-    for (const replica of this.#deps.replicas()) {
-      const view = replica.view?.view;
-      if (view === undefined || !isLeadConfirmed(replica)) continue;
-      if (this.markedIn(replica.shard, view) !== undefined) continue;
-      if (await this.#walk(replica, { view, epoch: state.gcEpoch })) {
-        this.#done.set(replica.shard, { view, epoch: state.gcEpoch });
-        this.counters.walks += 1;
-      }
-      return true;
-    }
-    return false;
-  }
-
-  async #walk(replica: Replica, walk: { view: number; epoch: number }): Promise<boolean> {
-    const { table, shard, facts } = replica;
-    const { host, options } = this.#deps;
+  #pendingIn(replica: Replica): MarkPage {
     const pending = new MarkPage();
     for (const entry of replica.pending.values()) {
       const copies = this.#unread.copiesOf(entry.branch);
       if (copies === null) continue;
       for (const { key, holders } of chunksOf(entry)) pending.add(key, holders, copies);
     }
-    if (!(await this.#mark(replica, walk, pending))) return false;
-    let after: GrainKey | null = null;
-    for (;;) {
+    return pending;
+  }
+
+  /** Marks a page of records, in batches. False if it has to be marked again. */
+  async #visit(marking: Marking): Promise<boolean> {
+    const { replica, walk, entries } = marking;
+    const { host, share, urgency } = this.#deps;
+    if (!(await this.#mark(marking, walk.pending))) {
+      // Some bricks have answered for these chunks already, and must not count twice.
+      walk.restart();
+      return false;
+    }
+    walk.pending = new MarkPage();
+    for (let at = 0; at < entries.length; ) {
       const begunMs = host.clock.nowMs();
-      const { incarnation } = facts;
-      const limit = options.markPageRecords;
-      const { entries, next } = table.scan("base", shard, incarnation, after, limit);
-      after = next;
-      const isPresent = entries.length > 0 && isPresentRecord(entries[0]!);
+      const first = at;
+      const isPresent = isPresentRecord(entries[at]!);
       const page = new MarkPage(isPresent ? "present" : "other");
       const unread: TableEntry[] = [];
-      for (const [at, entry] of entries.entries()) {
+      // A batch ends at its key limit, or where the records kept for snapshots begin.
+      for (; at < entries.length && page.size < markKeysMax; at += 1) {
+        const entry = entries[at]!;
+        if (isPresentRecord(entry) !== isPresent) break;
         const isRead = this.#unread.isRead(replica, entry);
         // Await only when needed: most answers are immediate, and a walk may scan millions.
         if (isRead === true || (isRead !== false && (await isRead))) this.#add(page, entry);
         else unread.push(entry);
-        const following = entries[at + 1];
-        if (following === undefined) break;
-        if (page.size < markKeysMax && isPresentRecord(following) === isPresent) continue;
-        // End the batch: it is at its key limit, or the records kept for snapshots begin here.
-        after = entry;
-        break;
       }
-      if (!this.#isCurrent(replica, walk)) return false;
+      if (!marking.mayGoOn()) return false;
       const { runs, records } = this.#unread.drop(replica, unread);
       this.counters.droppedRuns += runs;
       this.counters.droppedRecords += records;
-      const marked = this.#mark(replica, walk, page);
-      // Time spent waiting for other bricks does not count towards this brick's duty cycle.
-      const workMs = host.clock.nowMs() - begunMs;
+      const marked = this.#mark(marking, page);
+      // Time spent waiting for other bricks does not count towards this brick's share.
+      const restMs = share.book(host.clock.nowMs() - begunMs, urgency());
       if (!(await marked)) return false;
-      this.#correct(replica, walk, page, entries);
+      this.#correct(replica, marking, page, entries.slice(first, at));
       for (const key of page.unfound(this.#deps.state())) this.#deps.suspect(key);
-      if (after === null) return true;
-      const pauseMs = restMs(
-        workMs,
-        timeShareAt(this.#deps.urgency(), backgroundShareOf(this.#deps.state())),
-        options.pauseMs,
-      );
-      await pauseFor(host.clock, pauseMs);
+      if (restMs > 0) await pauseFor(host.clock, restMs);
     }
+    return true;
   }
 
   #add(page: MarkPage, entry: TableEntry): void {
@@ -197,12 +231,8 @@ export class MarkWalk {
   }
 
   /** Tells every brick that might sweep to keep these chunks. False if the walk is obsolete. */
-  async #mark(
-    replica: Replica,
-    walk: { view: number; epoch: number },
-    page: MarkPage,
-  ): Promise<boolean> {
-    if (page.size === 0) return this.#isCurrent(replica, walk);
+  async #mark(walk: Marking, page: MarkPage): Promise<boolean> {
+    if (page.size === 0) return walk.mayGoOn();
     const rounds = [
       () => page.byHolder(this.#deps.state()),
       () => page.byOtherBrick(this.#deps.state()),
@@ -214,14 +244,14 @@ export class MarkWalk {
         else this.counters.broadcasts += keys.length;
         for (let from = 0; from < keys.length; from += markKeysMax) {
           const part = keys.slice(from, from + markKeysMax);
-          asked.push(this.#ask(replica, walk, page, brick, part));
+          asked.push(this.#ask(walk, page, brick, part));
         }
       }
       if ((await Promise.all(asked)).includes(false)) return false;
     }
     this.#tellShortfalls(page);
     this.#tellShared(page, walk.epoch);
-    return this.#isCurrent(replica, walk);
+    return walk.mayGoOn();
   }
 
   /** Tells bricks which chunks they lack. A brick with a damaged log may not know what it lost. */
@@ -248,14 +278,13 @@ export class MarkWalk {
 
   /** Retries the marks until the brick answers, or is known not to sweep in this epoch. */
   async #ask(
-    replica: Replica,
-    walk: { view: number; epoch: number },
+    walk: Marking,
     page: MarkPage,
     brick: BrickNumber,
     keys: readonly Buffer[],
   ): Promise<boolean> {
     for (;;) {
-      if (!this.#isCurrent(replica, walk)) return false;
+      if (!walk.mayGoOn()) return false;
       if (!isSteady(this.#deps.state(), brick)) return true;
       const has = await this.#sendMarks(brick, { gcEpoch: walk.epoch, source: page.source, keys });
       if (has !== null) {
@@ -277,15 +306,6 @@ export class MarkWalk {
         resolve(has !== null && has.length === marks.keys.length ? has : null);
       });
     });
-  }
-
-  /** Whether this brick still leads the shard in that view, and that GC epoch is still marking. */
-  #isCurrent(replica: Replica, { view, epoch }: { view: number; epoch: number }): boolean {
-    const state = this.#deps.state();
-    if (this.#deps.isClosed() || state.gcEpoch !== epoch || state.gc.marked >= epoch) {
-      return false;
-    }
-    return replica.view?.view === view && isLeadConfirmed(replica);
   }
 }
 

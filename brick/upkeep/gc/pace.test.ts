@@ -1,28 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import {
-  cleaningBytesPerSecond,
-  cleaningUrgencyAt,
-  liveShareMaxAt,
-  restMs,
-  restMsMax,
-  timeShareAt,
-} from "./pace.ts";
-
-test("the pause after a GC step keeps the duty cycle, and has a minimum length", () => {
-  assert.equal(restMs(10, 0.5, 2), 10);
-  assert.equal(restMs(10, 0.25, 2), 30);
-  assert.equal(restMs(0, 0.5, 2), 2);
-});
-
-test("the pause after a GC step is capped, even if the step took a minute", () => {
-  assert.equal(restMs(60_000, 0.1, 2), restMsMax);
-});
-
-test("garbage collection gets more of a brick's time as its urgency rises", () => {
-  const shares = [0, 0.5, 1].map((urgency) => timeShareAt(urgency, 0.1).toFixed(2));
-  assert.deepEqual(shares, ["0.10", "0.28", "0.80"]);
-});
+import { cleaningBytesPerSecond, cleaningUrgencyAt, liveShareMaxAt } from "./pace.ts";
 
 test("mostly live segments are cleaned only when the log is nearly full", () => {
   const shareAt = (unwrittenBytes: number) => {

@@ -1,7 +1,5 @@
 /** While at least this fraction of the log is unwritten, cleaning is not urgent. */
 const unwrittenShareAtEase = 3 / 4;
-/** The fraction of a brick's time spent on GC when hosts are waiting for it. */
-const timeShareShort = 0.8;
 /**
  * A segment is cleaned if at most this fraction of it is live. The threshold rises from the first
  * value to the second as the log fills. Cleaning fuller segments is put off as long as possible,
@@ -33,11 +31,6 @@ export function cleaningUrgencyAt({ capacityBytes, unwrittenBytes, bandBytes }: 
   const atEaseBytes = unwrittenShareAtEase * capacityBytes;
   if (unwrittenBytes >= atEaseBytes) return 0;
   return (atEaseBytes - unwrittenBytes) / (atEaseBytes - aheadBytes + 1);
-}
-
-/** The fraction of its time that a brick spends on garbage collection; `atEase` at first. */
-export function timeShareAt(urgency: number, atEase: number): number {
-  return atEase + Math.max(0, timeShareShort - atEase) * urgency ** 2;
 }
 
 /** The highest fraction of live bytes at which a segment is still cleaned. */

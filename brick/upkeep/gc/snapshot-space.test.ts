@@ -8,6 +8,7 @@ import { branch } from "../../map/testing/map-cluster.ts";
 import { begin, writeAll } from "../../map/testing/map-cluster-writes.ts";
 import { cut } from "../../map/testing/map-snapshots.ts";
 import { KiB } from "../../sizes.ts";
+import { walkOn } from "../walk/testing/walk-on.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
 import { SnapshotSpaceWalk } from "./snapshot-space-walk.ts";
 
@@ -114,11 +115,11 @@ test("the snapshot space walk counts every grain once, including unchanged ones"
     host,
     replicas: () => map.replicas(),
     state: () => cluster.state(),
-    isClosed: () => false,
+    walk: walkOn(cluster.nodes.get(1)!),
   });
   const counted = async () => {
     walk.noteChange();
-    await cluster.world.complete(walk.step());
+    await cluster.world.runFor(1000);
     const { shards, branches } = walk.counted();
     return [shards.length, ...[...branches].map(([, { bytes }]) => bytes / (4 * KiB))];
   };

@@ -1,8 +1,7 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { sweepBefore } from "../../cluster/epochs.ts";
-import { backgroundShareOf } from "../../cluster/settings.ts";
 import type { Host } from "../../host/host.ts";
-import { pauseFor } from "../../host/pause.ts";
+import type { TimeShare } from "../../host/time-share.ts";
 import { chunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { Throughput } from "../../metrics/throughput.ts";
@@ -12,13 +11,7 @@ import { keyName } from "../../store/index/chunk-index.ts";
 import type { Store } from "../../store/store.ts";
 import type { SweepRules } from "../../store/upkeep/sweep.ts";
 import type { GcOptions } from "./gc-options.ts";
-import {
-  cleaningBytesPerSecond,
-  cleaningUrgencyAt,
-  liveShareMaxAt,
-  restMs,
-  timeShareAt,
-} from "./pace.ts";
+import { cleaningBytesPerSecond, cleaningUrgencyAt, liveShareMaxAt } from "./pace.ts";
 
 const cleaningStepBytes = 1 * MiB;
 /** While the log is busy, the cleaning waits this long. */
@@ -34,6 +27,7 @@ interface SweepDeps {
   readonly host: Host;
   readonly self: BrickNumber;
   readonly store: Store;
+  readonly share: TimeShare;
   readonly options: GcOptions;
   replicas(): Iterable<Replica>;
   state(): ClusterState;
@@ -96,14 +90,10 @@ export class Sweeper {
       const step = await store.upkeep.sweepStep(from, options.sweepStepChunks, () => this.#rules());
       if (step === null) return false;
       from = step.next;
-      const workMs = host.clock.nowMs() - begunMs;
-      await pauseFor(
-        this.#deps.host.clock,
-        restMs(
-          workMs,
-          timeShareAt(this.#deps.urgency(), backgroundShareOf(this.#deps.state())),
-          options.pauseMs,
-        ),
+      await this.#deps.share.rest(
+        host.clock.nowMs() - begunMs,
+        this.#deps.urgency(),
+        options.pauseMs,
       );
     } while (from !== null);
     if (this.#deps.isClosed()) return false;

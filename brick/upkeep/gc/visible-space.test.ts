@@ -4,6 +4,7 @@ import { branch } from "../../map/testing/map-cluster.ts";
 import { begin, writeAll } from "../../map/testing/map-cluster-writes.ts";
 import { clone, cut } from "../../map/testing/map-snapshots.ts";
 import { KiB } from "../../sizes.ts";
+import { walkOn } from "../walk/testing/walk-on.ts";
 import { VisibleSpace } from "./visible-space.ts";
 
 test("a clone's size includes its origin's data, but not the origin's later writes", async () => {
@@ -13,12 +14,11 @@ test("a clone's size includes its origin's data, but not the origin's later writ
     host,
     replicas: () => map.replicas(),
     state: () => cluster.state(),
-    isClosed: () => false,
+    walk: walkOn(cluster.nodes.get(1)!),
   });
   const knownNow = (of: number) => (space.addTo(map.mappedBytes()).get(of) ?? 0) / (4 * KiB);
   const dataIn = async (of: number) => {
-    await cluster.world.runFor(60_000);
-    await cluster.world.complete(space.step());
+    await cluster.world.runFor(61_000);
     return knownNow(of);
   };
   const before = await dataIn(branch);

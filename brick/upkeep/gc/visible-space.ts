@@ -1,14 +1,25 @@
 import { pastBranch } from "../../cluster/branch-numbers.ts";
 import { liveGeneration } from "../../cluster/branches.ts";
-import { keptVolumes, type Point } from "../../cluster/cluster-state.ts";
+import {
+  type ClusterState,
+  keptVolumes,
+  type Point,
+  type VolumeRecord,
+} from "../../cluster/cluster-state.ts";
 import { readThrough } from "../../map/replica/read-points.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { sectorBytes } from "../../sizes.ts";
-import { type CountDeps, eachGrain, isLed } from "./grain-walk.ts";
+import type { WalkOf } from "../walk/map-walk.ts";
+import { type Count, type CountDeps, GrainWalk, nextCountMs } from "./grain-walk.ts";
 
-/** How often to check for new clones to count, and how often to recount each clone. */
-const pollEveryMs = 2_000;
-const countEveryMs = 60_000;
+/** What the primary knows of one shard. */
+class ShardCounts {
+  /** Each clone's visible bytes and when to count them again, by branch. */
+  readonly clones = new Map<number, { readonly bytes: number; readonly dueMs: number }>();
+  /** Caches the mapped sectors of origin snapshots. Only GC changes these counts. */
+  readonly origins = new Map<string, number>();
+  marked = 0;
+}
 
 /**
  * Counts the data visible in clones and rolled-back volumes, in this primary's shards. Such a
@@ -17,14 +28,14 @@ const countEveryMs = 60_000;
  */
 export class VisibleSpace {
   readonly #deps: CountDeps;
-  /** Each clone's visible bytes and the time of the count, keyed by shard and branch. */
-  readonly #counted = new Map<string, { readonly bytes: number; readonly atMs: number }>();
-  /** Caches the mapped sectors of origin snapshots per shard. Only GC changes these counts. */
-  readonly #origins = new Map<string, number>();
-  #marked = 0;
+  /** The counts last as long as the shard's walk. */
+  readonly #counts = new WeakMap<GrainWalk, ShardCounts>();
+  readonly #walkOf: WalkOf<GrainWalk>;
+  #known: { state: ClusterState; clones: readonly VolumeRecord[] } | null = null;
 
   constructor(deps: CountDeps) {
     this.#deps = deps;
+    this.#walkOf = deps.walk.add(GrainWalk.job((replica) => this.#countShard(replica)));
   }
 
   /**
@@ -35,10 +46,9 @@ export class VisibleSpace {
     for (const { branch, origins } of keptVolumes(this.#deps.state())) {
       if (origins.length === 0) continue;
       let bytes = 0;
-      for (const { shard, role, mapped: sectors } of this.#deps.replicas()) {
-        if (role.is !== "primary") continue;
-        const atOrigins = origins.map((origin) => sectors.get(origin.branch) ?? 0);
-        const counted = this.#counted.get(`${shard}/${branch}`)?.bytes;
+      for (const replica of this.#led()) {
+        const atOrigins = origins.map((origin) => replica.mapped.get(origin.branch) ?? 0);
+        const counted = this.#countsOf(replica).clones.get(branch)?.bytes;
         bytes += counted ?? Math.max(...atOrigins) * sectorBytes;
       }
       bytes = Math.max(bytes, mapped.get(branch) ?? 0);
@@ -52,68 +62,84 @@ export class VisibleSpace {
    * far too high, because the origin volume has grown since it was cloned.
    */
   guessed(): number[] {
-    const led = [...this.#deps.replicas()].filter(({ role }) => role.is === "primary");
-    return keptVolumes(this.#deps.state())
-      .filter(({ origins, restore }) => origins.length > 0 && restore === undefined)
+    const counts = this.#led().map((replica) => this.#countsOf(replica));
+    return this.#clones()
       .map(({ branch }) => branch)
-      .filter((branch) => led.some(({ shard }) => !this.#counted.has(`${shard}/${branch}`)));
+      .filter((branch) => counts.some(({ clones }) => !clones.has(branch)));
   }
 
-  /** Recounts the clones that are due. Returns the delay until the next call. */
-  async step(): Promise<number> {
-    const { clock } = this.#deps.host;
-    const { marked } = this.#deps.state().gc;
-    if (marked !== this.#marked) this.#origins.clear();
-    this.#marked = marked;
-    // Skip volumes being restored: they keep growing, and `addTo` knows their size anyway.
-    const volumes = keptVolumes(this.#deps.state()).filter(
-      ({ origins, restore }) => origins.length > 0 && restore === undefined,
-    );
-    const current = new Set<string>();
-    const known = new Set<string>();
-    for (const replica of [...this.#deps.replicas()]) {
-      for (const { branch, origins } of volumes) {
-        if (!isLed(this.#deps, replica)) continue;
-        const name = `${replica.shard}/${branch}`;
-        current.add(name);
-        for (let at = 0; at < origins.length; at += 1)
-          known.add(nameOf(replica, origins.slice(at)));
-        const last = this.#counted.get(name);
-        if (last !== undefined && clock.nowMs() - last.atMs < countEveryMs) continue;
-        const present = { branch, generation: liveGeneration };
-        const sectors = await this.#count(replica, [present, ...origins]);
-        this.#counted.set(name, { bytes: sectors * sectorBytes, atMs: clock.nowMs() });
-      }
+  #led(): Replica[] {
+    return [...this.#deps.replicas()].filter(({ role }) => role.is === "primary");
+  }
+
+  /** Skips volumes being restored: they keep growing, and `addTo` knows their size anyway. */
+  #clones(): readonly VolumeRecord[] {
+    const state = this.#deps.state();
+    const isClone = ({ origins, restore }: VolumeRecord) => origins.length > 0 && !restore;
+    if (this.#known?.state !== state) {
+      this.#known = { state, clones: keptVolumes(state).filter(isClone) };
     }
-    for (const name of this.#counted.keys()) if (!current.has(name)) this.#counted.delete(name);
-    for (const name of this.#origins.keys()) if (!known.has(name)) this.#origins.delete(name);
-    return pollEveryMs;
+    return this.#known.clones;
   }
 
-  /** Counts the mapped sectors visible through a chain of snapshot layers, given newest first. */
-  async #count(replica: Replica, points: readonly Point[]): Promise<number> {
-    const [nearest, ...others] = points;
-    if (nearest === undefined) return 0;
-    const name = nameOf(replica, points);
-    const known = this.#origins.get(name);
-    if (known !== undefined) return known;
-    // Count the older layers first, then add the difference that the newest layer makes.
-    let sectors = await this.#count(replica, others);
-    const compare = (grain: number) => {
-      sectors += sectorsIn(replica, points, grain) - sectorsIn(replica, others, grain);
-    };
-    const { table, shard, facts } = replica;
-    const { branch, generation } = nearest;
-    await eachGrain(this.#deps, replica, branch, ([record]) => compare(record!.grain));
-    if (generation === liveGeneration) return sectors;
-    await eachGrain(this.#deps, replica, pastBranch(branch), ([record]) => {
-      const { grain } = record!;
-      const isCompared = table.lookup(shard, facts.incarnation, branch, grain, 1).length > 0;
-      if (!isCompared) compare(grain);
-    });
-    if (isLed(this.#deps, replica)) this.#origins.set(name, sectors);
-    return sectors;
+  #countsOf(replica: Replica): ShardCounts {
+    const walk = this.#walkOf(replica)!;
+    if (!this.#counts.has(walk)) this.#counts.set(walk, new ShardCounts());
+    return this.#counts.get(walk)!;
   }
+
+  /** Recounts the clones that are due. */
+  *#countShard(replica: Replica): Count {
+    const { clock } = this.#deps.host;
+    const counts = this.#countsOf(replica);
+    const { marked } = this.#deps.state().gc;
+    if (marked !== counts.marked) counts.origins.clear();
+    counts.marked = marked;
+    const clones = this.#clones();
+    const gone = new Set(counts.clones.keys());
+    for (const { branch, origins } of clones) {
+      gone.delete(branch);
+      const begunMs = clock.nowMs();
+      if (begunMs < (counts.clones.get(branch)?.dueMs ?? begunMs)) continue;
+      const points = [{ branch, generation: liveGeneration }, ...origins];
+      const bytes = sectorBytes * (yield* countSectors(replica, points, counts.origins));
+      counts.clones.set(branch, { bytes, dueMs: nextCountMs(begunMs, clock.nowMs()) });
+    }
+    for (const branch of gone) counts.clones.delete(branch);
+  }
+}
+
+/** Counts the mapped sectors visible through a chain of snapshot layers, given newest first. */
+function* countSectors(
+  replica: Replica,
+  points: readonly Point[],
+  known: Map<string, number>,
+): Count<number> {
+  const [nearest, ...others] = points;
+  // A shard in which no layer has data needs no reading. Most shards are such, for most clones.
+  const hasData = ({ branch }: Point) =>
+    replica.mapped.has(branch) || replica.mapped.has(pastBranch(branch));
+  if (nearest === undefined || !points.some(hasData)) return 0;
+  const name = points.map(({ branch, generation }) => `${branch}@${generation}`).join();
+  if (known.has(name)) return known.get(name)!;
+  // Count the older layers first, then add the difference that the newest layer makes.
+  let sectors = yield* countSectors(replica, others, known);
+  const compare = (grain: number) => {
+    sectors += sectorsIn(replica, points, grain) - sectorsIn(replica, others, grain);
+  };
+  const { table, shard, facts } = replica;
+  const { branch, generation } = nearest;
+  yield { branch, take: ([record]) => compare(record!.grain) };
+  if (generation === liveGeneration) return sectors;
+  yield {
+    branch: pastBranch(branch),
+    take: ([record]) => {
+      const { grain } = record!;
+      if (table.lookup(shard, facts.incarnation, branch, grain, 1).length === 0) compare(grain);
+    },
+  };
+  known.set(name, sectors);
+  return sectors;
 }
 
 function sectorsIn(replica: Replica, points: readonly Point[], grain: number): number {
@@ -122,8 +148,4 @@ function sectorsIn(replica: Replica, points: readonly Point[], grain: number): n
     sectors += sectorCount;
   }
   return sectors;
-}
-
-function nameOf({ shard }: Replica, points: readonly Point[]): string {
-  return `${shard}/${points.map(({ branch, generation }) => `${branch}@${generation}`).join()}`;
 }

@@ -3,11 +3,13 @@ import { test } from "node:test";
 import { chunkKey } from "../../../brick/chunk/key.ts";
 import { grainsPerShardRun, shardOf } from "../../../brick/cluster/cluster-state.ts";
 import { isTooOld } from "../../../brick/cluster/epochs.ts";
+import { TimeShare } from "../../../brick/host/time-share.ts";
 import { decodeMapGroup } from "../../../brick/map/messages/group-messages.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { gcOptionsDefault } from "../../../brick/upkeep/gc/gc-options.ts";
 import { MarkWalk } from "../../../brick/upkeep/gc/mark-walk.ts";
+import { MapWalk } from "../../../brick/upkeep/walk/map-walk.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
@@ -139,36 +141,57 @@ test("chunks of an unfinished cross-shard write are kept for any number of GC ep
   assert.equal(having().length, 2);
 });
 
-test("GC marking of a shard starts over when its view changes", async () => {
+/** Marks the three records of a shard on brick 1, one every 400 ms. */
+async function slowMarks() {
   const scene = await MapScene.begin();
   for (const grain of [1, 2, 3]) await scene.put(grain, `marked ${grain}`);
   const { host, calls, store, map } = scene.node(1);
+  const { clock } = host;
   const state = { gcEpoch: 1, gc: { marked: 0, begunMs: 0, steady: {} }, bricks: {}, volumes: {} };
+  const share = new TimeShare({ clock, share: () => 1, servedCount: () => 0 });
+  share.book = () => 400;
+  const walk = new MapWalk({ clock, share, led: () => map.led() });
   const marks = new MarkWalk({
-    host,
-    calls,
+    ...{ host, calls, store, share, walk },
     self: 1,
-    store,
-    options: { ...gcOptionsDefault, markPageRecords: 1, pauseMs: 400 },
+    options: { ...gcOptionsDefault, markPageRecords: 1 },
     suspect: () => {},
+    nudge: () => {},
+    untilDone: (running) => running,
     urgency: () => 0,
-    replicas: () => map.replicas(),
     state: () => ({ ...emptyClusterState, ...state }),
     isClosed: () => false,
   });
-  const isMarked = () => marks.markedIn(0, scene.shard.view) === 1;
-  assert.ok(await scene.world.complete(marks.step()));
-  assert.ok(isMarked());
+  const isMarked = () => marks.markedIn(scene.replica(1)) === 1;
+  return { scene, walk, marks, isMarked };
+}
+
+test("GC marking of a shard starts over when another brick has led it meanwhile", async () => {
+  const { scene, walk, marks, isMarked } = await slowMarks();
+  const leadElsewhere = async () => {
+    scene.view({ primary: 2, members: [1, 2] });
+    await scene.run(50);
+    scene.view({ primary: 1, members: [1, 2] });
+    await scene.run(50);
+  };
+  await scene.world.runUntil(() => walk.recordCount === 2);
+  await leadElsewhere();
+  await scene.world.runUntil(isMarked);
+  assert.deepEqual([marks.counters.walks, walk.recordCount], [1, 2 + 3]);
+  await leadElsewhere();
+  assert.ok(!isMarked());
+  await scene.world.runUntil(isMarked);
+  assert.equal(marks.counters.walks, 2);
+});
+
+test("GC marking continues in a new view with the same primary, once that is confirmed", async () => {
+  const { scene, walk, isMarked } = await slowMarks();
+  await scene.world.runUntil(() => walk.recordCount === 2);
+  scene.view({ primary: 1, members: [1, 2] });
+  await scene.world.runUntil(isMarked);
   scene.view({ primary: 1, members: [1, 2] });
   assert.ok(!isMarked());
   await scene.run();
-  // A new view begins while the shard is being marked.
-  const walking = marks.step();
-  await scene.run();
-  scene.view({ primary: 1, members: [1, 2] });
-  await scene.world.complete(walking);
-  assert.equal(marks.counters.walks, 1);
-  assert.ok(!isMarked());
-  assert.ok(await scene.world.complete(marks.step()));
   assert.ok(isMarked());
+  assert.equal(walk.recordCount, 3);
 });

@@ -1,0 +1,78 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { begin } from "../../map/testing/map-cluster-writes.ts";
+import type { WalkJob } from "./map-walk.ts";
+import { ShardWalk } from "./shard-walk.ts";
+import { walkOn } from "./testing/walk-on.ts";
+
+/** The records that `begin` writes. */
+const recordCount = 20;
+
+async function scene() {
+  const { cluster } = await begin(1);
+  const walk = walkOn(cluster.nodes.get(1)!);
+  /** Adds a job, and returns the grains that it has seen. */
+  const add = ({ visit = () => true, ...job }: Partial<WalkJob<ShardWalk>> = {}) => {
+    const seen: number[] = [];
+    walk.add({
+      pageRecords: 3,
+      newWalk: () => new ShardWalk(),
+      goalOf: () => "",
+      ...job,
+      visit: (page) => {
+        seen.push(...page.entries.map(({ grain }) => grain));
+        return visit(page);
+      },
+    });
+    return seen;
+  };
+  return { cluster, walk, add, run: () => cluster.world.runFor(2000) };
+}
+
+test("jobs that want the same records share one reading", async () => {
+  const { walk, add, run } = await scene();
+  const seen = [add(), add(), add()];
+  await run();
+  for (const grains of seen) assert.equal(new Set(grains).size, recordCount);
+  assert.equal(walk.recordCount, recordCount);
+});
+
+test("a job that waits for ever holds up no other", async () => {
+  const { add, run } = await scene();
+  const [stuck, other] = [add({ visit: () => new Promise(() => {}) }), add()];
+  await run();
+  assert.deepEqual([stuck.length, other.length], [3, recordCount]);
+});
+
+test("a pass continues after a wait, and starts over when its goal changes", async () => {
+  const { add, run } = await scene();
+  let [goal, seenMax] = ["a", 6];
+  const seen: number[] = add({ goalOf: () => goal, mayRun: () => seen.length < seenMax });
+  await run();
+  seenMax = 9;
+  await run();
+  assert.equal(new Set(seen).size, 9);
+  [goal, seenMax] = ["b", 100];
+  await run();
+  assert.equal(seen.length, 9 + recordCount);
+});
+
+test("a page that a job has not finished is read again", async () => {
+  const { add, run } = await scene();
+  const seen: number[] = add({ visit: () => seen.length !== 6 });
+  await run();
+  assert.deepEqual([seen.slice(6, 9), seen.length], [seen.slice(3, 6), recordCount + 3]);
+});
+
+test("a walk outlasts a new view, unless this brick has not led the view before", async () => {
+  const { cluster, add, run } = await scene();
+  const seen = add();
+  await run();
+  cluster.view({ primary: 1, members: [1, 2] });
+  await run();
+  assert.equal(seen.length, recordCount);
+  cluster.shard = { ...cluster.shard, view: cluster.shard.view + 1 };
+  cluster.view({ primary: 1, members: [1, 2] });
+  await run();
+  assert.equal(seen.length, 2 * recordCount);
+});

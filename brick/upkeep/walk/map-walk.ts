@@ -1,0 +1,204 @@
+import type { Clock, TimerHandle } from "../../host/host.ts";
+import type { TimeShare } from "../../host/time-share.ts";
+import type { Replica } from "../../map/replica/replica-state.ts";
+import type { TableEntry } from "../../map/table/cached-records.ts";
+import type { GrainKey } from "../../map/table/map-table-keys.ts";
+import { readPage } from "./read-page.ts";
+import type { ShardWalk } from "./shard-walk.ts";
+
+/**
+ * The address map is the only persistent state of upkeep: marks, repair, rebalancing, pinned
+ * copies, rewrites, audits and the counts of space all find their work by reading it. This is the
+ * one loop that does the reading, for the shards that this brick leads.
+ *
+ * Each job handles one page at a time, and no job waits for another: a repair that waits for a disk
+ * must not hold up the marks that free space. Jobs that are at the same place get the same page,
+ * and stay together for as long as they keep up.
+ *
+ * A walk lasts while this brick leads the shard without a break, also through new views. Every
+ * change of the table is then a commit, of which jobs learn from `MapService.onCommit`.
+ */
+
+const pageRecordsDefault = 256;
+/** The shortest pause between two pages of a job. */
+const pauseMs = 2;
+/** The poll interval of jobs that have nothing to do. */
+const idleMs = 500;
+
+export interface WalkJob<Walk extends ShardWalk> {
+  readonly pageRecords?: number;
+  newWalk(replica: Replica): Walk;
+  /** A change of the goal restarts the walk. Null discards it: the job has no use for the shard. */
+  goalOf(replica: Replica): string | null;
+  /** False while the job must wait. Its pass then continues where it was. */
+  mayRun?(replica: Replica, walk: Walk): boolean;
+  /** Handles a page. False means that the job needs the same records again. */
+  visit(page: Page<Walk>): Promise<boolean> | boolean;
+  /** See `TimeShare.book`. */
+  urgency?(): number;
+}
+
+export interface Page<Walk extends ShardWalk = ShardWalk> {
+  readonly replica: Replica;
+  readonly walk: Walk;
+  readonly entries: readonly TableEntry[];
+  /** False once the walk is obsolete, or the job must wait. */
+  mayGoOn(): boolean;
+}
+
+/** A job's walk of a shard, unless it has none for the present goal and primary. */
+export type WalkOf<Walk> = (replica: Replica) => Walk | undefined;
+
+interface Lane {
+  readonly job: WalkJob<ShardWalk>;
+  readonly walks: Map<Replica, { readonly sinceView: number; readonly walk: ShardWalk }>;
+}
+
+interface Step {
+  readonly lane: Lane;
+  readonly replica: Replica;
+  readonly walk: ShardWalk;
+}
+
+interface WalkDeps {
+  readonly clock: Clock;
+  readonly share: TimeShare;
+  /** The replicas on this brick that are their shards' primaries. */
+  led(): Replica[];
+}
+
+export class MapWalk {
+  /** The map records that have been read for all jobs. */
+  recordCount = 0;
+  readonly #deps: WalkDeps;
+  readonly #idle: Lane[] = [];
+  readonly #reads = new Set<Promise<unknown>>();
+  #timer: TimerHandle;
+  #closed = false;
+
+  constructor(deps: WalkDeps) {
+    this.#deps = deps;
+    this.#timer = deps.clock.after(pauseMs, () => this.#poll());
+  }
+
+  add<Walk extends ShardWalk>(job: WalkJob<Walk>): WalkOf<Walk> {
+    const lane: Lane = { job, walks: new Map() };
+    this.#idle.push(lane);
+    return (replica) => walkIn(lane, replica) as Walk | undefined;
+  }
+
+  /** Lets idle jobs look for work now. */
+  wake(): void {
+    this.#timer.cancel();
+    if (!this.#closed) this.#timer = this.#deps.clock.after(0, () => this.#poll());
+  }
+
+  /** Resolves once the walk no longer reads the store. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#timer.cancel();
+    await Promise.all(this.#reads);
+  }
+
+  #poll(): void {
+    this.#timer = this.#deps.clock.after(idleMs, () => this.#poll());
+    // Poll for hosts' commands, so that old ones are not mistaken for new.
+    this.#deps.share.quietMs();
+    this.#run(this.#idle.splice(0));
+  }
+
+  /** Starts the next page of each of these jobs. */
+  #run(lanes: readonly Lane[]): void {
+    if (this.#closed || lanes.length === 0) return;
+    const led = this.#deps.led();
+    const steps = lanes.flatMap((lane) => this.#nextStep(lane, led) ?? []);
+    const placeOf = ({ lane, replica, walk }: Step) =>
+      JSON.stringify([replica.shard, walk.after, walk.last, lane.job.pageRecords]);
+    for (const together of Map.groupBy(steps, placeOf).values()) this.#take(together);
+  }
+
+  #nextStep(lane: Lane, led: readonly Replica[]): Step | null {
+    const nowMs = this.#deps.clock.nowMs();
+    let next: Step | null = null;
+    for (const replica of led) {
+      const walk = walkIn(lane, replica);
+      if (walk === undefined || (next !== null && next.walk.rank <= walk.rank)) continue;
+      if (lane.job.mayRun?.(replica, walk) === false || !walk.isDue(nowMs)) continue;
+      next = { lane, replica, walk };
+    }
+    if (next?.walk.isRunning === false) next.walk.begin(nowMs);
+    if (next !== null) return next;
+    for (const replica of lane.walks.keys()) {
+      if (replica.role.is !== "primary") lane.walks.delete(replica);
+    }
+    this.#idle.push(lane);
+    return null;
+  }
+
+  /** Reads one page for all these steps. The time that jobs wait for other bricks is not work. */
+  async #take(steps: readonly Step[]): Promise<void> {
+    const { clock, share } = this.#deps;
+    const { lane, replica, walk } = steps[0]!;
+    const { table, shard, facts } = replica;
+    const begunMs = clock.nowMs();
+    const limit = lane.job.pageRecords ?? pageRecordsDefault;
+    const read = readPage(table, { ...walk, shard, incarnation: facts.incarnation, limit });
+    this.#reads.add(read);
+    const page = await read;
+    this.#reads.delete(read);
+    if (this.#closed) return;
+    this.recordCount += page.entries.length;
+    let ready: Lane[] | null = [];
+    for (const step of steps) {
+      this.#visit(step, page).then(() => {
+        if (ready === null) this.#run([step.lane]);
+        else ready.push(step.lane);
+      });
+    }
+    const urgency = Math.max(...steps.map((step) => step.lane.job.urgency?.() ?? 0));
+    await share.rest(clock.nowMs() - begunMs, urgency, pauseMs);
+    this.#run(ready);
+    ready = null;
+  }
+
+  async #visit(
+    { lane, replica, walk }: Step,
+    { entries, next }: { entries: readonly TableEntry[]; next: GrainKey | null },
+  ): Promise<void> {
+    const isCurrent = () => !this.#closed && walkIn(lane, replica) === walk && walk.isRunning;
+    const mayGoOn = () => isCurrent() && lane.job.mayRun?.(replica, walk) !== false;
+    if (!mayGoOn() || !(await lane.job.visit({ replica, walk, entries, mayGoOn }))) return;
+    if (!isCurrent()) return;
+    if (next === null) walk.finish(this.#deps.clock.nowMs());
+    else walk.after = next;
+  }
+}
+
+/** The job's walk of the shard, brought up to date with the primary and the goal. */
+function walkIn({ job, walks }: Lane, replica: Replica): ShardWalk | undefined {
+  const { role } = replica;
+  const goal = role.is === "primary" ? job.goalOf(replica) : null;
+  if (role.is !== "primary" || goal === null) return void walks.delete(replica);
+  const { sinceView } = role;
+  if (walks.get(replica)?.sinceView !== sinceView) {
+    walks.set(replica, { sinceView, walk: job.newWalk(replica) });
+  }
+  const { walk } = walks.get(replica)!;
+  walk.setGoal(goal);
+  return walk;
+}
+
+/** Runs a page's tasks, some at a time. False if the page has ended before all of them. */
+export async function runTasks<Task>(
+  page: Page,
+  tasks: readonly Task[],
+  inFlightMax: number,
+  run: (task: Task) => Promise<unknown>,
+): Promise<boolean> {
+  let startedCount = 0;
+  const runSome = async () => {
+    while (startedCount < tasks.length && page.mayGoOn()) await run(tasks[startedCount++]!);
+  };
+  await Promise.all(Array.from({ length: inFlightMax }, runSome));
+  return startedCount === tasks.length;
+}

@@ -1,0 +1,52 @@
+import type { GrainKey } from "../../map/table/map-table-keys.ts";
+
+/**
+ * Where one job stands in one shard: the cursor of its pass, and when the next pass is due. A job
+ * extends this class with what it counts. A pass is due at first and after each change of the goal;
+ * any other must be asked for with `repeatBy`.
+ */
+export class ShardWalk {
+  /** A fingerprint of what the walk depends on. */
+  goal = "";
+  /** The pass continues after this key, and ends with `last`. Null means the edge of the shard. */
+  after: GrainKey | null = null;
+  last: GrainKey | null = null;
+  isRunning = false;
+  /** Of the shards that are due, the job takes the one with the lowest rank. */
+  rank = 0;
+  #dueMs = Number.NEGATIVE_INFINITY;
+
+  /** Abandons the pass if the goal has changed. */
+  setGoal(goal: string): void {
+    if (this.goal === goal) return;
+    this.goal = goal;
+    this.restart();
+  }
+
+  restart(): void {
+    this.after = null;
+    this.isRunning = false;
+    this.#dueMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Asks for another pass, no later than this. It follows a pass that is running. */
+  repeatBy(atMs: number): void {
+    this.#dueMs = Math.min(this.#dueMs, atMs);
+  }
+
+  isDue(nowMs: number): boolean {
+    return this.isRunning || this.#dueMs <= nowMs;
+  }
+
+  /** Called before the first record of a pass is read. */
+  begin(_nowMs: number): void {
+    this.isRunning = true;
+    this.#dueMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Called when the job has handled the last record of a pass. */
+  finish(_nowMs: number): void {
+    this.after = null;
+    this.isRunning = false;
+  }
+}

@@ -1,0 +1,37 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+/** Bugs in the walk of the map, and in what it feeds. */
+export const walkMutants: Mutant[] = [
+  ...inFile("brick/upkeep/walk/read-page.test.ts", [
+    {
+      name: "walk: a page is used although a checkpoint has overtaken its read",
+      file: "brick/upkeep/walk/read-page.ts",
+      text: "if (table.checkpointCount !== checkpointCount) continue;",
+      instead: "",
+      scenario: "a page has the changes that a checkpoint wrote while it was being read",
+    },
+    {
+      name: "walk: a short page ends the shard",
+      file: "brick/map/table/map-table.ts",
+      text: "return { entries, next: until };",
+      instead: "return { entries, next: null };",
+      scenario: "pages hold all records, stored or changed, and never block the thread",
+    },
+  ]),
+  ...inFile("brick/upkeep/walk/map-walk.test.ts", [
+    {
+      name: "walk: a primary that has missed a view keeps its walks",
+      file: "brick/map/replica/primary.ts",
+      text: "facts.accepted === view.view - 1 ? replica.role : null;",
+      instead: "replica.role;",
+      scenario: "a walk outlasts a new view, unless this brick has not led the view before",
+    },
+    {
+      name: "walk: a page that a job has not finished is skipped",
+      file: "brick/upkeep/walk/map-walk.ts",
+      text: "!(await lane.job.visit({ replica, walk, entries, mayGoOn }))",
+      instead: "(await lane.job.visit({ replica, walk, entries, mayGoOn })) === null",
+      scenario: "a page that a job has not finished is read again",
+    },
+  ]),
+];
