@@ -144,6 +144,7 @@ export interface BrickNode
   readonly loopDelay: LoopDelay;
   readonly gc: Gc;
   readonly heal: Heal;
+  readonly pins: PinnedCopies;
   /** Returns the initiator ports that use a volume at this brick's portal; null while unknown. */
   usersOf: (uuid: string) => readonly string[] | null;
   /** Stops serving, then closes the log cleanly. */
@@ -196,7 +197,7 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
   });
   started = startServices({ ...storage, keyring }, control, options);
 
-  const { gc, heal } = started;
+  const { gc, heal, pins } = started;
   const closeOrder = [
     ...services().reverse(),
     control,
@@ -211,7 +212,7 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
   const node: BrickNode = {
     ...storage,
     ...started.services,
-    ...{ control, loopDelay, gc, heal },
+    ...{ control, loopDelay, gc, heal, pins },
     number: store.superblock.brick,
     secrets: options.keys.secrets,
     usersOf: () => null,
@@ -311,9 +312,8 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     refresh: () => control.refresh(),
     mappedBytes: async () => mappedBytes(await askAllStats(calls, state())),
   });
-  const upkeep = { ...deps, servedBytes: () => volumes.stats.readBytes + volumes.stats.writeBytes };
   const repair = new Repair({
-    ...upkeep,
+    ...deps,
     isWrittenOff: (shard, key) => audit.isWrittenOff(shard, key),
     copyBytesPerSecondMax: options.copyBytesPerSecondMax,
   });
@@ -321,7 +321,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   const heal = new Heal({ ...deps, suspect, options: options.healOptions ?? {} });
   const nudge = () => control.nudge();
   store.watchSpace(nudge);
-  const splitter = new Splitter(upkeep);
+  const splitter = new Splitter(deps);
   const gc = new Gc({
     ...deps,
     nudge,
@@ -331,7 +331,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     options: options.gcOptions ?? {},
   });
   const isInOrder = () => repair.pendingShards().length === 0;
-  const defrag = new Defrag({ ...upkeep, isInOrder, options: options.defragOptions ?? {} });
+  const defrag = new Defrag({ ...deps, isInOrder, options: options.defragOptions ?? {} });
   backups = new Backups({
     ...deps,
     random,
@@ -356,14 +356,13 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     splitter,
     defrag,
     audit,
-    pins,
     repair,
     backups,
     jobs,
     auditLog,
     rotation,
   };
-  return { gc, heal, services: services satisfies Record<string, Service> };
+  return { gc, heal, pins, services: services satisfies Record<string, Service> };
 }
 
 /**

@@ -90,7 +90,7 @@ export const scaleMutants: readonly Mutant[] = [
     {
       name: "scale: repair takes no notice of busy hosts",
       file: "brick/upkeep/repair/copy-service.ts",
-      text: "return nowMs - this.#busyMs < busyForMs;",
+      text: "return share.areHostsBusy;",
       instead: "return false;",
       scenario: "while hosts are busy, a larger share of time makes a rebuild faster",
     },

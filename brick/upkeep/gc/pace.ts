@@ -10,8 +10,6 @@ const liveShareFilled = 0.5;
 /** The highest live fractions to clean shortly before writes block, and while they are blocked. */
 const liveShareAhead = 0.9;
 const liveShareAwaited = 0.995;
-/** Caps the pause after a GC step, which can seem to take a minute if the process was frozen. */
-export const restMsMax = 1000;
 
 /** The state of a log, as the segment cleaner sees it; in bytes. */
 export interface LogFill {
@@ -56,12 +54,4 @@ export function cleaningBytesPerSecond(
   // Cleaning a segment reads all of it, but frees only its dead part.
   const needed = (freedPerWritten * writtenBytesPerSecond) / (1 - liveShareMaxAt(urgency));
   return Math.min(most, Math.max(atEase, needed));
-}
-
-/**
- * How long to pause after a step of `workMs` to keep a duty cycle of `share`. When the CPU is busy,
- * steps take longer, and so do the pauses.
- */
-export function restMs(workMs: number, share: number, pauseMs: number): number {
-  return Math.min(restMsMax, Math.max(pauseMs, workMs * (1 / share - 1)));
 }

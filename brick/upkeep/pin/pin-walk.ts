@@ -1,4 +1,4 @@
-import type { GrainKey } from "../../map/table/map-table-keys.ts";
+import { ShardWalk } from "../walk/shard-walk.ts";
 
 /** The delay before the next scan if a fetch failed, or a write missed the pinned brick. */
 export const retryMs = 2000;
@@ -16,43 +16,30 @@ export interface PinShare {
  * counts the chunks that the pinned bricks lack, and a fetch pass copies them there. This repeats
  * until a scan finds nothing.
  */
-export class PinWalk {
-  /** Identifies the view, volumes and pinned bricks that the current walk applies to. */
-  purpose = "";
-  /** The last map key that was processed. The pass over the shard resumes after it. */
-  after: GrainKey | null = null;
+export class PinWalk extends ShardWalk {
   /** True during the fetch pass, false during the scan. */
   isFetching = false;
-  #scannedPurpose = "";
-  #resumeAtMs = 0;
+  #isScanned = false;
   /** Each volume's present and missing bytes at the last scan, updated as chunks are fetched. */
   #shares = new Map<string, PinShare>();
   /** Each volume's present and missing bytes, as counted so far by the running scan. */
   #found = new Map<string, PinShare>();
   /** Volumes with writes that committed without their pinned brick since the scan began. */
   #missed = new Set<string>();
-  /** When to rescan for chunks of writes that skipped their pinned brick. */
-  #missedDueMs = Number.POSITIVE_INFINITY;
   /** The scan found chunks missing on a pinned brick that can accept data. */
   #canFetch = false;
   /** True if a chunk could not be copied during the current fetch pass. */
   #failed = false;
 
-  /** Starts a new scan if its inputs (view, volumes, pinned bricks) have changed. */
-  setPurpose(purpose: string): void {
-    if (this.purpose === purpose) return;
-    this.purpose = purpose;
-    this.#resumeAtMs = 0;
-    this.#beginScan();
-  }
-
-  isDue(nowMs: number): boolean {
-    return this.#resumeAtMs <= nowMs;
+  override restart(): void {
+    super.restart();
+    this.isFetching = false;
+    this.#isScanned = false;
   }
 
   /** The volume's progress in this shard, or null if no scan has finished yet. */
   shareOf(volume: string): PinShare | null {
-    if (this.#scannedPurpose !== this.purpose) return null;
+    if (!this.#isScanned) return null;
     return this.#shares.get(volume) ?? { doneBytes: 0, leftBytes: 0 };
   }
 
@@ -61,12 +48,11 @@ export class PinWalk {
     return this.shareOf(volume)?.leftBytes === 0 && !this.#missed.has(volume);
   }
 
-  /** Starts a pass over the shard. Call it before processing the first page of map records. */
-  begin(): void {
+  override begin(nowMs: number): void {
+    super.begin(nowMs);
     if (this.isFetching) return;
     this.#found = new Map();
     this.#missed = new Set();
-    this.#missedDueMs = Number.POSITIVE_INFINITY;
     this.#canFetch = false;
   }
 
@@ -84,35 +70,22 @@ export class PinWalk {
   /** Records that a write committed without a copy on the volume's pinned brick. */
   noteMissed(volume: string, isPinOpen: boolean, nowMs: number): void {
     this.#missed.add(volume);
-    const dueMs = nowMs + (isPinOpen ? retryMs : downScanMs);
-    this.#missedDueMs = Math.min(this.#missedDueMs, dueMs);
-    this.#resumeAtMs = Math.min(this.#resumeAtMs, this.#missedDueMs);
+    this.repeatBy(nowMs + (isPinOpen ? retryMs : downScanMs));
   }
 
-  /** Call this when the walk has reached the end of the shard. */
-  finish(nowMs: number): void {
+  override finish(nowMs: number): void {
+    super.finish(nowMs);
     if (this.isFetching) {
-      this.#resumeAtMs = this.#failed ? nowMs + retryMs : nowMs;
-      this.#beginScan();
+      this.repeatBy(this.#failed ? nowMs + retryMs : nowMs);
+      this.isFetching = false;
       return;
     }
     this.#shares = this.#found;
-    this.#scannedPurpose = this.purpose;
-    this.after = null;
-    if (this.#canFetch) {
-      this.isFetching = true;
-      this.#failed = false;
-      return;
-    }
+    this.#isScanned = true;
+    this.isFetching = this.#canFetch;
+    this.#failed = false;
     const isShort = [...this.#shares.values()].some(({ leftBytes }) => leftBytes > 0);
-    const againMs = isShort ? nowMs + downScanMs : Number.POSITIVE_INFINITY;
-    // Also rescan for writes that skipped the pinned brick: this scan may have missed them.
-    this.#resumeAtMs = Math.min(againMs, this.#missedDueMs);
-  }
-
-  #beginScan(): void {
-    this.after = null;
-    this.isFetching = false;
+    if (isShort) this.repeatBy(this.isFetching ? nowMs : nowMs + downScanMs);
   }
 }
 

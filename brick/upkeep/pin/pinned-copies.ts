@@ -3,7 +3,7 @@ import { Branches, liveGeneration, type PinnedCopy } from "../../cluster/branche
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { isPinOpen, volumesWithPin } from "../../cluster/pins.ts";
 import type { Host } from "../../host/host.ts";
-import { repeatSteps } from "../../host/repeat-steps.ts";
+import type { TimeShare } from "../../host/time-share.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
 import { pinsOfRecord } from "../../map/replica/needed-records.ts";
@@ -14,12 +14,8 @@ import { Throughput } from "../../metrics/throughput.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import type { ChunkMover, Move } from "../repair/chunk-mover.ts";
 import { extentsByChunk } from "../repair/repair-plan.ts";
+import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
 import { PinWalk } from "./pin-walk.ts";
-
-/** The pause between two pages of a shard scan. */
-const pauseMs = 4;
-/** The poll interval while no shard needs a scan. */
-const idleMs = 500;
 
 /** The progress of a volume's pinned copy, in the shards whose primary is this brick. */
 export interface PinProgress {
@@ -35,6 +31,8 @@ interface PinDeps {
   readonly host: Host;
   readonly mover: ChunkMover;
   readonly map: MapService;
+  readonly walk: MapWalk;
+  readonly share: TimeShare;
   readonly state: () => ClusterState;
 }
 
@@ -51,21 +49,19 @@ export class PinnedCopies {
   /** Bytes copied to pinned bricks. They are not counted as repair, because no copy was lost. */
   copiedBytes = 0;
   readonly #deps: PinDeps;
-  readonly #walks = new Map<number, PinWalk>();
+  readonly #walkOf: WalkOf<PinWalk>;
   readonly #branches = new Branches();
   #copying = new Throughput();
-  #closed = false;
 
   constructor(deps: PinDeps) {
     this.#deps = deps;
     deps.map.onCommit.push((replica, entry) => this.#committed(replica, entry));
-    const isClosed = () => this.#closed;
-    const step = () => this.#step();
-    repeatSteps(deps.host.clock, { pauseMs, idleMs, isClosed, step });
-  }
-
-  close(): void {
-    this.#closed = true;
+    this.#walkOf = deps.walk.add({
+      newWalk: () => new PinWalk(),
+      goalOf: (replica) => goalOf(deps.state(), replica) || null,
+      visit: (page) => this.#visit(page),
+      urgency: () => (deps.share.areHostsBusy ? 0 : 1),
+    });
   }
 
   bytesPerSecond(): number {
@@ -77,8 +73,8 @@ export class PinnedCopies {
     const found = new Map<string, PinProgress>();
     for (const replica of this.#deps.map.led()) {
       const { shard } = replica;
-      const walk = this.#walks.get(shard);
-      if (walk === undefined || walk.purpose !== purposeOf(state, replica)) continue;
+      const walk = this.#walkOf(replica);
+      if (walk === undefined) continue;
       for (const { uuid, pin } of volumesWithPin(state, shard)) {
         const share = walk.shareOf(uuid);
         if (share === null) continue;
@@ -100,8 +96,8 @@ export class PinnedCopies {
 
   /** Notices writes that skipped the pinned brick because it was, or seemed, down or full. */
   #committed(replica: Replica, entry: Entry): void {
-    const walk = this.#walks.get(replica.shard);
-    if (walk === undefined || replica.role.is !== "primary") return;
+    const walk = this.#walkOf(replica);
+    if (walk === undefined) return;
     const state = this.#deps.state();
     const pins = pinsOfEntry(this.#branches, state, entry);
     if (pins.length === 0) return;
@@ -113,42 +109,15 @@ export class PinnedCopies {
     }
   }
 
-  /** Processes one page of map records of a shard that needs a scan. False if no shard does. */
-  async #step(): Promise<boolean> {
-    const state = this.#deps.state();
-    const nowMs = this.#deps.host.clock.nowMs();
-    for (const replica of this.#deps.map.led()) {
-      const walk = this.#walkOf(state, replica);
-      if (walk === null || !walk.isDue(nowMs)) continue;
-      await this.#page(replica, walk);
-      return true;
-    }
+  #visit(page: Page<PinWalk>): Promise<boolean> {
+    const { entries, walk } = page;
     // Reset the measured rate, so that idle time does not count towards the next copy.
-    this.#copying = new Throughput();
-    return false;
-  }
-
-  /** The shard's scan state, or null if none of its volumes has a pinned copy. */
-  #walkOf(state: ClusterState, replica: Replica): PinWalk | null {
-    const { shard } = replica;
-    if (volumesWithPin(state, shard).length === 0) {
-      this.#walks.delete(shard);
-      return null;
-    }
-    const walk = this.#walks.get(shard) ?? new PinWalk();
-    this.#walks.set(shard, walk);
-    walk.setPurpose(purposeOf(state, replica));
-    return walk;
-  }
-
-  async #page(replica: Replica, walk: PinWalk): Promise<void> {
-    const { purpose } = walk;
-    if (walk.after === null) walk.begin();
-    const isCurrent = () => !this.#closed && purposeOf(this.#deps.state(), replica) === purpose;
-    const next = await this.#deps.mover.movePage(replica, walk.after, {
+    const isFetching = (replica: Replica) => this.#walkOf(replica)?.isFetching;
+    if (walk.after === null && !this.#deps.map.led().some(isFetching))
+      this.#copying = new Throughput();
+    const fetches = entries.flatMap((entry) => this.#planFetches(entry, walk));
+    return this.#deps.mover.move(page, fetches, {
       urgency: "pin",
-      plan: (entries) => entries.flatMap((entry) => this.#planFetches(entry, walk)),
-      mayGoOn: isCurrent,
       moved: ({ to, volumes }, { bytes, done }) => {
         this.copiedBytes += bytes;
         walk.noteFetched(volumes, to.chunkBytes, done);
@@ -156,9 +125,6 @@ export class PinnedCopies {
         if (done) this.#copying.add(this.#deps.host.clock.nowMs(), to.chunkBytes * volumes.length);
       },
     });
-    if (next === "cut") return;
-    walk.after = next;
-    if (next === null && isCurrent()) walk.finish(this.#deps.host.clock.nowMs());
   }
 
   /** Plans the fetches for the record's chunks that pinned bricks lack. A scan only counts them. */
@@ -193,11 +159,11 @@ export class PinnedCopies {
 }
 
 /** A fingerprint of the walk's inputs. When it changes, the pinned copies are scanned again. */
-function purposeOf(state: ClusterState, { shard, view }: Replica): string {
+function goalOf(state: ClusterState, { shard }: Replica): string {
   const volumes = volumesWithPin(state, shard).map(({ uuid, branch, pin }) => {
     return `${uuid}/${branch}@${pin}${isPinOpen(state, pin!) ? "" : "-"}`;
   });
-  return `${view?.view}:${volumes.join()}`;
+  return volumes.join();
 }
 
 /** The pinned copies that need the chunks of this map log entry. */

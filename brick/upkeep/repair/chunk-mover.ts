@@ -1,6 +1,7 @@
 import { decodeChunkHasReply } from "../../chunk/chunk-messages.ts";
 import { encodeChunkMark } from "../../chunk/mark-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import type { TimeShare } from "../../host/time-share.ts";
 import {
   decodeMapReply,
   encodeMapRehint,
@@ -9,11 +10,10 @@ import {
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { holdersMax } from "../../map/table/grain.ts";
-import type { GrainKey } from "../../map/table/map-table-keys.ts";
-import { walkPage } from "../../map/table-walk.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
+import { type Page, runTasks } from "../walk/map-walk.ts";
 import {
   type CopyOutcome,
   type CopyUrgency,
@@ -49,9 +49,6 @@ export interface Move {
 /** What repair, rebalancing and pinned copies each do with a page of a shard's map. */
 export interface MoveWork<Planned extends Move> {
   readonly urgency: CopyUrgency;
-  plan(entries: readonly TableEntry[]): Planned[];
-  /** Checked before each batch. Returning false ends the page early. */
-  mayGoOn(): boolean;
   /** Called for each move that was tried. `bytes` were copied, even if it has failed. */
   moved(move: Planned, result: { readonly bytes: number; readonly done: boolean }): void;
 }
@@ -60,7 +57,7 @@ export interface MoverDeps {
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly state: () => ClusterState;
-  areHostsBusy(): boolean;
+  readonly share: TimeShare;
 }
 
 /** The answers of bricks about each move of a batch. */
@@ -77,22 +74,17 @@ export class ChunkMover {
     this.#deps = deps;
   }
 
-  /** Plans and carries out the moves of the page after `after`. Returns what `walkPage` does. */
-  async movePage<Planned extends Move>(
-    replica: Replica,
-    after: GrainKey | null,
+  /** Carries out the moves of a page. False if the page has to be planned again. */
+  async move<Planned extends Move>(
+    page: Page,
+    moves: readonly Planned[],
     work: MoveWork<Planned>,
-  ): Promise<GrainKey | null | "cut"> {
-    let isCut = false;
-    const next = await walkPage(replica, after, {
-      inFlightMax: batchesInFlightMax,
-      plan: (entries) => inBatches(work.plan(entries)),
-      mayGoOn: work.mayGoOn,
-      carryOut: async (batch) => {
-        if (!(await this.#moveBatch(replica, batch, work))) isCut = true;
-      },
+  ): Promise<boolean> {
+    let isPutOff = false;
+    const areStarted = await runTasks(page, inBatches(moves), batchesInFlightMax, async (batch) => {
+      if (!(await this.#moveBatch(page.replica, batch, work))) isPutOff = true;
     });
-    return isCut ? "cut" : next;
+    return areStarted && !isPutOff;
   }
 
   /** False if a target has put some moves off. They are planned anew, as the map may change. */
@@ -179,7 +171,7 @@ export class ChunkMover {
       chunks,
       gcEpoch,
       urgency,
-      areHostsBusy: this.#deps.areHostsBusy(),
+      areHostsBusy: this.#deps.share.areHostsBusy,
     });
     const reply = await this.#call(target, messageType.chunkCopy, body, copyTimeoutMs);
     return moves.map((_, at) => (reply === null ? "failed" : copyOutcomeAt(reply, at)));

@@ -1,12 +1,10 @@
 import { getKeysMax } from "../../chunk/chunk-messages.ts";
-import type { ClusterState } from "../../cluster/cluster-state.ts";
-import { backgroundShareOf } from "../../cluster/settings.ts";
 import type { Host, TimerHandle } from "../../host/host.ts";
+import type { TimeShare } from "../../host/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { KiB, MiB } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
-import { restMs } from "../gc/pace.ts";
 import {
   type CopyOutcome,
   type CopyRequest,
@@ -22,8 +20,6 @@ const steps = {
   whileIdle: { bytes: 1 * MiB, inFlightMax: 4 },
   whileBusy: { bytes: 128 * KiB, inFlightMax: 1 },
 } as const;
-/** Hosts count as busy for this long after the last sign of them. */
-export const busyForMs = 1000;
 /** After this time no more chunks of a request are started, and its caller asks again. */
 const requestMsMax = 1000;
 /** The most requests that may wait. Further ones fail, and are repeated by the next walk. */
@@ -44,7 +40,7 @@ interface ServiceDeps {
   readonly host: Host;
   readonly calls: Calls;
   readonly store: Store;
-  readonly state: () => ClusterState;
+  readonly share: TimeShare;
   /** Limits the copies to this brick even while hosts are idle, so that tests can watch them. */
   readonly copyBytesPerSecondMax?: number | undefined;
 }
@@ -59,7 +55,6 @@ export class CopyService {
   readonly #deps: ServiceDeps;
   readonly #pending = new Set<Pending>();
   #stepCount = 0;
-  #busyMs = Number.NEGATIVE_INFINITY;
   /** No step begins before this time. */
   #restEndMs = 0;
   #timer: TimerHandle | null = null;
@@ -82,7 +77,7 @@ export class CopyService {
     const { store, host } = this.#deps;
     const keys = request.chunks.map(({ key }) => key);
     const has = await store.chunks.protectMany({ gcEpoch: request.gcEpoch, source: "other", keys });
-    if (request.areHostsBusy) this.#busyMs = host.clock.nowMs();
+    if (request.areHostsBusy) this.#deps.share.noteBusy();
     const hasRoom = this.#pending.size < requestsMax;
     const outcomes = has.map(
       (isHere): CopyOutcome => (isHere ? "present" : hasRoom ? "later" : "failed"),
@@ -111,9 +106,9 @@ export class CopyService {
   }
 
   #areHostsBusy(): boolean {
-    const nowMs = this.#deps.host.clock.nowMs();
-    if (!this.#deps.store.isQuiet) this.#busyMs = nowMs;
-    return nowMs - this.#busyMs < busyForMs;
+    const { share, store } = this.#deps;
+    if (!store.isQuiet) share.noteBusy();
+    return share.areHostsBusy;
   }
 
   #startSteps(): void {
@@ -136,7 +131,7 @@ export class CopyService {
   }
 
   async #step(pending: Pending, bytesMax: number): Promise<void> {
-    const { host, state, copyBytesPerSecondMax = Number.POSITIVE_INFINITY } = this.#deps;
+    const { host, share, copyBytesPerSecondMax = Number.POSITIVE_INFINITY } = this.#deps;
     const { chunks } = pending.request;
     const taken: number[] = [];
     let bytes = 0;
@@ -161,7 +156,7 @@ export class CopyService {
     pending.stepCount -= 1;
     const nowMs = host.clock.nowMs();
     if (this.#areHostsBusy()) {
-      const restEndMs = nowMs + restMs(nowMs - begunMs, backgroundShareOf(state()), 0);
+      const restEndMs = nowMs + share.book(nowMs - begunMs);
       this.#restEndMs = Math.max(this.#restEndMs, restEndMs);
     }
     this.#answerIfOver(pending);

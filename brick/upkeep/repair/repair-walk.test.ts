@@ -21,11 +21,11 @@ function taskWith(living: number, targets = 1, from = 9): RepairTask {
 /** Walks a shard with these tasks until it is repaired; returns the order of the repairs. */
 function walkThrough(walk: RepairWalk, tasks: RepairTask[]): number[] {
   const order: number[] = [];
-  let nowMs = 0;
-  for (let walks = 0; walk.cleanPurpose !== walk.purpose; walks += 1) {
+  const nowMs = 0;
+  for (let walks = 0; walk.cleanGoal !== walk.goal; walks += 1) {
     assert.ok(walks < 20);
-    nowMs = Math.max(nowMs, walk.resumeAtMs);
-    walk.begin();
+    assert.ok(walk.isDue(nowMs));
+    walk.begin(0);
     for (const task of [...tasks]) {
       if (walk.livingMax === null) walk.noteShort(task);
       else if (task.living <= walk.livingMax) {
@@ -41,7 +41,7 @@ function walkThrough(walk: RepairWalk, tasks: RepairTask[]): number[] {
 
 test("the chunks with the fewest copies left are repaired first", () => {
   const walk = new RepairWalk();
-  walk.setPurpose("a");
+  walk.setGoal("a");
   const tasks = [2, 1, 3, 1, 2, 1].map((living) => taskWith(living));
   assert.deepEqual(walkThrough(walk, tasks), [1, 1, 1, 2, 2, 3]);
   assert.equal(walk.left, 0);
@@ -50,8 +50,8 @@ test("the chunks with the fewest copies left are repaired first", () => {
 
 test("a scan counts the repair backlog, and completed repairs reduce it", () => {
   const walk = new RepairWalk();
-  walk.setPurpose("a");
-  walk.begin();
+  walk.setGoal("a");
+  walk.begin(0);
   const tasks = [taskWith(1, 2), taskWith(2, 1, 8)];
   for (const task of tasks) walk.noteShort(task);
   walk.noteShort("stuck");
@@ -62,54 +62,54 @@ test("a scan counts the repair backlog, and completed repairs reduce it", () => 
     [...walk.leftBytes],
     [9, 8].map((brick, at) => [brick, (2 - at) * 4096]),
   );
-  assert.equal(walk.urgency, 1);
-  walk.begin();
+  assert.equal(walk.rank, 1);
+  walk.begin(0);
   walk.noteRepaired(tasks[0]!, true);
   assert.deepEqual([walk.left, walk.stuck], [2, 1]);
   assert.deepEqual([...walk.leftBytes], [[8, 4096]]);
 });
 
-test("a shard that needs no repair is not rescanned until its view or the bricks change", () => {
+test("a shard that needs no repair is not rescanned until the bricks change", () => {
   const walk = new RepairWalk();
-  walk.setPurpose("a");
+  walk.setGoal("a");
   assert.ok(walk.isDue(0));
-  walk.begin();
+  walk.begin(0);
   walk.finish(0);
-  assert.equal(walk.cleanPurpose, "a");
+  assert.equal(walk.cleanGoal, "a");
   assert.ok(!walk.isDue(1e9));
-  walk.setPurpose("b");
+  walk.setGoal("b");
   assert.ok(walk.isDue(0));
 });
 
 test("an under-replicated write during a scan triggers another scan", () => {
   const walk = new RepairWalk();
-  walk.setPurpose("a");
-  walk.begin();
-  walk.noteCommittedShort();
+  walk.setGoal("a");
+  walk.begin(0);
+  walk.noteCommittedShort(0);
   assert.equal(walk.left, 1);
   walk.finish(0);
-  assert.notEqual(walk.cleanPurpose, "a");
+  assert.notEqual(walk.cleanGoal, "a");
   assert.ok(!walk.isDue(retryMs - 1) && walk.isDue(retryMs));
-  walk.begin();
+  walk.begin(0);
   assert.equal(walk.left, 0);
   walk.finish(retryMs);
-  assert.equal(walk.cleanPurpose, "a");
-  walk.noteCommittedShort();
+  assert.equal(walk.cleanGoal, "a");
+  walk.noteCommittedShort(0);
   assert.ok(walk.isDue(retryMs + stuckRetryMs));
 });
 
 test("a failed repair is retried soon, and one that cannot be attempted yet much later", () => {
   const walk = new RepairWalk();
-  walk.setPurpose("a");
-  walk.begin();
+  walk.setGoal("a");
+  walk.begin(0);
   walk.noteShort(taskWith(1));
   walk.finish(0);
   assert.ok(walk.isDue(0));
-  walk.begin();
+  walk.begin(0);
   walk.noteRepaired(taskWith(1), false);
   walk.finish(0);
   assert.ok(!walk.isDue(retryMs - 1) && walk.isDue(retryMs));
-  walk.begin();
+  walk.begin(0);
   walk.noteShort("stuck");
   walk.finish(0);
   assert.ok(!walk.isDue(stuckRetryMs - 1) && walk.isDue(stuckRetryMs));

@@ -1,5 +1,5 @@
-import type { GrainKey } from "../../map/table/map-table-keys.ts";
 import type { BrickNumber } from "../../sizes.ts";
+import { ShardWalk } from "../walk/shard-walk.ts";
 import type { RepairTask } from "./repair-plan.ts";
 
 /** The delay before repeating a walk that could not repair everything. */
@@ -28,16 +28,11 @@ class Shortage {
  * under-replicated extents by the number of copies left. A repair pass then copies those with the
  * fewest. This repeats until a scan finds nothing, so the data closest to loss is repaired first.
  */
-export class RepairWalk {
-  /** The `purpose` of the last scan that found nothing to repair; empty if there was none. */
-  cleanPurpose = "";
-  /** The `purpose` of the last completed scan; empty if there was none. */
-  scannedPurpose = "";
-  /** A fingerprint of the view and the draining or lost bricks. A change restarts the scan. */
-  purpose = "";
-  /** The last map key that was processed. The pass over the shard resumes after it. */
-  after: GrainKey | null = null;
-  resumeAtMs = 0;
+export class RepairWalk extends ShardWalk {
+  /** The `goal` of the last scan that found nothing to repair; empty if there was none. */
+  cleanGoal = "";
+  /** The `goal` of the last completed scan; empty if there was none. */
+  scannedGoal = "";
   /** The repair pass handles extents with at most this many copies left. Null during a scan. */
   livingMax: number | null = null;
   /** The backlog found by the last scan, less what has been repaired since. */
@@ -54,22 +49,17 @@ export class RepairWalk {
   #missed = 0;
   /** The repair pass could not repair everything. */
   #failed = false;
+  #view: number | undefined;
 
-  /** Starts a new scan if its inputs (the view, the draining or lost bricks) have changed. */
-  setPurpose(purpose: string): void {
-    if (this.purpose === purpose) return;
-    this.purpose = purpose;
-    this.resumeAtMs = 0;
-    this.#beginScan();
+  override restart(): void {
+    super.restart();
+    this.#setPass(null);
   }
 
-  /** Lower values run first. Scans precede all repairs, because they find what is most urgent. */
-  get urgency(): number {
-    return this.livingMax ?? -1;
-  }
-
-  isDue(nowMs: number): boolean {
-    return this.cleanPurpose !== this.purpose && this.resumeAtMs <= nowMs;
+  /** A new view often means that a brick is back, so repairs that were stuck are tried at once. */
+  noteView(view: number | undefined): void {
+    if (view !== this.#view && this.#stuck > 0) this.repeatBy(Number.NEGATIVE_INFINITY);
+    this.#view = view;
   }
 
   /** Extents known to be short of copies, including the stuck ones. */
@@ -102,13 +92,14 @@ export class RepairWalk {
   }
 
   /** Records that a write committed with too few copies, so the shard needs another scan. */
-  noteCommittedShort(): void {
-    this.cleanPurpose = "";
+  noteCommittedShort(nowMs: number): void {
+    this.repeatBy(nowMs + retryMs);
+    this.cleanGoal = "";
     this.#missed += 1;
   }
 
-  /** Starts a pass over the shard. Call it before processing the first page of map records. */
-  begin(): void {
+  override begin(nowMs: number): void {
+    super.begin(nowMs);
     if (this.livingMax !== null) return;
     this.#found = new Shortage();
     this.#foundStuck = 0;
@@ -128,32 +119,32 @@ export class RepairWalk {
     else this.#failed = true;
   }
 
-  /** Call this when the walk has reached the end of the shard. */
-  finish(nowMs: number): void {
+  override finish(nowMs: number): void {
+    super.finish(nowMs);
     if (this.livingMax !== null) {
       // Scan again to find what is still under-replicated.
-      this.resumeAtMs = this.#failed ? nowMs + retryMs : nowMs;
-      this.#beginScan();
+      this.repeatBy(this.#failed ? nowMs + retryMs : nowMs);
+      this.#setPass(null);
       return;
     }
     this.#short = this.#found;
     this.#stuck = this.#foundStuck;
     this.#thin = this.#foundThin;
-    this.scannedPurpose = this.purpose;
+    this.scannedGoal = this.goal;
     if (this.#short.extents.size > 0) {
-      this.livingMax = Math.min(...this.#short.extents.keys());
+      this.#setPass(Math.min(...this.#short.extents.keys()));
       this.#failed = false;
-      this.after = null;
+      this.repeatBy(nowMs);
       return;
     }
-    if (this.#stuck === 0 && this.#missed === 0) this.cleanPurpose = this.purpose;
-    this.resumeAtMs = nowMs + (this.#missed > 0 ? retryMs : stuckRetryMs);
-    this.#beginScan();
+    if (this.#stuck === 0 && this.#missed === 0) this.cleanGoal = this.goal;
+    else this.repeatBy(nowMs + stuckRetryMs);
   }
 
-  #beginScan(): void {
-    this.after = null;
-    this.livingMax = null;
+  /** Scans precede all repairs, because they find what is most urgent. */
+  #setPass(livingMax: number | null): void {
+    this.livingMax = livingMax;
+    this.rank = livingMax ?? -1;
   }
 }
 

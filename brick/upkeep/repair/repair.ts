@@ -4,21 +4,21 @@ import { areTogether } from "../../cluster/failure-domain.ts";
 import { isGone } from "../../cluster/losses.ts";
 import { repairPlacement } from "../../cluster/placement.ts";
 import type { Host } from "../../host/host.ts";
-import { repeatSteps } from "../../host/repeat-steps.ts";
+import type { TimeShare } from "../../host/time-share.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
 import { pinsOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
-import { ServedWatch } from "../../metrics/served-watch.ts";
 import { Throughput } from "../../metrics/throughput.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
-import { Balance } from "./balance.ts";
+import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
+import { addBalance } from "./balance.ts";
 import { ChunkMover } from "./chunk-mover.ts";
-import { busyForMs, CopyService } from "./copy-service.ts";
+import { CopyService } from "./copy-service.ts";
 import {
   leaves,
   maySpread,
@@ -28,11 +28,6 @@ import {
   spreadCause,
 } from "./repair-plan.ts";
 import { copiedBytes, RepairWalk } from "./repair-walk.ts";
-
-/** The pause between two pages of a shard scan. */
-const pauseMs = 4;
-/** The poll interval while no shard needs a scan. */
-const idleMs = 500;
 
 export interface RepairCounters {
   /** Bytes copied to replace copies that were lost or never made. */
@@ -77,8 +72,8 @@ interface RepairDeps {
   readonly map: MapService;
   readonly store: Store;
   readonly state: () => ClusterState;
-  /** Bytes that this brick's gateway has read and written for initiators; it only grows. */
-  servedBytes(): number;
+  readonly walk: MapWalk;
+  readonly share: TimeShare;
   /** Whether the chunk is lost and no volume or snapshot in that shard still references it. */
   isWrittenOff(shard: number, key: Buffer): boolean;
   readonly copyBytesPerSecondMax?: number | undefined;
@@ -93,35 +88,37 @@ interface RepairDeps {
 export class Repair {
   readonly counters: RepairCounters = { repairBytes: 0, rebalanceBytes: 0 };
   readonly mover: ChunkMover;
-  readonly #balance: Balance;
   readonly #deps: RepairDeps;
   readonly #service: CopyService;
-  readonly #walks = new Map<number, RepairWalk>();
+  readonly #walkOf: WalkOf<RepairWalk>;
   #copying = new Throughput();
   /** The rate at which rebalancing moves chunks to newly added bricks. */
   readonly #filling = new Throughput();
   /** The bytes copied so far for each draining or lost brick. */
   readonly #copied = new Map<BrickNumber, number>();
   readonly #branches = new Branches();
-  /** When a shard replica on this brick last committed a host's write. */
-  #committedMs = Number.NEGATIVE_INFINITY;
-  readonly #served: ServedWatch;
-  #closed = false;
+  #known: { state: ClusterState; cause: string } | null = null;
 
   constructor(deps: RepairDeps) {
     this.#deps = deps;
-    this.#served = new ServedWatch(deps.host.clock, () => deps.servedBytes());
-    const areHostsBusy = () => deps.host.clock.nowMs() - this.#busyMs() < busyForMs;
-    this.mover = new ChunkMover({ ...deps, areHostsBusy });
-    this.#balance = new Balance({
-      host: deps.host,
+    this.mover = new ChunkMover(deps);
+    this.#walkOf = deps.walk.add({
+      newWalk: () => new RepairWalk(),
+      goalOf: () => this.#cause(),
+      mayRun: ({ view }, walk) => {
+        walk.noteView(view?.view);
+        return true;
+      },
+      visit: (page) => this.#visit(page),
+      // Status cannot say whether data is safe until the scan is over, so it hurries.
+      urgency: () => (deps.share.areHostsBusy ? 1 / 2 : 1),
+    });
+    addBalance({
+      ...deps,
       mover: this.mover,
-      state: deps.state,
-      led: () => this.#deps.map.led(),
       copiesOf: (state, branch) => this.#copiesOf(state, branch),
       pinsOf: (state, entry) => this.#pinsOf(state, entry),
       isInOrder: () => this.pendingShards().length === 0,
-      busyMs: () => this.#busyMs(),
       moved: (bytes) => {
         this.counters.rebalanceBytes += bytes;
         this.#filling.add(deps.host.clock.nowMs(), bytes);
@@ -129,15 +126,14 @@ export class Repair {
     });
     this.#service = new CopyService(deps);
     deps.map.onCommit.push((replica, entry) => this.#committed(replica, entry));
-    const isClosed = () => this.#closed;
-    const step = () => this.#step();
-    repeatSteps(deps.host.clock, { pauseMs, idleMs, isClosed, step }, pauseMs);
   }
 
   close(): void {
-    this.#closed = true;
     this.#service.close();
-    this.#balance.close();
+  }
+
+  onState(state: ClusterState): void {
+    this.#forgetEndedMoves(state);
   }
 
   /**
@@ -147,34 +143,34 @@ export class Repair {
   restoringShards(): number {
     const state = this.#deps.state();
     if (repairCause(state) === "") return 0;
-    return this.#ledWithout(state, causeOf(state), (walk) => walk.cleanPurpose);
-  }
-
-  /** Counts this primary's shards that have not been scanned for the current repair `cause`. */
-  #ledWithout(
-    { shards }: ClusterState,
-    cause: string,
-    purposeOfWalk: (walk: RepairWalk) => string,
-  ): number {
-    let count = 0;
-    for (const [shard, { primary }] of shards.entries()) {
-      if (primary !== this.#deps.self) continue;
-      const walk = this.#walks.get(shard);
-      const purpose = walk === undefined ? "" : purposeOfWalk(walk);
-      if (purpose.slice(purpose.indexOf(":") + 1) !== cause) count += 1;
-    }
-    return count;
+    return this.pendingShards().length;
   }
 
   /** This primary's shards that may still depend on chunks on draining or lost bricks. */
   pendingShards(): number[] {
-    const state = this.#deps.state();
-    const pending: number[] = [];
-    for (const [shard, { primary, view }] of state.shards.entries()) {
-      if (primary !== this.#deps.self) continue;
-      if (this.#walks.get(shard)?.cleanPurpose !== purposeOf(state, view)) pending.push(shard);
+    return this.#ledWithout((walk) => walk.cleanGoal);
+  }
+
+  /** This primary's shards whose walks have not reached the present goal. */
+  #ledWithout(reachedBy: (walk: RepairWalk) => string): number[] {
+    const { map, self, state } = this.#deps;
+    const reached = new Set<number>();
+    for (const replica of map.replicas()) {
+      const walk = this.#walkOf(replica);
+      if (walk !== undefined && reachedBy(walk) === walk.goal) reached.add(replica.shard);
     }
-    return pending;
+    return state().shards.flatMap(({ primary }, shard) =>
+      primary === self && !reached.has(shard) ? shard : [],
+    );
+  }
+
+  /** A fingerprint of why copies may be missing. When it changes, all shards are scanned again. */
+  #cause(): string {
+    const state = this.#deps.state();
+    if (this.#known?.state !== state) {
+      this.#known = { state, cause: `${repairCause(state)};${spreadCause(state)}` };
+    }
+    return this.#known.cause;
   }
 
   progress(): RepairProgress {
@@ -184,8 +180,8 @@ export class Repair {
     let leftBytes = 0;
     const leftOf = new Map<BrickNumber, number>();
     const thin = new Map<string, readonly BrickNumber[]>();
-    for (const { shard } of this.#deps.map.led()) {
-      const walk = this.#walks.get(shard);
+    for (const replica of this.#deps.map.led()) {
+      const walk = this.#walkOf(replica);
       if (walk === undefined) continue;
       short += walk.left;
       stuck += walk.stuck;
@@ -201,7 +197,7 @@ export class Repair {
       doneBytes: this.#copied.get(brick) ?? 0,
       leftBytes: leftOf.get(brick) ?? 0,
     }));
-    const uncounted = this.#ledWithout(state, causeOf(state), (walk) => walk.scannedPurpose);
+    const uncounted = this.#ledWithout((walk) => walk.scannedGoal).length;
     const nowMs = this.#deps.host.clock.nowMs();
     const bytesPerSecond = this.#copying.bytesPerSecond(nowMs);
     const fillBytesPerSecond = this.#filling.bytesPerSecond(nowMs);
@@ -222,7 +218,6 @@ export class Repair {
    * commit after the repair scan has passed its grain. The shard then needs another scan.
    */
   #committed(replica: Replica, entry: Entry): void {
-    if (entry.epoch > 0) this.#committedMs = this.#deps.host.clock.nowMs();
     if (replica.role.is !== "primary") return;
     const state = this.#deps.state();
     const copies = this.#copiesOf(state, entry.branch);
@@ -233,14 +228,9 @@ export class Repair {
     };
     const chunks = newChunksOf(entry);
     const isAnyShort = chunks.some(isShort);
-    if (isAnyShort) this.#walk(replica.shard).noteCommittedShort();
+    if (isAnyShort) this.#walkOf(replica)!.noteCommittedShort(this.#deps.host.clock.nowMs());
     const isThin = isAnyShort || chunks.some(({ holders }) => areTogether(state, holders, copies));
-    if (isThin || copies === 1) noteThin(this.#walk(replica.shard), state, copies, chunks);
-  }
-
-  /** When this brick last served an initiator. */
-  #busyMs(): number {
-    return Math.max(this.#served.lastServedMs(), this.#committedMs);
+    if (isThin || copies === 1) noteThin(this.#walkOf(replica)!, state, copies, chunks);
   }
 
   /** The most copies that any volume or snapshot using the branch needs, or 0 if none uses it. */
@@ -253,25 +243,6 @@ export class Repair {
     return pinsOfRecord(this.#branches, state, entry).map(({ brick }) => brick);
   }
 
-  /** Processes one page of map records of the shard that most needs repair. False if none does. */
-  async #step(): Promise<boolean> {
-    const state = this.#deps.state();
-    const nowMs = this.#deps.host.clock.nowMs();
-    // The watch dates hosts' commands by when it is asked, so it must be asked now and then.
-    this.#served.lastServedMs();
-    this.#forgetEndedMoves(state);
-    let next: { replica: Replica; walk: RepairWalk } | null = null;
-    for (const replica of this.#deps.map.led()) {
-      const walk = this.#walk(replica.shard);
-      walk.setPurpose(purposeOf(state, replica.view?.view));
-      if (!walk.isDue(nowMs)) continue;
-      if (next === null || walk.urgency < next.walk.urgency) next = { replica, walk };
-    }
-    if (next === null) return false;
-    await this.#page(next.replica, next.walk);
-    return true;
-  }
-
   #forgetEndedMoves(state: ClusterState): void {
     for (const brick of this.#copied.keys()) {
       const goesOn =
@@ -282,30 +253,13 @@ export class Repair {
     }
   }
 
-  #walk(shard: number): RepairWalk {
-    let walk = this.#walks.get(shard);
-    if (walk === undefined) {
-      walk = new RepairWalk();
-      this.#walks.set(shard, walk);
-    }
-    return walk;
-  }
-
-  async #page(replica: Replica, walk: RepairWalk): Promise<void> {
-    const { purpose } = walk;
-    if (walk.after === null) walk.begin();
-    // When bricks leave or return, or volumes want more copies, the walk begins again.
-    const isCurrent = () =>
-      !this.#closed && purposeOf(this.#deps.state(), replica.view?.view) === purpose;
-    const next = await this.mover.movePage(replica, walk.after, {
+  #visit(page: Page<RepairWalk>): Promise<boolean> {
+    const { replica, entries, walk } = page;
+    if (walk.after === null) this.#forgetEndedMoves(this.#deps.state());
+    return this.mover.move(page, this.#tasksIn(replica.shard, entries, walk), {
       urgency: "repair",
-      plan: (entries) => this.#tasksIn(replica.shard, entries, walk),
-      mayGoOn: isCurrent,
       moved: ({ to }, { bytes, done }) => this.#noteRepaired(walk, to, bytes, done),
     });
-    if (next === "cut") return;
-    walk.after = next;
-    if (next === null && isCurrent()) walk.finish(this.#deps.host.clock.nowMs());
   }
 
   /** Plans the repair tasks for these map records. During a scan pass, it only counts them. */
@@ -359,13 +313,4 @@ function noteThin(
     const isThin = left.length < Math.max(2, copies) || areTogether(state, left, copies);
     if (left.length > 0 && isThin) walk.noteThin(left.sort((a, b) => a - b));
   }
-}
-
-/** A fingerprint of the walk's inputs. When it changes, the walk restarts. */
-function purposeOf(state: ClusterState, view: number | undefined): string {
-  return `${view}:${causeOf(state)}`;
-}
-
-function causeOf(state: ClusterState): string {
-  return `${repairCause(state)};${spreadCause(state)}`;
 }

@@ -3,12 +3,12 @@ import { isPinOpen } from "../../cluster/pins.ts";
 import { packSlackMin, slackOf } from "../../cluster/slack.ts";
 import { pauseFor } from "../../host/pause.ts";
 import { repeatSteps } from "../../host/repeat-steps.ts";
+import type { TimeShare } from "../../host/time-share.ts";
 import type { Entry } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { walkPage } from "../../map/table-walk.ts";
-import { ServedWatch } from "../../metrics/served-watch.ts";
 import type { Store } from "../../store/store.ts";
 import { type DefragOptions, defragOptionsDefault } from "./defrag-options.ts";
 import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
@@ -22,15 +22,12 @@ const pauseMs = 20;
 const idleMs = 1000;
 /** The most grain rewrites that one brick keeps in flight. */
 const grainsInFlightMax = 2;
-/** This brick counts as busy for this long after it has served an initiator. */
-const busyForMs = 1000;
 
 interface DefragDeps extends RewriterDeps {
   readonly store: Store;
   /** Whether all of this primary's shards are fully replicated. Defrag waits for that. */
   isInOrder(): boolean;
-  /** Bytes that this brick's gateway has read and written for initiators; it only grows. */
-  servedBytes(): number;
+  readonly share: TimeShare;
   readonly options?: Partial<DefragOptions>;
 }
 
@@ -44,13 +41,11 @@ export class Defrag {
   readonly #options: DefragOptions;
   readonly #rewriter: GrainRewriter;
   readonly #walks = new Map<number, ShardWalk>();
-  readonly #served: ServedWatch;
   #closed = false;
 
   constructor(deps: DefragDeps) {
     this.#deps = deps;
     this.#options = { ...defragOptionsDefault, ...deps.options };
-    this.#served = new ServedWatch(deps.host.clock, () => deps.servedBytes());
     this.#rewriter = new GrainRewriter(deps, "new");
     deps.map.onCommit.push((replica, entry) => this.#committed(replica, entry));
     const isClosed = () => this.#closed;
@@ -77,8 +72,6 @@ export class Defrag {
 
   /** Processes one page of map records of a shard that needs a scan. False if no shard does. */
   async #step(): Promise<boolean> {
-    // Poll the traffic counter on every step, so that old traffic is not mistaken for new.
-    this.#served.lastServedMs();
     const { map, isInOrder, state } = this.#deps;
     if (slackOf(state()) < packSlackMin || !isInOrder()) return false;
     for (const replica of map.replicas()) {
@@ -147,7 +140,7 @@ export class Defrag {
 
   #bytesPerSecond(): number {
     const { bytesPerSecond, busyBytesPerSecond } = this.#options;
-    const isBusy = this.#nowMs() - this.#served.lastServedMs() < busyForMs;
+    const isBusy = this.#deps.share.areHostsBusy;
     return isBusy || this.#deps.store.queuedBytes > 0 ? busyBytesPerSecond : bytesPerSecond;
   }
 }

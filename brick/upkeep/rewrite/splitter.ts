@@ -3,8 +3,8 @@ import { isPastBranch, ownBranch, pastBranch } from "../../cluster/branch-number
 import { brickOf, isReachable } from "../../cluster/cluster-state.ts";
 import { isSteady, sweepBefore } from "../../cluster/epochs.ts";
 import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
-import { pauseFor } from "../../host/pause.ts";
 import { repeatSteps } from "../../host/repeat-steps.ts";
+import type { TimeShare } from "../../host/time-share.ts";
 import { recordsOfGrain } from "../../map/replica/grain-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
@@ -15,7 +15,6 @@ import { type BrickNumber, grainBytes, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { mayBeShared } from "../../store/upkeep/chunk-stamps.ts";
 import { writingCount } from "../../volume/chunks/chunk-context.ts";
-import { restMs } from "../gc/pace.ts";
 import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
 import { sourcesOf } from "./rewrite-plan.ts";
 import { coveredBytesOf, type GrainInShard, readRecords } from "./rewrite-records.ts";
@@ -25,9 +24,8 @@ import { type SplitInputs, SplitWalk } from "./split-walk.ts";
 const pauseMs = 2;
 /** The poll interval while no shard needs a scan. */
 const idleMs = 500;
-/** The fraction of a brick's time spent scanning records: normally, and while space is short. */
-const timeShareAtEase = 0.02;
-const timeShareShort = 0.5;
+/** While space is short, the scan gets about half of a brick's time (see `TimeShare`). */
+const urgencyShort = 3 / 4;
 /** Splits in flight are capped at this count, and at the bytes the throttle admits in this time. */
 const splitsInFlightMax = 16;
 const inFlightSeconds = 0.5;
@@ -39,6 +37,7 @@ const hiddenShareGuessed = 1 / 8;
 
 interface SplitterDeps extends RewriterDeps {
   readonly store: Store;
+  readonly share: TimeShare;
 }
 
 /** For each planned split, whether other grains share its chunk. No entry means unknown. */
@@ -168,8 +167,7 @@ export class Splitter {
     });
     if (next === "cut") walk.restart();
     else walk.advance(next);
-    const share = sight.isShort ? timeShareShort : timeShareAtEase;
-    await pauseFor(clock, restMs(workMs, share, 0));
+    await this.#deps.share.rest(workMs, sight.isShort ? urgencyShort : 0);
   }
 
   /** Limits concurrency: throttled stores time out, and a half-stored split frees nothing. */
