@@ -24,6 +24,8 @@ const pageRecordsDefault = 256;
 const pauseMs = 2;
 /** The poll interval of jobs that have nothing to do. */
 const idleMs = 500;
+/** Epochs that follow each other faster than this expire the protection of throttled writes. */
+const wakeMs = 100;
 
 export interface WalkJob<Walk extends ShardWalk> {
   readonly pageRecords?: number;
@@ -87,10 +89,10 @@ export class MapWalk {
     return (replica) => walkIn(lane, replica) as Walk | undefined;
   }
 
-  /** Lets idle jobs look for work now. */
+  /** Lets idle jobs look for work soon. */
   wake(): void {
     this.#timer.cancel();
-    if (!this.#closed) this.#timer = this.#deps.clock.after(0, () => this.#poll());
+    if (!this.#closed) this.#timer = this.#deps.clock.after(wakeMs, () => this.#poll());
   }
 
   /** Resolves once the walk no longer reads the store. */
