@@ -24,7 +24,7 @@ const pageRecordsDefault = 256;
 const pauseMs = 2;
 /** The poll interval of jobs that have nothing to do. */
 const idleMs = 500;
-/** Epochs that follow each other faster than this expire the protection of throttled writes. */
+/** The delay of `wake`. With none, the slowest write to a nearly full cluster rose to 6 s. */
 const wakeMs = 100;
 
 export interface WalkJob<Walk extends ShardWalk> {
