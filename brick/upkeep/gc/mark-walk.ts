@@ -68,7 +68,7 @@ interface MarkDeps {
 class ShardMarks extends ShardWalk {
   epoch = 0;
   isMarked = false;
-  /** The chunks of the entries that had not committed when the pass began, until they are marked. */
+  /** The chunks of entries that had not committed when the pass began, until they are marked. */
   pending = new MarkPage();
   readonly #hooks: { begin(): MarkPage; finish(): void };
 
@@ -140,7 +140,7 @@ export class MarkWalk {
     });
   }
 
-  /** The current GC epoch, if this primary has marked the shard but the cluster is still marking. */
+  /** The current GC epoch, if this primary has marked the shard and the cluster is still at it. */
   markedIn(replica: Replica): number | undefined {
     const walk = this.#walkOf(replica);
     return walk?.isMarked && isLeadConfirmed(replica) ? walk.epoch : undefined;

@@ -12,7 +12,7 @@ export class ShardWalk {
   after: GrainKey | null = null;
   last: GrainKey | null = null;
   isRunning = false;
-  /** Of the shards that are due, the job takes the one with the lowest rank. */
+  /** The job takes the due shard with the lowest rank first. */
   rank = 0;
   #dueMs = Number.NEGATIVE_INFINITY;
 
