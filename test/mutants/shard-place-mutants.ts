@@ -32,6 +32,29 @@ export const shardPlaceMutants: readonly Mutant[] = [
       scenario: "new shards have all their replicas at once, in different failure domains",
     },
   ]),
+  ...inFile("test/sim/rules/first-use.test.ts", [
+    {
+      name: "a copy trusts a cluster state in which its source is unused",
+      file: "brick/volume/gateway/copy-lookup.ts",
+      text: "if (volume?.isNew) {",
+      instead: "if (volume?.isNew && grainCount < 0) {",
+      scenario: "a copy finds the data of a source whose first use its brick has not heard of",
+    },
+    {
+      name: "a copy looks in the shards that its source had before its first use",
+      file: "brick/volume/gateway/copy-lookup.ts",
+      text: "const shard = shardOf(volume, grain);",
+      instead: "const shard = shardOf(this.#volume, grain);",
+      scenario: "a copy finds the data of a source whose first use its brick has not heard of",
+    },
+    {
+      name: "a rescue looks in the shards that a volume had before its first use",
+      file: "tools/endisk/rescue/stopped-bricks.ts",
+      text: "(record.isNew && this.#findShards(record)) || record.shards;",
+      instead: "record.shards;",
+      scenario: "a rescue finds the shards of a volume that its cluster state knows as unused",
+    },
+  ]),
   ...inFile("control/planning/shard-gateways.test.ts", [
     {
       name: "map records move to a gateway at once after a takeover",

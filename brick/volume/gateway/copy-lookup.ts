@@ -1,7 +1,7 @@
 import { shardOf, type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
 import { isClosedToHosts } from "../../cluster/mirrors.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
-import { grainBytes, sectorsPerGrain } from "../../sizes.ts";
+import { grainBytes, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { VolumeFault } from "../volume.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import type { CopyLookup } from "./copy-pieces.ts";
@@ -100,6 +100,15 @@ export class ForeignLookup implements CopyLookup {
   ): void {
     const { uuid } = this.#volume;
     const volume = volumeByUuid(this.#attached.state(), uuid);
+    if (volume?.isNew) {
+      // The source may have been written in other shards since. A read waits for a newer state.
+      const again = () => {
+        if (!this.#ended && wanted()) this.lookUp(firstGrain, grainCount, wanted, done);
+      };
+      const { clock } = this.#attached.host;
+      this.#attached.readElsewhere(uuid, 0, sectorBytes).then(() => clock.after(againMs, again));
+      return;
+    }
     if (volume?.restore === undefined) {
       this.#ask(firstGrain, grainCount, wanted, done);
       return;
@@ -159,7 +168,9 @@ export class ForeignLookup implements CopyLookup {
       this.#epoch = epoch;
       this.#endLinks();
     }
-    const shard = shardOf(this.#volume, grain);
+    // The source's shards may have changed since the copy began, if it was unused then.
+    const volume = volumeByUuid(this.#attached.state(), this.#volume.uuid) ?? this.#volume;
+    const shard = shardOf(volume, grain);
     let link = this.#links.get(shard);
     if (link === undefined) {
       const { host, calls, options, stats } = this.#attached;

@@ -1,0 +1,75 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { messageType } from "../../../brick/rpc/message-types.ts";
+import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
+import { StoppedBricks } from "../../../tools/endisk/rescue/stopped-bricks.ts";
+import { stoppedFiles } from "../testing/stopped-files.ts";
+import { ClusterScene } from "./testing/cluster-scene.ts";
+
+/** A volume may get other shards at its first use. Whoever has an older state must find them. */
+
+const name = "second";
+const uuid = "2".repeat(32);
+const content = Buffer.alloc(grainBytes, 7);
+
+/** A cluster whose shards all belong to a volume that `brick` serves, and an unused volume. */
+async function withUnusedVolume(bricks = 3) {
+  const scene = await ClusterScene.begin({ bricks, shardCount: 2, shardsPerBrick: 8 });
+  const brick = scene.cluster.bricks.findLast((number) => number !== scene.raftLeader)!;
+  await scene.write(brick, 0, "first");
+  await scene.cluster.addVolume(name, uuid);
+  await scene.run(2_000);
+  assert.deepEqual(scene.node(brick).control.state().volumes[name]!.shards, [0, 1]);
+  return { scene, brick };
+}
+
+async function useFirst({ cluster }: ClusterScene, through: BrickNumber): Promise<void> {
+  const written = cluster.volumeAt(through, name)!.write(0, [content]);
+  assert.ok((await cluster.world.complete(written)).ok);
+  assert.deepEqual(cluster.anyNode()!.control.state().volumes[name]!.shards, [2, 3]);
+}
+
+test("a copy finds the data of a source whose first use its brick has not heard of", async () => {
+  // Among five bricks, the new shards do not need the one that lags.
+  const { scene, brick } = await withUnusedVolume(5);
+  const { world } = scene.cluster;
+  world.network.filter = (_from, to, { type }) => to !== brick || type !== messageType.raft;
+  await useFirst(scene, scene.raftLeader);
+  assert.ok(scene.node(brick).control.state().volumes[name]!.isNew);
+  const target = scene.cluster.volumeAt(brick)!;
+  const copied = target.copyFrom({ uuid, offsetBytes: 0 }, grainBytes, grainBytes);
+  await scene.run(100);
+  world.network.filter = null;
+  assert.ok((await world.complete(copied)).ok);
+  const read = await world.complete(target.read(grainBytes, grainBytes));
+  assert.ok(read.ok && Buffer.concat(read.buffers).equals(content));
+});
+
+test("a copy from a volume that was never used yields zeros", async () => {
+  const { scene, brick } = await withUnusedVolume();
+  const copied = scene.cluster.volumeAt(brick)!.copyFrom({ uuid, offsetBytes: 0 }, 0, grainBytes);
+  assert.ok((await scene.cluster.world.complete(copied)).ok);
+  assert.equal(await scene.read(brick, 0), "");
+});
+
+test("a rescue finds the shards of a volume that its cluster state knows as unused", async () => {
+  const { scene, brick } = await withUnusedVolume();
+  const { world } = scene.cluster;
+  const gateway = scene.raftLeader;
+  scene.crash(brick);
+  await scene.until(() => scene.isDown(brick));
+  await useFirst(scene, gateway);
+  world.crashAll();
+  // The brick that stopped early has the only cluster state, and the gateway has the data.
+  const opened = await StoppedBricks.open({ log: () => {} }, [
+    { files: stoppedFiles(world.machine(brick).disk), identity: null },
+    { files: stoppedFiles(world.machine(gateway).disk, "raft/"), identity: null },
+  ]);
+  const record = opened.state.volumes[name]!;
+  assert.deepEqual([record.isNew, record.shards], [true, [0, 1]]);
+  const volume = opened.volume(record);
+  assert.deepEqual(volume.shards, [2, 3]);
+  const runs = await volume.read(volume.lookup(0, 1)[0]!);
+  assert.ok(Buffer.concat(runs.map((run) => run.content as Buffer)).equals(content));
+  assert.notEqual(opened.freshnessOf(volume).code, "newest");
+});
