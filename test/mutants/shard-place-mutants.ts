@@ -48,6 +48,13 @@ export const shardPlaceMutants: readonly Mutant[] = [
       scenario: "a copy finds the data of a source whose first use its brick has not heard of",
     },
     {
+      name: "a copy waits for a first use of its source that never comes",
+      file: "brick/volume/gateway/copy-lookup.ts",
+      text: "this.#attached.readElsewhere(uuid, 0, sectorBytes).then(",
+      instead: "Promise.resolve().then(",
+      scenario: "a copy from a volume that was never used yields zeros",
+    },
+    {
       name: "a rescue looks in the shards that a volume had before its first use",
       file: "tools/endisk/rescue/stopped-bricks.ts",
       text: "(record.isNew && this.#findShards(record)) || record.shards;",

@@ -6,7 +6,7 @@ export const walkMutants: Mutant[] = [
     {
       name: "walk: a page is used although a checkpoint has overtaken its read",
       file: "brick/upkeep/walk/read-page.ts",
-      text: "if (table.checkpointCount !== checkpointCount) continue;",
+      text: "if (table.storedVersion !== storedVersion) continue;",
       instead: "",
       scenario: "a page has the changes that a checkpoint wrote while it was being read",
     },

@@ -403,10 +403,6 @@ export class MapTable {
     return removed;
   }
 
-  get checkpointCount(): number {
-    return this.#checkpointCount;
-  }
-
   get kv(): Kv {
     assert(this.#kv !== null);
     return this.#kv;

@@ -23,10 +23,10 @@ export async function readPage(
 ): Promise<ReturnType<MapTable["scan"]>> {
   const keys = keysBetween(tablePrefix("base", shard, incarnation), after, last);
   for (let tries = 0; tries < triesMax; tries += 1) {
-    const { checkpointCount } = table;
+    const { storedVersion } = table;
     const pairs = await table.kv.scan({ ...keys, limit });
     // After a checkpoint, the cache may have evicted changes that this read has not seen.
-    if (table.checkpointCount !== checkpointCount) continue;
+    if (table.storedVersion !== storedVersion) continue;
     const read = [...decodeBatch(pairs)].map(({ key, value }): [Buffer, Buffer] => [key, value!]);
     return table.scan("base", shard, incarnation, after, limit, last, read);
   }

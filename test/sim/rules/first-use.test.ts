@@ -6,7 +6,7 @@ import { StoppedBricks } from "../../../tools/endisk/rescue/stopped-bricks.ts";
 import { stoppedFiles } from "../testing/stopped-files.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 
-/** A volume may get other shards at its first use. Whoever has an older state must find them. */
+/** A volume may get other shards at its first use. An older state then lists the wrong ones. */
 
 const name = "second";
 const uuid = "2".repeat(32);
