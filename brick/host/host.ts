@@ -63,6 +63,8 @@ export function isNoSpace(error: unknown): boolean {
 export interface Disk {
   /** How many files the log may keep open, if the process's limit is known. */
   readonly keptFilesMax?: number | undefined;
+  /** The directory that contains the index, if that is kept apart from the log (`--index`). */
+  readonly indexDisk?: Disk | undefined;
   /**
    * Opens a file for reading and writing. `create` makes it, and its folders, if absent. `uncached`
    * uses direct I/O where possible; the file must then not be in use through another handle.
@@ -80,6 +82,10 @@ export interface Disk {
   freeBytes(): Promise<number>;
   /** Opens the ordered key-value store kept in this folder. */
   openKv(folder: string): Promise<Kv>;
+}
+
+export function indexDiskOf(disk: Disk): Disk {
+  return disk.indexDisk ?? disk;
 }
 
 export interface OpenOptions {

@@ -48,21 +48,26 @@ export interface RealHostOptions {
   memory?: KvMemory;
   /** See `Disk.keptFilesMax`. */
   keptFilesMax?: number;
+  /** See `Disk.indexDisk`. */
+  indexFolder?: string | undefined;
 }
 
 export async function openRealHost(options: RealHostOptions): Promise<Host> {
-  const { dataFolder, network, log } = options;
+  const { dataFolder, indexFolder, network, log } = options;
   const disk = await openRealDisk(dataFolder, options);
+  const indexDisk =
+    indexFolder === undefined ? undefined : await openRealDisk(indexFolder, options);
+  const folders = indexFolder === undefined ? dataFolder : `${dataFolder} or ${indexFolder}`;
   return {
     clock: realClock,
-    disk,
+    disk: { ...disk, indexDisk },
     network,
     prng: new Prng(randomBytes(6).readUIntBE(0, 6)),
     log,
     crash: (reason): never => {
       // Write synchronously, because the process exits before any asynchronous write would run.
       try {
-        fs.writeSync(2, `brick stops: ${crashText(reason, dataFolder)}\n`);
+        fs.writeSync(2, `brick stops: ${crashText(reason, folders)}\n`);
       } finally {
         // Exit even if nobody reads the log or its disk is full.
         process.exit(crashExitCode);

@@ -4,6 +4,7 @@ import { keyAfter } from "../host/kv-key.ts";
 import {
   type BatchHeader,
   batchAlignBytes,
+  batchHeaderChecksum,
   decodeBatchHeader,
   logSalt,
 } from "../log/batch-format.ts";
@@ -57,6 +58,7 @@ export class StoreOpenError extends Error {
 }
 
 function textOf(fault: StoreOpenFault): string {
+  if (fault.code === "index_damaged") return `${fault.code} (${fault.what})`;
   if (fault.code !== "newer_format") return fault.code;
   const known = `this build knows up to ${superblockVersion}`;
   return `it is of format ${fault.version}, and ${known}; run the build that wrote it, or a newer one`;
@@ -209,6 +211,34 @@ export async function refuseLostIndex(
 function refuseOldIndex(superblock: Superblock, segments: SegmentTable): void {
   if (recycledIn(segments.byNumber.values()) >= superblock.recycled) return;
   throw new StoreOpenError({ code: "index_damaged", what: "older than the log" });
+}
+
+/**
+ * Refuses a log that lacks the last batch of the index's checkpoint, as after only the log's disk
+ * was restored. That index lists chunks that are not there, and writes would be deduplicated
+ * against them. Call it only if the replay found no later batch.
+ */
+export async function refuseOldLog(
+  host: Host,
+  { salt }: LogIdentity,
+  checkpoint: Checkpoint,
+  rows: ReadonlyMap<number, SegmentRow>,
+): Promise<void> {
+  const { position, segment, offsetBytes, previousChecksum } = checkpoint;
+  // An empty log has no batch, and a recycled segment no longer has it.
+  if (segment === 0 || (rows.get(segment)?.lastPosition ?? 0) < position - 1) return;
+  const file = await host.disk.open(segmentPath(segment), { create: true });
+  try {
+    for (let at = offsetBytes - batchAlignBytes; at >= 0; at -= batchAlignBytes) {
+      const page = await file.read(at, batchAlignBytes);
+      if (page.length < batchAlignBytes) break;
+      if (decodeBatchHeader(page, 0, salt) === null) continue;
+      if (batchHeaderChecksum(page, 0) === previousChecksum) return;
+    }
+  } finally {
+    await file.close();
+  }
+  throw new StoreOpenError({ code: "index_damaged", what: "newer than the log" });
 }
 
 /** How many times segments have been recycled in total. Each time increments a segment's epoch. */

@@ -1,4 +1,4 @@
-import type { Host, Kv } from "../host/host.ts";
+import { type Host, indexDiskOf, type Kv } from "../host/host.ts";
 import { recordType } from "../log/batch-format.ts";
 import { Log } from "../log/log.ts";
 import { PageCachePolicy } from "../log/page-cache-policy.ts";
@@ -32,6 +32,7 @@ import {
   logIdentity,
   readCheckpoint,
   refuseLostIndex,
+  refuseOldLog,
   replayFrom,
 } from "./store-open.ts";
 import { diskFloorBytesDefault, type StoreOptions } from "./store-options.ts";
@@ -113,7 +114,8 @@ export class Store {
     });
     const { table } = segments;
     // 2. Read the last checkpoint.
-    const kv = new FatalKv(host, await startupReserve.openIndex(() => host.disk.openKv("index")));
+    const indexDisk = indexDiskOf(host.disk);
+    const kv = new FatalKv(host, await startupReserve.openIndex(() => indexDisk.openKv("index")));
     const { checkpoint, checkpointNumber, rows } = readCheckpoint(kv);
     await host.disk.syncFolder("");
     await findSegments(host, table, rows);
@@ -127,6 +129,8 @@ export class Store {
       if (damagedKeys.length < damagedAtOpenMax) damagedKeys.push(key);
     });
     const replayed = await replayFrom(host, identity, table, checkpoint, sinks);
+    if (indexDisk !== host.disk && replayed.end.position === checkpoint.position)
+      await refuseOldLog(host, identity, checkpoint, rows);
     if (!replayed.clean) host.log("log: its last write is incomplete, as a power cut leaves it");
     // 4. Record any loss durably before the log is written again.
     const tornTail = superblock.tornTail || !replayed.clean;
@@ -147,7 +151,8 @@ export class Store {
     // A brick on a full disk must report it from the start.
     const freeBytes = await host.disk.freeBytes();
     segments.noteFreeSpace(freeBytes);
-    store.#indexSpace.noteFreeSpace(freeBytes);
+    const indexFreeBytes = indexDisk === host.disk ? freeBytes : await indexDisk.freeBytes();
+    store.#indexSpace.noteFreeSpace(indexFreeBytes);
     return store;
   }
 

@@ -187,6 +187,24 @@ export const oldDataMutants: readonly Mutant[] = [
   ...abandoned,
   ...identities,
   ...olderCopies,
+  ...inFile("brick/store/index-apart.test.ts", [
+    {
+      name: "index apart: a log that is older than its index is used",
+      file: "brick/store/store-open.ts",
+      text: "if (batchHeaderChecksum(page, 0) === previousChecksum) return;",
+      instead: "return;",
+      scenario: "a log that is older than its index is refused",
+    },
+  ]),
+  ...inFile("tools/endisk/data-folder/index-folder.test.ts", [
+    {
+      name: "index apart: the mark of an earlier start stays valid",
+      file: "tools/endisk/data-folder/index-folder-io.ts",
+      text: "tokens: [next] }",
+      instead: "tokens: [old, next] }",
+      scenario: "an index of an earlier start is refused",
+    },
+  ]),
   {
     name: "a repeated create of a repository ignores that encryption was asked for",
     file: "control/api/backups/repositories.ts",

@@ -2,6 +2,7 @@ import { assert } from "../../assert.ts";
 import {
   type EncodedBatch,
   type Host,
+  indexDiskOf,
   isNoSpace,
   type Kv,
   type KvChange,
@@ -105,7 +106,7 @@ export class IndexSpace {
 
   /** Tests whether a file as large as the space kept for one index batch can be written. */
   async #canWriteProbe(): Promise<boolean> {
-    const { disk } = this.#host;
+    const disk = indexDiskOf(this.#host.disk);
     try {
       const file = await disk.open(probePath, { create: true });
       try {
@@ -123,7 +124,7 @@ export class IndexSpace {
   }
 
   async #retry(): Promise<void> {
-    const freeBytes = await this.#host.disk.freeBytes();
+    const freeBytes = await indexDiskOf(this.#host.disk).freeBytes();
     if (this.#isStopped) return;
     const failed = this.#kv.hasFailed();
     const { batchBytes, reopenBytes } = this.#floors;

@@ -65,12 +65,15 @@ export class SpaceWatch {
   async #check(): Promise<void> {
     const { host, segments, indexSpace, startupReserve, isClosed } = this.#deps;
     const freeBytes = await host.disk.freeBytes();
+    const { indexDisk } = host.disk;
+    const indexFreeBytes = indexDisk === undefined ? freeBytes : await indexDisk.freeBytes();
     if (isClosed()) return;
     segments.noteFreeSpace(freeBytes);
-    indexSpace.noteFreeSpace(freeBytes);
+    indexSpace.noteFreeSpace(indexFreeBytes);
     this.checkGauge();
     const { kv, diskFloorBytes } = this.#deps;
-    const goesOn = await startupReserve.refill(freeBytes, kv.unflushedBytes(), diskFloorBytes);
+    const unflushedBytes = indexDisk === undefined ? kv.unflushedBytes() : 0;
+    const goesOn = await startupReserve.refill(freeBytes, unflushedBytes, diskFloorBytes);
     if (!isClosed()) this.start(goesOn ? pieceRestMs : checkEveryMs);
   }
 }

@@ -1,4 +1,4 @@
-import { DiskError, type DiskFile, type Host, isNoSpace } from "../../host/host.ts";
+import { DiskError, type DiskFile, type Host, indexDiskOf, isNoSpace } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import { zeroBlockBytes, zeros } from "../../memory/zero-block.ts";
 import { sizeText } from "../../metrics/size-text.ts";
@@ -27,7 +27,8 @@ export const startRetryMs = 2000;
 /**
  * Keeps space for the next start, which has to write even if others have filled the file system.
  * The reserve is a file: a start truncates it by as much as it needs and refills it later. The
- * contents do not matter, so a power cut can do no harm.
+ * contents do not matter, so a power cut can do no harm. An index on another disk has no reserve:
+ * a start waits until that disk has space.
  */
 export class StartupReserve {
   readonly #host: Host;
@@ -60,7 +61,8 @@ export class StartupReserve {
   async waitForSpace(): Promise<void> {
     const { disk } = this.#host;
     for (let isFirst = true; ; isFirst = false) {
-      const indexBytes = indexStartBytes + (await this.#indexLogBytes());
+      const logBytes = disk.indexDisk === undefined ? await this.#indexLogBytes() : 0;
+      const indexBytes = indexStartBytes + logBytes;
       const freeBytes = await disk.freeBytes();
       if (freeBytes + this.#sizeBytes >= indexBytes) {
         await this.#release(indexBytes + otherStartBytes - freeBytes);
@@ -79,9 +81,12 @@ export class StartupReserve {
       } catch (error) {
         if (!isNoSpace(error)) throw error;
       }
-      const freeBytes = await this.#host.disk.freeBytes();
+      const { disk } = this.#host;
+      const isApart = disk.indexDisk !== undefined;
+      const freeBytes = await indexDiskOf(disk).freeBytes();
       const neededBytes = indexStartBytes + (await this.#indexLogBytes());
-      await this.#release(this.#sizeBytes);
+      if (!isApart) await this.#release(this.#sizeBytes);
+      if (isApart && isFirst) this.#host.log("store: the index's own disk (--index) has no space");
       // A quota can refuse writes despite free space, so always log a need above what is free.
       await this.#logAndWait(isFirst, freeBytes, Math.max(neededBytes, freeBytes + 1));
     }
@@ -142,7 +147,7 @@ export class StartupReserve {
   }
 
   async #indexLogBytes(): Promise<number> {
-    const { disk } = this.#host;
+    const disk = indexDiskOf(this.#host.disk);
     let bytes = 0;
     for (const name of await disk.list(indexFolder)) {
       if (!indexLogPattern.test(name)) continue;

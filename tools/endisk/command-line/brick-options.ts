@@ -6,6 +6,8 @@ import type { SitePort } from "./site-options.ts";
 /** Options of one brick, from the command line or the supervisor. */
 export interface BrickOptions {
   dataFolder: string;
+  /** The folder that is to contain the index. If absent, the index stays where it is. */
+  indexFolder?: string | undefined;
   /** "HOST:PORT" for the other bricks; null takes the one in the brick's identity file. */
   listen: string | null;
   /** "HOST:PORT" for initiators; null takes the one in the identity file. */

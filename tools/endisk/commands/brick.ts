@@ -47,6 +47,7 @@ const tokenLookEveryMs = 20;
 
 export interface BrickCommandOptions extends ProxyOptions, SitePortOptions {
   data?: string;
+  index?: string;
   listen?: string;
   portal?: string;
   announce?: string;
@@ -120,6 +121,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
   const address = parseOptional("--join", given.join, reachedAddressSchema);
   return {
     dataFolder: given.data,
+    indexFolder: given.index,
     listen: parseOptional("--listen", given.listen, reachedAddressSchema),
     portal: parseOptional("--portal", given.portal, addressSchema),
     announce: parseOptional("--announce", given.announce, addressSchema),
@@ -161,6 +163,7 @@ export function addBrick(endisk: Command): void {
       .usage("--data DIR [options]\n       endisk brick list|show|use|drain|remove ...")
       .enablePositionalOptions(),
   )
+    .option("--index <DIR>", "move the index to this folder, on flash; the brick remembers it")
     .option(
       "--peer <HOST:PORT...>",
       "--listen addresses of other bricks, if they changed while the cluster was down",

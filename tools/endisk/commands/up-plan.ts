@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { type Address, addressText, isWildcard } from "../../../brick/rpc/address.ts";
 import { brickNumbersUnder, bricksUnder } from "../client/find-cluster-io.ts";
@@ -35,6 +36,7 @@ export const listenPortDistance = 20;
 
 export interface UpCommandOptions extends ProxyOptions, SitePortOptions {
   data: string;
+  index?: string;
   bricks?: string;
   portal: string;
   announce?: string;
@@ -51,6 +53,8 @@ export interface UpCommandOptions extends ProxyOptions, SitePortOptions {
 
 export interface UpPlan {
   folder: string;
+  /** The folder below which the bricks are to keep their indexes; null moves none. */
+  indexFolder: string | null;
   brickCount: number;
   portal: Address;
   /** The first brick's portal address, as reported by iSCSI discovery. */
@@ -88,6 +92,7 @@ export function upPlan(given: UpCommandOptions): UpPlan {
   const specs = given.volume ?? ["disk0:1TiB"];
   return {
     folder: given.data,
+    indexFolder: indexFolderOf(given),
     brickCount,
     portal,
     announce,
@@ -104,6 +109,12 @@ export function upPlan(given: UpCommandOptions): UpPlan {
     encryptPeers: parseOptional("--peer-encryption", given.peerEncryption, switchSchema),
     restart: given.restart,
   };
+}
+
+function indexFolderOf({ index }: UpCommandOptions): string | null {
+  if (index === undefined) return null;
+  if (existsSync(index)) return resolve(index);
+  throw new UsageError(`--index ${index} does not exist: mount its disk, or make the folder`);
 }
 
 function brickCountOf({ data, bricks }: UpCommandOptions): number {

@@ -76,6 +76,7 @@ export function addUp(endisk: Command): void {
       "data directory; brick k keeps its data in DIR/brick-k",
       dataFolderDefault,
     )
+    .option("--index <DIR>", "move the index of brick k to DIR/brick-k, on flash; it is remembered")
     .option("--bricks <N>", `number of bricks (default: ${bricksDefault}, or as many as DIR has)`)
     .option(
       "--portal <HOST:PORT>",
@@ -275,6 +276,7 @@ function brickArgs(plan: UpPlan, number: number, capacityBytes: number | null): 
   args.push("--announce", addressOf(plan.announce, number));
   args.push("--memory", `${plan.memoryBytes}B`, ...proxyArgs(plan.proxy));
   args.push(...sitePortArgs(plan.site, number - 1));
+  if (plan.indexFolder !== null) args.push("--index", join(plan.indexFolder, `brick-${number}`));
   if (plan.masterKeyFile !== null) args.push("--master-key-file", plan.masterKeyFile);
   if (plan.encryptPeers !== null) {
     args.push("--peer-encryption", plan.encryptPeers ? "on" : "off");

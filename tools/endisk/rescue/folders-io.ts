@@ -6,7 +6,9 @@ import { superblockPaths } from "../../../brick/store/superblock.ts";
 import { brickNumbersUnder } from "../client/find-cluster-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { sayNote } from "../command-line/output-io.ts";
 import { identityFileName, readIdentity } from "../data-folder/brick-identity-io.ts";
+import { indexFault, readIndexLink } from "../data-folder/index-link-io.ts";
 import { masterKeyFileName, parseMasterKey } from "../server/master-key-io.ts";
 import { keepStopped, pidFileIn } from "../server/pid-file-io.ts";
 import { storeFolderName } from "../server/start-space-io.ts";
@@ -31,13 +33,30 @@ export function openFolders(given: readonly string[], workFolder: string): Rescu
     const store = join(path, storeFolderName);
     const isBare = !existsSync(store);
     if (!isBare) keepStopped(pidFileIn(path));
+    const folder = isBare ? path : store;
     return {
       path,
-      files: new RealStoppedFiles(isBare ? path : store, join(workFolder, String(at))),
+      files: new RealStoppedFiles(folder, join(workFolder, String(at)), indexFolderOf(folder)),
       identity: identityIn(path),
       masterKey: masterKeyIn(path),
     };
   });
+}
+
+/** The folder that contains the store's index. A wrong index is worse than none, so it is null. */
+function indexFolderOf(store: string): string | null {
+  let fault: string | null;
+  try {
+    const link = readIndexLink(store);
+    if (link === null) return store;
+    const folder = resolve(store, link.folder);
+    fault = indexFault(folder, link, false);
+    if (fault === null) return folder;
+  } catch (error) {
+    fault = (error as Error).message;
+  }
+  sayNote(`${store} is read without its index; \`endisk brick\` would say: ${fault}`);
+  return null;
 }
 
 function bricksIn(folder: string): string[] {

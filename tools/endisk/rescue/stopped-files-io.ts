@@ -22,11 +22,16 @@ const salvagedJournals = 1e6;
 export class RealStoppedFiles implements StoppedFiles {
   readonly #store: string;
   readonly #work: string;
+  readonly #indexFolder: string | null;
   readonly #kvs: Kv[] = [];
   #folderCount = 0;
 
-  /** `store` is the brick's store folder. `work` is a new scratch folder, which gets all writes. */
-  constructor(store: string, work: string) {
+  /**
+   * `store` is the brick's store folder. `work` is a new scratch folder, which gets all writes.
+   * `indexFolder` contains the index, and is null if the brick's index was not found.
+   */
+  constructor(store: string, work: string, indexFolder: string | null = store) {
+    this.#indexFolder = indexFolder;
     this.#store = store;
     this.#work = work;
   }
@@ -55,7 +60,7 @@ export class RealStoppedFiles implements StoppedFiles {
    * manifests and write-ahead logs are copied, because RocksDB writes to them.
    */
   async copyKv(folder: string): Promise<Kv> {
-    const from = path.resolve(this.#store, folder);
+    const from = this.#kvPath(folder);
     const to = await this.#newFolder();
     const names = await withDiskErrors(() => fs.readdir(from));
     for (const name of names) {
@@ -76,7 +81,7 @@ export class RealStoppedFiles implements StoppedFiles {
 
   /** Salvages the tables, and lets RocksDB replay its write-ahead logs on top of them. */
   async salvageKv(folder: string, wanted: KeyRange): Promise<SalvagedKv> {
-    const from = path.resolve(this.#store, folder);
+    const from = this.#kvPath(folder);
     const to = await this.#newFolder();
     return withDiskErrors(async () => {
       const tables = await openRealKv(to, kvMemory);
@@ -102,6 +107,11 @@ export class RealStoppedFiles implements StoppedFiles {
 
   async close(): Promise<void> {
     for (const kv of this.#kvs) await kv.close();
+  }
+
+  #kvPath(folder: string): string {
+    if (this.#indexFolder === null) throw new DiskError("ENOENT", "the index was not found");
+    return path.resolve(this.#indexFolder, folder);
   }
 
   async #open(folder: string): Promise<Kv> {

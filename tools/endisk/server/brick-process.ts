@@ -9,6 +9,7 @@ import { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
 import { addressText, parseAddress } from "../../../brick/rpc/address.ts";
 import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts";
 import { RealSiteNetwork } from "../../../brick/site/site-network-io.ts";
+import { StoreOpenError } from "../../../brick/store/store-open.ts";
 import type { ApiFront } from "../../../control/api/api-front-io.ts";
 import { openSecrets } from "../../../control/api/api-secret-io.ts";
 import { startApiServer } from "../../../control/api/api-server-io.ts";
@@ -39,6 +40,8 @@ import {
   establishIdentity,
   markBegun,
 } from "../data-folder/brick-identity-io.ts";
+import { holdIndex } from "../data-folder/index-folder-io.ts";
+import { namesIn } from "../data-folder/index-link-io.ts";
 import { settleCompiler } from "../runtime/compiler-settings.ts";
 import { ownMachine } from "../runtime/machine-io.ts";
 import { replaceProcess } from "../runtime/memory-exec-io.ts";
@@ -85,17 +88,20 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   const network = new LateNetwork();
   const files = openFilesMax();
   const keptFilesMax = Math.min(segmentFilesMax, Math.floor(files * segmentFilesShare));
+  if (identity.begun && namesIn(storeFolder).length === 0) {
+    const lost = `${storeFolder} is empty, but brick ${self} has stored data there`;
+    throw new BrickStartError("invalid", `${lost}: mount it, or replace the brick by a new one`);
+  }
+  const indexRequest = { storeFolder, wanted: options.indexFolder ?? null, brick: identity, log };
+  const index = await withStartSpace(dataFolder, log, () => holdIndex(indexRequest));
   const host = await openRealHost({
     dataFolder: storeFolder,
+    indexFolder: index?.apartFolder,
     network,
     log,
     memory: parts,
     keptFilesMax,
   });
-  if (identity.begun && (await host.disk.list("")).length === 0) {
-    const lost = `${storeFolder} is empty, but brick ${self} has stored data there`;
-    throw new BrickStartError("invalid", `${lost}: mount it, or replace the brick by a new one`);
-  }
   const findMaster = () => masterKeyOf(dataFolder, storeFolder, masterKeyFile);
   const master = await withStartSpace(dataFolder, log, findMaster);
   let wire: RealNetwork | null = null;
@@ -138,6 +144,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
       },
     },
     onStoreOpen: async (boot) => {
+      if (index !== null) await withStartSpace(dataFolder, log, index.renewMark);
       if (!identity.begun) identity = markBegun(options.dataFolder, identity);
       const { sendQueueBytes } = parts;
       const { listen } = identity;
@@ -156,6 +163,11 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     },
   }).catch((error: unknown) => {
     if (error instanceof ExpelledError) throw new BrickStartError("invalid", error.message);
+    if (error instanceof StoreOpenError && index?.apartFolder !== undefined) {
+      const where = `the log is in ${storeFolder}, the index in ${index.apartFolder}`;
+      const how = "mount the right disks, or replace the brick";
+      throw new BrickStartError("invalid", `${error.message}; ${where}: ${how}`);
+    }
     if (!(error instanceof WrongMasterKeyError)) throw error;
     const sealed = join(storeFolder, error.path);
     const why = `${master.path} is not the master key that ${sealed} is sealed with`;
@@ -221,6 +233,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
       await portal.close();
       await api.close();
       await node.close();
+      index?.release();
       await peers?.close();
       await sites.close();
     },

@@ -1,0 +1,92 @@
+import assert from "node:assert/strict";
+import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { runTool } from "../../tools/harness/run-tool-io.ts";
+
+/** Runs a real brick whose index is in another folder (`--index`). */
+
+const cluster = new RealCluster({
+  bricks: 2,
+  restart: false,
+  capacity: "256MiB",
+  volumes: ["disk0:64MiB"],
+});
+after(() => cluster.dispose());
+
+const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
+const at = (...names: string[]) => join(cluster.folder, ...names);
+const indexOf = (brick: number) => at("flash", `brick-${brick}`, "index");
+const runBrick = (...args: string[]) =>
+  runTool(endisk, ["brick", "--data", cluster.brickFolder(1), ...args]);
+
+async function qemuIo(command: string, target = cluster.url(1)): Promise<void> {
+  const { code, output } = await runTool("qemu-io", ["-f", "raw", "-c", command, target]);
+  assert.equal(code, 0, output);
+}
+
+async function killBricks(): Promise<void> {
+  for (const brick of [1, 2]) cluster.kill(brick);
+  for (const brick of [1, 2]) await cluster.waitGone(brick);
+  await cluster.stop();
+}
+
+async function assertRefused(why: RegExp, ...args: string[]): Promise<void> {
+  const { code, output } = await runBrick(...args);
+  assert.notEqual(code, 0, output);
+  assert.match(output, why);
+}
+
+test("indexes move to flash, survive kill -9, and no wrong one is ever used", async () => {
+  await cluster.start();
+  await qemuIo("write -P 1 0 1M");
+  await cluster.stop();
+  mkdirSync(at("flash"));
+  await cluster.start({ upArgs: ["--index", at("flash")] });
+  await qemuIo("write -P 2 1M 1M");
+  cpSync(cluster.brickFolder(1), at("clone"), { recursive: true });
+  const clone = await runTool(endisk, ["brick", "--data", at("clone")]);
+  assert.match(clone.output, /the index in .* is in use by another process/);
+  await killBricks();
+  cpSync(indexOf(1), at("older"), { recursive: true });
+
+  // The place is remembered.
+  await cluster.start();
+  await qemuIo("write -P 3 2M 1M");
+  await killBricks();
+
+  await assertRefused(/is not this brick's index/, "--index", at("flash", "brick-2"));
+  await assertRefused(/cannot copy the index there/, "--index", at("unmounted", "deep"));
+  renameSync(indexOf(1), at("right"));
+  await assertRefused(/index .* is missing or empty/);
+  assert.deepEqual(readdirSync(at("flash", "brick-1")), []);
+  renameSync(at("older"), indexOf(1));
+  await assertRefused(/of different starts/);
+  const rescue = ["rescue", "disk0", "--data", cluster.brickFolder(1), "--to"];
+  const blind = await runTool(endisk, [...rescue, at("blind.img")]);
+  assert.match(blind.output, /is read without its index/);
+  rmSync(indexOf(1), { recursive: true });
+  renameSync(at("right"), indexOf(1));
+  const rescued = await runTool(endisk, [...rescue, at("rescued.img")]);
+  assert.equal(rescued.code, 0, rescued.output);
+  assert.doesNotMatch(rescued.output, /index/);
+  await qemuIo("read -P 3 2M 1M", at("rescued.img"));
+
+  // The disk is mounted elsewhere.
+  renameSync(at("flash"), at("moved"));
+  await cluster.start({ upArgs: ["--index", at("moved")] });
+  for (const mib of [0, 1, 2]) await qemuIo(`read -P ${mib + 1} ${mib}M 1M`);
+  assert.equal(existsSync(join(cluster.brickFolder(1), "store", "index")), false);
+});
+
+test("a new brick begins with its index on flash", async () => {
+  await cluster.stop();
+  rmSync(cluster.data, { recursive: true });
+  mkdirSync(at("flash"));
+  await cluster.start({ bricks: 1, upArgs: ["--index", at("flash")] });
+  await qemuIo("write -P 4 0 1M");
+  assert.ok(readdirSync(indexOf(1)).includes("CURRENT"));
+  assert.equal(existsSync(join(cluster.brickFolder(1), "store", "index")), false);
+});

@@ -1,0 +1,76 @@
+import assert from "node:assert/strict";
+import fs from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { holdIndex } from "./index-folder-io.ts";
+
+/** A brick's store whose index is one file, and a start that returns what that file holds. */
+function brickIn(t: TestContext) {
+  const root = fs.mkdtempSync(join(tmpdir(), "end-index-"));
+  t.after(() => fs.rmSync(root, { recursive: true }));
+  const storeFolder = join(root, "store");
+  const flash = join(root, "flash");
+  fs.mkdirSync(join(storeFolder, "index"), { recursive: true });
+  fs.writeFileSync(join(storeFolder, "index", "CURRENT"), "kept");
+  const start = (wanted: string | null) => {
+    const brick = { uuid: "ab".repeat(16), begun: true };
+    const held = holdIndex({ storeFolder, wanted, brick, log: () => {} });
+    try {
+      held?.renewMark();
+    } finally {
+      held?.release();
+    }
+    return fs.readFileSync(join(held?.apartFolder ?? storeFolder, "index", "CURRENT"), "utf8");
+  };
+  return { root, storeFolder, flash, start };
+}
+
+test("a move of the index can end at any sync, and both kinds of start work afterwards", (t) => {
+  let isCut = true;
+  for (let syncs = 0; isCut; syncs += 1) {
+    for (const isRepeated of [true, false]) {
+      const { flash, start } = brickIn(t);
+      let left = syncs;
+      const { fsyncSync } = fs;
+      fs.fsyncSync = () => assert.ok(left-- > 0, "cut");
+      syncBuiltinESMExports();
+      try {
+        start(flash);
+        isCut = false;
+      } catch (error) {
+        assert.match((error as Error).message, /cut/);
+      } finally {
+        fs.fsyncSync = fsyncSync;
+        syncBuiltinESMExports();
+      }
+      assert.equal(start(isRepeated ? flash : null), "kept");
+      assert.ok(isCut || syncs > 10);
+    }
+  }
+});
+
+test("an index of an earlier start is refused", (t) => {
+  const { root, flash, start } = brickIn(t);
+  start(flash);
+  fs.cpSync(flash, join(root, "older"), { recursive: true });
+  start(null);
+  assert.throws(() => start(join(root, "older")), /of different starts/);
+  assert.equal(start(null), "kept");
+});
+
+test("an index that RocksDB would begin anew is refused", (t) => {
+  const { flash, start } = brickIn(t);
+  start(flash);
+  fs.rmSync(join(flash, "index", "CURRENT"));
+  assert.throws(() => start(null), /lacks its file CURRENT/);
+});
+
+test("the index moves back into the store's folder", (t) => {
+  const { storeFolder, flash, start } = brickIn(t);
+  start(flash);
+  assert.equal(start(storeFolder), "kept");
+  assert.deepEqual(fs.readdirSync(flash), []);
+  assert.equal(start(null), "kept");
+});
