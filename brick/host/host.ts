@@ -95,12 +95,9 @@ export interface OpenOptions {
 }
 
 export interface DiskFile {
-  /**
-   * Returns fewer bytes than asked only at the end of the file. `isCold` says that the data is
-   * probably not in the page cache, so the read must not block the thread.
-   */
-  read(offsetBytes: number, lengthBytes: number, isCold?: boolean): Promise<Buffer>;
-  /** Reads synchronously if that will not block for long. On null, use `read`. */
+  /** Returns fewer bytes than asked only at the end of the file. Never blocks the thread. */
+  read(offsetBytes: number, lengthBytes: number): Promise<Buffer>;
+  /** Reads synchronously if the bytes are in the page cache. On null, use `read`. */
   readNow?(offsetBytes: number, lengthBytes: number): Buffer | null;
   /** Writes the buffers in one vectored write. They must not change until it resolves. */
   write(offsetBytes: number, buffers: readonly Buffer[]): Promise<void>;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MiB } from "../sizes.ts";
-import { burstBytesMax, judgedBytesMin, PageCachePolicy } from "./page-cache-policy.ts";
+import { judgedBytesMin, PageCachePolicy } from "./page-cache-policy.ts";
 
 test("log writes bypass the page cache after 4 MiB of data that is unlikely to be read", () => {
   const policy = new PageCachePolicy();
@@ -34,18 +34,4 @@ test("log writes are cached when the log grows slowly", () => {
   assert.equal(policy.shouldCache(6000), true);
   policy.add(judgedBytesMin, false);
   assert.equal(policy.shouldCache(6001), false);
-});
-
-test("large chunks are cached unless they arrive in a long stream", () => {
-  const policy = new PageCachePolicy();
-  policy.addLarge(burstBytesMax);
-  assert.equal(policy.shouldCache(0), true);
-  policy.addLarge(16 * MiB);
-  assert.equal(policy.shouldCache(0), false);
-  // The burst allowance has only partly recovered, so only that much is cached again.
-  assert.equal(policy.shouldCache(10_000), true);
-  for (const expected of [true, false]) {
-    policy.addLarge(16 * MiB);
-    assert.equal(policy.shouldCache(10_000), expected);
-  }
 });

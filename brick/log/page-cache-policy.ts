@@ -8,21 +8,14 @@ const readShareMin = 1 / 8;
 /** A log that takes longer than this to grow by `judgedBytesMin` is nearly idle, and is cached. */
 const judgedWithinMs = 5000;
 
-/** A burst of large chunks is cached up to this size. */
-export const burstBytesMax = 288 * MiB;
-/** Sustained writes above this rate count as a stream, which would be evicted before any read. */
-const burstBytesPerMs = MiB / 1000;
-
 /**
  * Decides whether the log's writes should stay in the page cache. A volume's gateway reads its
  * small writes from its own log; a backup replica's log is read only after a failure. Large chunks
- * may be read on any brick, unless they arrive in long streams.
+ * are read with direct I/O, so caching them would only evict the index.
  */
 export class PageCachePolicy {
   #readBytes = 0;
   #allBytes = 0;
-  /** The bytes of large chunks written recently. The count decays over time. */
-  #burstBytes = 0;
   #isRead = true;
   #judgedMs = 0;
 
@@ -31,19 +24,12 @@ export class PageCachePolicy {
     if (isRead) this.#readBytes += bytes;
   }
 
-  addLarge(bytes: number): void {
-    const isBurst = this.#burstBytes < burstBytesMax;
-    if (isBurst) this.#burstBytes += bytes;
-    this.add(bytes, isBurst);
-  }
-
   /** Whether to use the page cache. Repeats the last answer until enough new data is logged. */
   shouldCache(nowMs: number): boolean {
     const isLittle = this.#allBytes < judgedBytesMin;
     const sinceMs = nowMs - this.#judgedMs;
     if (isLittle && sinceMs < judgedWithinMs) return this.#isRead;
     this.#isRead = isLittle || this.#readBytes >= readShareMin * this.#allBytes;
-    this.#burstBytes = Math.max(0, this.#burstBytes - sinceMs * burstBytesPerMs);
     this.#allBytes = 0;
     this.#readBytes = 0;
     this.#judgedMs = nowMs;

@@ -39,7 +39,7 @@ test("a file in use is never open both cached and uncached", async () => {
   assert.equal(await files.with(1, async (file) => file), first);
 });
 
-test("large reads of a direct-I/O segment stay direct until they add up to its size", async () => {
+test("a finished segment is read with direct I/O, except for short reads", async () => {
   const { disk, seen } = watchedDisk();
   const files = new SegmentFiles(disk);
   const long = 64 * KiB;
@@ -49,8 +49,7 @@ test("large reads of a direct-I/O segment stay direct until they add up to its s
   // While it is being written, the segment is open in only one mode.
   await files.readChunk(1, 0, short);
   assert.deepEqual(seen.splice(0), ["open 1 past the cache", "read 1 past the cache"]);
-  files.endWriting(1, 3 * long);
-  assert.ok(files.bypassesCache(1, long) && !files.bypassesCache(1, short));
+  files.endWriting(1);
   await files.readChunk(1, 0, short);
   await files.readChunk(1, 0, long);
   await files.readChunk(1, 0, long);
@@ -60,20 +59,18 @@ test("large reads of a direct-I/O segment stay direct until they add up to its s
     "read 1 past the cache",
     "read 1 past the cache",
   ]);
-  // By now as many bytes have been read as the segment holds.
-  await files.readChunk(1, 0, long);
-  assert.ok(!files.bypassesCache(1, long));
-  seen.length = 0;
-  await files.readChunk(1, 0, long);
-  await files.with(1, (file) => file.read(0, long), { passing: true });
-  assert.deepEqual(seen, Array(2).fill("read 1 through the cache"));
+  assert.notEqual(files.readNow(1, 0, short), null);
+  assert.equal(files.readNow(1, 0, long), null);
+  // This also holds for a segment that was written before the brick started.
+  await files.readChunk(2, 0, long);
+  assert.deepEqual(seen, ["open 2 past the cache", "read 2 past the cache"]);
 });
 
 test("a recycled segment switches to direct I/O only after its cached readers finish", async () => {
   const { disk, seen } = watchedDisk();
   const files = new SegmentFiles(disk);
   files.setUncached(1, true);
-  files.endWriting(1, 64 * KiB);
+  files.endWriting(1);
   const releases: (() => void)[] = [];
   const held = () => new Promise<void>((resolve) => void releases.push(resolve));
   const readers = [files.with(1, held, { passing: true }), files.with(1, held)];

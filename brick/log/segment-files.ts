@@ -5,7 +5,7 @@ import { KiB } from "../sizes.ts";
 export const logFolder = "log";
 /** The number of segment files kept open, unless the disk allows more. */
 const openFilesMin = 256;
-/** Chunks below this size are read through the page cache, as adjacent ones are often read next. */
+/** Shorter reads go through the page cache. For longer ones, its copy costs more than the disk. */
 const passingBytesMin = 32 * KiB;
 
 export function segmentPath(segment: number): string {
@@ -40,16 +40,14 @@ interface UseOptions {
 /**
  * Keeps a limited number of the log's files open. A segment is written either through the page
  * cache or with direct I/O. While it is being written, it is open in only one mode, because mixing
- * them could conflict. Large chunks of a segment written with direct I/O are also read that way,
- * until as many bytes have been read as the segment holds.
+ * them could conflict. Afterwards, long reads use direct I/O. That leaves the page cache to the
+ * index and to short reads.
  */
 export class SegmentFiles {
   readonly #disk: Disk;
   readonly #open = new Map<number, OpenFile>();
-  /** Segments being written with direct I/O. */
-  readonly #uncached = new Set<number>();
-  /** For each finished direct-I/O segment, how many more bytes to read with direct I/O. */
-  readonly #readableUncached = new Map<number, number>();
+  /** For each segment that is being written, whether that uses direct I/O. */
+  readonly #writing = new Map<number, boolean>();
   #useCount = 0;
   #readCount = 0;
 
@@ -64,14 +62,12 @@ export class SegmentFiles {
 
   /** Sets whether the segment is written with direct I/O from now on. */
   setUncached(segment: number, uncached: boolean): void {
-    this.#readableUncached.delete(segment);
-    if (uncached) this.#uncached.add(segment);
-    else this.#uncached.delete(segment);
+    this.#writing.set(segment, uncached);
   }
 
-  /** Call when the segment is complete and holds `lengthBytes`. */
-  endWriting(segment: number, lengthBytes: number): void {
-    if (this.#uncached.delete(segment)) this.#readableUncached.set(segment, lengthBytes);
+  /** Call when the segment is complete. */
+  endWriting(segment: number): void {
+    this.#writing.delete(segment);
   }
 
   /** Runs `action` on the segment's file and keeps it open meanwhile. */
@@ -90,24 +86,19 @@ export class SegmentFiles {
   }
 
   /** Whether a read of this length from this segment uses direct I/O, and so waits for the disk. */
-  bypassesCache(segment: number, lengthBytes: number): boolean {
-    return lengthBytes >= passingBytesMin && this.#readableUncached.has(segment);
+  #bypassesCache(segment: number, lengthBytes: number): boolean {
+    return lengthBytes >= passingBytesMin && !this.#writing.has(segment);
   }
 
   readChunk(segment: number, offsetBytes: number, lengthBytes: number): Promise<Buffer> {
     this.#readCount += 1;
-    const passing = this.bypassesCache(segment, lengthBytes);
-    if (passing) {
-      // Once reads add up to the segment's size, they are probably repeats, so start caching them.
-      const leftBytes = this.#readableUncached.get(segment)! - lengthBytes;
-      if (leftBytes > 0) this.#readableUncached.set(segment, leftBytes);
-      else this.#readableUncached.delete(segment);
-    }
+    const passing = this.#bypassesCache(segment, lengthBytes);
     return this.with(segment, (file) => file.read(offsetBytes, lengthBytes), { passing });
   }
 
-  /** See `DiskFile.readNow`; also null if the file is not open. */
+  /** See `DiskFile.readNow`; also null if the file is not open, or the read bypasses the cache. */
   readNow(segment: number, offsetBytes: number, lengthBytes: number): Buffer | null {
+    if (this.#bypassesCache(segment, lengthBytes)) return null;
     this.#readCount += 1;
     const known = this.#findOpen(segment, false);
     if (known === undefined || known.opened === null) return null;
@@ -149,14 +140,14 @@ export class SegmentFiles {
   }
 
   #usesDirectIo(segment: number, passing: boolean): boolean {
-    return this.#readableUncached.has(segment) ? passing : this.#uncached.has(segment);
+    return this.#writing.get(segment) ?? passing;
   }
 
   /** Picks an open handle for the segment. While it is being written, a handle in use is reused. */
   #findOpen(segment: number, passing: boolean): OpenFile | undefined {
     const through = this.#open.get(handleOf(segment, false));
     const past = this.#open.get(handleOf(segment, true));
-    if (!this.#readableUncached.has(segment)) {
+    if (this.#writing.has(segment)) {
       // The cached and the direct handle must never be in use at the same time.
       if (through !== undefined && through.users > 0) return through;
       if (past !== undefined && past.users > 0) return past;

@@ -89,7 +89,7 @@ export class Segments {
   /** Starts the log in `current`, or in another segment if null. */
   start(current: Segment | null): void {
     this.table.start(current);
-    if (current === null) this.#files.setUncached(this.table.current.number, true);
+    this.#files.setUncached(this.table.current.number, current === null);
     this.#preparation.prepare();
   }
 
@@ -149,8 +149,7 @@ export class Segments {
   }
 
   #switchToNext(): void {
-    const { number, writtenBytes } = this.table.switchToNext();
-    this.#files.endWriting(number, writtenBytes);
+    this.#files.endWriting(this.table.switchToNext().number);
     this.#preparation.prepare();
   }
 }

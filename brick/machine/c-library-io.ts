@@ -1,4 +1,4 @@
-import { getSystemErrorName } from "node:util";
+import { getSystemErrorMessage, getSystemErrorName } from "node:util";
 import koffi from "koffi";
 import { DiskError, isNoSpace } from "../host/host.ts";
 import { KiB } from "../sizes.ts";
@@ -19,13 +19,15 @@ koffi.config({
 });
 
 const library = koffi.load(null);
-const fallocate = offered("int fallocate(int file, int mode, int64_t offset, int64_t length)");
-const mallocTrim = offered("int malloc_trim(size_t pad)");
-const flock = offered("int flock(int file, int operation)");
-const lseek = offered("int64_t lseek(int file, int64_t offset, int whence)");
-const poll = offered("int poll(void *files, unsigned long count, int timeoutMs)");
-const getrusage = offered("int getrusage(int who, void *usage)");
-const accept4 = offered("int accept4(int listener, void *address, void *length, int flags)");
+const fallocate = cFunction("int fallocate(int file, int mode, int64_t offset, int64_t length)");
+const mallocTrim = cFunction("int malloc_trim(size_t pad)");
+const flock = cFunction("int flock(int file, int operation)");
+const lseek = cFunction("int64_t lseek(int file, int64_t offset, int whence)");
+const poll = cFunction("int poll(void *files, unsigned long count, int timeoutMs)");
+const getrusage = cFunction("int getrusage(int who, void *usage)");
+const accept4 = cFunction("int accept4(int listener, void *address, void *length, int flags)");
+const preadv2 = cFunction("long preadv2(int file, void *parts, int count, long at, int flags)");
+const fadvise = cFunction("int posix_fadvise(int file, long offset, long length, int advice)");
 
 /** Operations of flock(2) with LOCK_NB; the numbers are the same on all systems. */
 const lockOperation = { shared: 1 | 4, exclusive: 2 | 4 } as const;
@@ -62,6 +64,39 @@ export function lockFile(fd: number, kind: keyof typeof lockOperation): boolean 
   // This also covers EWOULDBLOCK, which has the same errno value as EAGAIN.
   if (code === "EAGAIN") return false;
   throw new DiskError(code, `flock: ${code}`);
+}
+
+/** A `struct iovec`: an address and a length. */
+const readPart = new BigUint64Array(2);
+/** Linux's RWF_NOWAIT and POSIX_FADV_RANDOM. */
+const withoutWaiting = 8;
+const randomAccess = 1;
+
+/**
+ * Fills `into` from the page cache, without waiting for the disk. Returns false if not all bytes
+ * are cached, the file system cannot tell, or the read fails.
+ */
+export function readCached(fd: number, into: Buffer, offsetBytes: number): boolean {
+  readPart[0] = addressOf(into);
+  readPart[1] = BigInt(into.length);
+  return preadv2?.(fd, readPart, 1, offsetBytes, withoutWaiting) === into.length;
+}
+
+/** Makes the kernel read only the pages of an open file that are asked for. */
+export function disableReadAhead(fd: number): void {
+  fadvise?.(fd, 0, 0, randomAccess);
+}
+
+/** The address of the first byte. It stays valid as long as the memory is referenced. */
+export function addressOf(bytes: ArrayBufferView): bigint {
+  return koffi.address(bytes);
+}
+
+/** An error like those of node:fs, from the negated `errno` of a system call. */
+export function cError(call: string, negatedErrno: number): NodeJS.ErrnoException {
+  const code = getSystemErrorName(negatedErrno);
+  const error = new Error(`${code}: ${getSystemErrorMessage(negatedErrno)}, ${call}`);
+  return Object.assign(error, { code });
 }
 
 /** Linux's SEEK_DATA. */
@@ -118,7 +153,8 @@ export function trimHeap(): void {
   mallocTrim?.(0);
 }
 
-function offered(declaration: string) {
+/** A function of the C library, or null if this one lacks it. */
+export function cFunction(declaration: string) {
   try {
     return library.func(declaration);
   } catch {

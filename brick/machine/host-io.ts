@@ -11,13 +11,14 @@ import {
   type Network,
 } from "../host/host.ts";
 import { Prng } from "../host/prng.ts";
+import { giveBack, isLent } from "../memory/lent-memory.ts";
 import { allocateForRead } from "../memory/read-buffers.ts";
 import { KiB } from "../sizes.ts";
-import { AlignedMemory } from "./aligned-memory-io.ts";
 import { BlockingPace } from "./blocking-pace.ts";
-import { reserveFileSpace } from "./c-library-io.ts";
+import { disableReadAhead, readCached, reserveFileSpace } from "./c-library-io.ts";
 import { call, toDiskError } from "./disk-call.ts";
 import { type KvMemory, openRealKv } from "./kv-io.ts";
+import { type ReadDone, ReadRing } from "./read-ring-io.ts";
 import { UncachedFile } from "./uncached-file-io.ts";
 
 /**
@@ -30,9 +31,7 @@ export const crashExitCode = 70;
 /** User data is readable for the daemon's own user only. */
 const folderMode = 0o700;
 const fileMode = 0o600;
-/** Name of a short-lived file for testing direct I/O. */
-const probeName = "probe";
-/** Larger reads and writes always run on a worker thread. */
+/** Larger reads and writes never run on the main thread. */
 const blockingReadBytesMax = 64 * KiB;
 const blockingWriteBytesMax = 256 * KiB;
 /** A commit this small holds only one or two commands, so blocking on it delays little else. */
@@ -107,14 +106,9 @@ export async function openRealDisk(
     return full;
   };
   const paces: Paces = {
-    // A read takes microseconds from the page cache, about as long as a thread switch from a fast
-    // disk, and ten milliseconds from a slow one.
-    read: new BlockingPace({ quickMs: 0.2, mayHaveWaited: deviceReads() }),
     write: new BlockingPace({ quickMs: 0.15 }),
     loneWrite: new BlockingPace({ quickMs: 0.5, lostShareMax: loneLostShareMax }),
   };
-  // Memory for direct I/O. Undefined until first needed, and null if direct I/O is unavailable.
-  let aligned: AlignedMemory | null | undefined;
   return {
     keptFilesMax: options.keptFilesMax,
     open: async (relative, { create = false, uncached = false, synced = true } = {}) => {
@@ -130,11 +124,9 @@ export async function openRealDisk(
           { paces, synced },
         );
       const cached = await opened(0);
-      if (!uncached) return cached;
-      if (aligned === undefined) aligned = AlignedMemory.open(path.join(root, probeName));
-      if (aligned === null) return cached;
+      if (!uncached || fs.constants.O_DIRECT === undefined) return cached;
       try {
-        return new UncachedFile(cached, await opened(fs.constants.O_DIRECT), aligned);
+        return new UncachedFile(cached, await opened(fs.constants.O_DIRECT));
       } catch {
         return cached;
       }
@@ -164,22 +156,10 @@ export async function openRealDisk(
   };
 }
 
-/**
- * Returns a function that reports whether this process has read from a device since the previous
- * call. It reports true if the system seems to keep no I/O statistics (no writes are counted).
- */
-function deviceReads(): () => boolean {
-  let before = 0;
-  return () => {
-    const { fsRead, fsWrite } = process.resourceUsage();
-    const none = fsWrite > 0 && fsRead === before;
-    before = fsRead;
-    return !none;
-  };
-}
+/** Undefined until the first read, and null where reads must use threads. */
+let ring: ReadRing | null | undefined;
 
 interface Paces {
-  readonly read: BlockingPace;
   readonly write: BlockingPace;
   readonly loneWrite: BlockingPace;
 }
@@ -201,53 +181,46 @@ class RealFile implements DiskFile {
     this.#name = name;
     this.#paces = paces;
     this.#synced = synced;
+    // Every reader asks for all that it needs. Reading ahead would only evict the index.
+    disableReadAhead(fd);
   }
 
   readNow(offsetBytes: number, lengthBytes: number): Buffer | null {
     this.#check();
     if (lengthBytes > blockingReadBytesMax) return null;
-    if (!this.#paces.read.mayBlock(performance.now())) return null;
     const bytes = allocateForRead(lengthBytes);
-    try {
-      const filled = this.#blocking(this.#paces.read, () =>
-        fs.readSync(this.#fd, bytes, 0, lengthBytes, offsetBytes),
-      );
-      return filled === lengthBytes ? bytes : null;
-    } catch (error) {
-      throw toDiskError(error as NodeJS.ErrnoException);
-    }
+    if (readCached(this.#fd, bytes, offsetBytes)) return bytes;
+    if (isLent(bytes)) giveBack(bytes);
+    return null;
   }
 
-  /** Fills the buffers as far as the file goes; returns the number of bytes. */
-  readInto(offsetBytes: number, buffers: readonly Buffer[]): Promise<number> {
-    this.#check();
-    return call((done) => fs.readv(this.#fd, buffers as Buffer[], offsetBytes, done));
+  async read(offsetBytes: number, lengthBytes: number): Promise<Buffer> {
+    const bytes = allocateForRead(lengthBytes);
+    const count = await this.readInto(offsetBytes, bytes);
+    return count === lengthBytes ? bytes : bytes.subarray(0, count);
   }
 
-  read(offsetBytes: number, lengthBytes: number, isCold = false): Promise<Buffer> {
+  /** Fills the buffer as far as the file goes; returns the number of bytes. */
+  readInto(offsetBytes: number, into: Buffer): Promise<number> {
     this.#check();
-    try {
-      const now = isCold ? null : this.readNow(offsetBytes, lengthBytes);
-      if (now !== null) return Promise.resolve(now);
-    } catch (error) {
-      return Promise.reject(error);
-    }
-    const bytes = allocateForRead(lengthBytes);
-    let filled = 0;
+    if (into.length === 0) return Promise.resolve(0);
+    if (ring === undefined) ring = ReadRing.open();
     return new Promise((resolve, reject) => {
-      const more = () => {
-        const left = lengthBytes - filled;
-        fs.read(this.#fd, bytes, filled, left, offsetBytes + filled, (error, count) => {
-          if (error) return reject(toDiskError(error));
-          filled += count;
-          if (count === 0) resolve(bytes.subarray(0, filled));
-          else if (filled === lengthBytes) resolve(bytes);
-          else more();
-        });
+      let filled = 0;
+      // A read can stop short before an unreadable page. The next one then fails.
+      const done: ReadDone = (error, count) => {
+        if (error) return reject(toDiskError(error));
+        filled += count;
+        if (count === 0 || filled === into.length) resolve(filled);
+        else this.#startRead(offsetBytes + filled, into.subarray(filled), done);
       };
-      if (lengthBytes === 0) resolve(bytes);
-      else more();
+      this.#startRead(offsetBytes, into, done);
     });
+  }
+
+  #startRead(offsetBytes: number, into: Buffer, done: ReadDone): void {
+    if (ring?.read(this.#fd, into, offsetBytes, done)) return;
+    fs.read(this.#fd, into, 0, into.length, offsetBytes, done);
   }
 
   write(offsetBytes: number, buffers: readonly Buffer[]): Promise<void> {
@@ -323,6 +296,7 @@ class RealFile implements DiskFile {
   close(): Promise<void> {
     this.#check();
     this.#open = false;
+    ring?.submit();
     return call((done) => fs.close(this.#fd, done));
   }
 

@@ -1,11 +1,17 @@
 import { DiskError, type DiskFile } from "../host/host.ts";
+import { giveBack, lend, lentPart } from "../memory/lent-memory.ts";
 import { PartsCursor } from "../memory/parts.ts";
-import { allocateForRead } from "../memory/read-buffers.ts";
-import { type AlignedMemory, directAlignBytes } from "./aligned-memory-io.ts";
+import { MiB } from "../sizes.ts";
+import { addressOf } from "./c-library-io.ts";
+
+/** O_DIRECT needs offsets, lengths and memory addresses that are multiples of this. */
+const pageBytes = 4096;
+/** A write is copied into pieces of this size, whose memory the pool can reuse. */
+const pieceBytesMax = MiB - pageBytes;
 
 /** A file opened with O_DIRECT: reads and writes whole pages in aligned memory. */
 interface DirectFile extends DiskFile {
-  readInto(offsetBytes: number, buffers: readonly Buffer[]): Promise<number>;
+  readInto(offsetBytes: number, into: Buffer): Promise<number>;
 }
 
 /**
@@ -16,55 +22,38 @@ interface DirectFile extends DiskFile {
 export class UncachedFile implements DiskFile {
   readonly #cached: DiskFile;
   readonly #direct: DirectFile;
-  readonly #memory: AlignedMemory;
 
-  constructor(cached: DiskFile, direct: DirectFile, memory: AlignedMemory) {
+  constructor(cached: DiskFile, direct: DirectFile) {
     this.#cached = cached;
     this.#direct = direct;
-    this.#memory = memory;
   }
 
   async read(offsetBytes: number, lengthBytes: number): Promise<Buffer> {
-    const from = offsetBytes - (offsetBytes % directAlignBytes);
-    const to = Math.ceil((offsetBytes + lengthBytes) / directAlignBytes) * directAlignBytes;
-    const blocks = lengthBytes === 0 ? null : this.#memory.lend(to - from);
-    if (blocks === null) return this.#cached.read(offsetBytes, lengthBytes);
+    if (lengthBytes === 0) return Buffer.alloc(0);
+    const skippedBytes = offsetBytes % pageBytes;
+    const pages = lendPages(Math.ceil((skippedBytes + lengthBytes) / pageBytes) * pageBytes);
     try {
-      let filled = 0;
-      // Loop, because a read can stop short before an unreadable page. The next read then fails.
-      for (let count = -1; filled < to - from && count !== 0; filled += count) {
-        const left = slicesOf(blocks, filled, to - from - filled);
-        count = await this.#direct.readInto(from + filled, left);
-      }
-      const skipped = offsetBytes - from;
-      const foundBytes = Math.max(0, Math.min(filled - skipped, lengthBytes));
-      // Copied, because the aligned blocks are about to be reused.
-      const bytes = allocateForRead(foundBytes);
-      copyInto([bytes], slicesOf(blocks, skipped, foundBytes));
-      return bytes;
+      const count = await this.#direct.readInto(offsetBytes - skippedBytes, pages);
+      return lentPart(pages, skippedBytes, Math.min(count, skippedBytes + lengthBytes));
     } catch (error) {
       if (!isRefused(error)) throw error;
       return this.#cached.read(offsetBytes, lengthBytes);
-    } finally {
-      this.#memory.giveBack(blocks);
     }
   }
 
   async write(offsetBytes: number, buffers: readonly Buffer[]): Promise<void> {
     let lengthBytes = 0;
     for (const buffer of buffers) lengthBytes += buffer.length;
-    const isWhole = offsetBytes % directAlignBytes === 0 && lengthBytes % directAlignBytes === 0;
-    const blocks = isWhole && lengthBytes > 0 ? this.#memory.lend(lengthBytes) : null;
-    if (blocks === null) return this.#cached.write(offsetBytes, buffers);
-    const pages = slicesOf(blocks, 0, lengthBytes);
-    copyInto(pages, buffers);
+    const isAligned = offsetBytes % pageBytes === 0 && lengthBytes % pageBytes === 0;
+    if (!isAligned) return this.#cached.write(offsetBytes, buffers);
+    const pieces = alignedCopy(buffers, lengthBytes);
     try {
-      await this.#direct.write(offsetBytes, pages);
+      await this.#direct.write(offsetBytes, pieces);
     } catch (error) {
       if (!isRefused(error)) throw error;
       await this.#cached.write(offsetBytes, buffers);
     } finally {
-      this.#memory.giveBack(blocks);
+      for (const piece of pieces) giveBack(piece);
     }
   }
 
@@ -95,17 +84,21 @@ function isRefused(error: unknown): boolean {
   return error instanceof DiskError && error.code === "EINVAL";
 }
 
-function slicesOf(blocks: readonly Buffer[], fromBytes: number, lengthBytes: number): Buffer[] {
-  const cursor = new PartsCursor(blocks);
-  cursor.take(fromBytes);
-  return cursor.take(lengthBytes)!;
+/** Memory from the pool that begins at a page boundary. */
+function lendPages(lengthBytes: number): Buffer {
+  const memory = lend(lengthBytes + pageBytes);
+  const from = Number(-addressOf(memory) & BigInt(pageBytes - 1));
+  return lentPart(memory, from, from + lengthBytes);
 }
 
-/** Copies the buffers into the pages, which have the same total length. */
-function copyInto(pages: readonly Buffer[], buffers: readonly Buffer[]): void {
+function alignedCopy(buffers: readonly Buffer[], lengthBytes: number): Buffer[] {
   const cursor = new PartsCursor(buffers);
-  for (const page of pages) {
+  const pieces: Buffer[] = [];
+  for (let copied = 0; copied < lengthBytes; copied += pieceBytesMax) {
+    const piece = lendPages(Math.min(pieceBytesMax, lengthBytes - copied));
     let at = 0;
-    for (const part of cursor.take(page.length)!) at += part.copy(page, at);
+    for (const part of cursor.take(piece.length)!) at += part.copy(piece, at);
+    pieces.push(piece);
   }
+  return pieces;
 }

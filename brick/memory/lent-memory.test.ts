@@ -3,10 +3,12 @@ import { test } from "node:test";
 import {
   dropSpareMemory,
   giveBack,
+  isLent,
   isWhole,
   LentMemory,
   lend,
   lentBytesMin,
+  lentPart,
   spareMemoryBytes,
 } from "./lent-memory.ts";
 
@@ -74,4 +76,13 @@ test("isWhole is true only for a buffer that owns all of its memory", () => {
   assert.ok(!isWhole(bytes.subarray(1)));
   assert.ok(!isWhole(bytes.subarray(0, lentBytesMin)));
   assert.ok(!isWhole(Buffer.alloc(0)));
+});
+
+test("a part that has taken a buffer's place gives back all of its memory, but only once", () => {
+  const part = lentPart(lend(3 * lentBytesMin), 100, 100 + lentBytesMin);
+  assert.ok(isLent(part));
+  assert.ok(!isWhole(part.subarray(0)));
+  giveBack(part);
+  assert.equal(part.buffer.byteLength, 0);
+  assert.ok(!isWhole(part));
 });

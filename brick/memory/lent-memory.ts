@@ -21,6 +21,9 @@ const spareBytesMax = 8 * MiB;
 const spare = new Map<number, ArrayBuffer[]>();
 let spareBytes = 0;
 
+/** The results of `lentPart`. */
+const owningParts = new WeakSet<Buffer>();
+
 /** Takes an uninitialized buffer of `lengthBytes` from the pool, or allocates one. */
 export function lend(lengthBytes: number): Buffer {
   const memoryBytes = memoryBytesOf(lengthBytes);
@@ -30,14 +33,20 @@ export function lend(lengthBytes: number): Buffer {
   return Buffer.from(memory, 0, lengthBytes);
 }
 
+/** A part of a lent buffer that takes its place: giving the part back gives back all of it. */
+export function lentPart(bytes: Buffer, from: number, to: number): Buffer {
+  assert(isWhole(bytes), "only the owner of memory passes it on");
+  const part = bytes.subarray(from, to);
+  owningParts.add(part);
+  return part;
+}
+
 /** Whether the buffer owns all of its underlying memory, so that it may be given back. */
 export function isWhole(bytes: Buffer): boolean {
-  return (
-    bytes.length > 0 &&
-    bytes.byteOffset === 0 &&
-    (bytes.buffer.byteLength === bytes.length ||
-      bytes.buffer.byteLength === memoryBytesOf(bytes.length))
-  );
+  if (bytes.length === 0) return false;
+  const { byteLength } = bytes.buffer;
+  const isAll = byteLength === bytes.length || byteLength === memoryBytesOf(bytes.length);
+  return (isAll && bytes.byteOffset === 0) || owningParts.has(bytes);
 }
 
 /** Whether to return the buffer to the pool after use: it is large and owns all its memory. */

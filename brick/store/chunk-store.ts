@@ -141,7 +141,7 @@ export class ChunkStore {
   #write({ chunk, parts, purpose, isRead, isBackground, done }: Put): void {
     const { lengthBytes } = chunk;
     let written: ChunkWritten | null = null;
-    this.#deps.cachePolicy.addLarge(lengthBytes);
+    this.#deps.cachePolicy.add(lengthBytes, false);
     const record = { type: recordType.chunk, parts, bodyBytes: lengthBytes, chunk } as const;
     this.appendRecord({ ...record, claim: "ordinary", stream: 0, isBackground }, (location) => {
       written?.(location);

@@ -103,7 +103,7 @@ export class AuditFiles {
     return this.#attempt(async () => {
       const file = await this.#host.disk.open(`${folder}/${name}`);
       try {
-        return { bytes: await file.read(0, lengthBytes, true), sizeBytes: await file.sizeBytes() };
+        return { bytes: await file.read(0, lengthBytes), sizeBytes: await file.sizeBytes() };
       } finally {
         await file.close();
       }

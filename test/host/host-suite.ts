@@ -92,7 +92,7 @@ export function examineDisk(
         const from = prng.between(0, model.length);
         const length = prng.between(0, 50 * KiB);
         const expected = model.subarray(from, Math.max(from, Math.min(from + length, sizeBytes)));
-        assert.ok((await file.read(from, length, prng.chance(0.5))).equals(expected));
+        assert.ok((await file.read(from, length)).equals(expected));
         const now = file.readNow?.(from, length) ?? null;
         if (now === null) continue;
         // A synchronous read returns everything requested or nothing.

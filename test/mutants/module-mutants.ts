@@ -506,19 +506,21 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a file in use is never open both cached and uncached",
     },
     {
-      name: "large chunks are never cached",
+      name: "long reads go through the page cache",
       file: "brick/log/segment-files.ts",
-      text: "if (leftBytes > 0) this.#readableUncached.set(segment, leftBytes);",
-      instead: "if (leftBytes > -lengthBytes * 64) this.#readableUncached.set(segment, leftBytes);",
-      scenario: "large reads of a direct-I/O segment stay direct until they add up to its size",
+      text: "this.#writing.get(segment) ?? passing",
+      instead: "this.#writing.get(segment) ?? false",
+      scenario: "a finished segment is read with direct I/O, except for short reads",
     },
   ]),
   ...inFile("brick/machine/uncached-file.real.test.ts", [
     {
       name: "a device buffer is reused while it is being written",
       file: "brick/machine/uncached-file-io.ts",
-      text: "    copyInto(pages, buffers);\n",
-      instead: "    copyInto(pages, buffers);\n    this.#memory.giveBack(blocks);\n",
+      text: "    const pieces = alignedCopy(buffers, lengthBytes);\n",
+      instead:
+        "    const pieces = alignedCopy(buffers, lengthBytes);\n" +
+        "    queueMicrotask(() => pieces[0]?.fill(0));\n",
       scenario: "concurrent reads and writes do not share memory",
     },
   ]),

@@ -4,8 +4,8 @@ import type { ChunkEntry } from "../index/store-keys.ts";
 
 /** Reads are merged across gaps up to this size, which usually hold headers and small batches. */
 const gapBytesMax = 32 * KiB;
-/** The longest merged read. A longer one would tie up a thread and much memory. */
-export const runBytesMax = 320 * KiB;
+/** The longest merged read: a command of 1 MiB, with the headers of its chunks. */
+export const runBytesMax = 1200 * KiB;
 
 /** Chunks that lie close together in a segment and are read at once. */
 export interface ChunkRun {

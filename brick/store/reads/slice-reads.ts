@@ -80,7 +80,6 @@ export class SliceReads {
     const entry = this.#index.findNow(key);
     if (!entry || entry.damaged) return null;
     const { segment, offsetBytes, lengthBytes } = entry;
-    if (this.#files.bypassesCache(segment, lengthBytes)) return null;
     try {
       return this.#files.readNow(segment, offsetBytes, lengthBytes);
     } catch (error) {
@@ -104,7 +103,6 @@ export class SliceReads {
     if (entry.damaged || outboard === "later") return null;
     try {
       if (outboard === null) {
-        if (this.#isCold(entry)) return null;
         // If the bytes fail verification, `#readSlicesLater` diagnoses the fault.
         const whole = this.#files.readNow(entry.segment, entry.offsetBytes, entry.lengthBytes);
         return whole === null ? null : this.#takeFromWhole(wanted, whole);
@@ -126,8 +124,7 @@ export class SliceReads {
       return bytes === null ? unread : { ok: true, outboard: known, bytes };
     }
     const { lengthBytes, damaged } = entry;
-    const isCold = this.#isCold(entry);
-    const whole = damaged ? null : await this.#readPart(entry, 0, lengthBytes, isCold);
+    const whole = damaged ? null : await this.#readPart(entry, 0, lengthBytes);
     const found = whole === null ? null : this.#takeFromWhole(wanted, whole);
     if (found !== null) return found;
     // ChunkReads diagnoses the fault, and marks the chunk if it is damaged.
@@ -153,27 +150,12 @@ export class SliceReads {
     return stored;
   }
 
-  /**
-   * True if the chunk was written with direct I/O and has not been read since. It is then read
-   * through the page cache, because reads of its other parts will probably follow.
-   */
-  #isCold({ segment, lengthBytes }: ChunkEntry): boolean {
-    return this.#files.bypassesCache(segment, lengthBytes);
-  }
-
   /** Reads part of a chunk without verifying it. Null if it cannot be read now. */
-  async #readPart(
-    entry: ChunkEntry,
-    fromBytes: number,
-    partBytes: number,
-    isCold = false,
-  ): Promise<Buffer | null> {
+  async #readPart(entry: ChunkEntry, fromBytes: number, partBytes: number): Promise<Buffer | null> {
     const offsetBytes = entry.offsetBytes + fromBytes;
     const bytes = await this.#reads.inTurn(async () => {
       try {
-        return await this.#files.with(entry.segment, (file) =>
-          file.read(offsetBytes, partBytes, isCold),
-        );
+        return await this.#files.readChunk(entry.segment, offsetBytes, partBytes);
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
         return null;
