@@ -515,13 +515,20 @@ export const moduleMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/machine/uncached-file.real.test.ts", [
     {
-      name: "a device buffer is reused while it is being written",
+      name: "a device buffer is given back before it is written",
       file: "brick/machine/uncached-file-io.ts",
-      text: "    const pieces = alignedCopy(buffers, lengthBytes);\n",
+      text: "await this.#direct.write(offsetBytes, pieces);",
       instead:
-        "    const pieces = alignedCopy(buffers, lengthBytes);\n" +
-        "    queueMicrotask(() => pieces[0]?.fill(0));\n",
-      scenario: "concurrent reads and writes do not share memory",
+        "for (const piece of pieces.splice(1)) giveBack(piece);" +
+        "await this.#direct.write(offsetBytes, pieces);",
+      scenario: "whole pages bypass the page cache, and are read back unchanged",
+    },
+    {
+      name: "a direct read returns bytes from beyond the end of the file",
+      file: "brick/machine/uncached-file-io.ts",
+      text: "Math.min(count, skippedBytes + lengthBytes)",
+      instead: "skippedBytes + lengthBytes",
+      scenario: "whole pages bypass the page cache, and are read back unchanged",
     },
   ]),
 ];
