@@ -43,7 +43,7 @@ async function waitUntilHealthy(): Promise<void> {
   await cluster.waitFor("status OK", waitMsMax, async () => (await check()).code === 0);
 }
 
-test("status and events report a killed brick, and its return", async () => {
+test("status and events report a killed brick, and its return", async (t) => {
   await waitUntilHealthy();
   assert.match((await check()).output, /^health {2}OK$/m);
   const started = await events();
@@ -56,6 +56,7 @@ test("status and events report a killed brick, and its return", async () => {
   const last = started.at(-1)!.sequence;
 
   const followed = follow(last);
+  t.after(() => followed.process.kill());
   const killedMs = Date.now();
   cluster.kill(3);
   await cluster.waitFor("status reports brick 3", waitMsMax, async () => {
@@ -69,18 +70,18 @@ test("status and events report a killed brick, and its return", async () => {
   assert.equal(code, 8, output);
   assert.match(output, /^health {2}1 problem$/m, "one dead brick is one problem");
   assert.match(output, /warning: brick 3 is down, since \d{4}-.*Z \(for \d+ s\)/);
-  assert.match(output, /END: .*if it stays down for another 23 h/);
   assert.match(output, /you: start it again/);
+  // The time left is counted in cluster time, which advances in steps.
+  await cluster.waitFor("status counts down", waitMsMax, async () =>
+    /END: .*if it stays down for another 23 h/.test((await check()).output),
+  );
 
   cluster.restartBrick(3);
-  try {
-    await cluster.waitFor("the follower prints the return", waitMsMax, async () =>
-      followed.kinds().includes("brick_returned"),
-    );
-    assert.ok(followed.kinds().includes("brick_down"));
-  } finally {
-    followed.process.kill();
-  }
+  await cluster.waitFor("the follower prints the return", waitMsMax, async () =>
+    followed.kinds().includes("brick_returned"),
+  );
+  assert.ok(followed.kinds().includes("brick_down"));
+  followed.process.kill();
   await waitUntilHealthy();
   const kinds = (await events(last)).filter(({ subject }) => subject === "brick 3");
   assert.deepEqual(

@@ -83,6 +83,9 @@ before(async () => {
   await run("mkfs.ext4", "-q", "-d", at("files"), at("written.img"), "256M");
   const copy = ["convert", "-n", "-f", "raw", "-O", "raw", at("written.img")];
   await run("qemu-img", ...copy, cluster.url(1, "disk0"));
+  // A clean stop makes a checkpoint, so that the index knows this data even if the log is lost.
+  await cluster.stop();
+  await cluster.start();
   // 2. An encrypted volume with a snapshot, and a deleted one.
   for (const [name, ...more] of [["secret", "--encrypt"], ["gone"]] as const) {
     await cluster.endisk("volume", "create", name, "--size", "64MiB", "--copies", "3", ...more);
