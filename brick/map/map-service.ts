@@ -2,6 +2,7 @@ import { isPastBranch, ownBranch } from "../cluster/branch-numbers.ts";
 import { Branches } from "../cluster/branches.ts";
 import {
   type ClusterState,
+  isReturnAwaited,
   replicasOf,
   type ShardRecord,
   type ShardView,
@@ -40,6 +41,7 @@ export class MapService {
   readonly counters: MapCounters = {
     commits: 0,
     transferBytes: 0,
+    transferReadRecords: 0,
     settleBytes: 0,
     inlineDedupHits: 0,
     inlineDedupBytes: 0,
@@ -72,7 +74,7 @@ export class MapService {
     this.#host = host;
     this.#calls = calls;
     this.#self = self;
-    this.log = new MapLog(host, self, memory, this.#brickEffects());
+    this.log = new MapLog(host, self, memory, this.#brickEffects(memory.mapTableBytes));
     this.#dispatch = new MessageDispatch(calls, this.log);
   }
 
@@ -154,6 +156,7 @@ export class MapService {
     const isVoid = !isSameView && replica.facts.accepted < (record.restartedIn ?? 0);
     if (isVoid) startAfresh(replica);
     replica.view = record;
+    replica.changedGrains.noteView(isReturnAwaited(record), replica.facts.lastOp);
     if (isSameView) {
       if (record.transfer) this.#wake(shard);
     } else if (record.primary === this.#self) becomePrimary(replica);
@@ -167,6 +170,7 @@ export class MapService {
   #leaveShard(replica: Replica, record: ShardRecord): void {
     leaveView(replica);
     const { facts } = replica;
+    replica.changedGrains.noteView(false, facts.lastOp);
     const inChain = record.chain.some((view) => replicasOf(view).includes(this.#self));
     const isAwaited = record.awaited?.some(({ brick }) => brick === this.#self) === true;
     // Keep the data if the cluster state is stale, as it can be just after a restart.
@@ -265,10 +269,11 @@ export class MapService {
 
   // The callbacks through which replicas use this brick and its cluster state.
 
-  #brickEffects(): ConstructorParameters<typeof MapLog>[3] {
+  #brickEffects(bitmapBytesMax: number): ConstructorParameters<typeof MapLog>[3] {
     const { clock } = this.#host;
     return {
       counters: this.counters,
+      bitmapBudget: { leftBytes: bitmapBytesMax },
       committed: (replica, entry) => {
         for (const callback of this.onCommit) callback(replica, entry);
       },

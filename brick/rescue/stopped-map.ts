@@ -244,9 +244,11 @@ const stoppedEffects: ReplicaEffects = {
   wakeAfter: refuse,
   stages: refuse,
   committed: () => {},
+  bitmapBudget: { leftBytes: 0 },
   counters: {
     commits: 0,
     transferBytes: 0,
+    transferReadRecords: 0,
     settleBytes: 0,
     inlineDedupHits: 0,
     inlineDedupBytes: 0,

@@ -1,6 +1,30 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
 /** Bugs that would change snapshots and clones, or keep space that nobody needs. */
+const catchingUp = inFile("brick/map/catch-up.test.ts", [
+  {
+    name: "catching up skips the records that were set aside meanwhile",
+    file: "brick/map/replica/apply-entry.ts",
+    text: "  replica.changedGrains.note(key, op);\n",
+    instead: "",
+    scenario: "records that were set aside for a snapshot meanwhile are sent, too",
+  },
+  {
+    name: "catching up skips the grains that were unmapped meanwhile",
+    file: "brick/map/replica/apply-entry.ts",
+    text: "  replica.changedGrains.note(key, grain.op);\n",
+    instead: "",
+    scenario: "after the reboot of a backup replica, only the changed records are read",
+  },
+  {
+    name: "catching up trusts the bitmap of a primary that has restarted",
+    file: "brick/map/replica/changed-grains.ts",
+    text: "if (!this.#hasSeenView) this.#newestOp",
+    instead: "if (lastOp < 0) this.#newestOp",
+    scenario: "a primary that has restarted meanwhile scans the shard for the changes",
+  },
+]);
+
 const keeping = inFile("brick/map/snapshots.test.ts", [
   {
     name: "changes pass the fence that begins a generation",
@@ -192,6 +216,7 @@ const byChance: Mutant[] = [
 ];
 
 export const pastRecordMutants: readonly Mutant[] = [
+  ...catchingUp,
   ...keeping,
   ...dropping,
   ...rewriting,

@@ -2,6 +2,15 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant keeps the data safe, but does work that only a small or young cluster can afford. */
 export const scaleMutants: readonly Mutant[] = [
+  ...inFile("brick/map/catch-up.test.ts", [
+    {
+      name: "scale: every reboot scans the whole shard",
+      file: "brick/map/map-service.ts",
+      text: "noteView(isReturnAwaited(record),",
+      instead: "noteView(false,",
+      scenario: "after the reboot of a backup replica, only the changed records are read",
+    },
+  ]),
   ...inFile("control/raft/raft-thesis.test.ts", [
     {
       name: "scale: read rounds go to learners, too",

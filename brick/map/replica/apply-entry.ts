@@ -119,6 +119,7 @@ function putWhole(
     return;
   }
   table.putRecord(kind, shard, incarnation, key, withOp(record, op));
+  replica.changedGrains.note(key, op);
   noteMapped(replica, key.branch, mappedInRecord(record) - mappedInRecord(old));
 }
 
@@ -139,6 +140,7 @@ function applyWrite(
   if (old !== undefined && recordOp(old) >= lastChange.op) return;
   const made = overwriteRecord(old, lastChange, extent);
   table.putRecord(kind, shard, incarnation, grainKey, made);
+  if (kind === "base") replica.changedGrains.note(grainKey, lastChange.op);
   // Rewriting identical data creates no garbage.
   if (kind === "overlay" || haveSameExtents(made, old)) return;
   const more = mappedInRecord(made) - mappedInRecord(old);
@@ -274,6 +276,7 @@ export function putBase(
   const { view } = replica;
   const keep = grain.extents.length > 0 || view === null || isReturnAwaited(view);
   table.put("base", shard, facts.incarnation, key, keep ? grain : null);
+  replica.changedGrains.note(key, grain.op);
   return more;
 }
 

@@ -6,8 +6,9 @@ import type { NumberMap } from "../../memory/number-map.ts";
 import type { StageTimes } from "../../metrics/stage-times.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Entry } from "../messages/entry.ts";
+import type { TableEntry } from "../table/cached-records.ts";
 import type { MapTable } from "../table/map-table.ts";
-import type { GrainKey } from "../table/map-table-keys.ts";
+import type { BitmapBudget, ChangedGrains } from "./changed-grains.ts";
 import type { Cut, ReplicaMetadata } from "./replica-metadata.ts";
 import type { DedupWindows } from "./windows.ts";
 
@@ -15,6 +16,8 @@ export interface MapCounters {
   commits: number;
   /** Bytes of map records sent to replicas that are catching up. */
   transferBytes: number;
+  /** Map records that were read to find those. */
+  transferReadRecords: number;
   /** Bytes of inline chunks that a new view inherited or a recovery merged. */
   settleBytes: number;
   /** Small chunks that were not logged again, because the brick had them already. */
@@ -74,6 +77,7 @@ export interface ReplicaEffects {
   /** Schedules one wake-up of the replica, no later than `delayMs` from now. */
   wakeAfter(shard: number, delayMs: number): void;
   counters: MapCounters;
+  readonly bitmapBudget: BitmapBudget;
   stages(): StageTimes;
   /** Called for every commit, after the entry has been applied on this replica. */
   committed(replica: Replica, entry: Entry): void;
@@ -81,18 +85,17 @@ export interface ReplicaEffects {
 
 /**
  * The primary's state while it catches up another replica's base table. It sends the records of its
- * own table whose op is above `sinceOp`, in key order, one message at a time. A record holds the
- * effect of all entries up to its op, so it does not matter when it is read.
+ * own table whose op is above `sinceOp`, one message at a time. A record holds the effect of
+ * all entries up to its op, so it does not matter when it is read.
  */
 export interface Transfer {
   readonly id: number;
   readonly sinceOp: number;
-  /** The key of the last map record that the receiver has acknowledged. */
-  after: GrainKey | null;
+  /** The records that have yet to be read. Null before the first message. */
+  pages: Iterator<readonly TableEntry[]> | null;
   /** The number of the current message, from 1. */
   part: number;
-  /** The message in flight. `next` is where the following one starts, or null after the last. */
-  inFlight: { next: GrainKey | null; sentMs: number; parts: Buffer[] } | null;
+  inFlight: { isLast: boolean; sentMs: number; parts: Buffer[] } | null;
   done: boolean;
 }
 
@@ -237,6 +240,7 @@ export interface Replica {
   broken: boolean;
   /** The number of mapped sectors in the base table, for each branch (one volume's history). */
   readonly mapped: Map<number, number>;
+  readonly changedGrains: ChangedGrains;
   /** Dead (overwritten) bytes in chunks that are still partly in use: net change since boot. */
   hiddenBytes: number;
 }

@@ -1,5 +1,7 @@
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
+import type { TableEntry } from "../table/cached-records.ts";
 import { decodeGrain } from "../table/grain.ts";
+import { type GrainKey, uint32Max, uint48Max } from "../table/map-table-keys.ts";
 import { putBase } from "./apply-entry.ts";
 import { send } from "./replica.ts";
 import {
@@ -15,12 +17,15 @@ const partRecordsMax = 512;
 const partBytesMax = 256 * 1024;
 /** The most records scanned for one message. Those that the receiver has are skipped, not sent. */
 const partScanMax = 4096;
+const pageRecordsMax = 256;
+/** Seeking to a page counts as scanning this many records. */
+const pageCostMin = 32;
 const resendAfterMs = 200;
 
 export function beginTransfer(role: Primary, sinceOp: number): Transfer {
   const id = role.transferNext;
   role.transferNext += 1;
-  return { id, sinceOp, after: null, part: 1, inFlight: null, done: false };
+  return { id, sinceOp, pages: null, part: 1, inFlight: null, done: false };
 }
 
 /** Sends the next batch of map records, or resends the last if its acknowledgement is overdue. */
@@ -36,9 +41,9 @@ export function sendNextPart(replica: Replica, peer: PeerReplica): void {
   if (transfer.inFlight === null) transfer.inFlight = { ...readPart(replica, transfer), sentMs: 0 };
   else if (nowMs - transfer.inFlight.sentMs < resendAfterMs) return;
   transfer.inFlight.sentMs = nowMs;
-  const { next, parts } = transfer.inFlight;
+  const { isLast, parts } = transfer.inFlight;
   for (const part of parts) replica.effects.counters.transferBytes += part.length;
-  const head = partHead(transfer.id, next === null);
+  const head = partHead(transfer.id, isLast);
   send(replica, peer.brick, "records", transfer.part, [head, ...parts]);
 }
 
@@ -53,27 +58,54 @@ function isStandInOnly(replica: Replica, role: Primary, peer: PeerReplica): bool
 }
 
 function readPart(replica: Replica, transfer: Transfer) {
-  const { table, shard, facts } = replica;
+  const pages = (transfer.pages ??= pagesSince(replica, transfer.sinceOp));
   const records: RecordPart[] = [];
   let bytes = 0;
-  let next = transfer.after;
-  let scanned = 0;
-  do {
-    const page = table.scan("base", shard, facts.incarnation, next, 256);
-    scanned += page.entries.length;
-    for (const entry of page.entries) {
+  let cost = 0;
+  while (cost < partScanMax && records.length < partRecordsMax && bytes < partBytesMax) {
+    const page = pages.next();
+    if (page.done) return { isLast: true, parts: encodeRecords(records) };
+    cost += Math.max(pageCostMin, page.value.length);
+    replica.effects.counters.transferReadRecords += page.value.length;
+    for (const entry of page.value) {
       if (entry.value.op <= transfer.sinceOp) continue;
       records.push(entry);
       bytes += entry.bytes.length;
     }
-    next = page.next;
-  } while (
-    next !== null &&
-    scanned < partScanMax &&
-    records.length < partRecordsMax &&
-    bytes < partBytesMax
-  );
-  return { next, parts: encodeRecords(records) };
+  }
+  return { isLast: false, parts: encodeRecords(records) };
+}
+
+/**
+ * Reads pages of the base table that include every record with an op above `sinceOp`. A grain that
+ * first changes during the transfer may be left out, since the receiver gets that entry itself.
+ */
+function* pagesSince(replica: Replica, sinceOp: number): Generator<readonly TableEntry[]> {
+  const changed = replica.changedGrains.since(sinceOp);
+  if (changed === null) return yield* pagesBetween(replica, null, null);
+  for (const { branch, grain } of changed) {
+    yield* pagesBetween(replica, keyBefore(branch, grain), {
+      branch,
+      grain,
+      generation: uint32Max,
+    });
+  }
+}
+
+/** The highest key below all records of the grain. */
+function keyBefore(branch: number, grain: number): GrainKey | null {
+  if (grain > 0) return { branch, grain: grain - 1, generation: uint32Max };
+  return branch > 0 ? { branch: branch - 1, grain: uint48Max, generation: uint32Max } : null;
+}
+
+function* pagesBetween(replica: Replica, from: GrainKey | null, last: GrainKey | null) {
+  const { table, shard } = replica;
+  let after = from;
+  do {
+    const page = table.scan("base", shard, replica.facts.incarnation, after, pageRecordsMax, last);
+    yield page.entries;
+    after = page.next;
+  } while (after !== null);
 }
 
 const partHeadBytes = 8;
@@ -95,8 +127,7 @@ export function onRecordsTaken(
   if (transfer === null || transfer.inFlight === null || part !== transfer.part) return;
   if (body.length < replicaHeadBytes + partHeadBytes) return;
   if (body.readUInt32BE(replicaHeadBytes) !== transfer.id) return;
-  transfer.after = transfer.inFlight.next;
-  transfer.done = transfer.after === null;
+  transfer.done = transfer.inFlight.isLast;
   transfer.inFlight = null;
   transfer.part += 1;
   sendNextPart(replica, peer);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { messageType } from "../../../brick/rpc/message-types.ts";
+import { defaultTiming } from "../../../control/membership/membership.ts";
 import { TestCluster } from "../../../control/state/testing/test-cluster.ts";
 import { shortOfCopies } from "../copies.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
@@ -28,6 +29,27 @@ test("rolling restarts copy nothing if each is shorter than the map rebuild dela
     assert.deepEqual(await scene.readEverywhere(grain), new Set([text]));
   }
 });
+
+for (const role of ["primary", "backup replica"]) {
+  test(`a ${role} that was away for two minutes catches up on the changes alone`, async () => {
+    const { transferAfterMs } = defaultTiming;
+    const scene = await ClusterScene.begin({ timing: { transferAfterMs } });
+    for (let grain = 0; grain < 100; grain += 1) await scene.write(1, grain, "before");
+    const { members, primary } = scene.shard();
+    const away = members.find((brick) => (brick === primary) === (role === "primary"))!;
+    scene.crash(away);
+    await scene.until(() => scene.isDown(away));
+    const written = [3, 40, 41, 200];
+    for (const grain of written) await scene.write(scene.otherThan(away), grain, "meanwhile");
+    await scene.run(120_000);
+    await scene.start(away);
+    await scene.until(() => scene.cluster.isWhole() && scene.shard().members.includes(away));
+    const nodes = [...scene.cluster.nodes.values()];
+    const read = nodes.reduce((sum, { map }) => sum + map.counters.transferReadRecords, 0);
+    assert.ok(read >= written.length && read <= 2 * written.length, `${read} records were read`);
+    assert.deepEqual(await scene.readEverywhere(40), new Set(["meanwhile"]));
+  });
+}
 
 test("while a brick is down, new writes still get all their copies immediately", async () => {
   const scene = await ClusterScene.begin();

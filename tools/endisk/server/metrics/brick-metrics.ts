@@ -68,6 +68,7 @@ export function brickMetrics(parts: {
         endisk_healed_chunks_total: heal.counters.healedChunks,
         endisk_settle_bytes_total: counters.settleBytes,
         endisk_map_transfer_bytes_total: counters.transferBytes,
+        endisk_map_transfer_read_records_total: counters.transferReadRecords,
         endisk_chunk_written_bytes_total: store.counters.chunkBytesWritten,
         endisk_chunk_corrupt_total: store.counters.corruptChunks,
         endisk_read_missing_copies_total: stats.missingCopyReads,

@@ -18,6 +18,10 @@ export const metricTable = {
   endisk_healed_chunks_total: ["counter", "Damaged chunks restored from another brick"],
   endisk_lost_chunks: ["gauge", "Chunks that volumes or snapshots need but no brick has"],
   endisk_map_transfer_bytes_total: ["counter", "Map bytes sent to replicas that are catching up"],
+  endisk_map_transfer_read_records_total: [
+    "counter",
+    "Map records read for replicas that are catching up",
+  ],
   endisk_chunk_written_bytes_total: ["counter", "Chunk bytes written to the log"],
   endisk_chunk_corrupt_total: ["counter", "Chunks whose content does not match their key"],
   endisk_read_missing_copies_total: ["counter", "Chunk reads for which a holder lacked its copy"],

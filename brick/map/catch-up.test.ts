@@ -1,0 +1,93 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { grainsPerShardRun } from "../cluster/cluster-state.ts";
+import { bitmapBytes, ChangedGrains } from "./replica/changed-grains.ts";
+import { type MapCluster, replicaOf } from "./testing/map-cluster.ts";
+import { begin, verify, writeAll } from "./testing/map-cluster-writes.ts";
+
+const grains = 300;
+
+/** Lets the brick return and catch up, then checks its table alone. Returns the records read. */
+async function catchUp(cluster: MapCluster, brick: number, expected: Map<number, string>) {
+  const { primary } = cluster.shard;
+  const { counters } = cluster.nodes.get(primary)!.map;
+  await cluster.start(brick);
+  const chain = [...cluster.shard.chain, cluster.shard];
+  cluster.view({ primary, members: [primary], candidates: [brick], transfer: true, chain });
+  await cluster.complete(brick);
+  cluster.crash(primary);
+  cluster.view({ primary: brick, members: [brick], chain: [] });
+  await verify(cluster, expected);
+  return counters.transferReadRecords;
+}
+
+for (const [role, absent, present] of [
+  ["backup replica", 2, 1],
+  ["primary", 1, 2],
+] as const) {
+  test(`after the reboot of a ${role}, only the changed records are read`, async () => {
+    const { cluster, expected } = await begin(31, grains);
+    cluster.crash(absent);
+    cluster.view({ primary: present, members: [present], chain: [cluster.shard] });
+    await writeAll(cluster, expected, 0, 5, 2000);
+    await writeAll(cluster, expected, 5000, 5005, 2000);
+    await cluster.unmapRun(100, 2);
+    for (const grain of [100, 101]) expected.delete(grain);
+    // A new primary also commits the last entry of the old one.
+    const inherited = role === "primary" ? 1 : 0;
+    assert.equal(await catchUp(cluster, absent, expected), 5 + 5 + 2 + inherited);
+    assert.deepEqual(new Set(await cluster.sectors(101)), new Set([null]));
+  });
+}
+
+test("records that were set aside for a snapshot meanwhile are sent, too", async () => {
+  const { cluster, expected } = await begin(32);
+  cluster.crash(2);
+  cluster.view({ primary: 1, members: [1], chain: [cluster.shard] });
+  await cluster.fence(5, 2);
+  await writeAll(cluster, expected, 0, 3, 2000);
+  const recordsOf = (brick: number) => {
+    const { table, facts } = replicaOf(cluster, brick);
+    const { entries } = table.scan("base", 0, facts.incarnation, null, 100);
+    return entries.map(({ branch, grain, generation, value }) => [
+      branch,
+      grain,
+      generation,
+      value.op,
+    ]);
+  };
+  const records = recordsOf(1);
+  assert.equal(records.length, 20 + 3);
+  await catchUp(cluster, 2, expected);
+  assert.deepEqual(recordsOf(2), records);
+});
+
+test("a primary that has restarted meanwhile scans the shard for the changes", async () => {
+  const { cluster, expected } = await begin(33, grains);
+  cluster.crash(2);
+  cluster.view({ primary: 1, members: [1], chain: [cluster.shard] });
+  await writeAll(cluster, expected, 0, 5, 2000);
+  const { effects } = replicaOf(cluster, 1);
+  await cluster.world.complete(new Promise<void>((done) => effects.checkpoint(done)));
+  cluster.crash(1);
+  await cluster.start(1);
+  cluster.view({ primary: 1, members: [1], chain: [...cluster.shard.chain, cluster.shard] });
+  assert.equal(await catchUp(cluster, 2, expected), grains);
+});
+
+test("bitmaps that outgrow the budget are given up, and their memory is free again", () => {
+  const budget = { leftBytes: 2 * bitmapBytes };
+  const changed = new ChangedGrains(budget);
+  changed.noteView(true, 7);
+  const written = [3, grainsPerShardRun + 9].map((grain) => ({ branch: 1, grain }));
+  for (const key of written) changed.note(key, 8);
+  assert.deepEqual([...changed.since(7)!], written);
+  assert.equal(changed.since(6), null);
+  changed.note({ branch: 2, grain: 0 }, 9);
+  assert.equal(changed.since(8), null);
+  assert.equal(budget.leftBytes, 2 * bitmapBytes);
+  // The next view begins again, but vouches only for what follows.
+  changed.noteView(true, 9);
+  assert.equal(changed.since(8), null);
+  assert.deepEqual([...changed.since(9)!], []);
+});
