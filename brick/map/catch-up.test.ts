@@ -21,24 +21,28 @@ async function catchUp(cluster: MapCluster, brick: number, expected: Map<number,
   return counters.transferReadRecords;
 }
 
-for (const [role, absent, present] of [
-  ["backup replica", 2, 1],
-  ["primary", 1, 2],
-] as const) {
-  test(`after the reboot of a ${role}, only the changed records are read`, async () => {
-    const { cluster, expected } = await begin(31, grains);
-    cluster.crash(absent);
-    cluster.view({ primary: present, members: [present], chain: [cluster.shard] });
-    await writeAll(cluster, expected, 0, 5, 2000);
-    await writeAll(cluster, expected, 5000, 5005, 2000);
-    await cluster.unmapRun(100, 2);
-    for (const grain of [100, 101]) expected.delete(grain);
-    // A new primary also commits the last entry of the old one.
-    const inherited = role === "primary" ? 1 : 0;
-    assert.equal(await catchUp(cluster, absent, expected), 5 + 5 + 2 + inherited);
-    assert.deepEqual(new Set(await cluster.sectors(101)), new Set([null]));
-  });
+/** Changes 12 grains while one of the two bricks is down. Returns the records read for it. */
+async function rebootDuringChanges(absent: number, present: number): Promise<number> {
+  const { cluster, expected } = await begin(31, grains);
+  cluster.crash(absent);
+  cluster.view({ primary: present, members: [present], chain: [cluster.shard] });
+  await writeAll(cluster, expected, 0, 5, 2000);
+  await writeAll(cluster, expected, 5000, 5005, 2000);
+  await cluster.unmapRun(100, 2);
+  for (const grain of [100, 101]) expected.delete(grain);
+  const read = await catchUp(cluster, absent, expected);
+  assert.deepEqual(new Set(await cluster.sectors(101)), new Set([null]));
+  return read;
 }
+
+test("after the reboot of a backup replica, only the changed records are read", async () => {
+  assert.equal(await rebootDuringChanges(2, 1), 12);
+});
+
+test("after the reboot of a primary, only the changed records are read", async () => {
+  // The new primary also commits the last entry of the old one.
+  assert.equal(await rebootDuringChanges(1, 2), 12 + 1);
+});
 
 test("records that were set aside for a snapshot meanwhile are sent, too", async () => {
   const { cluster, expected } = await begin(32);
