@@ -66,6 +66,15 @@ groups:
         annotations:
           summary: "brick {{ $labels.brick }} gets too little CPU time"
           action: "check the machine's load, CPU limits and swapping"
+      - alert: EndiskMemorySmall
+        expr: endisk_memory_needed_bytes > endisk_memory_budget_bytes
+        for: 1h
+        labels:
+          severity: warning
+          problem: memory_small
+        annotations:
+          summary: "brick {{ $labels.brick }} stores too many chunks for its memory budget"
+          action: "restart it with the `--memory` that `endisk status` names"
       - alert: EndiskShardsUnavailable
         expr: max(endisk_shards_unavailable) > 0
         for: 1m

@@ -65,6 +65,13 @@ test("the default budget is a small part of the machine's memory", () => {
   assert.equal(memoryBytesOn(2 * TiB), 4 * GiB);
 });
 
+test("the default budget follows the capacity, as far as the machine has the memory", () => {
+  assert.equal(memoryBytesOn(64 * GiB, 100 * GiB), memoryBytesOn(64 * GiB));
+  assert.equal(memoryBytesOn(64 * GiB, 10 * TiB), 2176 * MiB);
+  assert.equal(memoryBytesOn(16 * GiB, 10 * TiB), 1 * GiB);
+  assert.equal(memoryBytesOn(2 * GiB, 10 * TiB), memoryBytesDefault);
+});
+
 test("the memory budget sets V8's heap flags and the allocator's trim threshold", () => {
   const { nodeFlags, environment } = memoryRuntime(256 * MiB);
   assert.deepEqual(nodeFlags, ["--max-old-space-size=1024", "--max-semi-space-size=8"]);

@@ -10,14 +10,33 @@ import { GiB, KiB, MiB } from "../sizes.ts";
 export const memoryBaseBytes = 144 * MiB;
 export const memoryBytesMin = 192 * MiB;
 export const memoryBytesMax = 1024 * GiB;
-/** The budget without `--memory` on machines below 30 GiB. */
+/** The budget without `--memory` for a small brick on a machine below 30 GiB. */
 export const memoryBytesDefault = 320 * MiB;
 const memoryBytesDefaultMax = 4 * GiB;
+/** Budgets that END chooses or recommends are multiples of this. */
+const memoryStepBytes = 64 * MiB;
+/** The index's filters take 50 MiB for each TiB of 64 KiB chunks, and never leave memory. */
+const filterBytesPerChunk = 3.125;
+const largeChunkBytes = 64 * KiB;
 
-/** The budget without `--memory`: an eightieth of the machine's memory, within bounds. */
-export function memoryBytesOn(machineBytes: number): number {
-  const share = Math.floor(machineBytes / 80 / (64 * MiB)) * 64 * MiB;
-  return Math.min(memoryBytesDefaultMax, Math.max(memoryBytesDefault, share));
+/**
+ * The budget that a brick with this many chunks needs. The caches leave the index's filters a sixth
+ * of a small budget, and half of each further byte once most caches have reached their limits.
+ */
+export function memoryBytesFor(chunkCount: number): number {
+  const filterBytes = chunkCount * filterBytesPerChunk;
+  const bytes = memoryBaseBytes + Math.min(6 * filterBytes, 2 * filterBytes + GiB);
+  return Math.ceil(bytes / memoryStepBytes) * memoryStepBytes;
+}
+
+/**
+ * The budget without `--memory`: an eightieth of the machine's memory, within bounds. A large brick
+ * gets what it needs when full of large chunks, up to a sixteenth: a machine may have many bricks.
+ */
+export function memoryBytesOn(machineBytes: number, capacityBytes = 0): number {
+  const part = (of: number) => Math.floor(machineBytes / of / memoryStepBytes) * memoryStepBytes;
+  const forCapacity = Math.min(part(16), memoryBytesFor(capacityBytes / largeChunkBytes));
+  return Math.max(memoryBytesDefault, Math.min(memoryBytesDefaultMax, part(80)), forCapacity);
 }
 
 /** The size of one slot in the cache of chunk locations (store/index/location-cache.ts). */

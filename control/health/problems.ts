@@ -11,6 +11,7 @@ import type { Finding, HealthInput } from "./health-input.ts";
 import { linkProblems } from "./link-problems.ts";
 import { doubtProblems, lossProblems } from "./loss-problems.ts";
 import { mapProblems } from "./map-problems.ts";
+import { memoryProblems } from "./memory-problems.ts";
 import { mirrorProblems } from "./mirror-problems.ts";
 import { problemSeverity } from "./problem-codes.ts";
 import { unreachableProblems } from "./safety.ts";
@@ -39,6 +40,7 @@ export function problemsOf(facts: HealthInput): Problem[] {
     ...absenceProblems(facts),
     ...spaceProblems(facts),
     ...brickProblems(facts),
+    ...memoryProblems(facts),
     ...doubtProblems(facts),
     ...voterProblems(facts),
     ...domainProblems(facts),

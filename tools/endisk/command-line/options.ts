@@ -181,14 +181,20 @@ export function wholeNumberSchema(min: number, max: number) {
     .refine((value) => value >= min && value <= max, `must be from ${min} to ${max}`);
 }
 
-export const memoryDefault = `${memoryBytesOn(totalmem()) / MiB}MiB`;
 /** Memory budget of a brick's process. */
-export const memorySchema = sizeSchema
+const memorySchema = sizeSchema
   .refine(
     (bytes) => bytes >= memoryBytesMin,
     `is too little: a brick needs ${sizeText(memoryBytesMin)} at least`,
   )
   .refine((bytes) => bytes <= memoryBytesMax, `is more than ${sizeText(memoryBytesMax)}`);
+
+/** Parses `--memory`. Its default depends on the machine or container, and on the capacity. */
+export function memoryOption(given: string | undefined, capacityBytes: () => number): number {
+  if (given !== undefined) return parseOption("--memory", given, memorySchema);
+  const machineBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity);
+  return memoryBytesOn(machineBytes, capacityBytes());
+}
 
 /** The most bricks that `endisk up` runs on one machine. */
 export const bricksMax = 16;

@@ -10,8 +10,7 @@ import {
   addressSchema,
   brickNumberSchema,
   capacitySchema,
-  memoryDefault,
-  memorySchema,
+  memoryOption,
   parseOption,
   parseOptional,
   reachedAddressSchema,
@@ -31,7 +30,7 @@ import {
   siteListenOption,
   sitePortOf,
 } from "../command-line/site-options.ts";
-import { readIdentity } from "../data-folder/brick-identity-io.ts";
+import { expectedCapacityBytes, readIdentity } from "../data-folder/brick-identity-io.ts";
 import { saveCompiledCode } from "../runtime/compiled-code-io.js";
 import { collectWhenIdle } from "../runtime/idle-memory.ts";
 import { beginWithin } from "../runtime/memory-exec-io.ts";
@@ -53,7 +52,7 @@ export interface BrickCommandOptions extends ProxyOptions, SitePortOptions {
   announce?: string;
   api?: string;
   capacity?: string;
-  memory: string;
+  memory?: string;
   domain?: string;
   machine?: string;
   masterKeyFile?: string;
@@ -92,8 +91,7 @@ export function withBrickOptions(command: Command): Command {
     )
     .option(
       "--memory <SIZE>",
-      "memory budget of the process; repeat it at every start",
-      memoryDefault,
+      "memory budget of the process; repeat it at every start (default: by the machine's memory and the capacity)",
     )
     .option(
       "--master-key-file <FILE>",
@@ -110,7 +108,8 @@ export function withBrickOptions(command: Command): Command {
 }
 
 export function brickOptions(given: BrickCommandOptions): BrickOptions {
-  if (given.data === undefined) throw new UsageError("--data DIR is missing");
+  const { data } = given;
+  if (data === undefined) throw new UsageError("--data DIR is missing");
   if ((given.join === undefined) !== (given.tokenFile === undefined)) {
     throw new UsageError("--join HOST:PORT and --token-file FILE belong together");
   }
@@ -119,8 +118,9 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
     throw new UsageError("--spare belongs to --join: only a new brick can be one");
   }
   const address = parseOptional("--join", given.join, reachedAddressSchema);
+  const capacityBytes = parseOptional("--capacity", given.capacity, capacitySchema);
   return {
-    dataFolder: given.data,
+    dataFolder: data,
     indexFolder: given.index,
     listen: parseOptional("--listen", given.listen, reachedAddressSchema),
     portal: parseOptional("--portal", given.portal, addressSchema),
@@ -128,8 +128,8 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
     api: parseOptional("--api", given.api, addressSchema),
     proxy: reverseProxyOf(given),
     site: sitePortOf(given),
-    capacityBytes: parseOptional("--capacity", given.capacity, capacitySchema),
-    memoryBytes: parseOption("--memory", given.memory, memorySchema),
+    capacityBytes,
+    memoryBytes: memoryOption(given.memory, () => capacityBytes ?? expectedCapacityBytes(data, 1)),
     domain: parseOptional("--domain", given.domain, failureDomain),
     ...(given.machine !== undefined && {
       machine: parseOption("--machine", given.machine, machineName),

@@ -10,7 +10,7 @@ import {
   endpointAfter,
   endpointHere,
   endpointSchema,
-  memorySchema,
+  memoryOption,
   parseOption,
   parseOptional,
   reachedEndpointSchema,
@@ -25,7 +25,7 @@ import {
   reverseProxyOf,
 } from "../command-line/proxy-options.ts";
 import { type SitePort, type SitePortOptions, sitePortOf } from "../command-line/site-options.ts";
-import { readIdentity } from "../data-folder/brick-identity-io.ts";
+import { expectedCapacityBytes, readIdentity } from "../data-folder/brick-identity-io.ts";
 import type { WantedVolume } from "../up/wanted-volumes-io.ts";
 
 /** Turns the options of `endisk up` into a plan with each brick's folder and addresses. */
@@ -43,7 +43,7 @@ export interface UpCommandOptions extends ProxyOptions, SitePortOptions {
   api: string;
   listen?: string;
   capacity?: string;
-  memory: string;
+  memory?: string;
   volume?: string[];
   encrypt?: boolean;
   masterKeyFile?: string;
@@ -90,6 +90,9 @@ export function upPlan(given: UpCommandOptions): UpPlan {
   checkPorts(brickCount, { "--portal": portal, "--api": api, "--listen": listen, ...sitePort });
   if (site !== undefined) checkPorts(brickCount, { "--site-advertise": site.advertise });
   const specs = given.volume ?? ["disk0:1TiB"];
+  const capacityBytes = parseOptional("--capacity", given.capacity, capacitySchema);
+  const brickBytes = () =>
+    capacityBytes ?? expectedCapacityBytes(join(given.data, "brick-1"), brickCount);
   return {
     folder: given.data,
     indexFolder: indexFolderOf(given),
@@ -100,8 +103,8 @@ export function upPlan(given: UpCommandOptions): UpPlan {
     proxy: reverseProxyOf(given),
     listen,
     site,
-    capacityBytes: parseOptional("--capacity", given.capacity, capacitySchema),
-    memoryBytes: parseOption("--memory", given.memory, memorySchema),
+    capacityBytes,
+    memoryBytes: memoryOption(given.memory, brickBytes),
     volumes: specs.map((spec) => volumeSpecOption("--volume", spec, sayNote)),
     isDefaultVolume: given.volume === undefined,
     encrypt: given.encrypt === true,

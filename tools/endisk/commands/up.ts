@@ -16,7 +16,7 @@ import { dataFolderDefault, findCluster } from "../client/find-cluster-io.ts";
 import { startingBricks } from "../client/starting-bricks-io.ts";
 import type { BrickOptions } from "../command-line/brick-options.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
-import { endpointAfter, memoryDefault, outerHost } from "../command-line/options.ts";
+import { endpointAfter, outerHost } from "../command-line/options.ts";
 import { sayLine as say } from "../command-line/output-io.ts";
 import { proxyArgs, publicUrlOption, trustedProxyOption } from "../command-line/proxy-options.ts";
 import {
@@ -104,7 +104,10 @@ export function addUp(endisk: Command): void {
       "--capacity <SIZE>",
       "space that each brick offers, at least 256MiB (default: unchanged; new bricks share 80% of the free space)",
     )
-    .option("--memory <SIZE>", "memory budget of each brick", memoryDefault)
+    .option(
+      "--memory <SIZE>",
+      "memory budget of each brick (default: by the machine's memory and the capacity)",
+    )
     .option("--encrypt", "encrypt the volumes that are created")
     .option(
       "--master-key-file <FILE>",

@@ -11,7 +11,7 @@ import {
   statfsSync,
   writeSync,
 } from "node:fs";
-import { join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { crc32 } from "node:zlib";
 import { z } from "zod";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
@@ -285,6 +285,13 @@ async function joinOne(
       `joining at ${address}: ${message}`,
     );
   }
+}
+
+/** The capacity that a brick has, or would get as one of several new ones. */
+export function expectedCapacityBytes(folder: string, bricks: number): number {
+  let existing = resolve(folder);
+  while (!existsSync(existing)) existing = dirname(existing);
+  return readIdentity(folder)?.capacityBytes ?? offeredBytes(existing, bricks);
 }
 
 /** Default capacity of each of several new bricks on one file system. */

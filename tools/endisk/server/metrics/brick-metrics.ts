@@ -1,5 +1,6 @@
 import { type ClusterState, isLed } from "../../../../brick/cluster/cluster-state.ts";
 import { shardLosses } from "../../../../brick/cluster/losses.ts";
+import { memoryBytesFor } from "../../../../brick/memory/memory-budget.ts";
 import type { LatencyHistogram } from "../../../../brick/metrics/latency-histogram.ts";
 import type { RealNetwork } from "../../../../brick/rpc/network-io.ts";
 import { backupStatusesOf, oldBackups } from "../../../../control/health/backup-status.ts";
@@ -97,6 +98,8 @@ export function brickMetrics(parts: {
         endisk_relayed_messages_total: node.relay.relayedCount,
         endisk_starved: node.loopDelay.isStarved ? 1 : 0,
         endisk_timer_delay_seconds_total: node.loopDelay.totalMs / 1000,
+        endisk_memory_budget_bytes: node.memory.budgetBytes,
+        endisk_memory_needed_bytes: memoryBytesFor(space.chunkCount),
         endisk_capacity_bytes: space.capacityBytes,
         endisk_used_bytes: space.usedBytes,
         endisk_chunks: space.chunkCount,

@@ -50,6 +50,8 @@ export const metricTable = {
   endisk_relayed_messages_total: ["counter", "Messages relayed between two other bricks"],
   endisk_starved: ["gauge", "1 while this brick gets too little CPU time"],
   endisk_timer_delay_seconds_total: ["counter", "Total delay of a timer that fires every 0.5 s"],
+  endisk_memory_budget_bytes: ["gauge", "Memory budget of this brick (`--memory`)"],
+  endisk_memory_needed_bytes: ["gauge", "Memory budget that this brick needs for its chunks"],
   endisk_capacity_bytes: ["gauge", "Space offered to the cluster"],
   endisk_used_bytes: ["gauge", "Space used by live data"],
   endisk_chunks: ["gauge", "Chunks stored"],
