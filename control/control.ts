@@ -64,6 +64,7 @@ interface ControlOptions {
   space(): Pick<Keepalive, "capacityBytes" | "usedBytes" | "full" | "pressure">;
   /** Reports the garbage that awaits collection, for the keepalive. */
   garbage?(): GarbageReport | undefined;
+  marksChecked?(): Keepalive["marksChecked"];
   /** This brick's view of its own health. */
   health(): BrickHealth;
   /** The uuids of the volumes written since their last recovery point, for the keepalive. */
@@ -506,6 +507,7 @@ export class Control {
     const { usedBytes, full, pressure } = space();
     const { oldest, newest } = this.#levels;
     const { setBackBoot } = superblock.lineage;
+    const marksChecked = this.#options.marksChecked?.();
     const garbage = this.#options.garbage?.();
     const changed = this.#options.changedVolumes?.() ?? [];
     return {
@@ -520,6 +522,7 @@ export class Control {
       levels: { oldest, newest },
       shards: map.shardStatus(),
       ...(garbage !== undefined && { garbage }),
+      ...(marksChecked !== undefined && { marksChecked }),
       ...(changed.length > 0 && { changed: [...changed] }),
       health: this.#options.health(),
     };

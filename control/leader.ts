@@ -21,6 +21,7 @@ import {
   heardBricks,
   identityMismatch,
   type MembershipTiming,
+  markChecks,
   markedShards,
   mayGrant,
   membershipCommands,
@@ -309,6 +310,7 @@ export class Leadership {
       nowMs: this.timeMs(),
       timing: this.#deps.timing,
       marked: markedShards(this.#tracker, state),
+      checks: markChecks(this.#tracker, state),
       garbage: garbageReports(this.#tracker, state),
     });
     if (gc !== null) this.#decideIfValid(gc);

@@ -26,6 +26,15 @@ export function sweepBefore(state: ClusterState, self: BrickNumber, boot: number
 }
 
 /**
+ * Whether the brick has to check the current epoch's marks now. After a restart it has lost some,
+ * and a check of the rest would pass.
+ */
+export function isCheckDue({ gc }: ClusterState, self: BrickNumber, boot: number): boolean {
+  if (!gc.isChecking || !gc.checkers?.includes(self)) return false;
+  return gc.steady[self]?.boot === boot;
+}
+
+/**
  * Whether a chunk last stored or marked live in GC epoch `protectedIn` may have been collected
  * since. A shard refuses new references to such a chunk.
  */

@@ -216,7 +216,7 @@ export class MapLog implements StoreParticipant {
       boot: () => this.#store!.superblock.boot,
       hasChunk: (key) => this.#store!.chunks.has(key),
       protectChunk: (key, gcEpoch) => {
-        this.#store!.stamps.advanceTo(gcEpoch);
+        this.#store!.protection.advanceTo(gcEpoch);
         return this.#store!.chunks.protect(key);
       },
       journal: (shard, record, done) => this.#journal(shard, record, done),

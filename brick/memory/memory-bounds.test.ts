@@ -3,10 +3,9 @@ import { test } from "node:test";
 import { memoryKv } from "../backup/testing/memory-kv.ts";
 import type { Kv } from "../host/host.ts";
 import type { SegmentTable } from "../log/segment-table.ts";
-import { MiB, TiB } from "../sizes.ts";
+import { MiB } from "../sizes.ts";
 import { ChunkIndex, keyName } from "../store/index/chunk-index.ts";
 import { encodeChunkEntry } from "../store/index/store-keys.ts";
-import { Stamps, slotBytesFor } from "../store/upkeep/stamps.ts";
 import { MapCache } from "../volume/gateway/map-cache.ts";
 import { locationSlotBytes, memoryParts } from "./memory-budget.ts";
 
@@ -25,7 +24,15 @@ function keyOf(number: number): Buffer {
 
 /** A fake key-value store that has every chunk. */
 function endlessKv(): Kv {
-  const entry = { segment: 1, epoch: 1, offsetBytes: 4096, lengthBytes: 4096, damaged: false };
+  const entry = {
+    segment: 1,
+    epoch: 1,
+    offsetBytes: 4096,
+    lengthBytes: 4096,
+    damaged: false,
+    shared: false,
+    gcEpoch: 0,
+  };
   const value = encodeChunkEntry(entry);
   return { ...memoryKv(), get: () => value };
 }
@@ -56,14 +63,4 @@ test("an overfull map cache stays within its limit", () => {
   }
   assert.ok(cache.grainCount <= grainsMax && cache.cellCount <= cellsMax);
   assert.ok(cache.grainCount > grainsMax / 2);
-});
-
-test("the GC marks of a full 512 GiB brick fit into their memory budget", () => {
-  const capacityBytes = 0.5 * TiB;
-  const segmentBytes = 64 * MiB;
-  const stamps = new Stamps(segmentBytes, slotBytesFor(capacityBytes, parts.stampBytes));
-  for (let segment = 1; segment <= capacityBytes / segmentBytes; segment += 1) {
-    stamps.stamp({ segment, epoch: 1, offsetBytes: 4096 });
-  }
-  assert.ok(stamps.memoryBytes <= parts.stampBytes, `${stamps.memoryBytes / MiB} MiB`);
 });

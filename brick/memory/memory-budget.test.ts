@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GiB, MiB, TiB } from "../sizes.ts";
-import { slotBytes, slotBytesFor, slotBytesMax } from "../store/upkeep/stamps.ts";
 import {
   heapGrowthPercent,
   locationSlotBytes,
@@ -26,7 +25,7 @@ function fullBytes(parts: MemoryParts): number {
     mapCache +
     parts.mapTableBytes +
     parts.locationCacheSlots * locationSlotBytes +
-    parts.stampBytes
+    parts.markBytes
   );
 }
 
@@ -78,24 +77,4 @@ test("the memory budget sets V8's heap flags and the allocator's trim threshold"
   assert.equal(environment.MALLOC_TRIM_THRESHOLD_, String(14 * MiB));
   const { nodeFlags: ofMuch } = memoryRuntime(4 * GiB);
   assert.deepEqual(ofMuch, ["--max-old-space-size=4096", "--max-semi-space-size=16"]);
-});
-
-test("with a small memory budget, GC marks get coarser so that a 512 GiB brick still fits", () => {
-  const { stampBytes } = memoryParts(256 * MiB);
-  // One brick's share when four bricks store 1 TiB in two copies.
-  const capacityBytes = 0.5 * TiB;
-  const slot = slotBytesFor(capacityBytes, stampBytes);
-  // Even the coarsest GC marks (one per 4 KiB slot) must tell 4 KiB chunks apart.
-  assert.equal(slot, slotBytesMax);
-  assert.ok(capacityBytes / slot / 4 <= stampBytes);
-  assert.equal(slotBytesFor(capacityBytes, memoryParts(1 * GiB).stampBytes), slotBytes);
-  assert.equal(slotBytesFor(8 * GiB, stampBytes), slotBytes);
-});
-
-test("the GC marks of very large bricks take at most 64 MiB of memory per TiB", () => {
-  for (const capacityBytes of [1 * TiB, 4 * TiB, 20 * TiB]) {
-    const slot = slotBytesFor(capacityBytes, memoryParts(1 * GiB).stampBytes);
-    const stampBytes = capacityBytes / slot / 4;
-    assert.ok(stampBytes <= Math.max(256 * MiB, (capacityBytes / TiB) * 64 * MiB), `${slot}`);
-  }
 });

@@ -40,7 +40,7 @@ export function memoryBytesOn(machineBytes: number, capacityBytes = 0): number {
 }
 
 /** The size of one slot in the cache of chunk locations (store/index/location-cache.ts). */
-export const locationSlotBytes = 32;
+export const locationSlotBytes = 36;
 
 export interface MemoryParts {
   /** RocksDB: cached blocks of its tables, and recent writes that are not in tables yet. */
@@ -62,11 +62,8 @@ export interface MemoryParts {
   readonly changedChunksMax: number;
   readonly changedRecordBytes: number;
   readonly locationCacheSlots: number;
-  /**
-   * Memory for the GC marks of all chunks (store/upkeep/stamps.ts). Very large bricks may exceed
-   * it: one mark covers at most 4 KiB of the log, which takes 64 MiB for each TiB.
-   */
-  readonly stampBytes: number;
+  /** Memory for GC marks. What exceeds it goes to a file (store/upkeep/mark-file.ts). */
+  readonly markBytes: number;
   /** Bytes that may queue for one peer, and for the log, before more is refused. */
   readonly sendQueueBytes: number;
   readonly logQueueBytes: number;
@@ -89,9 +86,8 @@ const shares = {
   readAhead: 1 / 32,
   mapCache: 1 / 16,
   mapTable: 1 / 16,
-  locationCache: 1 / 22,
-  // With a 256 MiB budget, this holds the GC marks of a 512 GiB brick at one mark per 4 KiB.
-  stamps: 19 / 64,
+  locationCache: 1 / 19,
+  marks: 1 / 8,
 } as const;
 /** Bytes of one extent in the map cache, and of one grain in a half-full table. */
 const cellBytes = 64;
@@ -105,8 +101,7 @@ const kvMemtableBytesMax = 64 * MiB;
 /** Bytes that may queue for one peer; further messages are dropped. */
 export const sendQueueBytesMax = 64 * MiB;
 const logQueueBytesMax = 256 * MiB;
-/** The most memory for GC marks: one per 512 bytes up to 512 GiB, or one per 4 KiB at 4 TiB. */
-const stampBytesMax = 256 * MiB;
+const markBytesMax = 256 * MiB;
 const grainsMax = 2 ** 20;
 const locationsMax = 2 ** 20;
 /**
@@ -141,7 +136,7 @@ export function memoryParts(memoryBytes: number): MemoryParts {
     changedChunksMax: kvThreads === 0 ? changedChunksMin : changedChunksMax,
     changedRecordBytes: Math.max(changedRecordBytesMin, share(shares.mapTable)),
     locationCacheSlots: powerOfTwo(Math.min(locations, locationsMax)),
-    stampBytes: share(shares.stamps, stampBytesMax),
+    markBytes: share(shares.marks, markBytesMax),
     sendQueueBytes: Math.max(queueBytesMin, share(1 / 8, sendQueueBytesMax)),
     logQueueBytes: Math.max(queueBytesMin, share(1 / 4, logQueueBytesMax)),
     mirrorBufferBytes: Math.max(mirrorBufferBytesMin, share(1 / 11, sendQueueBytesMax / 2)),

@@ -13,7 +13,6 @@ import {
   putStatus,
 } from "../chunk/chunk-messages.ts";
 import { chunkKey } from "../chunk/key.ts";
-import type { MarkSource } from "../chunk/mark-messages.ts";
 import { hashSliceBytes, outboardOf } from "../chunk/outboard.ts";
 import { decodeChunkPutsReply, encodeChunkPuts } from "../chunk/puts-messages.ts";
 import {
@@ -76,31 +75,38 @@ test("other bricks can put, look up and get chunks", async () => {
   ]);
 });
 
-test("a chunk counts as shared if two grains reference it in consecutive recent GC epochs", async () => {
+test("a chunk counts as shared if two grains reference it in one GC epoch", async () => {
   const world = new SimWorld(7);
   const { store, ask } = await serviceOf(world);
   const chunks = [1, 2, 3, 4].map((fill) => Buffer.alloc(64 * KiB, fill));
   const keys = chunks.map((bytes) => chunkKey(bytes));
   const put = (at: number) =>
     ask(messageType.chunkPut, encodeChunkPut(keys[at]!, origin, chunks[at]!, 0));
-  const mark = (gcEpoch: number, source: MarkSource, ...which: number[]) =>
-    world.complete(
-      store.chunks.protectMany({ gcEpoch, source, keys: which.map((at) => keys[at]!) }),
+  const mark = (gcEpoch: number, tag: number, ...which: number[]) => {
+    const tags = which.map(() => tag);
+    return world.complete(
+      store.marks.take(
+        gcEpoch,
+        which.map((at) => keys[at]!),
+        tags,
+      ),
     );
+  };
+  const pace = { stepChunks: 2, rest: async () => {}, mayGoOn: () => true };
   const shared = async () =>
     decodeChunkHasReply(await ask(messageType.chunkShared, encodeChunkHas(keys)));
   for (const at of [0, 1, 2, 3, 1]) await put(at);
-  await mark(0, "copy", 2);
+  await world.complete(store.chunks.protectMany({ gcEpoch: 0, source: "copy", keys: [keys[2]!] }));
   assert.deepEqual(await shared(), [false, true, true, false], "written twice; copied");
   for (const epoch of [1, 2, 3]) {
-    await mark(epoch, "present", 0, 1, 2, 3);
+    await mark(epoch, 7, 0, 1, 2, 3);
     // A second GC mark from a snapshot of the same grain does not make the chunk shared.
-    await mark(epoch, "other", 0);
-    await mark(epoch, "present", 3);
+    await mark(epoch, 0, 0);
+    await mark(epoch, 8, 3);
+    // Nor does a new primary that repeats the GC marks of this epoch.
+    await mark(epoch, 7, 0);
+    assert.ok(await world.complete(store.marks.check(epoch, pace)));
   }
-  assert.deepEqual(await shared(), [false, false, false, true]);
-  // A new primary repeats the GC marks of this epoch. That does not make the chunk shared.
-  await mark(3, "present", 0);
   assert.deepEqual(await shared(), [false, false, false, true]);
 });
 

@@ -115,7 +115,7 @@ function putChecked(
     done(putStatus.bad);
     return;
   }
-  store.stamps.advanceTo(put.gcEpoch);
+  store.protection.advanceTo(put.gcEpoch);
   // A chunk written by this brick's own gateway will probably be read back from this brick.
   const { purpose } = put;
   const isRead = isOwn && purpose !== "upkeep";

@@ -7,7 +7,7 @@ import type { Log, LogRecord, RecordLocation } from "../log/log.ts";
 import type { PageCachePolicy } from "../log/page-cache-policy.ts";
 import type { Segments } from "../log/segments.ts";
 import { type ChunkIndex, keyName } from "./index/chunk-index.ts";
-import { type ChunkEntry, chunkEntry } from "./index/store-keys.ts";
+import { chunkEntry } from "./index/store-keys.ts";
 import { PendingChunks } from "./pending-chunks.ts";
 import type { ChunkRead, ChunkReads, ChunksRead } from "./reads/chunk-reads.ts";
 import type { ChunkWritten, EarlyOutboards } from "./reads/early-outboards.ts";
@@ -16,7 +16,8 @@ import type { SpaceGauge } from "./space/space-gauge.ts";
 import type { Throttle } from "./space/throttle.ts";
 import type { StoreCounters } from "./store-counters.ts";
 import type { PutDone, PutResult } from "./store-options.ts";
-import type { ChunkStamps } from "./upkeep/chunk-stamps.ts";
+import type { Marks } from "./upkeep/marks.ts";
+import type { Protection } from "./upkeep/protection.ts";
 
 interface ChunkStoreDeps {
   readonly clock: Clock;
@@ -31,7 +32,8 @@ interface ChunkStoreDeps {
   readonly reads: ChunkReads;
   readonly slices: SliceReads;
   readonly earlyOutboards: EarlyOutboards;
-  readonly stamps: ChunkStamps;
+  readonly protection: Protection;
+  readonly marks: Marks;
   readonly counters: StoreCounters;
 }
 
@@ -119,7 +121,7 @@ export class ChunkStore {
 
   /** Answers a put that is a duplicate or must be refused. False if it needs to be written. */
   #answerUnwritten({ name, chunk, purpose, done }: Put): boolean {
-    const { log, logQueueBytesMax, gauge, index, stamps } = this.#deps;
+    const { log, logQueueBytesMax, gauge, index, protection } = this.#deps;
     if (this.#pending.has(name)) {
       this.#pending.join(name, (isThere) => done(isThere ? deduplicated : this.#refusal(purpose)));
       this.#countDedup(chunk.lengthBytes);
@@ -127,8 +129,7 @@ export class ChunkStore {
     }
     const known = index.find(chunk.key, name);
     if (known !== null && !known.damaged) {
-      stamps.stamp(known);
-      stamps.noteShared(known);
+      protection.protect(chunk.key, known, true);
       this.#countDedup(chunk.lengthBytes);
       this.#answer(done, deduplicated);
       return true;
@@ -195,36 +196,25 @@ export class ChunkStore {
 
   /** Like `has`; an existing chunk is also protected from garbage collection, as if stored now. */
   protect(key: Buffer): boolean {
-    return this.#protectAt(this.#deps.index.find(key));
+    return this.#deps.protection.protect(key, this.#deps.index.find(key));
   }
 
   /** Like `protect`, for a batch of keys that garbage collection has marked as live. */
-  async protectMany({ gcEpoch, source, keys }: ChunkMarks): Promise<boolean[]> {
-    const { index, stamps } = this.#deps;
-    stamps.advanceTo(gcEpoch);
-    const has: boolean[] = [];
-    await index.findMany(keys, (at, entry) => {
-      if (entry !== null && source === "present") stamps.noteNamed(entry);
-      if (entry !== null && source === "copy") stamps.noteShared(entry);
-      has[at] = this.#protectAt(entry);
-    });
-    return has;
+  protectMany({ gcEpoch, source, keys, tags }: ChunkMarks): Promise<boolean[]> {
+    const { protection, marks } = this.#deps;
+    if (tags !== undefined) return marks.take(gcEpoch, keys, tags);
+    protection.advanceTo(gcEpoch);
+    return protection.protectMany(keys, source === "copy");
   }
 
-  /** For each chunk, whether several grains have referenced it recently; see ChunkStamps. */
+  /** For each chunk, whether several grains have referenced it recently; see Protection. */
   async areShared(keys: readonly Buffer[]): Promise<boolean[]> {
-    const { index, stamps } = this.#deps;
+    const { index } = this.#deps;
     const areShared: boolean[] = [];
     await index.findMany(keys, (at, entry) => {
-      areShared[at] = entry !== null && stamps.isShared(entry);
+      areShared[at] = entry?.shared === true;
     });
     return areShared;
-  }
-
-  #protectAt(entry: ChunkEntry | null): boolean {
-    if (entry === null || entry.damaged) return false;
-    this.#deps.stamps.stamp(entry);
-    return true;
   }
 
   /** Reads and verifies a chunk. The caller owns the returned buffer. */
@@ -270,11 +260,11 @@ export class ChunkStore {
   }
 
   #indexChunk(name: string, chunk: RecordChunk, location: RecordLocation): void {
-    const { index, stamps, counters } = this.#deps;
+    const { index, protection, counters } = this.#deps;
     const known = index.find(chunk.key, name);
     // A small chunk inside a map record may be stored already. Keep the first copy, as replay does.
     if (known !== null && !known.damaged) {
-      stamps.stamp(known);
+      protection.protect(chunk.key, known);
       return;
     }
     assert(
@@ -282,7 +272,7 @@ export class ChunkStore {
       "a chunk exceeds its record",
     );
     const entry = chunkEntry(chunk, location);
-    stamps.stamp(entry);
+    entry.gcEpoch = protection.entryEpoch;
     index.set(name, entry, known);
     counters.chunkBytesWritten += chunk.lengthBytes;
   }

@@ -7,12 +7,10 @@ import { encodeSegmentRow, segmentKvKey } from "./index/store-keys.ts";
 import type { IndexSpace } from "./space/index-space.ts";
 import { recycledIn } from "./store-open.ts";
 import type { Superblock, SuperblockCopies } from "./superblock.ts";
-import type { Stamps } from "./upkeep/stamps.ts";
 
 interface RecycleDeps {
   readonly segments: Segments;
   readonly files: SegmentFiles;
-  readonly stamps: Stamps;
   readonly indexSpace: IndexSpace;
   readonly superblock: Superblock;
   readonly copies: SuperblockCopies;
@@ -20,7 +18,7 @@ interface RecycleDeps {
 
 /** Frees segments that hold no live data, and returns their count. Only one call at a time. */
 export async function recycleSegments(
-  { segments, files, stamps, indexSpace, superblock, copies }: RecycleDeps,
+  { segments, files, indexSpace, superblock, copies }: RecycleDeps,
   coveredPosition: number,
 ): Promise<number> {
   const found = segments.table.recyclable(coveredPosition);
@@ -50,7 +48,6 @@ export async function recycleSegments(
       segment.preparedBytes = sizeBytes - (sizeBytes % batchAlignBytes);
     });
     // 4. Only now may the log write to the segment again.
-    stamps.forget(segment.number);
     segments.release(segment);
   }
   return found.length;

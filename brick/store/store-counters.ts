@@ -9,6 +9,8 @@ export class StoreCounters {
   corruptChunks = 0;
   damagedRanges = 0;
   recycledSegments = 0;
+  /** GC marks that were answered by a look-up in the index. */
+  markLookUps = 0;
   sweptChunks = 0;
   sweptBytes = 0;
   /** Copied by the segment cleaner. */

@@ -1,8 +1,6 @@
-import type { Kv } from "../host/host.ts";
 import type { SegmentFiles } from "../log/segment-files.ts";
 import type { Segments } from "../log/segments.ts";
 import type { Checkpoints } from "./checkpoints.ts";
-import type { ChunkIndex } from "./index/chunk-index.ts";
 import { recycleSegments } from "./recycle.ts";
 import type { IndexSpace } from "./space/index-space.ts";
 import { packedBytesOf } from "./space/space.ts";
@@ -10,18 +8,13 @@ import type { StoreCounters } from "./store-counters.ts";
 import type { Superblock, SuperblockCopies } from "./superblock.ts";
 import type { Scrub, ScrubStep } from "./upkeep/scrub.ts";
 import type { CleaningStep, SegmentCleaner } from "./upkeep/segment-cleaner.ts";
-import type { Stamps } from "./upkeep/stamps.ts";
-import { type RulesNow, type SweepStep, sweepStep } from "./upkeep/sweep.ts";
 
 interface UpkeepDeps {
   readonly superblock: Superblock;
   readonly copies: SuperblockCopies;
   readonly files: SegmentFiles;
   readonly segments: Segments;
-  readonly kv: Kv;
-  readonly index: ChunkIndex;
   readonly indexSpace: IndexSpace;
-  readonly stamps: Stamps;
   readonly checkpoints: Checkpoints;
   readonly cleaner: SegmentCleaner;
   readonly scrub: Scrub;
@@ -29,8 +22,8 @@ interface UpkeepDeps {
 }
 
 /**
- * Background work on the store, in steps that the caller paces: a sweep drops garbage, the segment
- * cleaner empties segments that are mostly dead, recycling frees them, and the scrub finds damage.
+ * Background work on the store, in steps that the caller paces: the segment cleaner
+ * empties segments that are mostly dead, recycling frees them, and the scrub finds damage.
  */
 export class StoreUpkeep {
   readonly #deps: UpkeepDeps;
@@ -40,28 +33,13 @@ export class StoreUpkeep {
     this.#deps = deps;
   }
 
-  /** Drops unprotected chunks among the next `limit` in the index. */
-  async sweepStep(from: Buffer | null, limit: number, rules: RulesNow): Promise<SweepStep | null> {
-    const { checkpoints, counters } = this.#deps;
-    // Dropped chunks are index changes. Check here, as no commit may come to trigger a checkpoint.
-    checkpoints.checkDue();
-    const step = await sweepStep(this.#deps, from, limit, rules);
-    counters.sweptChunks += step?.droppedChunks ?? 0;
-    counters.sweptBytes += step?.droppedBytes ?? 0;
-    return step;
-  }
-
   /** Copies live chunks out of a segment whose live share is at most `liveShareMax`. */
-  async cleanStep(
-    budgetBytes: number,
-    liveShareMax: number,
-    sweptBefore: number | null = null,
-  ): Promise<CleaningStep> {
+  async cleanStep(budgetBytes: number, liveShareMax: number): Promise<CleaningStep> {
     const { segments, cleaner } = this.#deps;
     const worthBytes = liveShareMax * packedBytesOf(segments.table.segmentBytes);
     // On a full disk, copying is useless if it fills the log before the segment is empty.
     const liveBytesMax = Math.min(worthBytes, segments.claimableBytes("cleaning"));
-    const step = await cleaner.step(budgetBytes, liveBytesMax, sweptBefore);
+    const step = await cleaner.step(budgetBytes, liveBytesMax);
     this.#deps.counters.cleanerCopiedBytes += step.copiedBytes;
     return step;
   }

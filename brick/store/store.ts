@@ -38,10 +38,10 @@ import {
 import { diskFloorBytesDefault, type StoreOptions } from "./store-options.ts";
 import { StoreUpkeep } from "./store-upkeep.ts";
 import type { Superblock, SuperblockCopies } from "./superblock.ts";
-import { ChunkStamps } from "./upkeep/chunk-stamps.ts";
+import { Marks } from "./upkeep/marks.ts";
+import { Protection } from "./upkeep/protection.ts";
 import { Scrub } from "./upkeep/scrub.ts";
 import { SegmentCleaner } from "./upkeep/segment-cleaner.ts";
-import { slotBytesFor } from "./upkeep/stamps.ts";
 
 /** The most damaged chunks that a replay reports. The scrub finds any others. */
 const damagedAtOpenMax = 4096;
@@ -75,7 +75,8 @@ export class Store {
   readonly gauge: SpaceGauge;
   readonly throttle: Throttle;
   /** When each chunk was last protected from garbage collection. */
-  readonly stamps: ChunkStamps;
+  readonly protection: Protection;
+  readonly marks: Marks;
   /** The damaged ranges in the middle of the log that the replay at startup found. */
   readonly damage: readonly DamagedRange[];
   /** Chunks whose bytes the replay found damaged, up to a limit. */
@@ -202,10 +203,16 @@ export class Store {
       waitingBytesMax: memory.logQueueBytes,
       bytesPerSecond: (isUpkeep) => gauge.bytesPerSecond(isUpkeep),
     });
-    const stamps = new ChunkStamps(segmentBytes, slotBytesFor(capacityBytes, memory.stampBytes));
-    this.stamps = stamps;
-    const outboardFile = new OutboardFile(host.disk, segmentBytes, () => !this.isFileSystemFull);
-    const shared = { log, segments, index, stamps, counters };
+    const noteChange = () => this.#checkpoints.checkDueSoon();
+    const mayChange = () =>
+      !this.postponesCheckpoints || index.dirtyCount < memory.changedChunksMax;
+    const protection = new Protection({ index, mayChange, noteChange });
+    this.protection = protection;
+    const mayGrow = () => !this.isFileSystemFull;
+    const markFile = { disk: host.disk, memoryBytes: memory.markBytes, mayGrow };
+    this.marks = new Marks({ ...markFile, kv, index, protection, counters, noteChange });
+    const outboardFile = new OutboardFile(host.disk, segmentBytes, mayGrow);
+    const shared = { log, segments, index, protection, marks: this.marks, counters };
     const cachePolicy = new PageCachePolicy();
     segments.shouldCache = () => cachePolicy.shouldCache(clock.nowMs());
     this.chunks = new ChunkStore({
@@ -225,10 +232,9 @@ export class Store {
       superblock,
       copies,
       files,
-      kv,
       indexSpace,
       checkpoints: this.#checkpoints,
-      cleaner: new SegmentCleaner(identity, { ...logParts, reads, stamps, outboardFile }),
+      cleaner: new SegmentCleaner(identity, { ...logParts, reads, outboardFile }),
       scrub,
     });
     log.onCommitted = () => this.#afterCommit();
@@ -342,6 +348,7 @@ export class Store {
     await this.#segments.stop();
     await this.#files.closeAll();
     await this.chunks.slices.close();
+    await this.marks.close();
     await this.kv.close();
   }
 

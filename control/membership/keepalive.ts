@@ -67,6 +67,8 @@ const keepalive = z.object({
       urgent: z.boolean(),
     })
     .optional(),
+  /** The result of the check of this GC epoch's marks, while the leader waits for it. */
+  marksChecked: z.object({ epoch: counter, hasPassed: z.boolean() }).optional(),
   /** Uuids of volumes written since their last recovery point, in shards where it is primary. */
   changed: z.array(text).max(journalsMax).optional(),
 });

@@ -470,6 +470,16 @@ export function markedShards(tracker: BrickTracker, state: ClusterState): Set<nu
   return marked;
 }
 
+/** For the bricks that have checked the current GC epoch's marks, whether the check passed. */
+export function markChecks(tracker: BrickTracker, state: ClusterState): Map<BrickNumber, boolean> {
+  const checks = new Map<BrickNumber, boolean>();
+  for (const [number, { keepalive }] of tracker.heard) {
+    const check = keepalive.marksChecked;
+    if (check?.epoch === state.gcEpoch) checks.set(number, check.hasPassed);
+  }
+  return checks;
+}
+
 /** The garbage reports of the reachable bricks. */
 export function garbageReports(tracker: BrickTracker, state: ClusterState): GarbageReport[] {
   const reports: GarbageReport[] = [];

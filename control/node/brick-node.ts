@@ -172,6 +172,7 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
     map,
     space: () => ({ ...store.space(), pressure: started?.gc.pressure() }),
     garbage: () => (started === null ? undefined : epochWanted(refill, store, control!, started)),
+    marksChecked: () => started?.gc.marksChecked,
     health: () => ({
       corruptChunks: store.counters.corruptChunks,
       repairPending: started?.services.repair.restoringShards() ?? 0,

@@ -1,4 +1,6 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { isSteady } from "../../brick/cluster/epochs.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
 import type { CommandOf } from "../state/commands.ts";
 
 /** A brick's report on garbage that waits for collection. */
@@ -20,15 +22,26 @@ export function planGc(
     readonly timing: { readonly gcEveryMs: number; readonly gcUrgentEveryMs: number };
     /** Shards that have finished marking in the current epoch. */
     readonly marked: ReadonlySet<number>;
+    /** For the bricks that have checked the marks of this epoch, whether the check passed. */
+    readonly checks: ReadonlyMap<BrickNumber, boolean>;
     readonly garbage: readonly GarbageReport[];
   },
-): CommandOf<"beginGc"> | CommandOf<"finishGc"> | null {
+): CommandOf<"beginGc" | "checkGc" | "finishGc"> | null {
   if (state.version === 0) return null;
   const { marked, begunMs } = state.gc;
   const { gcEpoch: epoch } = state;
+  if (state.gc.isChecking) {
+    const { checkers = [] } = state.gc;
+    // A shard that was appended since has taken only chunks that were protected lately.
+    const finish = { type: "finishGc", epoch, shards: state.shards.length } as const;
+    if (checkers.every((brick) => seen.checks.get(brick) === true)) return finish;
+    // A wrong or lost mark may hide the only copy of a chunk, so nothing is swept by this epoch.
+    const isOver = checkers.every((brick) => seen.checks.has(brick) || !isSteady(state, brick));
+    return isOver ? { type: "beginGc", expect: epoch } : null;
+  }
   if (marked < epoch) {
     const shards = seen.marked.size;
-    return shards === state.shards.length ? { type: "finishGc", epoch, shards } : null;
+    return shards === state.shards.length ? { type: "checkGc", epoch, shards } : null;
   }
   const wanted = seen.garbage.filter(({ wantedEpoch }) => wantedEpoch > epoch);
   if (wanted.length === 0) return null;

@@ -68,16 +68,17 @@ test("a GC epoch begins only after the previous one has finished, and finishes o
 test("a GC epoch begins on a brick's request, and ends when all shards finish marking", () => {
   const cluster = new TestCluster(3, 2);
   const timing = { gcEveryMs: 1000, gcUrgentEveryMs: 10 };
-  const seen = { nowMs: 0, timing, marked: new Set<number>(), garbage: [] };
+  const seen = { nowMs: 0, timing, marked: new Set<number>(), checks: new Map(), garbage: [] };
   const wanted = [{ wantedEpoch: 2, urgent: false }];
   assert.equal(planGc(cluster.state, seen), null);
   const begin = { type: "beginGc", expect: 0 } as const;
   assert.deepEqual(planGc(cluster.state, { ...seen, garbage: wanted }), begin);
   cluster.ok(begin);
   assert.equal(planGc(cluster.state, { ...seen, marked: new Set([1]) }), null);
-  const finish = { type: "finishGc", epoch: 1, shards: 2 } as const;
+  const finish = { type: "checkGc", epoch: 1, shards: 2 } as const;
   assert.deepEqual(planGc(cluster.state, { ...seen, marked: new Set([0, 1]) }), finish);
   cluster.ok(finish);
+  cluster.ok({ type: "finishGc", epoch: 1, shards: 2 });
   const begunMs = cluster.state.gc!.begunMs;
   const at = (nowMs: number, urgent: boolean) =>
     planGc(cluster.state, { ...seen, nowMs, garbage: [{ wantedEpoch: 2, urgent }] });

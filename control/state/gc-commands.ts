@@ -1,16 +1,22 @@
 import {
   type ClusterState,
   isReachable,
+  type SpaceFreedRecord,
   type SteadyBrick,
 } from "../../brick/cluster/cluster-state.ts";
 import { isSteady } from "../../brick/cluster/epochs.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { type CommandIn, counter, leaderCommand } from "./command-row.ts";
 
+/** After so many unfinished epochs in a row, bricks that were interrupted look all marks up. */
+const failedEpochsMax = 2;
+
 export const gcCommands = {
   /** Starts epoch `expect + 1` of garbage collection, in which the shards mark live chunks. */
   beginGc: leaderCommand(beginGc, { expect: counter }),
-  /** All `shards` have finished marking in that epoch: the bricks may sweep. */
+  /** All `shards` have sent their marks in that epoch: the bricks check them. */
+  checkGc: leaderCommand(checkGc, { epoch: counter, shards: counter }),
+  /** Every check of that epoch has passed: the bricks may sweep. */
   finishGc: leaderCommand(finishGc, { epoch: counter, shards: counter }),
 };
 type CommandOf<Type> = CommandIn<typeof gcCommands, Type>;
@@ -22,7 +28,7 @@ type CommandOf<Type> = CommandIn<typeof gcCommands, Type>;
 function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): Applied {
   const { marked } = state.gc;
   if (state.gcEpoch !== expect) return stale(state, expect);
-  if (marked !== expect) {
+  if (marked !== expect && !state.gc.isChecking) {
     const message = `epoch ${expect} of garbage collection is not marked yet`;
     return refuse(state, "not_now", message);
   }
@@ -34,7 +40,22 @@ function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): Applied
     const since = isSteady(state, number) ? state.gc.steady[number]!.since : gcEpoch;
     steady[number] = { boot, absences, since };
   }
-  return done({ ...state, gcEpoch, gc: { marked, begunMs: state.clusterTimeMs, steady } }, gcEpoch);
+  // A brick that restarts loses its marks, and so the epoch. It must not do so again and again.
+  const isHeldUp = expect - marked >= failedEpochsMax;
+  const checkers = Object.keys(steady)
+    .map(Number)
+    .filter((number) => !isHeldUp || steady[number]!.since <= marked + 1);
+  const gc = { marked, begunMs: state.clusterTimeMs, steady, checkers };
+  return done({ ...state, gcEpoch, gc }, gcEpoch);
+}
+
+function checkGc(state: ClusterState, { epoch, shards }: CommandOf<"checkGc">): Applied {
+  if (state.gcEpoch !== epoch) return stale(state, epoch);
+  if (state.gc.marked === epoch || state.gc.isChecking) {
+    return refuse(state, "no_change", `epoch ${epoch} of garbage collection is marked already`);
+  }
+  if (shards !== state.shards.length) return uncounted(state, epoch, shards);
+  return done({ ...state, gc: { ...state.gc, isChecking: true } });
 }
 
 /**
@@ -47,23 +68,27 @@ function finishGc(state: ClusterState, { epoch, shards }: CommandOf<"finishGc">)
   if (marked === epoch) {
     return refuse(state, "no_change", `epoch ${epoch} of garbage collection is marked already`);
   }
-  // A shard may have been appended between the leader's count and this command.
-  if (shards !== state.shards.length) {
-    const message = `${shards} of ${state.shards.length} shards are marked in epoch ${epoch}; try again`;
-    return refuse(state, "stale", message);
-  }
+  if (shards !== state.shards.length) return uncounted(state, epoch, shards);
   const stayed = Object.entries(steady).filter(([number]) => isSteady(state, Number(number)));
   const gc = { marked: epoch, begunMs, steady: Object.fromEntries(stayed) };
   const markedMs = state.clusterTimeMs;
   const { spaceFreed, journalSpaceFreed } = state;
+  const isAwaited = (freed?: SpaceFreedRecord): freed is SpaceFreedRecord =>
+    freed !== undefined && freed.epoch > marked && freed.epoch <= epoch;
   return done({
     ...state,
     gc,
-    ...(spaceFreed?.epoch === epoch && { spaceFreed: { ...spaceFreed, markedMs } }),
-    ...(journalSpaceFreed?.epoch === epoch && {
+    ...(isAwaited(spaceFreed) && { spaceFreed: { ...spaceFreed, markedMs } }),
+    ...(isAwaited(journalSpaceFreed) && {
       journalSpaceFreed: { ...journalSpaceFreed, markedMs },
     }),
   });
+}
+
+/** A shard may have been appended between the leader's count and its command. */
+function uncounted(state: ClusterState, epoch: number, shards: number): Applied {
+  const message = `${shards} of ${state.shards.length} shards are marked in epoch ${epoch}; try again`;
+  return refuse(state, "stale", message);
 }
 
 function stale(state: ClusterState, expect: number): Applied {

@@ -154,7 +154,13 @@ test("an epoch does not end by a count of marked shards from before a shard was 
   cluster.ok({ type: "beginGc", expect: 0 });
   const timing = { gcEveryMs: 0, gcUrgentEveryMs: 0 };
   const plan = (count: number) =>
-    planGc(cluster.state, { nowMs: 0, timing, marked: new Set(Array(count).keys()), garbage: [] });
+    planGc(cluster.state, {
+      nowMs: 0,
+      timing,
+      marked: new Set(Array(count).keys()),
+      checks: new Map(),
+      garbage: [],
+    });
   const planned = plan(4)!;
   cluster.serve(2, 2);
   assert.equal(cluster.refused(planned), "stale");

@@ -256,8 +256,8 @@ const collecting = inFile("test/sim/rules/garbage.test.ts", [
   {
     name: "a PUT does not protect an existing chunk",
     file: "brick/store/chunk-store.ts",
-    text: "stamps.stamp(known);\n      stamps.noteShared(known);",
-    instead: "stamps.noteShared(known);",
+    text: "protection.protect(chunk.key, known, true);",
+    instead: "",
     scenario: "GC does not delete a garbage chunk that a new write deduplicates against",
   },
   {

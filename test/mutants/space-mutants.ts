@@ -8,15 +8,6 @@ const trimmed = "a trim under a snapshot frees no space, and status names the sn
  * (docs/internals/space.md).
  */
 export const spaceMutants: readonly Mutant[] = [
-  ...inFile("brick/store/upkeep/stamps.test.ts", [
-    {
-      name: "the cleaner's copy of an old chunk takes the protection from a new one in its slot",
-      file: "brick/store/upkeep/stamps.ts",
-      text: " && !this.isProtectedSince(epoch, to)",
-      instead: "",
-      scenario: "copying an old chunk into a new chunk's GC mark slot keeps the newer mark",
-    },
-  ]),
   ...inFile("test/sim/overwrite.test.ts", [
     {
       name: "space: chunks are never split",
@@ -49,9 +40,9 @@ export const spaceMutants: readonly Mutant[] = [
     },
     {
       name: "space: shared chunks are split",
-      file: "brick/store/upkeep/chunk-stamps.ts",
-      text: "this.#shared.epochOf(chunk) !== null",
-      instead: "this.#shared.epochOf(chunk) === -1",
+      file: "brick/store/chunk-store.ts",
+      text: "entry?.shared === true",
+      instead: "entry?.gcEpoch === -1",
       scenario:
         "partly overwritten chunks that a copy shares are not split, as that would cost space",
     },

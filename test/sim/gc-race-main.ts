@@ -29,6 +29,6 @@ if (!Number.isSafeInteger(seed) || seed < 0 || !Number.isSafeInteger(operations)
   process.exit(2);
 }
 process.stdout.write(`seed=${seed} operations=${operations}\n`);
-const report = new GcRace(seed).run(operations);
+const report = await new GcRace(seed).run(operations);
 process.stdout.write(`${JSON.stringify(report)}\n`);
 process.exit(report.violation === null ? 0 : 1);

@@ -1,19 +1,20 @@
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
-import { isSteady, isTooOld, sweepBefore } from "../../brick/cluster/epochs.ts";
+import { isCheckDue, isSteady, isTooOld, sweepBefore } from "../../brick/cluster/epochs.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { Stamps } from "../../brick/store/upkeep/stamps.ts";
+import { keyName } from "../../brick/store/index/chunk-index.ts";
 import { MarkPage } from "../../brick/upkeep/gc/mark-page.ts";
 import { planGc } from "../../control/planning/gc-planner.ts";
 import { apply, emptyClusterState } from "../../control/state/cluster-machine.ts";
 import type { Command } from "../../control/state/commands.ts";
+import { RaceHolder } from "./gc-race-holder.ts";
 
 /**
  * A fast model of garbage collection racing with writes and failures: millions of operations a
- * minute. It uses the product's own GC logic and cluster state, but no network, disk or log: bricks
- * are sets of chunks, shards are tables, and messages take any time. Two rules must hold: no brick
- * drops a chunk that a committed or accepted map record expects there, and no map record commits
- * that refers to a missing chunk.
+ * minute. It uses the product's own GC logic, cluster state, index and marks, but no network or log:
+ * shards are tables, and messages take any time. Two rules must hold: no brick drops a copy that a
+ * committed or accepted map record needs, even if the record names the wrong bricks, and no map
+ * record commits that refers to a missing chunk.
  */
 
 /** The rules of garbage collection. Tests replace them with wrong ones that must be caught. */
@@ -21,19 +22,23 @@ export interface RaceRules {
   readonly sweepBefore: typeof sweepBefore;
   readonly isTooOld: typeof isTooOld;
   /** Whether storing a chunk that already exists protects it from the next sweep. */
-  readonly stampsHits: boolean;
+  readonly protectsHits: boolean;
   /** Whether the GC mark phase also covers map entries that are not committed yet. */
   readonly marksPending: boolean;
   /** Whether a GC mark message is resent if it gets no reply. */
   readonly marksAgain: boolean;
+  readonly isCheckDue: typeof isCheckDue;
+  readonly planGc: typeof planGc;
 }
 
 export const rightRules: RaceRules = {
   sweepBefore,
   isTooOld,
-  stampsHits: true,
+  protectsHits: true,
   marksPending: true,
   marksAgain: true,
+  isCheckDue,
+  planGc,
 };
 
 export interface RaceReport {
@@ -44,6 +49,9 @@ export interface RaceReport {
   readonly dropped: number;
   readonly epochs: number;
   readonly restarts: number;
+  readonly wrongHints: number;
+  readonly failedChecks: number;
+  readonly diskFaults: number;
   readonly violation: string | null;
 }
 
@@ -54,7 +62,6 @@ const keyCount = 384;
 const gatewayCount = 3;
 const writesPerGateway = 6;
 const copies = 2;
-const slotsPerSegment = 128;
 /** The longest usual message delay, in ticks. Rare delays last up to `longDelayMax`. */
 const delayMax = 6;
 const longDelayMax = 4000;
@@ -63,11 +70,16 @@ const stallMax = 600;
 /** The chance that a GC mark message is lost and has to be resent. */
 const lossChance = 0.02;
 
+/** The first so many chunks come in pairs that have the same mark. */
+const collidingKeys = 64;
+
+/** The other chunks come in pairs that differ in their last bytes only, as fragments do. */
 const keys = Array.from({ length: keyCount }, (_, key) => {
-  const bytes = Buffer.alloc(32, key + 1);
-  bytes.writeUInt32BE(key, 28);
+  const bytes = new Prng(1 + (key >> 1)).fill(Buffer.alloc(32));
+  bytes.writeUInt16BE(key, key < collidingKeys ? 16 : 30);
   return bytes;
 });
+const numberOf = new Map(keys.map((key, number) => [keyName(key), number]));
 
 interface RaceBrick {
   readonly number: BrickNumber;
@@ -75,9 +87,10 @@ interface RaceBrick {
   running: boolean;
   /** The cluster state as the brick knows it. */
   state: ClusterState;
-  readonly has: Uint8Array;
-  stamps: Stamps;
-  sweepAt: number;
+  holder: RaceHolder;
+  /** A check or a sweep is running. */
+  isBusy: boolean;
+  checked: { epoch: number; hasPassed: boolean } | null;
   /** For each chunk, how many committed or accepted map records expect it on this brick. */
   readonly named: Uint16Array;
 }
@@ -95,6 +108,8 @@ interface RaceShard {
   primary: BrickNumber;
   readonly keys: Int16Array;
   readonly holders: (readonly BrickNumber[])[];
+  /** The bricks that each record names. They are usually its holders. */
+  readonly hints: (readonly BrickNumber[])[];
   readonly accepted: Set<Accepted>;
   /** Nothing commits before this tick, because a backup replica does not answer. */
   stalledTo: number;
@@ -113,7 +128,16 @@ export class GcRace {
   #tick = 0;
   /** A timer wheel: the scheduled events, indexed by tick modulo the longest delay. */
   readonly #wheel: (() => void)[][];
-  readonly #counts = { operations: 0, hits: 0, refusedAsStale: 0, dropped: 0, restarts: 0 };
+  readonly #counts = {
+    operations: 0,
+    hits: 0,
+    refusedAsStale: 0,
+    dropped: 0,
+    restarts: 0,
+    wrongHints: 0,
+    failedChecks: 0,
+    diskFaults: 0,
+  };
   #violation: string | null = null;
 
   constructor(seed: number, rules: RaceRules = rightRules) {
@@ -126,9 +150,9 @@ export class GcRace {
       boot: 1,
       running: true,
       state,
-      has: new Uint8Array(keyCount),
-      stamps: new Stamps(slotsPerSegment * 512),
-      sweepAt: 0,
+      holder: new RaceHolder(this.#prng, this.#counts),
+      isBusy: false,
+      checked: null,
       named: new Uint16Array(keyCount),
     }));
     this.#gateways = Array.from({ length: gatewayCount }, () => state);
@@ -137,6 +161,7 @@ export class GcRace {
       primary: 1 + (at % brickCount),
       keys: new Int16Array(grainsPerShard).fill(-1),
       holders: Array.from({ length: grainsPerShard }, () => []),
+      hints: Array.from({ length: grainsPerShard }, () => []),
       accepted: new Set<Accepted>(),
       stalledTo: 0,
       walk: null,
@@ -145,7 +170,7 @@ export class GcRace {
     this.#wheel = Array.from({ length: longDelayMax + 1 }, () => []);
   }
 
-  run(operations: number): RaceReport {
+  async run(operations: number): Promise<RaceReport> {
     for (let at = 0; at < gatewayCount * writesPerGateway; at += 1) this.#nextWrite(at);
     while (this.#counts.operations < operations && this.#violation === null) {
       const slot = this.#tick % this.#wheel.length;
@@ -154,6 +179,7 @@ export class GcRace {
       for (const event of events) event();
       this.#runBackground();
       this.#tick += 1;
+      for (let turn = 0; turn < 8; turn += 1) await null;
     }
     const epochs = this.#truth.gcEpoch;
     return { ...this.#counts, epochs, violation: this.#violation };
@@ -172,7 +198,7 @@ export class GcRace {
     for (const brick of this.#bricks) {
       if (!brick.running || !prng.chance(0.1)) continue;
       brick.state = this.#truth;
-      brick.stamps.advanceTo(this.#truth.gcEpoch);
+      brick.holder.protection.advanceTo(this.#truth.gcEpoch);
     }
     for (let at = 0; at < gatewayCount; at += 1) {
       if (prng.chance(0.05)) this.#gateways[at] = this.#truth;
@@ -184,7 +210,11 @@ export class GcRace {
       if (prng.chance(0.001)) shard.stalledTo = this.#tick + prng.between(1, stallMax);
       this.#stepWalk(shard);
     }
-    for (const brick of this.#bricks) this.#stepSweep(brick);
+    if (prng.chance(0.003)) this.#spoilHint(prng.pick(this.#shards));
+    for (const brick of this.#bricks) {
+      if (brick.running && prng.chance(0.05)) brick.holder.checkpoint();
+      if (brick.running && !brick.isBusy) void this.#checkOrSweep(brick);
+    }
   }
 
   #command(command: Command): void {
@@ -236,10 +266,12 @@ export class GcRace {
     this.#later(() => {
       if (!brick.running) return;
       this.#counts.operations += 1;
-      brick.stamps.advanceTo(gcEpoch);
-      if (brick.has[key] === 1) this.#counts.hits += 1;
-      if (brick.has[key] === 0 || this.#rules.stampsHits) brick.stamps.stamp(placeOf(key));
-      brick.has[key] = 1;
+      brick.holder.protection.advanceTo(gcEpoch);
+      const { holder } = brick;
+      const entry = holder.index.find(keys[key]!);
+      if (entry === null) holder.write(keys[key]!);
+      else this.#counts.hits += 1;
+      if (this.#rules.protectsHits) holder.protection.protect(keys[key]!, entry);
       this.#later(stored);
     });
   }
@@ -288,8 +320,9 @@ export class GcRace {
     this.#name(shard.keys[grain]!, shard.holders[grain]!, -1);
     shard.keys[grain] = key;
     shard.holders[grain] = holders;
+    shard.hints[grain] = holders;
     for (const number of holders) {
-      if (this.#bricks[number - 1]!.has[key] === 1) continue;
+      if (this.#bricks[number - 1]!.holder.has(keys[key]!)) continue;
       this.#violation ??= `tick ${this.#tick}: a committed record names chunk ${key}, which brick ${number} lacks`;
     }
   }
@@ -306,6 +339,18 @@ export class GcRace {
       shard.primary === brick.number &&
       isReachable(brick.state.bricks[brick.number])
     );
+  }
+
+  /** Lets a record name only bricks that lack its chunk, as a replica that missed a move does. */
+  #spoilHint(shard: RaceShard): void {
+    const grain = this.#prng.between(0, grainsPerShard - 1);
+    const key = shard.keys[grain]!;
+    // A check cannot notice a missing chunk beside another one that has the same mark.
+    if (key < collidingKeys) return;
+    const lacking = this.#bricks.filter(({ holder }) => !holder.has(keys[key]!));
+    if (lacking.length < copies) return;
+    this.#counts.wrongHints += 1;
+    shard.hints[grain] = lacking.slice(0, copies).map(({ number }) => number);
   }
 
   // Brick failures and restarts.
@@ -325,8 +370,10 @@ export class GcRace {
   #restart(brick: RaceBrick): void {
     brick.boot += 1;
     brick.running = true;
-    brick.stamps = new Stamps(slotsPerSegment * 512);
-    brick.stamps.advanceTo(brick.state.gcEpoch);
+    brick.holder = new RaceHolder(this.#prng, this.#counts, brick.holder);
+    brick.isBusy = false;
+    brick.checked = null;
+    brick.holder.protection.advanceTo(brick.state.gcEpoch);
     // The brick serves from its log before the cluster has noted its return.
     this.#later(() => {
       const { number, boot } = brick;
@@ -365,7 +412,7 @@ export class GcRace {
     shard.walk = null;
     const brick = this.#bricks[primary - 1]!;
     brick.state = this.#truth;
-    brick.stamps.advanceTo(this.#truth.gcEpoch);
+    brick.holder.protection.advanceTo(this.#truth.gcEpoch);
     let lost = false;
     for (const accepted of shard.accepted) {
       lost ||= this.#prng.chance(0.2);
@@ -383,7 +430,12 @@ export class GcRace {
       if (shard.marked === this.#truth.gcEpoch) marked.add(at);
     }
     const state = this.#truth;
-    const command = planGc(state, {
+    const checks = new Map<BrickNumber, boolean>();
+    for (const { number, checked } of this.#bricks) {
+      if (checked?.epoch === state.gcEpoch) checks.set(number, checked.hasPassed);
+    }
+    const command = this.#rules.planGc(state, {
+      checks,
       nowMs: this.#tick,
       timing: { gcEveryMs: 0, gcUrgentEveryMs: 0 },
       marked,
@@ -400,11 +452,9 @@ export class GcRace {
     if (shard.walk?.epoch !== gcEpoch || shard.walk.view !== shard.view) {
       const walk = { epoch: gcEpoch, view: shard.view, next: 0, waiting: 0 };
       shard.walk = walk;
-      const page = new MarkPage();
-      for (const { key, holders } of shard.accepted) {
-        if (key >= 0 && this.#rules.marksPending) page.add(keys[key]!, holders, copies);
+      for (const { key, holders } of this.#rules.marksPending ? shard.accepted : []) {
+        if (key >= 0) void this.#mark(shard, walk, { key, hints: holders }, true);
       }
-      this.#mark(shard, walk, page);
       return;
     }
     const { walk } = shard;
@@ -417,76 +467,89 @@ export class GcRace {
       walk.waiting = 1;
       return;
     }
-    const page = new MarkPage();
     const end = Math.min(walk.next + 4, grainsPerShard);
     for (; walk.next < end; walk.next += 1) {
       const key = shard.keys[walk.next]!;
-      if (key >= 0) page.add(keys[key]!, shard.holders[walk.next]!, copies);
-    }
-    this.#mark(shard, walk, page);
-  }
-
-  #mark(shard: RaceShard, walk: NonNullable<RaceShard["walk"]>, page: MarkPage): void {
-    const primary = this.#bricks[shard.primary - 1]!;
-    for (const [number, asked] of page.byHolder(primary.state)) {
-      walk.waiting += 1;
-      this.#sendMarks(primary, shard, walk, number, asked);
+      const record = { key, hints: shard.hints[walk.next]! };
+      if (key >= 0) void this.#mark(shard, walk, record, false);
     }
   }
 
-  #sendMarks(
-    primary: RaceBrick,
+  async #mark(
     shard: RaceShard,
     walk: NonNullable<RaceShard["walk"]>,
-    number: BrickNumber,
-    asked: readonly Buffer[],
-  ): void {
-    const brick = this.#bricks[number - 1]!;
-    this.#later(() => {
-      if (shard.walk !== walk) return;
-      if (!isSteady(primary.state, number)) {
-        walk.waiting -= 1;
+    { key, hints }: { key: number; hints: readonly number[] },
+    isPending: boolean,
+  ): Promise<void> {
+    const primary = this.#bricks[shard.primary - 1]!;
+    const page = new MarkPage();
+    page.add(keys[key]!, hints, copies);
+    const ask = async (number: BrickNumber, mayPresume: boolean) => {
+      const brick = this.#bricks[number - 1]!;
+      do {
+        await this.#delay();
+        if (shard.walk !== walk || !isSteady(primary.state, number)) return;
+        if (!brick.running || this.#prng.chance(lossChance)) continue;
+        const { marks, protection } = brick.holder;
+        this.#counts.operations += 1;
+        protection.advanceTo(walk.epoch);
+        const asked = [keys[key]!];
+        const isKept = mayPresume && primary.state.gc.checkers?.includes(number);
+        const has = await (isKept
+          ? marks.take(walk.epoch, asked, [0])
+          : protection.protectMany(asked));
+        page.noteAnswer(number, asked, has);
         return;
-      }
-      if (!brick.running || this.#prng.chance(lossChance)) {
-        if (this.#rules.marksAgain) this.#sendMarks(primary, shard, walk, number, asked);
-        else walk.waiting -= 1;
-        return;
-      }
-      this.#counts.operations += asked.length;
-      brick.stamps.advanceTo(walk.epoch);
-      for (const chunk of asked) {
-        const key = chunk.readUInt32BE(28);
-        if (brick.has[key] === 1) brick.stamps.stamp(placeOf(key));
-      }
-      this.#later(() => {
-        walk.waiting -= 1;
+      } while (this.#rules.marksAgain);
+    };
+    walk.waiting += 1;
+    await Promise.all([...page.byHolder(primary.state).keys()].map((to) => ask(to, !isPending)));
+    await Promise.all([...page.byOtherBrick(primary.state).keys()].map((to) => ask(to, false)));
+    walk.waiting -= 1;
+  }
+
+  #delay(): Promise<void> {
+    return new Promise((resolve) => this.#later(resolve));
+  }
+
+  async #checkOrSweep(brick: RaceBrick): Promise<void> {
+    const { holder, state, number, boot } = brick;
+    const mayGoOn = () => brick.running && brick.holder === holder;
+    const pace = { stepChunks: 64, rest: () => this.#delay(), mayGoOn };
+    const before = this.#rules.sweepBefore(state, number, boot);
+    const { gcEpoch: epoch, gc } = state;
+    brick.isBusy = true;
+    if (before !== null && holder.marks.maySweep(gc.marked)) {
+      await holder.marks.sweep({ epoch: gc.marked, before }, pace, (name) => {
+        this.#noteDrop(brick, numberOf.get(name)!);
+        return false;
       });
-    });
-  }
-
-  #stepSweep(brick: RaceBrick): void {
-    if (!brick.running) return;
-    const before = this.#rules.sweepBefore(brick.state, brick.number, brick.boot);
-    if (before === null || brick.stamps.newestEpoch > brick.state.gc.marked + 1) return;
-    for (let count = 0; count < 8; count += 1) {
-      const key = brick.sweepAt;
-      brick.sweepAt = (key + 1) % keyCount;
-      if (brick.has[key] === 0) continue;
-      const stamp = brick.stamps.epochOf(placeOf(key));
-      if (stamp !== null && stamp >= before) continue;
-      this.#counts.operations += 1;
-      this.#counts.dropped += 1;
-      brick.has[key] = 0;
-      if (brick.named[key] === 0) continue;
-      this.#violation ??= `tick ${this.#tick}: brick ${brick.number} drops mapped chunk ${key}; epoch ${brick.state.gcEpoch}`;
+    } else if (brick.checked?.epoch !== epoch && this.#rules.isCheckDue(state, number, boot)) {
+      const hasPassed = await holder.marks.check(epoch, pace);
+      if (!hasPassed) this.#counts.failedChecks += 1;
+      if (mayGoOn()) brick.checked = { epoch, hasPassed };
     }
+    if (brick.holder === holder) brick.isBusy = false;
   }
-}
 
-function placeOf(key: number) {
-  const segment = 1 + Math.floor(key / slotsPerSegment);
-  return { segment, epoch: 1, offsetBytes: (key % slotsPerSegment) * 512 };
+  #noteDrop(brick: RaceBrick, key: number): void {
+    this.#counts.operations += 1;
+    this.#counts.dropped += 1;
+    if (brick.named[key] === 0) return;
+    // A copy that no record names may go, if the bricks that are named in its place have theirs.
+    let spare = 0;
+    for (const { keys: mapped, holders, hints } of this.#shards) {
+      for (const [grain, named] of hints.entries()) {
+        if (mapped[grain] !== key || !holders[grain]!.includes(brick.number)) continue;
+        const others = this.#bricks.filter(
+          (other) => other !== brick && other.holder.has(keys[key]!),
+        );
+        if (!named.includes(brick.number) && others.length >= copies) spare += 1;
+      }
+    }
+    if (spare === brick.named[key]) return;
+    this.#violation ??= `tick ${this.#tick}: brick ${brick.number} drops mapped chunk ${key}; epoch ${brick.state.gcEpoch}`;
+  }
 }
 
 function facts(number: BrickNumber, boot: number) {

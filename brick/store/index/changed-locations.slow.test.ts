@@ -18,7 +18,12 @@ function anyEntry(): ChunkEntry | null {
   if (prng.chance(0.2)) return null;
   const word = () => prng.between(0, 2 ** 32 - 1);
   const location = { segment: word(), epoch: word(), offsetBytes: word(), lengthBytes: word() };
-  return { damaged: prng.chance(0.3), ...location };
+  return {
+    damaged: prng.chance(0.3),
+    shared: prng.chance(0.3),
+    gcEpoch: word() >>> 16,
+    ...location,
+  };
 }
 
 test("the table returns each key's latest change, and iterates in order of first change", () => {

@@ -6,11 +6,11 @@ import type { ChunkEntry } from "./store-keys.ts";
 const slotsMin = 1024;
 /** `clear` keeps a table of up to this many slots, enough for a normal checkpoint, for reuse. */
 const slotsKept = 32_768;
-/** Each slot has five words: segment, epoch, offset, length, and one of the states below. */
+/** Each slot has five words: segment, epoch, offset, length, and the GC epoch above these flags. */
 const wordsPerSlot = 5;
-const whole = 0;
 const damaged = 1;
 const removed = 2;
+const shared = 4;
 
 /**
  * The changes to the chunk index since its last checkpoint: each chunk's new location, or its
@@ -45,7 +45,10 @@ export class ChangedLocations {
     words[wordAt + 1] = entry === null ? 0 : entry.epoch;
     words[wordAt + 2] = entry === null ? 0 : entry.offsetBytes;
     words[wordAt + 3] = entry === null ? 0 : entry.lengthBytes;
-    words[wordAt + 4] = entry === null ? removed : entry.damaged ? damaged : whole;
+    words[wordAt + 4] =
+      entry === null
+        ? removed
+        : (entry.gcEpoch << 16) | (entry.damaged ? damaged : 0) | (entry.shared ? shared : 0);
   }
 
   /** Iterates in order of each key's first change. Keys are valid until the next change. */
@@ -68,7 +71,9 @@ export class ChangedLocations {
     const at = slot * wordsPerSlot;
     if (words[at + 4] === removed) return null;
     return {
-      damaged: words[at + 4] === damaged,
+      damaged: (words[at + 4]! & damaged) !== 0,
+      shared: (words[at + 4]! & shared) !== 0,
+      gcEpoch: words[at + 4]! >>> 16,
       segment: words[at]!,
       epoch: words[at + 1]!,
       offsetBytes: words[at + 2]!,

@@ -214,6 +214,11 @@ export class ChunkIndex {
     this.#changed.set(name, null);
   }
 
+  /** Changes an entry that keeps its location. */
+  update(name: string, entry: ChunkEntry): void {
+    this.#changed.set(name, entry);
+  }
+
   markDamaged(key: Buffer, entry: ChunkEntry): void {
     this.#changed.set(keyName(key), { ...entry, damaged: true });
   }

@@ -26,7 +26,7 @@ test("the cache returns a chunk's latest location, and nothing once the chunk is
         const name = nameOf(number);
         if (act === "put") {
           const location = { segment: number, epoch: 7, offsetBytes, lengthBytes: 512 };
-          cache.put(name, { damaged: false, ...location });
+          cache.put(name, { damaged: false, shared: false, gcEpoch: 0, ...location });
           model.set(number, offsetBytes);
           assert.equal(cache.get(name)?.offsetBytes, offsetBytes);
         } else if (act === "drop") {
@@ -47,7 +47,15 @@ test("the cache returns a chunk's latest location, and nothing once the chunk is
 test("each set of the two-way associative cache keeps its two newest entries", () => {
   const cache = new LocationCache(4);
   const [first, second, third] = [1, 6, 11].map(nameOf);
-  const location = { damaged: false, segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };
+  const location = {
+    damaged: false,
+    shared: false,
+    gcEpoch: 0,
+    segment: 1,
+    epoch: 1,
+    offsetBytes: 0,
+    lengthBytes: 512,
+  };
   const kept = () => [first, second, third].map((name) => cache.get(name!) !== undefined);
   cache.put(first!, location);
   cache.put(second!, location);
@@ -62,7 +70,15 @@ test("each set of the two-way associative cache keeps its two newest entries", (
 
 test("a location whose length or segment does not fit into a slot is not cached", () => {
   const cache = new LocationCache(4);
-  const location = { damaged: false, segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };
+  const location = {
+    damaged: false,
+    shared: false,
+    gcEpoch: 0,
+    segment: 1,
+    epoch: 1,
+    offsetBytes: 0,
+    lengthBytes: 512,
+  };
   for (const odd of [{ lengthBytes: 513 }, { lengthBytes: 2 ** 17 }, { segment: 2 ** 24 }]) {
     cache.put(nameOf(1), location);
     cache.put(nameOf(1), { ...location, ...odd });
@@ -73,7 +89,7 @@ test("a location whose length or segment does not fit into a slot is not cached"
 test("damaged chunks are not cached", () => {
   const cache = new LocationCache(4);
   const location = { segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };
-  cache.put(nameOf(1), { damaged: true, ...location });
+  cache.put(nameOf(1), { damaged: true, shared: false, gcEpoch: 0, ...location });
   assert.equal(cache.get(nameOf(1)), undefined);
 });
 
@@ -86,6 +102,8 @@ test("the cache grows up to its limit and keeps most entries while growing", () 
   );
   const locationOf = (at: number) => ({
     damaged: false,
+    shared: false,
+    gcEpoch: 0,
     segment: 1,
     epoch: 1,
     offsetBytes: at,

@@ -5,12 +5,12 @@ import type { ChunkEntry } from "./store-keys.ts";
 
 /** Initial size. The cache doubles when a quarter is in use. */
 const slotsMin = 4096;
-/** A slot's layout in bytes: tag[20], segment and length[4], epoch[4], offset[4]. */
+/** A slot's layout in bytes: tag[20], segment and length[4], epoch[4], offset[4], GC[4]. */
 const wordsPerSlot = locationSlotBytes / 4;
 const tagWords = 5;
 /** The offset in a chunk key of the 20 bytes that the cache stores as its tag. */
 const bytesBeforeTag = 2;
-/** The cache is two-way associative: a set has two slots, which fill one CPU cache line. */
+/** The cache is two-way associative: a set has two slots. */
 const wordsPerSet = 2 * wordsPerSlot;
 const segmentBits = 24;
 /** A length that no chunk has marks a key that the index lacks. */
@@ -49,6 +49,8 @@ export class LocationCache {
     if (segmentAndLength >>> segmentBits === absentSectors) return null;
     return {
       damaged: false,
+      shared: (words[at + tagWords + 3]! & 1) !== 0,
+      gcEpoch: words[at + tagWords + 3]! >>> 1,
       segment: segmentAndLength & (2 ** segmentBits - 1),
       epoch: words[at + tagWords + 1]!,
       offsetBytes: words[at + tagWords + 2]!,
@@ -77,6 +79,7 @@ export class LocationCache {
     words[first + tagWords] = segment | (sectors << segmentBits);
     words[first + tagWords + 1] = epoch;
     words[first + tagWords + 2] = offsetBytes;
+    words[first + tagWords + 3] = entry === null ? 0 : (entry.gcEpoch << 1) | Number(entry.shared);
   }
 
   drop(name: string): void {
@@ -89,7 +92,7 @@ export class LocationCache {
 
   /** Where the tag's set begins in `#words`. */
   #setOf(tagStart: number): number {
-    return (tagStart * wordsPerSet) & (this.#words.length - 1);
+    return (tagStart & (this.#words.length / wordsPerSet - 1)) * wordsPerSet;
   }
 
   /** Frees the first slot of the set, evicting the older entry if both are in use. */

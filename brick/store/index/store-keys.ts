@@ -11,8 +11,8 @@ import { readUint64, writeUint64 } from "../../memory/uint64.ts";
  * The store's entries in the key-value store, big-endian:
  *
  * Chunk index. Key: 0x01, chunk key[32]. Value, 20 bytes:
- *   version[1] = 1, flags[1] (1: found damaged), zero[2], segment[4], segment epoch[4],
- *   offset in the segment[4], chunk length[4]
+ *   version[1] = 1, flags[1] (1: found damaged, 2: shared), GC epoch[2], segment[4],
+ *   segment epoch[4], offset in the segment[4], chunk length[4]
  *
  * Checkpoint. Key: 0x03 0x01. Value, 48 bytes:
  *   version[1] = 1, zero[3], next log position[8], segment[4], offset in it[4],
@@ -35,11 +35,17 @@ export const indexStart = Buffer.from([kvPrefix.chunk]);
 export const indexEnd = Buffer.from([kvPrefix.chunk + 1]);
 const chunkValueBytes = 20;
 const flagDamaged = 1;
+const flagShared = 2;
+export const gcEpochMask = 0xffff;
 
 /** A chunk's location in the log. */
 export interface ChunkEntry extends RecordLocation {
   /** The bytes were found to be wrong, so the chunk counts as absent. */
   damaged: boolean;
+  /** Several grains name the chunk, as far as this brick knows. */
+  shared: boolean;
+  /** The low bits of the GC epoch in which the chunk was last protected (upkeep/protection.ts). */
+  gcEpoch: number;
 }
 
 /** The index entry for the chunk inside the record at `location`. */
@@ -50,6 +56,8 @@ export function chunkEntry(chunk: RecordChunk, location: RecordLocation): ChunkE
     offsetBytes: location.offsetBytes + chunk.offsetBytes,
     lengthBytes: chunk.lengthBytes,
     damaged: false,
+    shared: false,
+    gcEpoch: 0,
   };
 }
 
@@ -62,7 +70,8 @@ export function chunkKvKey(key: Buffer, out = Buffer.allocUnsafe(chunkKvKeyBytes
 export function encodeChunkEntry(entry: ChunkEntry): Buffer {
   const out = pooledZeros(chunkValueBytes);
   out[0] = 1;
-  out[1] = entry.damaged ? flagDamaged : 0;
+  out[1] = (entry.damaged ? flagDamaged : 0) | (entry.shared ? flagShared : 0);
+  out.writeUInt16BE(entry.gcEpoch, 2);
   let at = out.writeUInt32BE(entry.segment, 4);
   at = out.writeUInt32BE(entry.epoch, at);
   at = out.writeUInt32BE(entry.offsetBytes, at);
@@ -76,6 +85,8 @@ export function decodeChunkEntry(bytes: Buffer, at = 0, endAt = bytes.length): C
   if (endAt - at !== chunkValueBytes || bytes[at] !== 1) return null;
   return {
     damaged: (bytes[at + 1]! & flagDamaged) !== 0,
+    shared: (bytes[at + 1]! & flagShared) !== 0,
+    gcEpoch: bytes.readUInt16BE(at + 2),
     segment: bytes.readUInt32BE(at + 4),
     epoch: bytes.readUInt32BE(at + 8),
     offsetBytes: bytes.readUInt32BE(at + 12),

@@ -6,7 +6,7 @@ import type { ChunkEntry } from "../index/store-keys.ts";
 import { runBytesMax, runsOf } from "./chunk-runs.ts";
 
 function entryAt(segment: number, offsetBytes: number, lengthBytes: number): ChunkEntry {
-  return { segment, epoch: 1, offsetBytes, lengthBytes, damaged: false };
+  return { segment, epoch: 1, offsetBytes, lengthBytes, damaged: false, shared: false, gcEpoch: 0 };
 }
 
 test("chunks that were written together are merged into one disk read", () => {

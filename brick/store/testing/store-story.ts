@@ -317,11 +317,13 @@ export class StoreWork {
     const unwanted = given.filter((chunk) => !this.#isWritten(chunk));
     const keys = new Set(unwanted.map(({ key }) => keyName(key)));
     for (const { seed } of unwanted) this.#mark({ type: "drop", seed });
-    const step = await store.upkeep.sweepStep(null, 1000, () => ({
-      isProtected: () => false,
-      isPinned: (name) => !keys.has(name),
-    }));
-    assert.equal(step!.droppedChunks, unwanted.length, "a sweep finds every chunk");
+    const epoch = store.protection.entryEpoch + 1;
+    const pace = { stepChunks: 1000, rest: async () => {}, mayGoOn: () => true };
+    const { sweptChunks } = store.counters;
+    await store.marks.take(epoch, [], []);
+    await store.marks.check(epoch, pace);
+    await store.marks.sweep({ epoch, before: epoch + 1 }, pace, (name) => !keys.has(name));
+    assert.equal(store.counters.sweptChunks - sweptChunks, unwanted.length, "a sweep finds all");
   }
 
   /** Whether a write of the chunk is in flight, which would protect it from GC again. */
@@ -331,9 +333,7 @@ export class StoreWork {
 
   async cleanSegments(): Promise<void> {
     const { store } = this.#opened;
-    // Test both cases in which the cleaner must consult the index: no GC marks, or all expired.
-    const sweptBefore = this.#prng.chance(0.5) ? null : store.stamps.newestEpoch + 1;
-    const next = (budgetBytes: number) => store.upkeep.cleanStep(budgetBytes, 0.9, sweptBefore);
+    const next = (budgetBytes: number) => store.upkeep.cleanStep(budgetBytes, 0.9);
     let step = await next(this.#prng.between(4, 64) * KiB);
     while (!step.isIdle && this.#prng.chance(0.9)) step = await next(64 * KiB);
   }

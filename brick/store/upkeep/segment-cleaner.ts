@@ -20,7 +20,6 @@ import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
 import { type ChunkEntry, chunkEntry } from "../index/store-keys.ts";
 import type { ChunkReads } from "../reads/chunk-reads.ts";
 import type { OutboardFile } from "../reads/outboard-file.ts";
-import type { Stamps } from "./stamps.ts";
 
 interface CleanerDeps {
   clock: Clock;
@@ -28,7 +27,6 @@ interface CleanerDeps {
   files: SegmentFiles;
   index: ChunkIndex;
   log: Log;
-  stamps: Stamps;
   reads: ChunkReads;
   outboardFile: OutboardFile;
 }
@@ -88,10 +86,6 @@ export class SegmentCleaner {
   #segment: Segment | null = null;
   #epoch = 0;
   #atBytes = 0;
-  /** Set for a second pass over a segment, which looks up every chunk. */
-  #looksUpAll = false;
-  /** True if some chunks of the segment were assumed dead without a look-up. */
-  #hasSkipped = false;
 
   constructor(identity: LogIdentity, deps: CleanerDeps) {
     this.#identity = identity;
@@ -101,22 +95,16 @@ export class SegmentCleaner {
 
   /**
    * Reads about `budgetBytes`, and starts no segment with more than `liveBytesMax` of live data.
-   * Only one step at a time. Chunks last protected before epoch `sweptBefore` are assumed dead. If
-   * the segment still has live chunks afterwards, a second pass looks up each chunk.
+   * Only one step at a time.
    */
-  async step(
-    budgetBytes: number,
-    liveBytesMax: number,
-    sweptBefore: number | null = null,
-  ): Promise<CleaningStep> {
+  async step(budgetBytes: number, liveBytesMax: number): Promise<CleaningStep> {
     const step = { readBytes: 0, copiedBytes: 0, isSegmentEmpty: false, isIdle: false };
     const segment = this.#currentSegment(liveBytesMax);
     if (segment === null) return { ...step, isIdle: true };
-    const deadBefore = this.#looksUpAll ? null : sweptBefore;
     const fromBytes = this.#atBytes;
     const copyLive = async (file: DiskFile) => {
       const reader = new SegmentReader(file, segment.flushedBytes, { reuses: true });
-      const chunks = await this.#readChunks(segment, reader, budgetBytes, deadBefore);
+      const chunks = await this.#readChunks(segment, reader, budgetBytes);
       const live = await this.#verified(segment, await this.#findLive(segment, chunks));
       // Append all copies in one turn, so that they share one batch and one flush.
       const copied = await Promise.all(live.map((found) => this.#copy(segment, found)));
@@ -138,7 +126,6 @@ export class SegmentCleaner {
       this.#atBytes = 0;
       step.isSegmentEmpty = segment.liveBytes === 0;
       if (step.isSegmentEmpty) this.#segment = null;
-      else if (this.#hasSkipped && !this.#looksUpAll) this.#looksUpAll = true;
       else this.#markUncleanable(segment);
     }
     return step;
@@ -152,8 +139,6 @@ export class SegmentCleaner {
     this.#segment = next;
     this.#epoch = next?.epoch ?? 0;
     this.#atBytes = 0;
-    this.#looksUpAll = false;
-    this.#hasSkipped = false;
     return next;
   }
 
@@ -163,12 +148,11 @@ export class SegmentCleaner {
     this.#segment = null;
   }
 
-  /** Reads the next batches and returns their possibly live chunks, in the reader's memory. */
+  /** Reads the next batches and returns their chunks, in the reader's memory. */
   async #readChunks(
     segment: Segment,
     reader: SegmentReader,
     budgetBytes: number,
-    deadBefore: number | null,
   ): Promise<ReadChunk[]> {
     const { salt } = this.#identity;
     const fromBytes = this.#atBytes;
@@ -185,14 +169,12 @@ export class SegmentCleaner {
       // Chunks in damaged pages are not moved, so their segment stays in use.
       const lengthBytes = alignUp(header?.lengthBytes ?? 1, batchAlignBytes);
       this.#atBytes += lengthBytes;
-      if (header === null || !this.#mayLive(segment, batchAt, lengthBytes, deadBefore)) continue;
+      if (header === null) continue;
       for (const { header: record, bodyAt } of decodeBatch(bytes, header, salt).records) {
         const { chunk } = record;
         if (chunk === null) continue;
         const chunkAt = bodyAt + chunk.offsetBytes;
         const offsetBytes = batchAt + chunkAt;
-        // Skip chunks without a recent GC mark: an index look-up is the main cost of a dead chunk.
-        if (!this.#mayLive(segment, offsetBytes, null, deadBefore)) continue;
         const body = bytes.subarray(chunkAt, chunkAt + chunk.lengthBytes);
         chunks.push({ chunk, offsetBytes, body });
       }
@@ -206,27 +188,6 @@ export class SegmentCleaner {
     const belongs =
       header?.segment === number && header.epoch === epoch && header.offsetBytes === this.#atBytes;
     return belongs ? header : null;
-  }
-
-  /**
-   * Whether GC marks show that a live chunk may begin within `batchBytes` of the offset (exactly at
-   * the offset if `batchBytes` is null). Most batches of an old segment are entirely dead.
-   */
-  #mayLive(
-    { number, epoch }: Segment,
-    offsetBytes: number,
-    batchBytes: number | null,
-    deadBefore: number | null,
-  ): boolean {
-    if (deadBefore === null) return true;
-    const { stamps } = this.#deps;
-    const from = { segment: number, epoch, offsetBytes };
-    const may =
-      batchBytes === null
-        ? stamps.isProtectedSince(deadBefore, from)
-        : stamps.hasProtectedSince(deadBefore, from, batchBytes);
-    if (!may) this.#hasSkipped = true;
-    return may;
   }
 
   /** The chunks that the index points to, in the order of the log. */
@@ -259,7 +220,7 @@ export class SegmentCleaner {
 
   /** Resolves to false if there is no space for the copy. */
   #copy(segment: Segment, found: LiveChunk): Promise<boolean> {
-    const { index, log, stamps, outboardFile } = this.#deps;
+    const { index, log, outboardFile } = this.#deps;
     // The key is copied, because the reader's memory is reused.
     const key = Buffer.from(found.chunk.key);
     const moved: RecordChunk = { ...found.chunk, key, offsetBytes: 0 };
@@ -267,8 +228,7 @@ export class SegmentCleaner {
       assert(location.lengthBytes === moved.lengthBytes, "a copy is as long as its chunk");
       const now = this.#entryNow(segment, found);
       if (now === null || now.damaged) return;
-      const entry = chunkEntry(moved, location);
-      stamps.copy(now, entry);
+      const entry = { ...chunkEntry(moved, location), shared: now.shared, gcEpoch: now.gcEpoch };
       outboardFile.move(key, now, entry);
       index.set(keyName(key), entry, now);
     };

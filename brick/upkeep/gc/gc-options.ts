@@ -23,6 +23,6 @@ export const gcOptionsDefault: GcOptions = {
   cleaningBytesPerSecond: 32 * MiB,
   cleaningUrgentBytesPerSecond: 256 * MiB,
   markPageRecords: 256,
-  sweepStepChunks: 512,
+  sweepStepChunks: 1000,
   pauseMs: 2,
 };

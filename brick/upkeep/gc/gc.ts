@@ -130,8 +130,13 @@ export class Gc {
     return this.#sweeper.sweptEpoch;
   }
 
+  /** The result of this brick's check of its marks, while the leader waits for it. */
+  get marksChecked() {
+    return this.#deps.state().gc.isChecking ? this.#sweeper.checked : undefined;
+  }
+
   onState(state: ClusterState): void {
-    this.#deps.store.stamps.advanceTo(state.gcEpoch);
+    this.#deps.store.protection.advanceTo(state.gcEpoch);
     this.#ledger.onState(state, this.#totals(), this.#nowMs());
     const release = this.#seen && releaseBetween(this.#seen, state);
     if (this.#seen?.gcEpoch !== state.gcEpoch) this.#deps.walk.wake();
@@ -260,6 +265,7 @@ export class Gc {
     });
   }
 
+  /** Checks and sweeps take turns, because a check must see all that earlier sweeps drop. */
   async #sweep(): Promise<number> {
     const { marked } = this.#deps.state().gc;
     const isDue = this.#demand.isSweepDue(marked, this.#urgency() >= shortUrgency);
@@ -268,8 +274,10 @@ export class Gc {
       this.#demand.noteSwept(this.sweptEpoch);
       this.#ledger.noteSwept(this.sweptEpoch, this.#totals(), this.#nowMs() - begunMs);
     }
+    if (await this.#sweeper.check()) this.#deps.nudge();
     this.#watchForStall();
-    return this.#pollMs();
+    const { gc, gcEpoch } = this.#deps.state();
+    return gc.marked < gcEpoch ? urgentIdleMs : this.#pollMs();
   }
 
   #watchForStall(): void {

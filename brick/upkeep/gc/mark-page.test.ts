@@ -194,7 +194,7 @@ test("the map keeps a chunk's recorded locations even if no brick has the chunk"
 
 test("GC mark messages round-trip, and random bytes do not crash the decoder", () => {
   const keys = [key(1), key(2), key(3)];
-  const marks = { gcEpoch: 2 ** 32 - 1, source: "present", keys } as const;
+  const marks = { gcEpoch: 2 ** 32 - 1, source: "walk", keys, tags: [0, 1, 65_535] } as const;
   const body = Buffer.concat(encodeChunkMark(marks));
   assert.deepEqual(decodeChunkMark(body), marks);
   assert.equal(body.subarray(0, 8).toString("hex"), "01010003ffffffff");

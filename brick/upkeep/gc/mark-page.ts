@@ -1,4 +1,3 @@
-import type { MarkSource } from "../../chunk/mark-messages.ts";
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
 import {
@@ -22,9 +21,6 @@ interface Marked {
   readonly having: BrickNumber[];
   /** Bricks that the map lists as holders, but that lack the chunk. */
   readonly lacking: BrickNumber[];
-  /** The first map record that references the chunk. `isShared` is set if another one does too. */
-  readonly namedBy: object | null;
-  isShared: boolean;
 }
 
 /** A chunk that is not where the map says, or has more copies than its volume wants. */
@@ -42,12 +38,7 @@ export interface Correction {
  * skipped.
  */
 export class MarkPage {
-  readonly source: MarkSource;
   readonly #marked = new Map<string, Marked>();
-
-  constructor(source: MarkSource = "other") {
-    this.source = source;
-  }
 
   get size(): number {
     return this.#marked.size;
@@ -58,7 +49,6 @@ export class MarkPage {
     holders: readonly BrickNumber[],
     copies: number,
     pins: readonly BrickNumber[] = [],
-    namedBy: object | null = null,
   ): void {
     const name = keyName(key);
     let marked = this.#marked.get(name);
@@ -70,22 +60,18 @@ export class MarkPage {
         copies,
         pins: new Set(),
         ...found,
-        namedBy,
-        isShared: false,
       };
       this.#marked.set(name, marked);
     }
-    marked.isShared ||= namedBy !== marked.namedBy;
     marked.copies = Math.max(marked.copies, copies);
     for (const brick of holders) marked.holders.add(brick);
     for (const brick of pins) marked.pins.add(brick);
   }
 
   /** The chunk keys to mark on each brick that the map lists. Skips bricks that will not sweep. */
-  byHolder(state: ClusterState, matches = (_: Marked) => true): Map<BrickNumber, Buffer[]> {
+  byHolder(state: ClusterState): Map<BrickNumber, Buffer[]> {
     const keysByBrick = new Map<BrickNumber, Buffer[]>();
     for (const marked of this.#marked.values()) {
-      if (!matches(marked)) continue;
       const { key, holders } = marked;
       for (const brick of holders) if (isSteady(state, brick)) addKey(keysByBrick, brick, key);
     }
@@ -104,15 +90,11 @@ export class MarkPage {
     return keysByBrick;
   }
 
-  /** The keys of chunks that several records in this batch reference, by the brick holding them. */
-  sharedByHolder(state: ClusterState): Map<BrickNumber, Buffer[]> {
-    return this.byHolder(state, ({ isShared }) => isShared);
-  }
-
   /** Notes which of these keys the brick has. */
   noteAnswer(brick: BrickNumber, keys: readonly Buffer[], has: readonly boolean[]): void {
     for (const [at, key] of keys.entries()) {
       const { holders, having, lacking } = this.#marked.get(keyName(key))!;
+      if (having.includes(brick) || lacking.includes(brick)) continue;
       if (has[at]) having.push(brick);
       else if (holders.has(brick)) lacking.push(brick);
     }

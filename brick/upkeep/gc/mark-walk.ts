@@ -16,11 +16,11 @@ import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
-import { mayBeShared } from "../../store/upkeep/chunk-stamps.ts";
 import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import type { GcOptions } from "./gc-options.ts";
 import { MarkPage } from "./mark-page.ts";
+import { byHolder, type NamedChunk, noteAnswers, tagOf, unsettledOf } from "./named-chunks.ts";
 import { UnreadRecords } from "./unread-records.ts";
 
 const markTimeoutMs = 2000;
@@ -132,7 +132,7 @@ export class MarkWalk {
       newWalk: (replica) => new ShardMarks({ begin: () => this.#pendingIn(replica), finish }),
       goalOf: () => {
         const { gc, gcEpoch } = deps.state();
-        return gc.marked < gcEpoch && !deps.isClosed() ? String(gcEpoch) : null;
+        return gc.marked < gcEpoch && !gc.isChecking && !deps.isClosed() ? String(gcEpoch) : null;
       },
       mayRun: isLeadConfirmed,
       visit: (page) => deps.untilDone(this.#visit({ ...page, epoch: page.walk.epoch })),
@@ -160,7 +160,9 @@ export class MarkWalk {
   async #visit(marking: Marking): Promise<boolean> {
     const { replica, walk, entries } = marking;
     const { host, share, urgency } = this.#deps;
-    if (!(await this.#mark(marking, walk.pending))) {
+    const { pending } = walk;
+    const isListedAsked = await this.#askFor(marking, pending, "byHolder");
+    if (!isListedAsked || !(await this.#settle(marking, pending))) {
       // Some bricks have answered for these chunks already, and must not count twice.
       walk.restart();
       return false;
@@ -169,26 +171,24 @@ export class MarkWalk {
     for (let at = 0; at < entries.length; ) {
       const begunMs = host.clock.nowMs();
       const first = at;
-      const isPresent = isPresentRecord(entries[at]!);
-      const page = new MarkPage(isPresent ? "present" : "other");
+      const chunks: NamedChunk[] = [];
       const unread: TableEntry[] = [];
-      // A batch ends at its key limit, or where the records kept for snapshots begin.
-      for (; at < entries.length && page.size < markKeysMax; at += 1) {
+      for (; at < entries.length && chunks.length < markKeysMax; at += 1) {
         const entry = entries[at]!;
-        if (isPresentRecord(entry) !== isPresent) break;
         const isRead = this.#unread.isRead(replica, entry);
         // Await only when needed: most answers are immediate, and a walk may scan millions.
-        if (isRead === true || (isRead !== false && (await isRead))) this.#add(page, entry);
+        if (isRead === true || (isRead !== false && (await isRead))) this.#add(chunks, entry);
         else unread.push(entry);
       }
       if (!marking.mayGoOn()) return false;
       const { runs, records } = this.#unread.drop(replica, unread);
       this.counters.droppedRuns += runs;
       this.counters.droppedRecords += records;
-      const marked = this.#mark(marking, page);
+      const marked = this.#mark(marking, chunks);
       // Time spent waiting for other bricks does not count towards this brick's share.
       const restMs = share.book(host.clock.nowMs() - begunMs, urgency());
-      if (!(await marked)) return false;
+      const page = await marked;
+      if (page === null) return false;
       this.#correct(replica, marking, page, entries.slice(first, at));
       for (const key of page.unfound(this.#deps.state())) this.#deps.suspect(key);
       if (restMs > 0) await pauseFor(host.clock, restMs);
@@ -196,15 +196,15 @@ export class MarkWalk {
     return true;
   }
 
-  #add(page: MarkPage, entry: TableEntry): void {
+  #add(chunks: NamedChunk[], entry: TableEntry): void {
     const copies = this.#unread.copiesOf(entry.branch);
     // The record's last reader was just deleted. The next walk drops the record.
     if (copies === null) return;
     const pins = this.#unread.pinsOf(entry);
+    const tag = isPresentRecord(entry) ? tagOf(entry.branch, entry.grain) : 0;
     for (const extent of entry.value.extents) {
-      if (!hasChunk(extent)) continue;
-      const namedBy = page.source === "present" && mayBeShared(extent.chunkSectors) ? entry : null;
-      page.add(extent.key, extent.holders, copies, pins, namedBy);
+      const { key, holders } = extent;
+      if (hasChunk(extent)) chunks.push({ key, holders, copies, pins, tag, having: 0, lacking: 0 });
     }
   }
 
@@ -230,28 +230,39 @@ export class MarkWalk {
     }
   }
 
-  /** Tells every brick that might sweep to keep these chunks. False if the walk is obsolete. */
-  async #mark(walk: Marking, page: MarkPage): Promise<boolean> {
+  /**
+   * Tells every brick that might sweep to keep these chunks. Returns those that are not as the map
+   * says, or null if the walk is obsolete.
+   */
+  async #mark(walk: Marking, chunks: readonly NamedChunk[]): Promise<MarkPage | null> {
+    const state = this.#deps.state();
+    const isAsked = await inParts(byHolder(state, chunks), async (brick, part) => {
+      this.counters.marks += part.length;
+      const keys = part.map(({ key }) => key);
+      const marks = state.gc.checkers?.includes(brick)
+        ? ({ source: "walk", keys, tags: part.map(({ tag }) => tag) } as const)
+        : ({ source: "other", keys } as const);
+      return this.#ask(walk, brick, marks, (has) => noteAnswers(brick, part, has));
+    });
+    const page = unsettledOf(chunks);
+    return isAsked && (await this.#settle(walk, page)) ? page : null;
+  }
+
+  /** Looks for the copies that the listed bricks lack. False if the walk is obsolete. */
+  async #settle(walk: Marking, page: MarkPage): Promise<boolean> {
     if (page.size === 0) return walk.mayGoOn();
-    const rounds = [
-      () => page.byHolder(this.#deps.state()),
-      () => page.byOtherBrick(this.#deps.state()),
-    ];
-    for (const [at, questions] of rounds.entries()) {
-      const asked: Promise<boolean>[] = [];
-      for (const [brick, keys] of questions()) {
-        if (at === 0) this.counters.marks += keys.length;
-        else this.counters.broadcasts += keys.length;
-        for (let from = 0; from < keys.length; from += markKeysMax) {
-          const part = keys.slice(from, from + markKeysMax);
-          asked.push(this.#ask(walk, page, brick, part));
-        }
-      }
-      if ((await Promise.all(asked)).includes(false)) return false;
-    }
+    if (!(await this.#askFor(walk, page, "byOtherBrick"))) return false;
     this.#tellShortfalls(page);
-    this.#tellShared(page, walk.epoch);
     return walk.mayGoOn();
+  }
+
+  /** Has bricks look the page's chunks up, and protect them. */
+  #askFor(walk: Marking, page: MarkPage, which: "byHolder" | "byOtherBrick"): Promise<boolean> {
+    return inParts(page[which](this.#deps.state()), (brick, keys) => {
+      this.counters[which === "byHolder" ? "marks" : "broadcasts"] += keys.length;
+      const note = (has: boolean[]) => page.noteAnswer(brick, keys, has);
+      return this.#ask(walk, brick, { source: "other", keys }, note);
+    });
   }
 
   /** Tells bricks which chunks they lack. A brick with a damaged log may not know what it lost. */
@@ -265,30 +276,19 @@ export class MarkWalk {
     }
   }
 
-  /** Tells bricks which chunks are shared. They cannot tell, as a batch marks each only once. */
-  #tellShared(page: MarkPage, gcEpoch: number): void {
-    for (const [brick, all] of page.sharedByHolder(this.#deps.state())) {
-      for (let from = 0; from < all.length; from += markKeysMax) {
-        const keys = all.slice(from, from + markKeysMax);
-        const body = encodeChunkMark({ gcEpoch, source: "copy", keys });
-        this.#deps.calls.tell(brick, messageType.chunkMark, body);
-      }
-    }
-  }
-
   /** Retries the marks until the brick answers, or is known not to sweep in this epoch. */
   async #ask(
     walk: Marking,
-    page: MarkPage,
     brick: BrickNumber,
-    keys: readonly Buffer[],
+    marks: Omit<ChunkMarks, "gcEpoch">,
+    note: (has: boolean[]) => void,
   ): Promise<boolean> {
     for (;;) {
       if (!walk.mayGoOn()) return false;
       if (!isSteady(this.#deps.state(), brick)) return true;
-      const has = await this.#sendMarks(brick, { gcEpoch: walk.epoch, source: page.source, keys });
+      const has = await this.#sendMarks(brick, { gcEpoch: walk.epoch, ...marks });
       if (has !== null) {
-        page.noteAnswer(brick, keys, has);
+        note(has);
         return true;
       }
       await pauseFor(this.#deps.host.clock, retryMs);
@@ -307,6 +307,20 @@ export class MarkWalk {
       });
     });
   }
+}
+
+/** Asks all bricks at once, in parts that fit a message. False if any part fails. */
+async function inParts<T>(
+  byBrick: ReadonlyMap<BrickNumber, T[]>,
+  ask: (brick: BrickNumber, part: T[]) => Promise<boolean>,
+): Promise<boolean> {
+  const asked: Promise<boolean>[] = [];
+  for (const [brick, all] of byBrick) {
+    for (let from = 0; from < all.length; from += markKeysMax) {
+      asked.push(ask(brick, all.slice(from, from + markKeysMax)));
+    }
+  }
+  return !(await Promise.all(asked)).includes(false);
 }
 
 function isPresentRecord({ branch }: TableEntry): boolean {

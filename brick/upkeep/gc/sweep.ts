@@ -1,5 +1,5 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import { sweepBefore } from "../../cluster/epochs.ts";
+import { isCheckDue, sweepBefore } from "../../cluster/epochs.ts";
 import type { Host } from "../../host/host.ts";
 import type { TimeShare } from "../../host/time-share.ts";
 import { chunksOf } from "../../map/messages/entry.ts";
@@ -9,7 +9,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import { MiB } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import type { Store } from "../../store/store.ts";
-import type { SweepRules } from "../../store/upkeep/sweep.ts";
+import type { PassPace } from "../../store/upkeep/marks.ts";
 import type { GcOptions } from "./gc-options.ts";
 import { cleaningBytesPerSecond, cleaningUrgencyAt, liveShareMaxAt } from "./pace.ts";
 
@@ -36,12 +36,12 @@ interface SweepDeps {
   urgency(): number;
 }
 
-/** Deletes chunks that GC has not marked live for two epochs, and cleans their log segments. */
+/** Checks this brick's marks, drops the chunks that have none, and cleans their log segments. */
 export class Sweeper {
   /** The GC epoch whose liveness marks this brick's last sweep used. */
   sweptEpoch = 0;
-  /** The last sweep dropped the unpinned chunks that GC had not protected since this epoch. */
-  #sweptBefore: number | null = null;
+  /** The result of the last check of marks. */
+  checked: { epoch: number; hasPassed: boolean } | undefined;
   #isSweeping = false;
   /** The cleaner is in the middle of a segment. */
   #isCleaning = false;
@@ -59,10 +59,25 @@ export class Sweeper {
     const { store, self } = this.#deps;
     const state = this.#deps.state();
     const before = sweepBefore(state, self, store.superblock.boot);
-    // If this cluster state lags behind other bricks' GC epoch, the per-chunk liveness stamps no
-    // longer go back far enough to decide what is garbage.
-    if (before === null || store.stamps.newestEpoch > state.gc.marked + 1) return null;
-    return before;
+    const { marked } = state.gc;
+    return marked === this.sweptEpoch || store.marks.maySweep(marked) ? before : null;
+  }
+
+  /** Checks the current epoch's marks if that is due, and tells whether it was. */
+  async check(): Promise<boolean> {
+    const { store, self } = this.#deps;
+    const state = this.#deps.state();
+    const epoch = state.gcEpoch;
+    if (this.checked?.epoch === epoch || !isCheckDue(state, self, store.superblock.boot))
+      return false;
+    this.checked = {
+      epoch,
+      hasPassed: await store.marks.check(
+        epoch,
+        this.#pace(() => true),
+      ),
+    };
+    return true;
   }
 
   /** Sweeps the whole chunk index once, if a GC mark phase has completed since the last sweep. */
@@ -76,47 +91,40 @@ export class Sweeper {
   }
 
   async #sweep(): Promise<boolean> {
-    const { host, store, options } = this.#deps;
+    const { store, self } = this.#deps;
     const { marked } = this.#deps.state().gc;
-    if (marked <= this.sweptEpoch || this.dropBefore() === null) return false;
-    if (store.postponesCheckpoints) return false;
+    const before = this.dropBefore();
+    if (marked <= this.sweptEpoch || before === null || store.postponesCheckpoints) return false;
     // The sweep sees only indexed chunks, so first checkpoint to get all old chunks into the index.
     store.checkpoint();
     await store.checkpointed();
-    const sweptBefore = this.dropBefore();
-    let from: Buffer | null = null;
-    do {
-      const begunMs = host.clock.nowMs();
-      const step = await store.upkeep.sweepStep(from, options.sweepStepChunks, () => this.#rules());
-      if (step === null) return false;
-      from = step.next;
-      await this.#deps.share.rest(
-        host.clock.nowMs() - begunMs,
-        this.#deps.urgency(),
-        options.pauseMs,
-      );
-    } while (from !== null);
-    if (this.#deps.isClosed()) return false;
+    let pinned: Set<string> | null = null;
+    const pace = this.#pace(() => {
+      pinned = null;
+      // While checkpoints are postponed, each dropped chunk would use memory until the next.
+      if (store.postponesCheckpoints) return false;
+      return sweepBefore(this.#deps.state(), self, store.superblock.boot) !== null;
+    });
+    const isDone = await store.marks.sweep({ epoch: marked, before }, pace, (name) => {
+      pinned ??= this.#pinned();
+      return pinned.has(name);
+    });
+    if (!isDone || this.#deps.isClosed()) return false;
     this.sweptEpoch = marked;
-    this.#sweptBefore = sweptBefore;
     store.checkpoint();
     await store.upkeep.recycle();
     return true;
   }
 
-  /** The rules for which chunks to keep right now, or null if nothing may be dropped. */
-  #rules(): SweepRules | null {
-    const { store } = this.#deps;
-    const before = this.dropBefore();
-    if (before === null || this.#deps.isClosed()) return null;
-    // Do not sweep while checkpoints are postponed: each dropped chunk uses memory until the next.
-    if (store.postponesCheckpoints) return null;
-    let pinned: Set<string> | null = null;
+  #pace(mayGoOn: () => boolean): PassPace {
+    const { host, share, options } = this.#deps;
+    let begunMs = host.clock.nowMs();
     return {
-      isProtected: (place) => store.stamps.isProtectedSince(before, place),
-      isPinned: (name) => {
-        pinned ??= this.#pinned();
-        return pinned.has(name);
+      stepChunks: options.sweepStepChunks,
+      mayGoOn: () => !this.#deps.isClosed() && mayGoOn(),
+      rest: async () => {
+        await share.rest(host.clock.nowMs() - begunMs, this.#deps.urgency(), options.pauseMs);
+        begunMs = host.clock.nowMs();
       },
     };
   }
@@ -155,10 +163,8 @@ export class Sweeper {
       if ((await upkeep.recycle()) > 0) return 0;
       if (this.#deps.isClosed()) return 0;
     }
-    // A brick that has missed GC marks cannot tell which chunks are live, so it must keep them all.
-    const sweptBefore = this.dropBefore() === null ? null : this.#sweptBefore;
     const liveShareMax = liveShareMaxAt(urgency, isAwaited);
-    const step = await upkeep.cleanStep(cleaningStepBytes, liveShareMax, sweptBefore);
+    const step = await upkeep.cleanStep(cleaningStepBytes, liveShareMax);
     if (this.#deps.isClosed()) return 0;
     this.#isCleaning = !step.isIdle && !step.isSegmentEmpty;
     gauge.mayClean = !isAwaited || !step.isIdle;

@@ -13,7 +13,7 @@ import { walkPage } from "../../map/table-walk.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, grainBytes, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
-import { mayBeShared } from "../../store/upkeep/chunk-stamps.ts";
+import { mayBeShared } from "../../store/upkeep/protection.ts";
 import { writingCount } from "../../volume/chunks/chunk-context.ts";
 import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
 import { sourcesOf } from "./rewrite-plan.ts";

@@ -186,6 +186,7 @@ const examples: Examples = {
   restartShard: [{ type: "restartShard", shard: 0 }],
   markDamaged: [{ type: "markDamaged", shard: 0, view: 1, brick: 1 }],
   beginGc: [{ type: "beginGc", expect: 0 }],
+  checkGc: [{ type: "checkGc", epoch: 1, shards: 4 }],
   finishGc: [{ type: "finishGc", epoch: 1, shards: 4 }],
   createVolume: [
     {

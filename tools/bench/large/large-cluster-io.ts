@@ -107,7 +107,15 @@ async function addChunks(disk: Disk, kv: Kv, volume: SparseVolume): Promise<void
       : nth * strideBytes;
     const segment = first + Math.floor(chunk / perSegment);
     const lengthBytes = volume.lengthBytesOf(chunk);
-    const entry = { segment, epoch: 1, offsetBytes, lengthBytes, damaged: false };
+    const entry = {
+      segment,
+      epoch: 1,
+      offsetBytes,
+      lengthBytes,
+      damaged: false,
+      shared: false,
+      gcEpoch: 0,
+    };
     return { key: storeKeys.chunkKvKey(key), value: storeKeys.encodeChunkEntry(entry) };
   });
   checkpoint.chunkCount += volume.chunks;

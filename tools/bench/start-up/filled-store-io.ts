@@ -45,7 +45,7 @@ export async function fillStore(storeFolder: string, bytes: number): Promise<num
     for (let at = 0; at < inThis; at += 1) {
       const offsetBytes = firstOffsetBytes + at * chunkStrideBytes;
       const place = { segment, epoch: 1, offsetBytes, lengthBytes: chunkBytes };
-      const value = encodeChunkEntry({ ...place, damaged: false });
+      const value = encodeChunkEntry({ ...place, damaged: false, shared: false, gcEpoch: 0 });
       changes.push({ key: chunkKvKey(randomBytes(32)), value });
     }
     made += inThis;

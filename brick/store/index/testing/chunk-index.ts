@@ -10,7 +10,15 @@ export const keyOf = (number: number) => createHash("sha256").update(String(numb
 
 /** The location of an invented chunk; all are in segment 1. */
 export const entryOf = (number: number): ChunkEntry => {
-  return { segment: 1, epoch: 1, offsetBytes: 4096 * number, lengthBytes: 4096, damaged: false };
+  return {
+    segment: 1,
+    epoch: 1,
+    offsetBytes: 4096 * number,
+    lengthBytes: 4096,
+    damaged: false,
+    shared: false,
+    gcEpoch: 0,
+  };
 };
 
 export const segments = {

@@ -1,0 +1,102 @@
+import { chunkKeyBytes } from "../../chunk/key.ts";
+
+/**
+ * A mark is three words of 32 bits: the first eight bytes of a chunk's key, then its last two bytes
+ * and a tag. The last bytes tell a chunk from its fragments, whose names differ only there. The tag
+ * stands for the grain that names the chunk, so two tags show that grains share it; 0 is none.
+ */
+export const markWords = 3;
+
+export function writeMark(words: Uint32Array, at: number, key: Buffer, tag: number): void {
+  words[at] = key.readUInt32BE(0);
+  words[at + 1] = key.readUInt32BE(4);
+  words[at + 2] = (key.readUInt16BE(chunkKeyBytes - 2) << 16) | tag;
+}
+
+/** What a mark keeps of this key, as a string. */
+export function markName(key: Buffer): string {
+  return nameOf(key.readUInt32BE(0), key.readUInt32BE(4), key.readUInt16BE(chunkKeyBytes - 2));
+}
+
+function nameOf(high: number, low: number, last: number): string {
+  return String.fromCharCode(high >>> 16, high, low >>> 16, low, last);
+}
+
+export const tableSlotBytes = 4 * markWords + 1;
+const loadMax = 7 / 8;
+const used = 1;
+const shared = 2;
+const matched = 4;
+
+/** The marks of one range of keys, in a hash table with open addressing. Equal marks merge. */
+export class MarkTable {
+  readonly #words: Uint32Array;
+  readonly #flags: Uint8Array;
+  #size = 0;
+
+  /** Makes room for `count` marks, within `slotsMax`, which is a power of two. */
+  constructor(count: number, slotsMax: number) {
+    const slots = Math.min(slotsMax, 2 ** Math.ceil(Math.log2(2 * count + 8)));
+    this.#words = new Uint32Array(slots * markWords);
+    this.#flags = new Uint8Array(slots);
+  }
+
+  /** Returns false if the table is too small for them. */
+  addAll(marks: Uint32Array): boolean {
+    const words = this.#words;
+    const flags = this.#flags;
+    for (let at = 0; at < marks.length; at += markWords) {
+      const slot = this.#slotOf(marks[at]!, marks[at + 1]!, marks[at + 2]! >>> 16);
+      const to = slot * markWords;
+      const knownTag = words[to + 2]! & 0xffff;
+      const tag = marks[at + 2]! & 0xffff;
+      if (flags[slot] === 0) {
+        this.#size += 1;
+        if (this.#size > loadMax * flags.length) return false;
+        flags[slot] = used;
+        words[to] = marks[at]!;
+        words[to + 1] = marks[at + 1]!;
+      }
+      if (knownTag === 0) words[to + 2] = marks[at + 2]!;
+      else if (tag !== 0 && tag !== knownTag) flags[slot]! |= shared;
+    }
+    return true;
+  }
+
+  /** The slot of the mark for the key at `keyAt`, or -1. Several keys may have the same mark. */
+  find(bytes: Buffer, keyAt: number): number {
+    const last = bytes.readUInt16BE(keyAt + chunkKeyBytes - 2);
+    const slot = this.#slotOf(bytes.readUInt32BE(keyAt), bytes.readUInt32BE(keyAt + 4), last);
+    return this.#flags[slot] === 0 ? -1 : slot;
+  }
+
+  isShared(slot: number): boolean {
+    return (this.#flags[slot]! & shared) !== 0;
+  }
+
+  noteMatched(slot: number): void {
+    this.#flags[slot]! |= matched;
+  }
+
+  /** The names of the marks for which no chunk was found. */
+  *unmatched(): IterableIterator<string> {
+    const words = this.#words;
+    for (let slot = 0; slot < this.#flags.length; slot += 1) {
+      if ((this.#flags[slot]! & (used | matched)) !== used) continue;
+      const at = slot * markWords;
+      yield nameOf(words[at]!, words[at + 1]!, words[at + 2]! >>> 16);
+    }
+  }
+
+  /** The slot that holds this mark, or the empty one where it would go. */
+  #slotOf(high: number, low: number, last: number): number {
+    const words = this.#words;
+    const mask = this.#flags.length - 1;
+    for (let slot = low & mask; ; slot = (slot + 1) & mask) {
+      if (this.#flags[slot] === 0) return slot;
+      const at = slot * markWords;
+      if (words[at] === high && words[at + 1] === low && words[at + 2]! >>> 16 === last)
+        return slot;
+    }
+  }
+}

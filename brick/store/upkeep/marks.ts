@@ -1,0 +1,243 @@
+import { chunkKeyBytes } from "../../chunk/key.ts";
+import type { Kv } from "../../host/host.ts";
+import { visitPairs } from "../../host/kv-batch.ts";
+import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
+import { type ChunkEntry, decodeChunkEntry } from "../index/store-keys.ts";
+import type { StoreCounters } from "../store-counters.ts";
+import { MarkFile, type MarkFileDeps, removeMarkFiles } from "./mark-file.ts";
+import { type MarkTable, markName } from "./mark-table.ts";
+import type { Protection } from "./protection.ts";
+
+/** The most missing chunks that are remembered. With more, the next epoch looks all marks up. */
+const lackingMax = 16_384;
+/** After so many failed checks in a row too, so that a dying disk cannot stop the other bricks. */
+const failuresMax = 2;
+
+export interface MarksDeps extends MarkFileDeps {
+  readonly kv: Kv;
+  readonly index: ChunkIndex;
+  readonly protection: Protection;
+  readonly counters: Pick<StoreCounters, "sweptChunks" | "sweptBytes" | "markLookUps">;
+  /** An entry has changed without a write to the log, so a checkpoint may be due. */
+  noteChange(): void;
+}
+
+/** The pace of a pass over the index. */
+export interface PassPace {
+  readonly stepChunks: number;
+  /** Pauses after a step. */
+  rest(): Promise<void>;
+  /** Asked just before each step acts. False ends the pass. */
+  mayGoOn(): boolean;
+}
+
+/** The marks of one epoch. */
+interface Round {
+  readonly epoch: number;
+  readonly file: MarkFile;
+  stage: "open" | "checking" | "passed" | "over";
+  /** The marks that are looked up, because the epoch before has found their chunks missing. */
+  readonly doubted: ReadonlySet<string> | "all";
+  readonly lacking: Set<string>;
+}
+
+/** Gets a key of the index at `keyAt`, and its entry as of the last checkpoint. */
+type Visit = (bytes: Buffer, keyAt: number, stored: ChunkEntry) => void;
+
+/**
+ * A look-up for each mark would take days on a large brick. So a brick answers a mark with "I have
+ * it" unseen, and keeps it. When all shards are marked, it compares the marks with its index in the
+ * order of the keys, twice:
+ *
+ * 1. The check finds the marks whose answer was wrong. If any brick finds one, or has lost marks,
+ *    no brick sweeps by this epoch. The next epoch follows at once, and looks those marks up.
+ * 2. The sweep drops the chunks that have no mark, and were not protected lately.
+ *
+ * A mark that cannot be kept is looked up, which protects its chunk without any file. So a full or
+ * failing disk makes garbage collection slow, but does not stop it (docs/internals/garbage.md).
+ */
+export class Marks {
+  readonly #deps: MarksDeps;
+  #current: Round | null = null;
+  /** The round before, whose sweep may run beside the current round's marking. */
+  #previous: Round | null = null;
+  #failures = 0;
+  /** Resolves when all files that are not needed any more are removed. */
+  #removed: Promise<void> | null = null;
+
+  constructor(deps: MarksDeps) {
+    this.#deps = deps;
+  }
+
+  get memoryBytes(): number {
+    return (this.#current?.file.memoryBytes ?? 0) + (this.#previous?.file.memoryBytes ?? 0);
+  }
+
+  /** Takes marks, and tells for each whether its chunk is here, or presumably so. */
+  async take(epoch: number, keys: readonly Buffer[], tags: readonly number[]): Promise<boolean[]> {
+    const { protection, counters } = this.#deps;
+    protection.advanceTo(epoch);
+    const round = this.#roundOf(epoch);
+    const doubted = round?.stage === "open" && round.file.hasRoom ? round.doubted : "all";
+    const asked: number[] = [];
+    for (const [at, key] of keys.entries()) {
+      if (doubted === "all" || (doubted.size > 0 && doubted.has(markName(key)))) asked.push(at);
+      else round!.file.add(key, tags[at]!);
+    }
+    counters.markLookUps += asked.length;
+    const has = keys.map(() => true);
+    const found = await protection.protectMany(asked.map((at) => keys[at]!));
+    for (const [nth, at] of asked.entries()) {
+      has[at] = found[nth]!;
+      if (!has[at] && round !== null) noteLacking(round, markName(keys[at]!));
+    }
+    await round?.file.flush();
+    return has;
+  }
+
+  /** Whether every answer to the epoch's marks was true. Call once, when all shards are marked. */
+  async check(epoch: number, pace: PassPace): Promise<boolean> {
+    const round = this.#roundOf(epoch);
+    if (round?.stage !== "open") return false;
+    round.stage = "checking";
+    // An older sweep must not drop a chunk that this check has vouched for.
+    this.#end(this.#previous);
+    const { index, protection } = this.#deps;
+    const { file } = round;
+    const unwritten = Map.groupBy(index.dirtyKeys(), (key) => file.rangeOf(key));
+    let isTrue = true;
+    for (let range = 0; range < file.rangeCount && file.count > 0; range += 1) {
+      const table = await this.#load(round, range);
+      if (table === null) return this.#end(round);
+      const match = (slot: number, name: string, entry: ChunkEntry | null) => {
+        if (entry === null || entry.damaged) return;
+        table.noteMatched(slot);
+        protection.noteSharing(name, entry, table.isShared(slot), epoch);
+      };
+      const isWhole = await this.#scan(round, range, pace, (bytes, keyAt, stored) => {
+        const slot = table.find(bytes, keyAt);
+        if (slot < 0) return;
+        const name = nameAt(bytes, keyAt);
+        match(slot, name, index.findStored(name, stored));
+      });
+      if (!isWhole) return this.#end(round);
+      const keys = (unwritten.get(range) ?? []).filter((key) => table.find(key, 0) >= 0);
+      await index.findMany(keys, (at, entry) => {
+        match(table.find(keys[at]!, 0), keyName(keys[at]!), entry);
+      });
+      for (const name of table.unmatched()) {
+        isTrue = false;
+        noteLacking(round, name);
+      }
+    }
+    this.#failures = isTrue ? 0 : this.#failures + 1;
+    if (!isTrue || round.stage !== "checking") return this.#end(round);
+    round.stage = "passed";
+    return true;
+  }
+
+  /** Whether this brick has checked the epoch's marks, and still has them. */
+  maySweep(epoch: number): boolean {
+    return this.#passedRound(epoch) !== undefined;
+  }
+
+  /**
+   * Drops the chunks that have no mark in `epoch`, and were last protected before `before`. Call it
+   * only when every brick's check has passed. It sees the index as of the last checkpoint.
+   */
+  async sweep(
+    { epoch, before }: { epoch: number; before: number },
+    pace: PassPace,
+    isPinned: (name: string) => boolean,
+  ): Promise<boolean> {
+    const { index, protection, counters, noteChange } = this.#deps;
+    const round = this.#passedRound(epoch);
+    if (round === undefined) return false;
+    for (let range = 0; range < round.file.rangeCount; range += 1) {
+      const table = await this.#load(round, range);
+      if (table === null) return this.#end(round);
+      const isWhole = await this.#scan(round, range, pace, (bytes, keyAt, stored) => {
+        if (table.find(bytes, keyAt) >= 0) return;
+        const name = nameAt(bytes, keyAt);
+        const entry = index.findStored(name, stored);
+        if (entry === null || protection.isProtectedSince(before, entry) || isPinned(name)) return;
+        index.remove(name, entry);
+        counters.sweptChunks += 1;
+        counters.sweptBytes += entry.lengthBytes;
+        noteChange();
+      });
+      if (!isWhole) return false;
+    }
+    this.#end(round);
+    return true;
+  }
+
+  async close(): Promise<void> {
+    this.#end(this.#previous);
+    this.#end(this.#current);
+    await this.#removed;
+  }
+
+  /** The round of this epoch, which may begin now. Null if a later one has begun. */
+  #roundOf(epoch: number): Round | null {
+    const last = this.#current;
+    if (last !== null && epoch <= last.epoch) return epoch === last.epoch ? last : null;
+    this.#removed ??= removeMarkFiles(this.#deps.disk);
+    this.#end(this.#previous);
+    if (last?.stage !== "passed") this.#end(last);
+    const lacking = last?.lacking ?? new Set<string>();
+    const isUnsure = lacking.size >= lackingMax || this.#failures >= failuresMax;
+    const file = new MarkFile(this.#deps, epoch, this.#deps.index.count, this.#removed);
+    const doubted = isUnsure ? "all" : lacking;
+    this.#previous = last;
+    this.#current = { epoch, file, stage: "open", doubted, lacking: new Set() };
+    return this.#current;
+  }
+
+  #passedRound(epoch: number): Round | undefined {
+    const rounds = [this.#current, this.#previous];
+    return rounds.find((round) => round?.epoch === epoch && round.stage === "passed") ?? undefined;
+  }
+
+  /** Discards a round's marks. Returns false, as the result of a pass that cannot go on. */
+  #end(round: Round | null): false {
+    if (round === null || round.stage === "over") return false;
+    round.stage = "over";
+    this.#removed = Promise.all([this.#removed, round.file.discard()]).then(() => {});
+    return false;
+  }
+
+  async #load(round: Round, range: number): Promise<MarkTable | null> {
+    const table = await round.file.load(range);
+    if (table === null && round.stage !== "over") this.#failures = failuresMax;
+    return table;
+  }
+
+  /** Visits a range of the index, in steps. False if the pass was ended before that was done. */
+  async #scan(round: Round, range: number, pace: PassPace, visit: Visit): Promise<boolean> {
+    const { index, kv } = this.#deps;
+    const limit = pace.stepChunks;
+    const end = round.file.startOf(range + 1);
+    for (let start: Buffer | null = round.file.startOf(range); start !== null; await pace.rest()) {
+      if (!pace.mayGoOn()) return false;
+      const { storedVersion } = index;
+      const pairs = await kv.scan({ start, end, limit });
+      if (round.stage === "over" || !pace.mayGoOn()) return false;
+      // A checkpoint was written meanwhile, so the entries may be stale: read them again.
+      if (index.storedVersion !== storedVersion) continue;
+      start = visitPairs(pairs, limit, (bytes, _keyAt, valueAt, endAt) => {
+        const stored = decodeChunkEntry(bytes, valueAt, endAt);
+        if (stored !== null) visit(bytes, valueAt - chunkKeyBytes, stored);
+      });
+    }
+    return true;
+  }
+}
+
+function nameAt(bytes: Buffer, keyAt: number): string {
+  return bytes.toString("latin1", keyAt, keyAt + chunkKeyBytes);
+}
+
+function noteLacking({ lacking }: Round, name: string): void {
+  if (lacking.size < lackingMax) lacking.add(name);
+}

@@ -1,0 +1,70 @@
+import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { isSteady } from "../../cluster/epochs.ts";
+import type { BrickNumber } from "../../sizes.ts";
+import { keyName } from "../../store/index/chunk-index.ts";
+import { MarkPage } from "./mark-page.ts";
+
+/** A chunk as one map record names it. */
+export interface NamedChunk {
+  readonly key: Buffer;
+  readonly holders: readonly BrickNumber[];
+  readonly copies: number;
+  readonly pins: readonly BrickNumber[];
+  /** See `ChunkMarks.tags`. */
+  readonly tag: number;
+  /** The holders that have answered that they have the chunk, or lack it: one bit for each. */
+  having: number;
+  lacking: number;
+}
+
+/** Tells the grains that share a chunk apart, all but one pair in 65,535. Never 0. */
+export function tagOf(branch: number, grain: number): number {
+  return 1 + ((Math.imul(Math.imul(branch, 0x85ebca6b) ^ grain, 0x9e3779b1) >>> 0) % 0xffff);
+}
+
+/** The chunks to mark at each brick that the map lists. Skips bricks that will not sweep. */
+export function byHolder(
+  state: ClusterState,
+  chunks: readonly NamedChunk[],
+): Map<BrickNumber, NamedChunk[]> {
+  const byBrick = new Map<BrickNumber, NamedChunk[]>();
+  for (const chunk of chunks) {
+    for (const brick of chunk.holders) {
+      if (byBrick.get(brick)?.push(chunk) === undefined) byBrick.set(brick, [chunk]);
+    }
+  }
+  return new Map([...byBrick].filter(([brick]) => isSteady(state, brick)));
+}
+
+export function noteAnswers(
+  brick: BrickNumber,
+  chunks: readonly NamedChunk[],
+  has: readonly boolean[],
+): void {
+  for (const [at, chunk] of chunks.entries()) {
+    const bit = 1 << chunk.holders.indexOf(brick);
+    if (has[at]) chunk.having |= bit;
+    else chunk.lacking |= bit;
+  }
+}
+
+/**
+ * Nearly every chunk has the copies that it should, where the map says, and needs no more work.
+ * Returns the others, with all records that name them and the answers so far.
+ */
+export function unsettledOf(chunks: readonly NamedChunk[]): MarkPage {
+  const isUnsettled = ({ holders, copies, having }: NamedChunk) =>
+    holders.length !== copies || having !== (1 << copies) - 1;
+  const names = new Set(chunks.filter(isUnsettled).map(({ key }) => keyName(key)));
+  const page = new MarkPage();
+  if (names.size === 0) return page;
+  for (const { key, holders, copies, pins, having, lacking } of chunks) {
+    if (!names.has(keyName(key))) continue;
+    page.add(key, holders, copies, pins);
+    for (const [at, brick] of holders.entries()) {
+      if ((having | lacking) & (1 << at))
+        page.noteAnswer(brick, [key], [(having & (1 << at)) !== 0]);
+    }
+  }
+  return page;
+}
