@@ -8,6 +8,43 @@ const trimmed = "a trim under a snapshot frees no space, and status names the sn
  * (docs/internals/space.md).
  */
 export const spaceMutants: readonly Mutant[] = [
+  ...inFile("test/sim/gc-race.test.ts", [
+    {
+      name: "marks: a check passes although a marked chunk is missing",
+      file: "brick/store/upkeep/marks.ts",
+      text: "isTrue = false;",
+      instead: "",
+      scenario: "no operation that races with garbage collection loses a chunk",
+    },
+    {
+      name: "marks: a damaged block of marks is believed",
+      file: "brick/store/upkeep/mark-file.ts",
+      text: " || crc32(bytes) !== checksum",
+      instead: "",
+      scenario: "no operation that races with garbage collection loses a chunk",
+    },
+    {
+      name: "marks: a block of marks that could not be written is forgotten",
+      file: "brick/store/upkeep/mark-file.ts",
+      text: "if (isWritten !== true) this.hasRoom = false;",
+      instead: "if (isWritten !== true) for (const range of this.#ranges) range.block[0] = 0;",
+      scenario: "no operation that races with garbage collection loses a chunk",
+    },
+    {
+      name: "marks: a mark does not tell a chunk from its fragments",
+      file: "brick/store/upkeep/mark-table.ts",
+      text: " && words[at + 2]! >>> 16 === last",
+      instead: "",
+      scenario: "no operation that races with garbage collection loses a chunk",
+    },
+    {
+      name: "marks: the sweep ignores when a chunk was last protected",
+      file: "brick/store/upkeep/marks.ts",
+      text: " || protection.isProtectedSince(before, entry)",
+      instead: "",
+      scenario: "no operation that races with garbage collection loses a chunk",
+    },
+  ]),
   ...inFile("test/sim/overwrite.test.ts", [
     {
       name: "space: chunks are never split",

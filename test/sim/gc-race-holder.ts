@@ -68,8 +68,7 @@ function failingDisk(prng: Prng, faults: { diskFaults: number }): Disk {
         const block = blocks.get(offsetBytes)!;
         if (!prng.chance(damageChance)) return block;
         faults.diskFaults += 1;
-        block[prng.between(8, block.length - 1)]! ^= 1;
-        return block;
+        return block.fill(0, prng.between(0, block.length - 1));
       },
       close: async () => {},
     };

@@ -66,6 +66,8 @@ const copies = 2;
 const delayMax = 6;
 const longDelayMax = 4000;
 const longDelayChance = 0.004;
+/** Each mark is sent as if so many records named the chunk, so that the marks reach the file. */
+const namesPerChunk = 8;
 const stallMax = 600;
 /** The chance that a GC mark message is lost and has to be resent. */
 const lossChance = 0.02;
@@ -496,7 +498,11 @@ export class GcRace {
         const asked = [keys[key]!];
         const isKept = mayPresume && primary.state.gc.checkers?.includes(number);
         const has = await (isKept
-          ? marks.take(walk.epoch, asked, [0])
+          ? marks.take(
+              walk.epoch,
+              Array(namesPerChunk).fill(keys[key]),
+              Array(namesPerChunk).fill(0),
+            )
           : protection.protectMany(asked));
         page.noteAnswer(number, asked, has);
         return;
@@ -509,7 +515,11 @@ export class GcRace {
   }
 
   #delay(): Promise<void> {
-    return new Promise((resolve) => this.#later(resolve));
+    // An epoch has hundreds of these steps, so few of them may be as late as a message can be.
+    const delay = this.#prng.between(1, this.#prng.chance(0.001) ? stallMax : 2);
+    return new Promise((resolve) =>
+      this.#wheel[(this.#tick + delay) % this.#wheel.length]!.push(resolve),
+    );
   }
 
   async #checkOrSweep(brick: RaceBrick): Promise<void> {

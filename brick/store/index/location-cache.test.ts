@@ -5,11 +5,11 @@ import { Prng } from "../../host/prng.ts";
 import { locationSlotBytes } from "../../memory/memory-budget.ts";
 import { LocationCache } from "./location-cache.ts";
 
-/** Keys that collide: the first bytes select one of five sets, the rest tell keys apart. */
+/** Keys that collide: the tag's first bytes select one of five sets, the rest tell keys apart. */
 const nameOf = (number: number) =>
   Buffer.alloc(32)
-    .fill(number % 5, 0, 4)
-    .fill(number, 4)
+    .fill(number % 5, 0, 14)
+    .fill(number, 14)
     .toString("latin1");
 
 test("the cache returns a chunk's latest location, and nothing once the chunk is removed", () => {

@@ -8,8 +8,8 @@ const slotsMin = 4096;
 /** A slot's layout in bytes: tag[20], segment and length[4], epoch[4], offset[4], GC[4]. */
 const wordsPerSlot = locationSlotBytes / 4;
 const tagWords = 5;
-/** The offset in a chunk key of the 20 bytes that the cache stores as its tag. */
-const bytesBeforeTag = 2;
+/** The tag is the last 20 bytes of a key, because the names of fragments differ only at the end. */
+const bytesBeforeTag = 12;
 /** The cache is two-way associative: a set has two slots. */
 const wordsPerSet = 2 * wordsPerSlot;
 const segmentBits = 24;
