@@ -24,7 +24,8 @@ const wrong: Readonly<Record<string, Partial<RaceRules>>> = {
       return before === null ? null : before + 1;
     },
   },
-  "sweeps under a new boot": {
+  "checks and sweeps under a new boot": {
+    isCheckDue: (state, self) => isCheckDue(state, self, state.gc.steady[self]?.boot ?? -1),
     sweepBefore: (state, self) => sweepBefore(state, self, state.gc.steady[self]?.boot ?? -1),
   },
   "sweeps whatever the brick has missed": {

@@ -212,7 +212,7 @@ export class GcRace {
       if (prng.chance(0.001)) shard.stalledTo = this.#tick + prng.between(1, stallMax);
       this.#stepWalk(shard);
     }
-    if (prng.chance(0.003)) this.#spoilHint(prng.pick(this.#shards));
+    if (prng.chance(0.006)) this.#spoilHint(prng.pick(this.#shards));
     for (const brick of this.#bricks) {
       if (brick.running && prng.chance(0.05)) brick.holder.checkpoint();
       if (brick.running && !brick.isBusy) void this.#checkOrSweep(brick);
@@ -377,7 +377,9 @@ export class GcRace {
     brick.checked = null;
     brick.holder.protection.advanceTo(brick.state.gcEpoch);
     // The brick serves from its log before the cluster has noted its return.
-    this.#later(() => {
+    const noticeAt =
+      this.#tick + this.#prng.between(1, this.#prng.chance(0.3) ? stallMax : delayMax);
+    this.#wheel[noticeAt % this.#wheel.length]!.push(() => {
       const { number, boot } = brick;
       this.#command({
         type: "announceBrick",
