@@ -343,7 +343,7 @@ export class GcRace {
     );
   }
 
-  /** Lets a record name only bricks that lack its chunk, as a replica that missed a move does. */
+  /** Lets a record name bricks that lack its chunk, as a replica that missed a move does. */
   #spoilHint(shard: RaceShard): void {
     const grain = this.#prng.between(0, grainsPerShard - 1);
     const key = shard.keys[grain]!;
@@ -352,7 +352,9 @@ export class GcRace {
     const lacking = this.#bricks.filter(({ holder }) => !holder.has(keys[key]!));
     if (lacking.length < copies) return;
     this.#counts.wrongHints += 1;
-    shard.hints[grain] = lacking.slice(0, copies).map(({ number }) => number);
+    const right = this.#prng.chance(0.7) ? shard.holders[grain]!.slice(0, 1) : [];
+    const named = new Set([...right, ...lacking.map(({ number }) => number)]);
+    shard.hints[grain] = [...named].slice(0, copies);
   }
 
   // Brick failures and restarts.
