@@ -3,6 +3,7 @@ import { type Disk, DiskError, type DiskFile, type Kv } from "../../brick/host/h
 import { encodeBatch } from "../../brick/host/kv-batch.ts";
 import type { Prng } from "../../brick/host/prng.ts";
 import { ChunkIndex, keyName } from "../../brick/store/index/chunk-index.ts";
+import { indexEnd, indexStart } from "../../brick/store/index/store-keys.ts";
 import { checkpoint, entryOf, segments } from "../../brick/store/index/testing/chunk-index.ts";
 import { StoreCounters } from "../../brick/store/store-counters.ts";
 import { Marks } from "../../brick/store/upkeep/marks.ts";
@@ -31,7 +32,7 @@ export class RaceHolder {
       );
     kv.getManyLater = async (keys) => kv.getMany(keys);
     this.kv = kv;
-    const totals = { count: before?.index.count ?? 0, bytes: 0 };
+    const totals = { count: kv.range(indexStart, indexEnd, 2 ** 16).length, bytes: 0 };
     const index = new ChunkIndex(kv, segments, totals, { locationCacheSlots: 64 });
     this.index = index;
     const noteChange = () => {};

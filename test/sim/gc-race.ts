@@ -11,7 +11,7 @@ import { RaceHolder } from "./gc-race-holder.ts";
 
 /**
  * A fast model of garbage collection racing with writes and failures: millions of operations a
- * minute. It uses the product's own GC logic, cluster state, index and marks, but no network or log:
+ * minute. It uses the product's GC logic, cluster state, index and marks. It has no network:
  * shards are tables, and messages take any time. Two rules must hold: no brick drops a copy that a
  * committed or accepted map record needs, even if the record names the wrong bricks, and no map
  * record commits that refers to a missing chunk.

@@ -61,7 +61,7 @@ export class MarkFile {
     this.#lastUse = after;
     const slots = 2 ** Math.floor(Math.log2(deps.memoryBytes / 2 / tableSlotBytes));
     this.#tableSlotsMax = Math.max(tableSlotsMin, slots);
-    const bits = Math.ceil(Math.log2((slotsPerChunk * chunkCount) / slots));
+    const bits = Math.ceil(Math.log2((slotsPerChunk * Math.max(1, chunkCount)) / slots));
     this.#rangeBits = Math.min(rangeBitsMax, Math.max(0, bits));
     const length = 2 ** this.#rangeBits;
     const blockMarks = Math.floor(deps.memoryBytes / 4 / length / (4 * markWords));
