@@ -8,6 +8,7 @@ import type {
   GivenUpRecord,
   RepositoryRecord,
 } from "./backups.ts";
+import type { GcRecord, SpaceFreedRecord } from "./gc-records.ts";
 import type { ChapRecord, InitiatorRecord } from "./initiator-records.ts";
 import type { KeepRule } from "./keep-rule.ts";
 import type { AuditRecord } from "./loss-records.ts";
@@ -215,38 +216,6 @@ export interface BrickHealth {
   readonly brokenLinks: readonly BrickNumber[];
   /** The brick gets too little CPU time (metrics/loop-delay.ts). */
   readonly isStarved: boolean;
-}
-
-/** The progress of garbage collection (docs/internals/garbage.md). */
-export interface GcRecord {
-  /** The newest GC epoch in which every shard has finished marking its live chunks. */
-  readonly marked: number;
-  /** The cluster time when the current epoch began. */
-  readonly begunMs: number;
-  /** For each continuously running brick, the GC epoch (`since`) from which it has been up. */
-  readonly steady: { readonly [number: string]: SteadyBrick };
-  /** Until the epoch is finished: the bricks that may answer its marks without look-ups. */
-  readonly checkers?: readonly BrickNumber[];
-  /** Every shard has sent its marks, and those bricks compare them with their indexes. */
-  readonly isChecking?: true;
-}
-
-/** Tracks when the space of a destroyed volume, or of dropped recovery points, should be free. */
-export interface SpaceFreedRecord {
-  /** The cluster time of the destruction. */
-  readonly atMs: number;
-  /** Once the mark phase of this GC epoch is complete, bricks can free the data. */
-  readonly epoch: number;
-  /** The cluster time when the mark phase of `epoch` completed, or 0 if it has not yet. */
-  readonly markedMs: number;
-  /** How many deleted volumes were destroyed early during the current space shortage. */
-  readonly count?: number;
-}
-
-export interface SteadyBrick {
-  readonly boot: number;
-  readonly absences: number;
-  readonly since: number;
 }
 
 /**

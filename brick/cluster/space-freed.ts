@@ -1,4 +1,5 @@
-import type { ClusterState, SpaceFreedRecord } from "./cluster-state.ts";
+import type { ClusterState } from "./cluster-state.ts";
+import type { SpaceFreedRecord } from "./gc-records.ts";
 
 /**
  * When space runs out, END destroys deleted volumes or old recovery points, but only garbage

@@ -1,10 +1,6 @@
-import {
-  type ClusterState,
-  isReachable,
-  type SpaceFreedRecord,
-  type SteadyBrick,
-} from "../../brick/cluster/cluster-state.ts";
+import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import { isSteady } from "../../brick/cluster/epochs.ts";
+import type { SpaceFreedRecord, SteadyBrick } from "../../brick/cluster/gc-records.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { type CommandIn, counter, leaderCommand } from "./command-row.ts";
 

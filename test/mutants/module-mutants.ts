@@ -90,19 +90,19 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a stale cached chunk location is not returned after a checkpoint",
     },
   ]),
-  ...inFile("brick/store/upkeep/sweep.test.ts", [
+  ...inFile("brick/store/upkeep/marks.test.ts", [
     {
       name: "a sweep drops a chunk that moved while the index was read",
-      file: "brick/store/upkeep/sweep.ts",
-      text: "if (index.storedVersion !== storedVersion) return",
-      instead: "if (index.storedVersion < storedVersion) return",
+      file: "brick/store/upkeep/marks.ts",
+      text: "if (index.storedVersion !== storedVersion) continue;",
+      instead: "if (index.storedVersion < storedVersion) continue;",
       scenario: "a chunk that moved while the index was read is examined again",
     },
     {
       name: "a sweep uses outdated rules after a wait",
-      file: "brick/store/upkeep/sweep.ts",
-      text: "if (rules === null) return null;",
-      instead: "if (rules === null) return { next: null, droppedChunks: 0, droppedBytes: 0 };",
+      file: "brick/store/upkeep/marks.ts",
+      text: " || !pace.mayGoOn()) return false;",
+      instead: ") return false;",
       scenario: "a GC sweep drops nothing if it is cancelled during its index scan",
     },
   ]),

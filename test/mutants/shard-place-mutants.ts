@@ -6,8 +6,8 @@ export const shardPlaceMutants: readonly Mutant[] = [
     {
       name: "an epoch ends although a shard that was just added has not marked",
       file: "control/state/gc-commands.ts",
-      text: "if (shards !== state.shards.length) {",
-      instead: "if (shards > state.shards.length) {",
+      text: "if (shards !== state.shards.length) return uncounted(state, epoch, shards);\n  return",
+      instead: "return",
       scenario: "an epoch does not end by a count of marked shards from before a shard was added",
     },
     {

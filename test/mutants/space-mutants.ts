@@ -8,6 +8,22 @@ const trimmed = "a trim under a snapshot frees no space, and status names the sn
  * (docs/internals/space.md).
  */
 export const spaceMutants: readonly Mutant[] = [
+  ...inFile("test/sim/gc-checks.test.ts", [
+    {
+      name: "marks: a brick that has restarted checks the marks that it has left",
+      file: "brick/cluster/epochs.ts",
+      text: "return gc.steady[self]?.boot === boot;",
+      instead: "return boot > 0;",
+      scenario: "a restart that loses a wrong mark does not cost the only copy of its chunk",
+    },
+    {
+      name: "marks: a brick that has looked all marks up once trusts its answers again",
+      file: "brick/store/upkeep/marks.ts",
+      text: "if (!isTrue) this.#failures += 1;",
+      instead: "this.#failures = isTrue ? 0 : this.#failures + 1;",
+      scenario: "an epoch ends although two bricks keep failing their checks in turn",
+    },
+  ]),
   ...inFile("test/sim/gc-race.test.ts", [
     {
       name: "marks: a check passes although a marked chunk is missing",

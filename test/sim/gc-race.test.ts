@@ -43,9 +43,6 @@ const wrong: Readonly<Record<string, Partial<RaceRules>>> = {
       return planGc(state, { ...seen, checks });
     },
   },
-  "a brick that has restarted checks the marks that it has left": {
-    isCheckDue: (state, self) => isCheckDue(state, self, state.gc.steady[self]?.boot ?? -1),
-  },
   "a mark is not repeated": { marksAgain: false },
 };
 for (const [what, rules] of Object.entries(wrong)) {

@@ -200,6 +200,7 @@ export class GcRace {
     for (const brick of this.#bricks) {
       if (!brick.running || !prng.chance(0.1)) continue;
       brick.state = this.#truth;
+      brick.holder.marks.noteMarked(this.#truth.gc.marked);
       brick.holder.protection.advanceTo(this.#truth.gcEpoch);
     }
     for (let at = 0; at < gatewayCount; at += 1) {
@@ -566,13 +567,13 @@ export class GcRace {
   }
 }
 
-function facts(number: BrickNumber, boot: number) {
+export function facts(number: BrickNumber, boot: number) {
   const id = String(number).padStart(32, "0");
   const addresses = { peerAddress: "", portalAddress: "", apiAddress: "", domain: "" };
   return { number, uuid: id, boot, incarnation: `${boot}`, capacityBytes: 2 ** 30, ...addresses };
 }
 
-function foundCluster(): ClusterState {
+export function foundCluster(): ClusterState {
   let state = emptyClusterState;
   const run = (command: Command) => {
     const applied = apply(state, command);

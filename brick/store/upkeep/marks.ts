@@ -3,21 +3,20 @@ import type { Kv } from "../../host/host.ts";
 import { visitPairs } from "../../host/kv-batch.ts";
 import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
 import { type ChunkEntry, decodeChunkEntry } from "../index/store-keys.ts";
-import type { StoreCounters } from "../store-counters.ts";
 import { MarkFile, type MarkFileDeps, removeMarkFiles } from "./mark-file.ts";
 import { type MarkTable, markName } from "./mark-table.ts";
 import type { Protection } from "./protection.ts";
 
 /** The most missing chunks that are remembered. With more, the next epoch looks all marks up. */
 const lackingMax = 16_384;
-/** After so many failed checks in a row too, so that a dying disk cannot stop the other bricks. */
+/** After so many failed checks too, until an epoch ends: dying disks must not stop the others. */
 const failuresMax = 2;
 
 export interface MarksDeps extends MarkFileDeps {
   readonly kv: Kv;
   readonly index: ChunkIndex;
   readonly protection: Protection;
-  readonly counters: Pick<StoreCounters, "sweptChunks" | "sweptBytes" | "markLookUps">;
+  readonly counters: { sweptChunks: number; sweptBytes: number; markLookUps: number };
   /** An entry has changed without a write to the log, so a checkpoint may be due. */
   noteChange(): void;
 }
@@ -61,7 +60,9 @@ export class Marks {
   #current: Round | null = null;
   /** The round before, whose sweep may run beside the current round's marking. */
   #previous: Round | null = null;
+  /** The checks that have failed since the epoch `#marked` ended. */
   #failures = 0;
+  #marked = 0;
   /** Resolves when all files that are not needed any more are removed. */
   #removed: Promise<void> | null = null;
 
@@ -71,6 +72,12 @@ export class Marks {
 
   get memoryBytes(): number {
     return (this.#current?.file.memoryBytes ?? 0) + (this.#previous?.file.memoryBytes ?? 0);
+  }
+
+  /** Notes the newest epoch that has ended. Its own pass is not enough for a brick to try again. */
+  noteMarked(epoch: number): void {
+    if (epoch > this.#marked) this.#failures = 0;
+    this.#marked = epoch;
   }
 
   /** Takes marks, and tells for each whether its chunk is here, or presumably so. */
@@ -130,7 +137,7 @@ export class Marks {
         noteLacking(round, name);
       }
     }
-    this.#failures = isTrue ? 0 : this.#failures + 1;
+    if (!isTrue) this.#failures += 1;
     if (!isTrue || round.stage !== "checking") return this.#end(round);
     round.stage = "passed";
     return true;

@@ -81,6 +81,7 @@ export class Gc {
   readonly #running = new Set<Promise<unknown>>();
   /** The timer for the next step of each background loop. */
   readonly #timers = new Map<() => Promise<number>, TimerHandle>();
+  readonly #sweepStep = () => this.#sweep();
 
   constructor(deps: GcDeps) {
     this.#deps = deps;
@@ -102,7 +103,7 @@ export class Gc {
     deps.store.gauge.garbage = () => this.#estimate();
     this.#serve();
     this.onState(deps.state());
-    this.#repeat(() => this.#sweep());
+    this.#repeat(this.#sweepStep);
     this.#repeat(() => this.#sweeper.cleanSegments());
   }
 
@@ -137,9 +138,12 @@ export class Gc {
 
   onState(state: ClusterState): void {
     this.#deps.store.protection.advanceTo(state.gcEpoch);
+    this.#deps.store.marks.noteMarked(state.gc.marked);
     this.#ledger.onState(state, this.#totals(), this.#nowMs());
     const release = this.#seen && releaseBetween(this.#seen, state);
     if (this.#seen?.gcEpoch !== state.gcEpoch) this.#deps.walk.wake();
+    const { marked, isChecking } = this.#seen?.gc ?? state.gc;
+    if (marked !== state.gc.marked || isChecking !== state.gc.isChecking) this.#wakeSweep();
     this.#seen = state;
     if (release === "deleted") this.#pastSpace.noteChange();
     if (release === "expired") this.#noteExpiry(state.gcEpoch);
@@ -280,6 +284,13 @@ export class Gc {
     return gc.marked < gcEpoch ? urgentIdleMs : this.#pollMs();
   }
 
+  /** Ends the pause before the next check or sweep: hosts may be waiting for the space. */
+  #wakeSweep(): void {
+    const timer = this.#timers.get(this.#sweepStep);
+    timer?.cancel();
+    if (timer !== undefined) this.#repeatAfter(0, this.#sweepStep);
+  }
+
   #watchForStall(): void {
     const { gauge, counters } = this.#deps.store;
     const nowMs = this.#nowMs();
@@ -300,7 +311,11 @@ export class Gc {
   /** Runs the action in a loop until closed, pausing for the time that each run returns. */
   async #repeat(action: () => Promise<number>): Promise<void> {
     if (this.#closed) return;
-    const delayMs = await this.#untilDone(action());
+    this.#timers.delete(action);
+    this.#repeatAfter(await this.#untilDone(action()), action);
+  }
+
+  #repeatAfter(delayMs: number, action: () => Promise<number>): void {
     if (this.#closed) return;
     const timer = this.#deps.host.clock.after(delayMs, () => this.#repeat(action));
     this.#timers.set(action, timer);

@@ -68,15 +68,10 @@ export class Sweeper {
     const { store, self } = this.#deps;
     const state = this.#deps.state();
     const epoch = state.gcEpoch;
-    if (this.checked?.epoch === epoch || !isCheckDue(state, self, store.superblock.boot))
-      return false;
-    this.checked = {
-      epoch,
-      hasPassed: await store.marks.check(
-        epoch,
-        this.#pace(() => true),
-      ),
-    };
+    if (this.checked?.epoch === epoch) return false;
+    if (!isCheckDue(state, self, store.superblock.boot)) return false;
+    const pace = this.#pace(() => true);
+    this.checked = { epoch, hasPassed: await store.marks.check(epoch, pace) };
     return true;
   }
 
