@@ -5,7 +5,7 @@ import { Prng } from "../../brick/host/prng.ts";
 import { planGc } from "../../control/planning/gc-planner.ts";
 import { apply } from "../../control/state/cluster-machine.ts";
 import type { Command } from "../../control/state/commands.ts";
-import { facts, foundCluster } from "./gc-race.ts";
+import { facts, foundCluster } from "./gc-race-cluster.ts";
 import { RaceHolder } from "./gc-race-holder.ts";
 
 /** Checks of marks, step by step, in cases that the random race hardly ever reaches. */

@@ -5,8 +5,9 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { keyName } from "../../brick/store/index/chunk-index.ts";
 import { MarkPage } from "../../brick/upkeep/gc/mark-page.ts";
 import { planGc } from "../../control/planning/gc-planner.ts";
-import { apply, emptyClusterState } from "../../control/state/cluster-machine.ts";
+import { apply } from "../../control/state/cluster-machine.ts";
 import type { Command } from "../../control/state/commands.ts";
+import { brickCount, facts, foundCluster, shardCount } from "./gc-race-cluster.ts";
 import { RaceHolder } from "./gc-race-holder.ts";
 
 /**
@@ -55,8 +56,6 @@ export interface RaceReport {
   readonly violation: string | null;
 }
 
-const brickCount = 4;
-const shardCount = 3;
 const grainsPerShard = 24;
 const keyCount = 384;
 const gatewayCount = 3;
@@ -565,37 +564,4 @@ export class GcRace {
     if (spare === brick.named[key]) return;
     this.#violation ??= `tick ${this.#tick}: brick ${brick.number} drops mapped chunk ${key}; epoch ${brick.state.gcEpoch}`;
   }
-}
-
-export function facts(number: BrickNumber, boot: number) {
-  const id = String(number).padStart(32, "0");
-  const addresses = { peerAddress: "", portalAddress: "", apiAddress: "", domain: "" };
-  return { number, uuid: id, boot, incarnation: `${boot}`, capacityBytes: 2 ** 30, ...addresses };
-}
-
-export function foundCluster(): ClusterState {
-  let state = emptyClusterState;
-  const run = (command: Command) => {
-    const applied = apply(state, command);
-    if (!applied.result.ok) throw new Error(applied.result.fault.message);
-    state = applied.state;
-  };
-  const { number: _, ...first } = facts(1, 1);
-  run({
-    type: "initCluster",
-    clusterId: "0".repeat(32),
-    shardCount,
-    shardSpan: 1,
-    level: 1,
-    ...first,
-  });
-  for (let number = 2; number <= brickCount; number += 1) {
-    const { boot: _boot, incarnation: _incarnation, ...brick } = facts(number, 1);
-    const token = { id: `${number}`, hash: String(number).padStart(64, "0") };
-    run({ type: "addJoinToken", ...token, lifeMs: 1000 });
-    run({ type: "joinBrick", tokenId: token.id, tokenHash: token.hash, ...brick, spare: false });
-    const start = { cut: false, discarded: false, witnessed: true };
-    run({ type: "announceBrick", ...facts(number, 1), ...start });
-  }
-  return state;
 }
