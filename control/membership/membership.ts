@@ -182,7 +182,10 @@ export function recordKeepalive(
     tracker.reportsVersion += 1;
     return true;
   }
-  if (!isDeepStrictEqual(known.keepalive.shards, keepalive.shards)) tracker.reportsVersion += 1;
+  const reportsOf = ({ shards, marksChecked }: Keepalive) => [shards, marksChecked];
+  if (!isDeepStrictEqual(reportsOf(known.keepalive), reportsOf(keepalive))) {
+    tracker.reportsVersion += 1;
+  }
   known.heardMs = Math.max(known.heardMs, nowMs);
   known.keepalive = keepalive;
   return true;
