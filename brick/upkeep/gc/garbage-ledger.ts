@@ -1,8 +1,8 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { epochsToWait } from "./epoch-demand.ts";
 
-/** The minimum duration of a GC round, including the leader's steps between its phases. */
-const roundMsMin = 1500;
+/** The shortest GC round that the throttle assumes. With the leader's steps, one takes 500 ms. */
+const roundMsMin = 750;
 
 /** A brick's cumulative garbage counters since it started, in bytes. */
 export interface GarbageTotals {
