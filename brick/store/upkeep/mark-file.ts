@@ -145,7 +145,7 @@ export class MarkFile {
         const blockBytes = 4 * this.#blockWords;
         const bytes =
           this.#unwritten.get(number) ??
-          (await this.#file!.read((number - 1) * blockBytes, blockBytes, true));
+          (await this.#file!.read((number - 1) * blockBytes, blockBytes));
         if (bytes.length !== blockBytes || crc32(bytes) !== checksum) return null;
         // A copy, because the bytes that were read may not be aligned for words.
         block = new Uint32Array(new Uint8Array(bytes).buffer);
