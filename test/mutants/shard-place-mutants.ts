@@ -36,14 +36,14 @@ export const shardPlaceMutants: readonly Mutant[] = [
     {
       name: "a copy trusts a cluster state in which its source is unused",
       file: "brick/volume/gateway/copy-lookup.ts",
-      text: "if (volume?.isNew) {",
-      instead: "if (volume?.isNew && grainCount < 0) {",
+      text: "if (this.#newest.isNew) {",
+      instead: "if (this.#newest.isNew && grainCount < 0) {",
       scenario: "a copy finds the data of a source whose first use its brick has not heard of",
     },
     {
       name: "a copy looks in the shards that its source had before its first use",
       file: "brick/volume/gateway/copy-lookup.ts",
-      text: "const shard = shardOf(volume, grain);",
+      text: "const shard = shardOf(this.#newest, grain);",
       instead: "const shard = shardOf(this.#volume, grain);",
       scenario: "a copy finds the data of a source whose first use its brick has not heard of",
     },

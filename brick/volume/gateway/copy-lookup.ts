@@ -69,6 +69,8 @@ export class OwnLookup implements CopyLookup {
 export class ForeignLookup implements CopyLookup {
   readonly #attached: AttachedVolume;
   readonly #volume: VolumeRecord;
+  /** The source's last known record, also once it is deleted. A first use changes its shards. */
+  #newest: VolumeRecord;
   readonly #command: Pick<Operation, "task">;
   readonly #links = new Map<number, ShardLink>();
   #epoch: number;
@@ -77,6 +79,7 @@ export class ForeignLookup implements CopyLookup {
   constructor(attached: AttachedVolume, volume: VolumeRecord, command: Pick<Operation, "task">) {
     this.#attached = attached;
     this.#volume = volume;
+    this.#newest = volume;
     this.#command = command;
     this.#epoch = this.#epochNow();
   }
@@ -100,7 +103,8 @@ export class ForeignLookup implements CopyLookup {
   ): void {
     const { uuid } = this.#volume;
     const volume = volumeByUuid(this.#attached.state(), uuid);
-    if (volume?.isNew) {
+    this.#newest = volume ?? this.#newest;
+    if (this.#newest.isNew) {
       // The source may have been written in other shards since. A read waits for a newer state.
       const again = () => {
         if (!this.#ended && wanted()) this.lookUp(firstGrain, grainCount, wanted, done);
@@ -168,9 +172,7 @@ export class ForeignLookup implements CopyLookup {
       this.#epoch = epoch;
       this.#endLinks();
     }
-    // The source's shards may have changed since the copy began, if it was unused then.
-    const volume = volumeByUuid(this.#attached.state(), this.#volume.uuid) ?? this.#volume;
-    const shard = shardOf(volume, grain);
+    const shard = shardOf(this.#newest, grain);
     let link = this.#links.get(shard);
     if (link === undefined) {
       const { host, calls, options, stats } = this.#attached;

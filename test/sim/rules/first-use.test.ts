@@ -45,6 +45,21 @@ test("a copy finds the data of a source whose first use its brick has not heard 
   assert.ok(read.ok && Buffer.concat(read.buffers).equals(content));
 });
 
+test("a copy yields no zeros if its brick hears of the first use and the deletion at once", async () => {
+  const { scene, brick } = await withUnusedVolume(5);
+  const { world } = scene.cluster;
+  world.network.filter = (_from, to, { type }) => to !== brick || type !== messageType.raft;
+  await useFirst(scene, scene.raftLeader);
+  const target = scene.cluster.volumeAt(brick)!;
+  const copied = target.copyFrom({ uuid, offsetBytes: 0 }, 0, grainBytes);
+  const { control } = scene.node(scene.raftLeader);
+  const deleted = control.submit({ type: "deleteVolume", uuid, keepMs: 60_000, sessions: [] });
+  assert.ok((await world.complete(deleted)).ok);
+  world.network.filter = null;
+  assert.equal((await world.complete(copied)).ok, false);
+  assert.equal(await scene.read(brick, 0), "first");
+});
+
 test("a copy from a volume that was never used yields zeros", async () => {
   const { scene, brick } = await withUnusedVolume();
   const copied = scene.cluster.volumeAt(brick)!.copyFrom({ uuid, offsetBytes: 0 }, 0, grainBytes);
