@@ -69,7 +69,9 @@ export function holdIndex(request: IndexRequest): HeldIndex | null {
     apartFolder: folder === store ? undefined : folder,
     renewMark: () => {
       const names = namesIn(index);
-      const old = link.tokens.find((token) => names.includes(markName(link.uuid, token)))!;
+      // Read the link again: an attempt that found the disk full may have renamed the mark.
+      const { tokens } = readIndexLink(store)!;
+      const old = tokens.find((token) => names.includes(markName(link.uuid, token)))!;
       const next = newToken();
       writeIndexLink(store, { ...link, tokens: [old, next] }); // 1. A crash may leave either mark.
       const pathOf = (token: string) => join(index, markName(link.uuid, token));

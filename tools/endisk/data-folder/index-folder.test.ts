@@ -74,3 +74,19 @@ test("the index moves back into the store's folder", (t) => {
   assert.deepEqual(fs.readdirSync(flash), []);
   assert.equal(start(null), "kept");
 });
+
+test("the renewal of the mark can be repeated after any write found the disk full", (t) => {
+  for (const failing of [1, 2]) {
+    const { storeFolder, flash, start } = brickIn(t);
+    start(flash);
+    const brick = { uuid: "ab".repeat(16), begun: true };
+    const held = holdIndex({ storeFolder, wanted: null, brick, log: () => {} })!;
+    const write = t.mock.method(fs, "writeFileSync");
+    write.mock.mockImplementationOnce(() => assert.fail("full"), failing - 1);
+    assert.throws(held.renewMark, /full/);
+    write.mock.restore();
+    held.renewMark();
+    held.release();
+    assert.equal(start(null), "kept");
+  }
+});
