@@ -19,6 +19,9 @@ import { syncFolder } from "./sync-folder-io.ts";
  * the index moves to DIR/index, and the store remembers the place (index-link-io.ts).
  */
 
+/** TMPFS_MAGIC and RAMFS_MAGIC of statfs(2). */
+const memoryFileSystems = [0x01021994, 0x858458f6];
+
 export interface IndexRequest {
   readonly storeFolder: string;
   /** The value of `--index`; null leaves the index where it is. */
@@ -47,6 +50,7 @@ export function holdIndex(request: IndexRequest): HeldIndex | null {
   const source = isCopied ? from : folder;
   const fault = indexFault(source, found, brick.begun);
   if (fault !== null) throw new BrickStartError("invalid", fault);
+  if (folder !== from) refuseVolatile(folder, store);
   let lock = lockIndex(source);
   // The store's own folder is named ".", so that the data directory can be moved.
   const link = { ...found, folder: folder === store ? "." : folder };
@@ -81,6 +85,15 @@ export function holdIndex(request: IndexRequest): HeldIndex | null {
     },
     release: () => fs.closeSync(lock),
   };
+}
+
+/** The index holds the address map, so a reboot must not empty its folder while the log stays. */
+function refuseVolatile(folder: string, store: string): void {
+  const isInMemory = (path: string) =>
+    fs.existsSync(path) && memoryFileSystems.includes(fs.statfsSync(path).type);
+  if (!isInMemory(fs.existsSync(folder) ? folder : dirname(folder)) || isInMemory(store)) return;
+  const why = "its file system is in memory (tmpfs), so a reboot would lose the brick's data";
+  throw new BrickStartError("invalid", `--index ${folder}: ${why}; choose a folder on a disk`);
 }
 
 function newToken(): string {

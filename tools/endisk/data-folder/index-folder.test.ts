@@ -90,3 +90,12 @@ test("the renewal of the mark can be repeated after any write found the disk ful
     assert.equal(start(null), "kept");
   }
 });
+
+test("the index does not move from a disk into memory", (t) => {
+  const { root, flash, start } = brickIn(t);
+  const [tmpfs, ext4] = [0x01021994, 0xef53];
+  t.mock.method(fs, "statfsSync", (path: string) => ({ type: path === root ? tmpfs : ext4 }));
+  assert.throws(() => start(flash), /in memory/);
+  assert.equal(fs.existsSync(flash), false);
+  assert.equal(start(null), "kept");
+});
