@@ -41,6 +41,14 @@ export const shardPlaceMutants: readonly Mutant[] = [
       scenario: "a copy finds the data of a source whose first use its brick has not heard of",
     },
     {
+      name: "a copy trusts the first shards of a source that was deleted meanwhile",
+      file: "brick/volume/gateway/copy-lookup.ts",
+      text: "if (this.#newest.isNew) {",
+      instead: "if (volume?.isNew) {",
+      scenario:
+        "a copy yields no zeros if its brick hears of the first use and the deletion at once",
+    },
+    {
       name: "a copy looks in the shards that its source had before its first use",
       file: "brick/volume/gateway/copy-lookup.ts",
       text: "const shard = shardOf(this.#newest, grain);",
