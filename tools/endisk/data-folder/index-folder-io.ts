@@ -51,6 +51,10 @@ export function holdIndex(request: IndexRequest): HeldIndex | null {
   const fault = indexFault(source, found, brick.begun);
   if (fault !== null) throw new BrickStartError("invalid", fault);
   if (folder !== from) refuseVolatile(folder, store);
+  if (`${folder}/`.startsWith(`${join(from, indexName)}/`)) {
+    const why = "that is inside the present index; choose a folder outside it";
+    throw new BrickStartError("invalid", `--index ${folder}: ${why}`);
+  }
   let lock = lockIndex(source);
   // The store's own folder is named ".", so that the data directory can be moved.
   const link = { ...found, folder: folder === store ? "." : folder };
@@ -63,7 +67,9 @@ export function holdIndex(request: IndexRequest): HeldIndex | null {
       fs.closeSync(oldLock);
     }
     if (folder !== from) writeIndexLink(store, link); // 2. From now on the copy is the index.
-    if (isCopied) fs.rmSync(join(from, indexName), { recursive: true }); // 3. Only now.
+    // 3. Only now the old one goes. Outside the store, a copy of this brick may still need it.
+    if (isCopied && from === store) fs.rmSync(join(from, indexName), { recursive: true });
+    else if (isCopied) request.log(`this brick no longer uses ${join(from, indexName)}`);
   } catch (error) {
     fs.closeSync(lock);
     throw error;

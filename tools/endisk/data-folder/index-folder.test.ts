@@ -71,7 +71,23 @@ test("the index moves back into the store's folder", (t) => {
   const { storeFolder, flash, start } = brickIn(t);
   start(flash);
   assert.equal(start(storeFolder), "kept");
-  assert.deepEqual(fs.readdirSync(flash), []);
+  fs.rmSync(flash, { recursive: true });
+  assert.equal(start(null), "kept");
+});
+
+test("a copy of a brick that gets an index of its own leaves the original's alone", (t) => {
+  const [original, copy] = [brickIn(t), brickIn(t)];
+  original.start(original.flash);
+  fs.rmSync(copy.storeFolder, { recursive: true });
+  fs.cpSync(original.storeFolder, copy.storeFolder, { recursive: true });
+  assert.equal(copy.start(copy.flash), "kept");
+  assert.equal(original.start(null), "kept");
+});
+
+test("the index does not move into itself", (t) => {
+  const { flash, start } = brickIn(t);
+  start(flash);
+  assert.throws(() => start(join(flash, "index", "deeper")), /inside the present index/);
   assert.equal(start(null), "kept");
 });
 
