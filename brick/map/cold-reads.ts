@@ -44,7 +44,9 @@ export class ColdReads {
     request: MapWriteRequest | MapGroupRequest,
     handle: () => void,
   ): void {
-    if (this.#mayBlock()) {
+    // The primary refuses a request of any other attachment before it reads the table.
+    const isAttached = replica.facts.windows.get(request.branch)?.epoch === request.epoch;
+    if (!isAttached || this.#mayBlock()) {
       handle();
       return;
     }
