@@ -143,14 +143,18 @@ export async function openRealKv(
     scan: (range) => later(() => background.scan(range)),
     hasFailed: () => writeFailed || numberOf(store, "rocksdb.background-errors") > 0,
     unflushedBytes: () => numberOf(store, "rocksdb.cur-size-all-mem-tables"),
-    reopen: () =>
-      reads.runExclusively(() => {
+    reopen: async () => {
+      checkFree();
+      await reads.runExclusively(() => {
+        // The store may have been closed while the last look-ups finished.
+        if (!open) return;
         checkFree();
         open = false;
         background.runExclusively(() => reopen(store, options));
         open = true;
         writeFailed = false;
-      }),
+      });
+    },
     close: async () => {
       checkFree();
       open = false;
