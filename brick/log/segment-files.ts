@@ -5,6 +5,8 @@ import { KiB } from "../sizes.ts";
 export const logFolder = "log";
 /** The number of segment files kept open, unless the disk allows more. */
 const openFilesMin = 256;
+/** The open files compared to choose one to close. Comparing 65,536 took 0.6 ms each time. */
+const comparedFilesMax = 512;
 /** Shorter reads go through the page cache. For longer ones, its copy costs more than the disk. */
 const passingBytesMin = 32 * KiB;
 
@@ -46,6 +48,8 @@ interface UseOptions {
 export class SegmentFiles {
   readonly #disk: Disk;
   readonly #open = new Map<number, OpenFile>();
+  /** Goes round `#open`, so that each choice of a file to close compares other files. */
+  #candidates = this.#open.values();
   /** For each segment that is being written, whether that uses direct I/O. */
   readonly #writing = new Map<number, boolean>();
   #useCount = 0;
@@ -155,10 +159,15 @@ export class SegmentFiles {
     return this.#usesDirectIo(segment, passing) ? past : through;
   }
 
-  /** Closes the least recently used file that is not in use. */
+  /** Closes the least recently used of the next candidates that is not in use. */
   #closeLeastRecent(): void {
     let oldest: OpenFile | null = null;
-    for (const open of this.#open.values()) {
+    for (let compared = 0; compared < comparedFilesMax; compared += 1) {
+      const open = this.#candidates.next().value;
+      if (open === undefined) {
+        this.#candidates = this.#open.values();
+        continue;
+      }
       if (open.users > 0 || open.usedAt === this.#useCount) continue;
       if (oldest === null || open.usedAt < oldest.usedAt) oldest = open;
     }
