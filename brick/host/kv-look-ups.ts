@@ -41,7 +41,7 @@ export class KvLookUps {
     return this.#waiting.length >= waitingKeysMax;
   }
 
-  /** Reads at least one key. Each value is as of some moment between the call and its answer. */
+  /** `keys` must not be empty. Each value is as of some moment between the call and its answer. */
   read(keys: readonly Buffer[]): Promise<Values> {
     return new Promise((resolve, reject) => {
       const request: Request = { values: [], missingCount: keys.length, resolve, reject };

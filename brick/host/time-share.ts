@@ -22,7 +22,8 @@ interface ShareDeps {
  * Background work competes with hosts for a brick's thread and disk. If each kind of work kept to a
  * share of its own, their sum would have no limit. So all of them rest by one account: a step of
  * work books its length divided by the share, and the next step waits until that time has passed.
- * When the CPU is busy, steps take longer, and so do the rests.
+ * When the CPU is busy, steps take longer, and so do the rests. Only urgent work is exempt from the
+ * account (`ownShareUrgency`).
  */
 export class TimeShare {
   readonly #deps: ShareDeps;

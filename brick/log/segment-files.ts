@@ -7,7 +7,7 @@ export const logFolder = "log";
 const openFilesMin = 256;
 /** The open files compared to choose one to close. Comparing 65,536 took 0.6 ms each time. */
 const comparedFilesMax = 512;
-/** Shorter reads go through the page cache. For longer ones, its copy costs more than the disk. */
+/** Reads from this length on bypass the page cache, since caching costs more than reading. */
 const passingBytesMin = 32 * KiB;
 
 export function segmentPath(segment: number): string {

@@ -10,7 +10,7 @@ import { addressOf, cError, cFunction } from "./c-library-io.ts";
  * The layouts and numbers are those of <linux/io_uring.h>, the same on x64 and arm64.
  */
 
-/** Reads in flight. The caller uses threads for more. */
+/** The most reads in flight. The caller uses threads for more. */
 export const ringReadsMax = 256;
 
 const systemCall = { setup: 425, enter: 426 } as const;
@@ -51,7 +51,7 @@ const syscall = cFunction(
 );
 const mmap = cFunction("void *mmap(void *at, size_t bytes, int use, int flags, int fd, long from)");
 
-/** Gets the number of bytes read, which is 0 only at the end of the file. */
+/** Receives the number of bytes read, which is 0 only at the end of the file. */
 export type ReadDone = (error: NodeJS.ErrnoException | null, count: number) => void;
 
 interface RingRead {

@@ -16,8 +16,8 @@ interface DirectFile extends DiskFile {
 
 /**
  * Bypasses the page cache (O_DIRECT), for data that is written and rarely read again. On some
- * virtual machines a new page in the cache costs ten times as much as writing it. Partial pages go
- * through the cache, as does any call for which the file system refuses direct I/O.
+ * virtual machines a new page in the cache costs ten times as much as writing it. Writes of partial
+ * pages go through the cache, as does any call for which the file system refuses direct I/O.
  */
 export class UncachedFile implements DiskFile {
   readonly #cached: DiskFile;

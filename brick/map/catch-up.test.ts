@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
-import { bitmapBytes, ChangedGrains } from "./replica/changed-grains.ts";
+import { bitmapBytes, ChangeBitmap } from "./replica/changed-grains.ts";
 import { type MapCluster, replicaOf } from "./testing/map-cluster.ts";
 import { begin, verify, writeAll } from "./testing/map-cluster-writes.ts";
 
@@ -81,7 +81,7 @@ test("a primary that has restarted meanwhile scans the shard for the changes", a
 
 test("bitmaps that outgrow the budget are given up, and their memory is free again", () => {
   const budget = { leftBytes: 2 * bitmapBytes };
-  const changed = new ChangedGrains(budget);
+  const changed = new ChangeBitmap(budget);
   changed.noteView(true, 7);
   const written = [3, grainsPerShardRun + 9].map((grain) => ({ branch: 1, grain }));
   for (const key of written) changed.note(key, 8);

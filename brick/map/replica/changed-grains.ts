@@ -19,7 +19,7 @@ export type BranchGrain = Pick<GrainKey, "branch" | "grain">;
  *
  * Invariant: the bit is set for every record of the base table whose op is above `#sinceOp`.
  */
-export class ChangedGrains {
+export class ChangeBitmap {
   readonly #budget: BitmapBudget;
   /** The bitmaps by branch and run. */
   #bitmaps = new Map<number, Map<number, Uint8Array>>();

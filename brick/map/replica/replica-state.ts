@@ -8,7 +8,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import type { Entry } from "../messages/entry.ts";
 import type { TableEntry } from "../table/cached-records.ts";
 import type { MapTable } from "../table/map-table.ts";
-import type { BitmapBudget, ChangedGrains } from "./changed-grains.ts";
+import type { BitmapBudget, ChangeBitmap } from "./changed-grains.ts";
 import type { Cut, ReplicaMetadata } from "./replica-metadata.ts";
 import type { DedupWindows } from "./windows.ts";
 
@@ -240,7 +240,7 @@ export interface Replica {
   broken: boolean;
   /** The number of mapped sectors in the base table, for each branch (one volume's history). */
   readonly mapped: Map<number, number>;
-  readonly changedGrains: ChangedGrains;
+  readonly changedGrains: ChangeBitmap;
   /** Dead (overwritten) bytes in chunks that are still partly in use: net change since boot. */
   hiddenBytes: number;
 }

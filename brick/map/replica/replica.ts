@@ -7,7 +7,7 @@ import { type Entry, encodeEntryHead } from "../messages/entry.ts";
 import { holdersMax } from "../table/grain.ts";
 import type { MapTable } from "../table/map-table.ts";
 import { applyEntry } from "./apply-entry.ts";
-import { ChangedGrains } from "./changed-grains.ts";
+import { ChangeBitmap } from "./changed-grains.ts";
 import { isOwnChange } from "./pending-changes.ts";
 import { encodeReplicaHead, type ReplicaKind } from "./replica-messages.ts";
 import {
@@ -46,7 +46,7 @@ export function newReplica(
     role: { is: "idle" },
     broken: false,
     mapped: new Map(),
-    changedGrains: new ChangedGrains(effects.bitmapBudget),
+    changedGrains: new ChangeBitmap(effects.bitmapBudget),
     hiddenBytes: 0,
   };
 }

@@ -85,7 +85,7 @@ export class ChunkIndex {
 
   /**
    * Brings the keys' entries into memory, so that `find` does not wait for the disk. Returns null
-   * if they are there now, as they nearly always are while the index fits into memory.
+   * if that needed no waiting, as is nearly always so while the index fits into memory.
    */
   load(keys: readonly Buffer[]): Promise<void> | null {
     const unknown = keys.filter((key) => this.#findInMemory(keyName(key)) === undefined);

@@ -13,15 +13,15 @@ const bytesBeforeTag = 12;
 /** The cache is two-way associative: a set has two slots. */
 const wordsPerSet = 2 * wordsPerSlot;
 const segmentBits = 24;
-/** A length that no chunk has marks a key that the index lacks. */
+/** Marks a key that the index lacks. No chunk has this many sectors. */
 const absentSectors = 255;
 const absent = { segment: 0, epoch: 0, offsetBytes: 0 };
 
 /**
  * A two-way set-associative cache of the locations of recently used chunks, in one flat array. The
  * tag is 20 of the key's 32 bytes; finding a collision would take 2^80 hashes. A new entry evicts
- * the older one of its set. Damaged chunks are not cached. Absent ones are, as null, because a new
- * chunk is looked up both before and after it is written. Keys are latin1 strings.
+ * the older one of its set. Damaged chunks are not cached. Absent chunks are cached as null,
+ * because a new chunk is looked up both before and after it is written. Keys are latin1 strings.
  */
 export class LocationCache {
   readonly #slotsMax: number;
