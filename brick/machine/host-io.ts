@@ -219,8 +219,11 @@ class RealFile implements DiskFile {
   }
 
   #startRead(offsetBytes: number, into: Buffer, done: ReadDone): void {
-    if (ring?.read(this.#fd, into, offsetBytes, done)) return;
-    fs.read(this.#fd, into, 0, into.length, offsetBytes, done);
+    const onThread = () => fs.read(this.#fd, into, 0, into.length, offsetBytes, done);
+    // The ring has errors of its own, such as EAGAIN. They must not count as disk errors.
+    const completed: ReadDone = (error, count) =>
+      error === null || error.code === "EIO" || !this.#open ? done(error, count) : onThread();
+    if (ring?.read(this.#fd, into, offsetBytes, completed) !== true) onThread();
   }
 
   write(offsetBytes: number, buffers: readonly Buffer[]): Promise<void> {
