@@ -104,6 +104,7 @@ async function beforeStart(
 ): Promise<void> {
   const disk = scene.disk(brick);
   if (row.file === "index of a recycled log") await recycle(scene, brick);
+  if (row.outcome === "rebuilt") await writeAfterCheckpoint(scene, brick);
   scene.stop(brick);
   const from = scene.lines.length;
   if (row.outcome === "waits") return withoutSpace(scene, brick);
@@ -129,6 +130,15 @@ async function beforeStart(
   if (row.outcome === "rebuilt") {
     const noticed = store.damage.length > 0 || lines.some((line) => /log: /.test(line));
     assert.ok(noticed, `${damage}: the start has noticed nothing`);
+  }
+}
+
+/** A start reads only the log after the last checkpoint, and a sweep may have just made one. */
+async function writeAfterCheckpoint(scene: DamageScene, brick: BrickNumber): Promise<void> {
+  const { counters } = scene.cluster.nodes.get(brick)!.store;
+  for (let before = -1; before !== counters.checkpoints; ) {
+    before = counters.checkpoints;
+    await scene.write();
   }
 }
 
