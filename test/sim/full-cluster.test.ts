@@ -46,10 +46,13 @@ test("a full cluster accepts new data immediately after a trim", async () => {
 test("a trim under a snapshot frees no space, and status names the snapshot", async () => {
   const space = await fullCluster();
   await space.snapshot("nightly");
+  const freeNow = async () => (await space.ask((api) => api("GET /v1/status"))).space.freeBytes;
+  // Bricks fill unevenly, so a little may be free when the first write is refused.
+  const beforeBytes = await freeNow();
   const trimmedCount = await trim(space);
   for (let second = 0; second < 10; second += 1) {
-    const { freeBytes } = (await space.ask((api) => api("GET /v1/status"))).space;
-    assert.ok(freeBytes < (trimmedCount * blockBytes) / 4, `${freeBytes} bytes seem free`);
+    const freedBytes = (await freeNow()) - beforeBytes;
+    assert.ok(freedBytes < (trimmedCount * blockBytes) / 4, `${freedBytes} bytes seem freed`);
     await space.scene.run(1000);
   }
   await space.scene.run(110_000);
