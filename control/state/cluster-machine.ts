@@ -18,6 +18,7 @@ import {
   withoutUsedJoinTokens,
 } from "./credential-commands.ts";
 import { deletionCommands, withoutStaleOrphans } from "./deletion-commands.ts";
+import { firstView } from "./first-view.ts";
 import { forceCommands } from "./force-commands.ts";
 import { gcCommands } from "./gc-commands.ts";
 import { growthCommands } from "./growth-commands.ts";
@@ -33,7 +34,6 @@ import { restoreCommands } from "./restore-commands.ts";
 import { scheduleCommands } from "./schedule-commands.ts";
 import { secretCommands } from "./secret-commands.ts";
 import { settingsCommands } from "./settings-commands.ts";
-import { firstView } from "./shard-choice.ts";
 import { shardCommands, withShortage } from "./shard-commands.ts";
 import { siteCommands } from "./site-commands.ts";
 import { snapshotCommands } from "./snapshot-commands.ts";

@@ -14,6 +14,7 @@ import {
 import { auditOf, isGone, volumesIn } from "../../brick/cluster/losses.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { type CommandIn, leaderCommand, plainCommand } from "./command-row.ts";
+import { firstView } from "./first-view.ts";
 import { chainBricks, liveMembers } from "./shard-commands.ts";
 
 /** The time allowed for a shard to recover, as after a power loss that damaged all its replicas. */
@@ -127,22 +128,10 @@ function restartShard(state: ClusterState, { shard }: CommandOf<"restartShard">)
   if (volume !== undefined) {
     return refuse(state, "not_now", `volume ${volume.name} still uses the lost shard ${shard}`);
   }
-  const { number, boot } = takers[shard % takers.length]!;
+  const taker = takers[shard % takers.length]!;
   // Skip a view: a recovery in progress may be merging records under the next view's number.
   const view = old.view + 2;
-  const record: ShardRecord = {
-    view,
-    primary: number,
-    primaryBoot: boot,
-    members: [number],
-    candidates: [],
-    transfer: false,
-    chain: [],
-    shortSinceMs: 0,
-    damaged: [],
-    interrupted: false,
-    restartedIn: view,
-  };
+  const record: ShardRecord = { ...firstView(taker, [taker.number]), view, restartedIn: view };
   const audited = withAudited(state, shard, auditOf(state).round, null);
   return done({ ...audited, shards: state.shards.with(shard, record) }, view);
 }

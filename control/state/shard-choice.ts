@@ -12,6 +12,7 @@ import { isOutOfSpace } from "../../brick/cluster/full-bricks.ts";
 import { auditOf } from "../../brick/cluster/losses.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
+import { firstView } from "./first-view.ts";
 import { isShardStranded, withAudited } from "./loss-commands.ts";
 import { liveMembers, replicasNow } from "./shard-commands.ts";
 
@@ -140,20 +141,4 @@ function takersOf(state: ClusterState, gateway: BrickNumber | null): BrickNumber
     .filter((brick) => brick.status === "up" && !brick.spare && !isOutOfSpace(brick))
     .sort((a, b) => loadOf(a) - loadOf(b) || a.number - b.number)
     .map(({ number }) => number);
-}
-
-/** The record of a shard that has just been made. */
-export function firstView(primary: BrickRecord, members: readonly BrickNumber[]): ShardRecord {
-  return {
-    view: 1,
-    primary: primary.number,
-    primaryBoot: primary.boot,
-    members: members.toSorted((a, b) => a - b),
-    candidates: [],
-    transfer: false,
-    chain: [],
-    shortSinceMs: 0,
-    damaged: [],
-    interrupted: false,
-  };
 }

@@ -44,18 +44,19 @@ test("the cache returns a chunk's latest location, and nothing once the chunk is
   );
 });
 
+const location = {
+  damaged: false,
+  shared: false,
+  gcEpoch: 0,
+  segment: 1,
+  epoch: 1,
+  offsetBytes: 0,
+  lengthBytes: 512,
+};
+
 test("each set of the two-way associative cache keeps its two newest entries", () => {
   const cache = new LocationCache(4);
   const [first, second, third] = [1, 6, 11].map(nameOf);
-  const location = {
-    damaged: false,
-    shared: false,
-    gcEpoch: 0,
-    segment: 1,
-    epoch: 1,
-    offsetBytes: 0,
-    lengthBytes: 512,
-  };
   const kept = () => [first, second, third].map((name) => cache.get(name!) !== undefined);
   cache.put(first!, location);
   cache.put(second!, location);
@@ -70,15 +71,6 @@ test("each set of the two-way associative cache keeps its two newest entries", (
 
 test("a location whose length or segment does not fit into a slot is not cached", () => {
   const cache = new LocationCache(4);
-  const location = {
-    damaged: false,
-    shared: false,
-    gcEpoch: 0,
-    segment: 1,
-    epoch: 1,
-    offsetBytes: 0,
-    lengthBytes: 512,
-  };
   for (const odd of [{ lengthBytes: 513 }, { lengthBytes: 2 ** 17 }, { segment: 2 ** 24 }]) {
     cache.put(nameOf(1), location);
     cache.put(nameOf(1), { ...location, ...odd });
