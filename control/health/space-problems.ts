@@ -1,8 +1,8 @@
 import { type BrickRecord, isReachable } from "../../brick/cluster/cluster-state.ts";
 import { isOutOfSpace, isSpaceExhausted } from "../../brick/cluster/full-bricks.ts";
 import { isLasting, writePlacement } from "../../brick/cluster/placement.ts";
+import { copiesNeeded } from "../../brick/cluster/redundancy.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
-import { copiesNeeded } from "../../brick/volume/chunks/chunk-context.ts";
 import { isMappedKnown, mappedBytes, writableBytesBy } from "../node/brick-stats.ts";
 import { spaceThresholds } from "../state/brick-commands.ts";
 import { bricksText, listText } from "../state/counted-text.ts";

@@ -152,10 +152,10 @@ export const cutMutants: readonly Mutant[] = [
   ...inFile("test/sim/repair.test.ts", [
     {
       name: "repair ignores what only snapshots hold",
-      file: "brick/upkeep/repair/repair.ts",
-      text: "return this.#branches.copiesOf(state, branch, 0) ?? 0;",
+      file: "brick/cluster/redundancy.ts",
+      text: "const copies = branches.copiesOf(state, record.branch, unknownCopies);",
       instead:
-        "return Object.values(state.volumes).find((one) => one.branch === branch)?.copies ?? 0;",
+        "const isWritten = unknownCopies !== 0 || branches.isWritten(state, record.branch);\n  const copies = isWritten ? branches.copiesOf(state, record.branch, unknownCopies) : null;",
       scenario: "data that only a snapshot holds is rebuilt after a brick is lost",
     },
   ]),

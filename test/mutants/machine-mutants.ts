@@ -61,9 +61,9 @@ export const machineMutants: readonly Mutant[] = [
     },
     {
       name: "machines: repair counts only bricks",
-      file: "brick/upkeep/repair/repair-plan.ts",
-      text: " && !maySpread(state, extent.holders, copies);",
-      instead: ";",
+      file: "brick/cluster/redundancy.ts",
+      text: "if (!domainsOf(state).isShared) return false;",
+      instead: "if (stayingCount >= copies) return false;",
       scenario: "data written while the other machine was down is copied there when it returns",
     },
     {

@@ -200,7 +200,7 @@ export const moduleMutants: readonly Mutant[] = [
     },
     {
       name: "one copy is always enough",
-      file: "brick/volume/chunks/chunk-context.ts",
+      file: "brick/cluster/redundancy.ts",
       text: "return Math.max(1, Math.min(volume.copies, writingCount(state)));",
       instead: "return Math.min(1, writingCount(state));",
       scenario:
@@ -399,7 +399,7 @@ export const moduleMutants: readonly Mutant[] = [
   ...inFile("brick/upkeep/repair/repair-plan.test.ts", [
     {
       name: "copies on a brick that is down are made again",
-      file: "brick/upkeep/repair/repair-plan.ts",
+      file: "brick/cluster/redundancy.ts",
       text: 'status === "up" || status === "down" || status === "joining"',
       instead: 'status === "up" || status === "joining"',
       scenario: "copies on a brick that is down or joining are not repaired",
@@ -409,8 +409,8 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "new chunks on a leaving brick are missed after its shard was checked",
       file: "brick/upkeep/repair/repair.ts",
-      text: "chunks.some(isShort)",
-      instead: "chunks.slice(0, 0).some(isShort)",
+      text: "isAnyShort = chunks.some(",
+      instead: "isAnyShort = chunks.slice(0, 0).some(",
       scenario: "chunks written to a draining brick after its shard was scanned are moved too",
     },
   ]),

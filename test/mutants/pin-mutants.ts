@@ -28,9 +28,9 @@ export const pinMutants: readonly Mutant[] = [
   ...inFile("brick/upkeep/gc/mark-page.test.ts", [
     {
       name: "the copy on the pinned brick counts as surplus",
-      file: "brick/upkeep/gc/mark-page.ts",
-      text: "const onPin = staying.filter((brick) => pins.has(brick));",
-      instead: "const onPin = staying.filter((brick) => pins.has(brick) && copies === 0);",
+      file: "brick/cluster/redundancy.ts",
+      text: "all.filter((brick) => pins.includes(brick));",
+      instead: "all.filter((brick) => pins.includes(brick) && copies === 0);",
       scenario: "a pinned copy is never dropped as surplus, even while its brick is down",
     },
   ]),
@@ -79,9 +79,9 @@ export const pinMutants: readonly Mutant[] = [
   ...inFile("test/sim/defrag.test.ts", [
     {
       name: "grains are rewritten without the pinned brick",
-      file: "brick/upkeep/rewrite/grain-rewriter.ts",
-      text: "const pins = [...new Set(all.map(({ brick }) => brick))];",
-      instead: "const pins = all.slice(0, 0).map(({ brick }) => brick);",
+      file: "brick/cluster/redundancy.ts",
+      text: "pins: [...new Set(all.flatMap(({ pins }) => pins))]",
+      instead: "pins: []",
       scenario: "grains are not defragmented while the brick with the pinned copy is down",
     },
   ]),

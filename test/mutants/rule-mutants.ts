@@ -336,7 +336,7 @@ const copying = inFile("test/sim/rules/copies.test.ts", [
   },
   {
     name: "copies on a brick that is down do not count",
-    file: "brick/upkeep/repair/repair-plan.ts",
+    file: "brick/cluster/redundancy.ts",
     text: 'status === "up" || status === "down" ||',
     instead: 'status === "up" ||',
     scenario: "a brick that is down for 20 seconds and returns causes no chunk copies",

@@ -1,7 +1,7 @@
 import { Branches } from "../../brick/cluster/branches.ts";
 import { isPinOpen, pinsOfShard } from "../../brick/cluster/pins.ts";
+import { pinsOfRecord } from "../../brick/cluster/redundancy.ts";
 import { chunksOf } from "../../brick/map/messages/entry.ts";
-import { pinsOfRecord } from "../../brick/map/replica/needed-records.ts";
 import { isComplete } from "../../brick/map/replica/replica.ts";
 import { hasChunk } from "../../brick/map/table/grain.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";

@@ -1,10 +1,5 @@
 import { isPastBranch, ownBranch } from "../../cluster/branch-numbers.ts";
-import {
-  type Branches,
-  liveGeneration,
-  type PinnedCopy,
-  type Reader,
-} from "../../cluster/branches.ts";
+import { type Branches, liveGeneration, type Reader } from "../../cluster/branches.ts";
 import type { ClusterState, Point } from "../../cluster/cluster-state.ts";
 import type { TableEntry } from "../table/cached-records.ts";
 import { type Extent, type Grain, layOver, withoutSectorsOf } from "../table/grain.ts";
@@ -34,16 +29,6 @@ export function readersOfRecord(
   const upTo = isPast ? generation : liveGeneration;
   if (branches.isReadDirectlyBetween(state, branch, value.generation, upTo)) return true;
   return branches.clonesBetween(state, branch, value.generation, upTo);
-}
-
-/** The pinned copies (full copies of a volume on one brick) that must hold this record's data. */
-export function pinsOfRecord(
-  branches: Branches,
-  state: ClusterState,
-  { branch, generation, value }: Omit<TableEntry, "bytes">,
-): PinnedCopy[] {
-  const upTo = isPastBranch(branch) ? generation : liveGeneration;
-  return branches.pinsBetween(state, ownBranch(branch), value.generation, upTo);
 }
 
 /**

@@ -1,12 +1,8 @@
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
-import {
-  areTogether,
-  domainCount,
-  inOtherDomains,
-  spreadOverDomains,
-} from "../../cluster/failure-domain.ts";
+import { areTogether, inOtherDomains } from "../../cluster/failure-domain.ts";
 import { mayHoldChunks, readPlacement } from "../../cluster/placement.ts";
+import { compare } from "../../cluster/redundancy.ts";
 import { holdersMax } from "../../map/table/grain.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
@@ -120,20 +116,15 @@ export class MarkPage {
       const away = [...holders].filter(
         (brick) => !having.includes(brick) && !lacking.includes(brick),
       );
-      const onPin = staying.filter((brick) => pins.has(brick));
-      // Pinned bricks that share a failure domain count as one copy.
-      const apart = Math.min(copies, domainCount(state, staying)) - domainCount(state, onPin);
-      const wanted = Math.max(copies, onPin.length + Math.max(0, apart));
-      if (staying.length > wanted) {
-        const others = readPlacement(state)
-          .order(key)
-          .filter((brick) => staying.includes(brick) && !onPin.includes(brick));
-        const named = [...onPin, ...spreadOverDomains(state, onPin, others)].slice(0, wanted);
+      const order = staying.length > copies ? readPlacement(state).order(key) : staying;
+      const ranked = order.filter((brick) => staying.includes(brick));
+      const { kept: named, surplus } = compare(state, { copies, pins: [...pins] }, ranked);
+      if (surplus.length > 0) {
         // A pinned brick that is down still has its copy, so keep it listed for its return.
         named.push(...away.filter((brick) => pins.has(brick)));
         // Also keep a down brick listed if it has the only copy in another failure domain.
         if (areTogether(state, named, copies)) named.push(...inOtherDomains(state, named, away));
-        found.push({ key, holders: named, surplus: staying.length - wanted });
+        found.push({ key, holders: named, surplus: surplus.length });
         continue;
       }
       if (lacking.length === 0 && having.every((brick) => holders.has(brick))) continue;

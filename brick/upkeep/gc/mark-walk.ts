@@ -197,10 +197,10 @@ export class MarkWalk {
   }
 
   #add(chunks: NamedChunk[], entry: TableEntry): void {
-    const copies = this.#unread.copiesOf(entry.branch);
+    const wanted = this.#unread.redundancyOf(entry);
     // The record's last reader was just deleted. The next walk drops the record.
-    if (copies === null) return;
-    const pins = this.#unread.pinsOf(entry);
+    if (wanted === null) return;
+    const { copies, pins } = wanted;
     const tag = isPresentRecord(entry) ? tagOf(entry.branch, entry.grain) : 0;
     for (const extent of entry.value.extents) {
       const { key, holders } = extent;

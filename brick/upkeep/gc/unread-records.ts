@@ -5,14 +5,14 @@ import {
   grainsPerShardRun,
   isReturnAwaited,
 } from "../../cluster/cluster-state.ts";
+import { type Redundancy, redundancyOf } from "../../cluster/redundancy.ts";
 import type { Clock } from "../../host/host.ts";
 import { ShortTurns } from "../../host/short-turns.ts";
 import type { DroppedKey } from "../../map/messages/entry-tail.ts";
-import { pinsOfRecord, reaches, readersOfRecord } from "../../map/replica/needed-records.ts";
+import { reaches, readersOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { proposeDrop, proposeUnmap } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import type { BrickNumber } from "../../sizes.ts";
 
 /**
  * Finds the map records that no volume or snapshot reads any more, and removes them from the map.
@@ -33,9 +33,8 @@ export class UnreadRecords {
     return this.#branches.copiesOf(this.#state(), branch);
   }
 
-  /** The bricks that must keep the record's chunks because they hold a pinned copy. */
-  pinsOf(entry: TableEntry): BrickNumber[] {
-    return pinsOfRecord(this.#branches, this.#state(), entry).map(({ brick }) => brick);
+  redundancyOf(entry: TableEntry): Redundancy | null {
+    return redundancyOf(this.#branches, this.#state(), entry);
   }
 
   /** Whether a volume or snapshot still reads the record. Asynchronous only if it checks clones. */

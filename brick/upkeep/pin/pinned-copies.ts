@@ -1,12 +1,11 @@
-import { isPastBranch, ownBranch } from "../../cluster/branch-numbers.ts";
-import { Branches, liveGeneration, type PinnedCopy } from "../../cluster/branches.ts";
+import { Branches, type PinnedCopy } from "../../cluster/branches.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { isPinOpen, volumesWithPin } from "../../cluster/pins.ts";
+import { pinsOfRecord } from "../../cluster/redundancy.ts";
 import type { Host } from "../../host/host.ts";
 import type { TimeShare } from "../../host/time-share.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
-import { pinsOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { holdersMax } from "../../map/table/grain.ts";
@@ -168,10 +167,9 @@ function goalOf(state: ClusterState, { shard }: Replica): string {
 
 /** The pinned copies that need the chunks of this map log entry. */
 function pinsOfEntry(branches: Branches, state: ClusterState, entry: Entry): PinnedCopy[] {
-  const { branch, epoch, generation } = entry;
   // A host write affects only its own generation. A background entry, such as a repair, may change
   // the chunk locations in a record of any age.
-  const after = epoch > 0 ? generation : 0;
-  const upTo = isPastBranch(branch) ? generation : liveGeneration;
-  return branches.pinsBetween(state, ownBranch(branch), after, upTo);
+  const { branch, epoch, generation } = entry;
+  const value = { generation: epoch > 0 ? generation : 0 };
+  return pinsOfRecord(branches, state, { branch, generation, value });
 }

@@ -26,7 +26,7 @@ function extentOf(key: Buffer, holders: readonly BrickNumber[]): Extent {
 }
 
 function move(state: ClusterState, key: Buffer, holders: readonly BrickNumber[], copies = 2) {
-  return planMove(state, lastingPlacement(state, copies), copies, extentOf(key, holders));
+  return planMove(state, { copies, pins: [] }, extentOf(key, holders));
 }
 
 /** Maps each chunk key to the bricks it would be placed on if only the first `bricks` existed. */

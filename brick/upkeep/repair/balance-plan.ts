@@ -5,7 +5,8 @@ import {
   usedShareOf,
 } from "../../cluster/cluster-state.ts";
 import { domainCount } from "../../cluster/failure-domain.ts";
-import type { Placement } from "../../cluster/placement.ts";
+import { lastingPlacement } from "../../cluster/placement.ts";
+import { compare, type Redundancy } from "../../cluster/redundancy.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import type { Relocation } from "./chunk-mover.ts";
@@ -25,24 +26,23 @@ function isRebalancing(state: ClusterState, number: BrickNumber): boolean {
 
 /**
  * Plans to move one copy of a chunk to a brick that rebalancing is filling, if the chunk's key
- * places it there. Returns null if the chunk stays. The `lasting` placement depends only on
+ * places it there. Returns null if the chunk stays. The lasting placement depends only on
  * capacities, so no chunk moves twice for the same set of bricks. A move never reduces the number
- * of failure domains or takes a copy from `pins`. Under-replicated chunks are left to repair.
+ * of failure domains or takes a copy from a pinned brick. Repair sees to under-replicated chunks.
  */
 export function planMove(
   state: ClusterState,
-  lasting: Placement,
-  copies: number,
+  wanted: Redundancy,
   extent: Extent,
-  pins: readonly BrickNumber[] = [],
 ): Relocation | null {
   const { key, holders } = extent;
+  const { copies, pins } = wanted;
   if (holders.length < copies) return null;
   for (const holder of holders) {
     const brick = brickOf(state, holder);
     if (brick?.status !== "up" || !isReachable(brick)) return null;
   }
-  const ideal = lasting.order(key).slice(0, copies);
+  const ideal = compare(state, wanted, [], lastingPlacement(state, copies).order(key)).missing;
   const misplaced = holders.filter((holder) => !ideal.includes(holder) && !pins.includes(holder));
   // The fullest brick gives its copy away first.
   const usedShare = (number: BrickNumber) => usedShareOf([brickOf(state, number)!]);

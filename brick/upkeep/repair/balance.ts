@@ -1,14 +1,13 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import { lastingPlacement } from "../../cluster/placement.ts";
+import type { Redundancy } from "../../cluster/redundancy.ts";
 import type { Host } from "../../host/host.ts";
 import type { TimeShare } from "../../host/time-share.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { hasChunk } from "../../map/table/grain.ts";
-import type { BrickNumber } from "../../sizes.ts";
 import type { MapWalk } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import { growingBricks, planMove } from "./balance-plan.ts";
 import type { ChunkMover, Move } from "./chunk-mover.ts";
+import { extentsByChunk } from "./repair-plan.ts";
 
 /** The brick counts as idle once it has served no initiator for this long. */
 const quietAfterMs = 10_000;
@@ -21,9 +20,7 @@ interface BalanceDeps {
   readonly state: () => ClusterState;
   readonly walk: MapWalk;
   readonly share: TimeShare;
-  copiesOf(state: ClusterState, branch: number): number;
-  /** The bricks that must keep the record's chunks because they hold a pinned copy. */
-  pinsOf(state: ClusterState, entry: TableEntry): readonly BrickNumber[];
+  wantedOf(entry: TableEntry): Redundancy | null;
   /** Whether all of this primary's shards are fully replicated. Rebalancing waits for that. */
   isInOrder(): boolean;
   moved(bytes: number): void;
@@ -61,15 +58,10 @@ function movesIn(deps: BalanceDeps, entries: readonly TableEntry[]): Move[] {
   const state = deps.state();
   const moves: Move[] = [];
   for (const entry of entries) {
-    const copies = deps.copiesOf(state, entry.branch);
-    const lasting = lastingPlacement(state, copies);
-    const pins = deps.pinsOf(state, entry);
-    const seen = new Set<string>();
-    for (const extent of entry.value.extents) {
-      const name = extent.key.toString("latin1");
-      if (copies === 0 || !hasChunk(extent) || seen.has(name)) continue;
-      seen.add(name);
-      const to = planMove(state, lasting, copies, extent, pins);
+    const wanted = deps.wantedOf(entry);
+    if (wanted === null) continue;
+    for (const [extent] of extentsByChunk(entry.value.extents)) {
+      const to = planMove(state, wanted, extent!);
       if (to !== null) moves.push({ entry, to });
     }
   }

@@ -6,11 +6,10 @@ import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
 import { withLayout } from "../../../control/state/testing/machine-layout.ts";
 import { uuid } from "../../../control/state/testing/test-cluster.ts";
 import type { BrickRecord, BrickStatus, ClusterState } from "../../cluster/cluster-state.ts";
-import { repairPlacement } from "../../cluster/placement.ts";
 import { Prng } from "../../host/prng.ts";
 import { type Extent, zeroKey } from "../../map/table/grain.ts";
 import { type BrickNumber, GiB } from "../../sizes.ts";
-import { planExtent, planRepairs, type RepairTask, repairCause } from "./repair-plan.ts";
+import { planRepairs, type RepairTask, repairCause } from "./repair-plan.ts";
 
 const addresses = { peerAddress: "", portalAddress: "", apiAddress: "" };
 
@@ -42,8 +41,8 @@ function extentAt(holders: readonly BrickNumber[], seed = 1): Extent {
   return { firstSector: 0, sectorCount: 8, chunkSector: 0, chunkSectors: 8, key, holders };
 }
 
-function plan(state: ClusterState, holders: readonly BrickNumber[], copies = 2) {
-  return planExtent(state, repairPlacement(state, copies), copies, 7, extentAt(holders));
+function plan(state: ClusterState, holders: readonly BrickNumber[], copies = 2, seed = 1) {
+  return planRepairs(state, { copies, pins: [] }, 7, [extentAt(holders, seed)])[0] ?? null;
 }
 
 function taskOf(state: ClusterState, holders: readonly BrickNumber[], copies = 2): RepairTask {
@@ -102,10 +101,10 @@ test("a new copy goes to a failure domain without one, if there is any", () => {
   const state = stateOf(inDomain("a"), inDomain("b", "failed"), inDomain("a"), inDomain("b"));
   const alone = stateOf(inDomain("a"), inDomain("b", "failed"), inDomain("a"));
   for (let seed = 0; seed < 50; seed += 1) {
-    const task = planExtent(state, repairPlacement(state, 2), 2, 7, extentAt([1, 2], seed));
+    const task = plan(state, [1, 2], 2, seed);
     assert.ok(task !== null && task !== "stuck");
     assert.deepEqual(task.targets, [4]);
-    const least = planExtent(alone, repairPlacement(alone, 2), 2, 7, extentAt([1, 2], seed));
+    const least = plan(alone, [1, 2], 2, seed);
     assert.ok(least !== null && least !== "stuck");
     assert.deepEqual(least.targets, [3]);
   }
@@ -148,13 +147,7 @@ test("repair targets are eligible, distinct, and no more than the missing copies
       fc.nat(),
       (bricks, held, copies, seed) => {
         const state = stateOf(...bricks);
-        const task = planExtent(
-          state,
-          repairPlacement(state, copies),
-          copies,
-          7,
-          extentAt(held, seed),
-        );
+        const task = plan(state, held, copies, seed);
         const statusOf = (number: BrickNumber) => state.bricks[number]?.status ?? "removed";
         const staying = held.filter((holder) =>
           ["up", "down", "joining"].includes(statusOf(holder)),
@@ -190,7 +183,7 @@ test("repair targets are eligible, distinct, and no more than the missing copies
 /** Plans repairs for a grain whose extents share one chunk, each with its own list of bricks. */
 function planOfSame(state: ClusterState, ...holders: (readonly BrickNumber[])[]) {
   const extents = holders.map((named) => extentAt(named));
-  return planRepairs(state, repairPlacement(state, 2), 2, 7, extents);
+  return planRepairs(state, { copies: 2, pins: [] }, 7, extents);
 }
 
 test("a chunk is repaired if any extent that references it lists too few bricks", () => {
@@ -219,7 +212,7 @@ test("each chunk of a grain gets its own repair task, and zeroed ranges get none
   const state = stateOf("up", "up", "up");
   const zeros = { ...extentAt([]), key: zeroKey };
   const extents = [extentAt([1], 1), zeros, extentAt([1, 2], 2), extentAt([3], 3)];
-  const tasks = planRepairs(state, repairPlacement(state, 2), 2, 7, extents);
+  const tasks = planRepairs(state, { copies: 2, pins: [] }, 7, extents);
   const kept = tasks.map((task) => (task === "stuck" ? task : task.kept));
   assert.deepEqual(kept, [[1], [3]]);
 });
@@ -242,8 +235,7 @@ test("copies on one machine are spread to others if possible, and pinned copies 
     const bricks = [...machines].map((_, at) => (at + 1 === down ? "down" : "up"));
     const state = withLayout(stateOf(...bricks), machines);
     const copies = holders.length;
-    const placement = repairPlacement(state, copies);
-    const [task] = planRepairs(state, placement, copies, 7, [extentAt(holders)], pins);
+    const [task] = planRepairs(state, { copies, pins }, 7, [extentAt(holders)]);
     if (typeof task !== "object") return task;
     return [...task.kept, ...task.targets]
       .map((brick) => machines[brick - 1])

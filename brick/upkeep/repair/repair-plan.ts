@@ -5,15 +5,9 @@ import {
   replicasWanted,
   widenedVolumes,
 } from "../../cluster/cluster-state.ts";
-import {
-  areTogether,
-  domainCount,
-  domainsOf,
-  inOtherDomains,
-  isLasting,
-  spreadOverDomains,
-} from "../../cluster/failure-domain.ts";
-import { type Placement, takesNew } from "../../cluster/placement.ts";
+import { domainsOf, isLasting } from "../../cluster/failure-domain.ts";
+import { repairPlacement, takesNew } from "../../cluster/placement.ts";
+import { compare, isShort, type Redundancy, stays } from "../../cluster/redundancy.ts";
 import { type Extent, hasChunk, holdersMax } from "../../map/table/grain.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 
@@ -36,12 +30,6 @@ export interface RepairTask {
   readonly lost: boolean;
   /** The draining or lost brick whose copy is replaced, or 0 if the copy was never made. */
   readonly from: BrickNumber;
-}
-
-/** Whether the brick's copies count towards redundancy: it is not draining, failed or removed. */
-function stays(state: ClusterState, number: BrickNumber): boolean {
-  const status = brickOf(state, number)?.status;
-  return status === "up" || status === "down" || status === "joining";
 }
 
 /**
@@ -71,54 +59,24 @@ export function spreadCause(state: ClusterState): string {
   return `${text(domains)};${open.length < replicasWanted(state) ? text(open) : ""}`;
 }
 
-/** Whether some of these bricks share a failure domain while another domain could take a copy. */
-export function maySpread(
-  state: ClusterState,
-  holders: readonly BrickNumber[],
-  copies: number,
-): boolean {
-  if (!domainsOf(state).isShared) return false;
-  const staying = holders.filter((brick) => stays(state, brick));
-  if (!areTogether(state, staying, copies)) return false;
-  const open = Object.values(state.bricks).flatMap((brick) =>
-    takesNew(brick) ? brick.number : [],
-  );
-  return inOtherDomains(state, staying, open).length > 0;
-}
-
-/** Whether the brick is draining or gone, so that its copies no longer count. */
-export function leaves(state: ClusterState, number: BrickNumber): boolean {
-  return !stays(state, number);
-}
-
 /**
- * Plans a task for each chunk of the grain that has too few copies or failure domains. Bricks in
- * `pins` always keep their copies. Extents that share a chunk may list different bricks for it,
- * because a copied extent inherits its list. Repair counts the union and writes it to every extent.
+ * Plans a task for each chunk of the grain that has too few copies or failure domains. Extents that
+ * share a chunk may list different bricks for it, because a copied extent inherits its list. Repair
+ * counts the union and writes it to every extent.
  */
 export function planRepairs(
   state: ClusterState,
-  placement: Placement,
-  copies: number,
+  wanted: Redundancy,
   grain: number,
   extents: readonly Extent[],
-  pins: readonly BrickNumber[] = [],
 ): (RepairTask | "stuck")[] {
-  const tasks: (RepairTask | "stuck")[] = [];
-  for (const same of extentsByChunk(extents)) {
-    const staying = ({ holders }: Extent) => holders.filter((brick) => stays(state, brick));
-    const isWell = (extent: Extent) =>
-      staying(extent).length >= copies && !maySpread(state, extent.holders, copies);
-    if (same.every(isWell)) continue;
-    const all = new Set([...same.flatMap(staying), ...same.flatMap(({ holders }) => holders)]);
-    const merged = { ...same[0]!, holders: [...all].slice(0, holdersMax) };
-    const task = planExtent(state, placement, copies, grain, merged);
-    if (task !== null) tasks.push(task);
-    else if (!maySpread(state, merged.holders, copies))
-      tasks.push(planNaming(state, grain, merged));
-    else tasks.push(planSpread(state, placement, copies, planNaming(state, grain, merged), pins));
-  }
-  return tasks;
+  return [...extentsByChunk(extents)].flatMap((same) => {
+    if (!same.some(({ holders }) => isShort(state, wanted, holders))) return [];
+    const listed = same.flatMap(({ holders }) => holders);
+    const all = new Set([...listed.filter((brick) => stays(state, brick)), ...listed]);
+    const holders = [...all].slice(0, holdersMax);
+    return planChunk(state, wanted, grain, { ...same[0]!, holders });
+  });
 }
 
 /** Groups a grain's extents by the chunk that they reference. */
@@ -134,68 +92,32 @@ export function extentsByChunk(extents: readonly Extent[]): Iterable<readonly Ex
   return byKey.values();
 }
 
-/** Plans a repair that only updates the map, because the chunk already has enough copies. */
-function planNaming(state: ClusterState, grain: number, extent: Extent): RepairTask {
-  const { key, holders } = extent;
-  const kept = holders.filter((brick) => stays(state, brick));
-  const sources = holders.filter((brick) => isReachable(brickOf(state, brick)));
-  const size = { chunkBytes: extent.chunkSectors * sectorBytes, living: sources.length };
-  return { key, grain, ...size, kept, sources, targets: [], full: true, lost: false, from: 0 };
-}
-
-/** Plans to move copies that share a failure domain into domains that have no copy. */
-function planSpread(
+/** Plans the repair of one chunk. If it has its copies already, only the map must change. */
+function planChunk(
   state: ClusterState,
-  placement: Placement,
-  copies: number,
-  task: RepairTask,
-  pins: readonly BrickNumber[],
-): RepairTask | "stuck" {
-  const { key, sources } = task;
-  if (sources.length === 0) return "stuck";
-  const apart = spreadOverDomains(
-    state,
-    [],
-    inOtherDomains(state, task.kept, placement.order(key)),
-  );
-  const missing = copies - domainCount(state, task.kept);
-  const targets = apart.slice(0, Math.min(missing, domainCount(state, apart)));
-  const onPin = task.kept.filter((brick) => pins.includes(brick));
-  // The key decides which brick gives up its copy, so that the freed space is spread evenly.
-  const ranked = new Set([...placement.order(key), ...sources, ...task.kept]);
-  const others = [...ranked].filter((brick) => task.kept.includes(brick) && !onPin.includes(brick));
-  const keptCount = Math.max(
-    copies - targets.length,
-    onPin.length + domainCount(state, task.kept) - domainCount(state, onPin),
-  );
-  const kept = [...onPin, ...spreadOverDomains(state, onPin, others)].slice(0, keptCount);
-  return { ...task, kept, targets };
-}
-
-/**
- * Plans the repair of one extent. Returns null if it has enough copies, or "stuck" if it cannot be
- * repaired now. A brick that is down still counts, because its chunks return with it.
- */
-export function planExtent(
-  state: ClusterState,
-  placement: Placement,
-  copies: number,
+  { copies, pins }: Redundancy,
   grain: number,
-  extent: Extent,
-): RepairTask | "stuck" | null {
-  const kept = extent.holders.filter((brick) => stays(state, brick));
-  const missing = copies - kept.length;
-  if (missing <= 0) return null;
-  const sources = extent.holders.filter((brick) => isReachable(brickOf(state, brick)));
-  const fresh = placement.order(extent.key).filter((brick) => !extent.holders.includes(brick));
-  const targets = spreadOverDomains(state, kept, fresh).slice(0, missing);
+  { key, holders, chunkSectors }: Extent,
+): RepairTask | "stuck" {
+  const staying = holders.filter((brick) => stays(state, brick));
+  const sources = holders.filter((brick) => isReachable(brickOf(state, brick)));
+  const chunk = { key, grain, chunkBytes: chunkSectors * sectorBytes, living: sources.length };
+  const task = { ...chunk, sources, kept: staying, targets: [], full: true, lost: false, from: 0 };
+  if (!isShort(state, { copies }, holders)) return task;
+  const open = repairPlacement(state, copies, pins[0] ?? null).order(key);
+  // The key decides which brick gives up its copy, so that the freed space is spread evenly.
+  const ranked = [...new Set([...open, ...sources, ...staying])].filter((brick) =>
+    staying.includes(brick),
+  );
+  // Pinned bricks that lack the chunk are preferred, but filling them is not repair's work.
+  const wanted = { copies, pins: pins.filter((pin) => staying.includes(pin)) };
+  const { missing: targets, surplus } = compare(state, wanted, ranked, open);
   if (targets.length === 0 || sources.length === 0) return "stuck";
-  const statuses = extent.holders.map((brick) => brickOf(state, brick)?.status ?? "removed");
+  const kept = staying.filter((brick) => !surplus.includes(brick));
+  if (staying.length >= copies) return { ...task, kept, targets };
+  const statuses = holders.map((brick) => brickOf(state, brick)?.status ?? "removed");
   const lost =
     !statuses.includes("draining") || statuses.includes("failed") || statuses.includes("removed");
-  const full = targets.length === missing;
-  const chunkBytes = extent.chunkSectors * sectorBytes;
-  const living = sources.length;
-  const from = extent.holders.find((brick) => !stays(state, brick)) ?? 0;
-  return { key: extent.key, grain, chunkBytes, living, kept, sources, targets, full, lost, from };
+  const from = holders.find((brick) => !stays(state, brick)) ?? 0;
+  return { ...task, kept, targets, full: kept.length + targets.length >= copies, lost, from };
 }

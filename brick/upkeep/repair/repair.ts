@@ -2,12 +2,11 @@ import { Branches } from "../../cluster/branches.ts";
 import { brickOf, type ClusterState, widenedVolumes } from "../../cluster/cluster-state.ts";
 import { areTogether } from "../../cluster/failure-domain.ts";
 import { isGone } from "../../cluster/losses.ts";
-import { repairPlacement } from "../../cluster/placement.ts";
+import { isShort, type Redundancy, redundancyOf } from "../../cluster/redundancy.ts";
 import type { Host } from "../../host/host.ts";
 import type { TimeShare } from "../../host/time-share.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
-import { pinsOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
@@ -19,14 +18,7 @@ import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
 import { addBalance } from "./balance.ts";
 import { ChunkMover } from "./chunk-mover.ts";
 import { CopyService } from "./copy-service.ts";
-import {
-  leaves,
-  maySpread,
-  planRepairs,
-  type RepairTask,
-  repairCause,
-  spreadCause,
-} from "./repair-plan.ts";
+import { planRepairs, type RepairTask, repairCause, spreadCause } from "./repair-plan.ts";
 import { copiedBytes, RepairWalk } from "./repair-walk.ts";
 
 export interface RepairCounters {
@@ -116,8 +108,7 @@ export class Repair {
     addBalance({
       ...deps,
       mover: this.mover,
-      copiesOf: (state, branch) => this.#copiesOf(state, branch),
-      pinsOf: (state, entry) => this.#pinsOf(state, entry),
+      wantedOf: (entry) => this.#wantedOf(entry),
       isInOrder: () => this.pendingShards().length === 0,
       moved: (bytes) => {
         this.counters.rebalanceBytes += bytes;
@@ -220,27 +211,18 @@ export class Repair {
   #committed(replica: Replica, entry: Entry): void {
     if (replica.role.is !== "primary") return;
     const state = this.#deps.state();
-    const copies = this.#copiesOf(state, entry.branch);
-    const isShort = ({ holders }: { holders: readonly BrickNumber[] }) => {
-      let staying = 0;
-      for (const brick of holders) if (!leaves(state, brick)) staying += 1;
-      return staying < copies || maySpread(state, holders, copies);
-    };
+    const copies = this.#branches.copiesOf(state, entry.branch, 0) ?? 0;
     const chunks = newChunksOf(entry);
-    const isAnyShort = chunks.some(isShort);
+    const isAnyShort = chunks.some(({ holders }) => isShort(state, { copies }, holders));
     if (isAnyShort) this.#walkOf(replica)!.noteCommittedShort(this.#deps.host.clock.nowMs());
     const isThin = isAnyShort || chunks.some(({ holders }) => areTogether(state, holders, copies));
     if (isThin || copies === 1) noteThin(this.#walkOf(replica)!, state, copies, chunks);
   }
 
-  /** The most copies that any volume or snapshot using the branch needs, or 0 if none uses it. */
-  #copiesOf(state: ClusterState, branch: number): number {
-    return this.#branches.copiesOf(state, branch, 0) ?? 0;
-  }
-
-  /** The bricks that must keep the record's chunks because they hold a pinned copy. */
-  #pinsOf(state: ClusterState, entry: TableEntry): BrickNumber[] {
-    return pinsOfRecord(this.#branches, state, entry).map(({ brick }) => brick);
+  /** Null if nothing uses the record, or its branch is too new for this brick's cluster state. */
+  #wantedOf(entry: TableEntry): Redundancy | null {
+    const wanted = redundancyOf(this.#branches, this.#deps.state(), entry, 0);
+    return wanted?.copies === 0 ? null : wanted;
   }
 
   #forgetEndedMoves(state: ClusterState): void {
@@ -272,15 +254,13 @@ export class Repair {
     const tasks: { entry: TableEntry; to: RepairTask }[] = [];
     const state = this.#deps.state();
     for (const entry of entries) {
-      const copies = this.#copiesOf(state, entry.branch);
-      if (copies === 0) continue;
-      const pins = this.#pinsOf(state, entry);
-      const placement = repairPlacement(state, copies, pins[0] ?? null);
+      const wanted = this.#wantedOf(entry);
+      if (wanted === null) continue;
       const extents = entry.value.extents.filter(
         (extent) => hasChunk(extent) && !this.#deps.isWrittenOff(shard, extent.key),
       );
-      if (livingMax === null) noteThin(walk, state, copies, extents);
-      for (const task of planRepairs(state, placement, copies, entry.grain, extents, pins)) {
+      if (livingMax === null) noteThin(walk, state, wanted.copies, extents);
+      for (const task of planRepairs(state, wanted, entry.grain, extents)) {
         if (livingMax === null) walk.noteShort(task);
         else if (task !== "stuck" && task.living <= livingMax) tasks.push({ entry, to: task });
       }

@@ -132,7 +132,7 @@ export class Defrag {
       const records = readRecords(at);
       const sources = sourcesOf(records.map(({ value }) => value.extents));
       const chunks = planPack(extents, sources, this.#options);
-      const redundancy = this.#rewriter.redundancyOf(branch, records);
+      const redundancy = this.#rewriter.redundancyOf(records);
       const arePinsOpen = redundancy.pins.every((pin) => isPinOpen(state, pin));
       return chunks === null || !arePinsOpen ? [] : [{ at, chunks, ...redundancy }];
     });

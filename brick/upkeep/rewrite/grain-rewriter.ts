@@ -2,11 +2,11 @@ import { chunkKey, type PutPurpose } from "../../chunk/key.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { replacingOrder } from "../../cluster/placement.ts";
+import { type Redundancy, redundancyOf, strictestOf } from "../../cluster/redundancy.ts";
 import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { encodeMapForget } from "../../map/messages/forget-messages.ts";
-import { pinsOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeRewrite } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
@@ -56,13 +56,6 @@ export interface RewriterDeps {
   readonly self: BrickNumber;
   readonly map: MapService;
   readonly state: () => ClusterState;
-}
-
-/** How many copies a grain's new chunks need, and where. */
-export interface Redundancy {
-  readonly copies: number;
-  /** Bricks that must each get a copy, so that their pinned copies stay complete. */
-  readonly pins: readonly BrickNumber[];
 }
 
 export interface RewriteTask extends Redundancy {
@@ -117,11 +110,12 @@ export class GrainRewriter {
   }
 
   /** The number of copies and the pinned bricks that the volumes using these records require. */
-  redundancyOf(branch: number, records: readonly Omit<TableEntry, "bytes">[]): Redundancy {
-    const state = this.#deps.state();
-    const all = records.flatMap((entry) => pinsOfRecord(this.#branches, state, entry));
-    const pins = [...new Set(all.map(({ brick }) => brick))];
-    return { copies: Math.max(this.#branches.copiesOf(state, branch) ?? 0, pins.length), pins };
+  redundancyOf(records: readonly Omit<TableEntry, "bytes">[]): Redundancy {
+    const all = records.flatMap(
+      (entry) => redundancyOf(this.#branches, this.#deps.state(), entry) ?? [],
+    );
+    const { copies, pins } = strictestOf(all);
+    return { copies: Math.max(copies, pins.length), pins };
   }
 
   /** Resolves to true if the map now references the new chunks. */

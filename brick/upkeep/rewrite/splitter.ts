@@ -2,6 +2,7 @@ import { decodeChunkHasReply, encodeChunkHas, hasKeysMax } from "../../chunk/chu
 import { isPastBranch, ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
 import { brickOf, isReachable } from "../../cluster/cluster-state.ts";
 import { isSteady, sweepBefore } from "../../cluster/epochs.ts";
+import { writingCount } from "../../cluster/redundancy.ts";
 import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
 import { repeatSteps } from "../../host/repeat-steps.ts";
 import type { TimeShare } from "../../host/time-share.ts";
@@ -14,7 +15,6 @@ import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, grainBytes, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { mayBeShared } from "../../store/upkeep/protection.ts";
-import { writingCount } from "../../volume/chunks/chunk-context.ts";
 import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
 import { sourcesOf } from "./rewrite-plan.ts";
 import { coveredBytesOf, type GrainInShard, readRecords } from "./rewrite-records.ts";
@@ -207,7 +207,7 @@ export class Splitter {
     const splits = isWhole ? [] : possibleSplits([...sourcesOf(all).values()]);
     const coveredBytes = coveredBytesOf(records);
     if (splits.length === 0 && coveredBytes === 0) return null;
-    return { at, splits, coveredBytes, ...this.#rewriter.redundancyOf(at.branch, records) };
+    return { at, splits, coveredBytes, ...this.#rewriter.redundancyOf(records) };
   }
 
   /** Counts the reclaimable bytes found, and returns the splits that should run now. */

@@ -13,20 +13,20 @@ import {
 } from "../../chunk/puts-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { domainCount, domainsOf, inOtherDomains } from "../../cluster/failure-domain.ts";
-import { openPin } from "../../cluster/pins.ts";
 import {
   localCopyPlacement,
   type Placement,
   reservePlacement,
   writePlacement,
 } from "../../cluster/placement.ts";
+import { copiesNeeded, missingPin, writingCount } from "../../cluster/redundancy.ts";
 import type { TimerHandle } from "../../host/host.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { CallReply } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { ByBrick } from "./by-brick.ts";
-import { type ChunkContext, copiesNeeded, writingCount } from "./chunk-context.ts";
+import type { ChunkContext } from "./chunk-context.ts";
 import { type Guarded, guardChunk } from "./chunk-guard.ts";
 import { LocalCopyPolicy } from "./local-copy-policy.ts";
 
@@ -259,8 +259,8 @@ export class ChunkWriter {
 
   /** The volume's pinned brick if it still has to store the chunk, or else null. */
   #missingPin(storing: Storing): BrickNumber | null {
-    const pin = openPin(this.#context.state(), storing.volume());
-    if (pin === null || storing.stored.includes(pin)) return null;
+    const pin = missingPin(this.#context.state(), storing.volume(), storing.stored);
+    if (pin === null) return null;
     const hasRefused = storing.asked.some(({ brick, state }) => {
       return brick === pin && state === "refused";
     });

@@ -1,5 +1,5 @@
 import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
-import { openPin } from "../../cluster/pins.ts";
+import { missingPin } from "../../cluster/redundancy.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, hasChunk } from "../../map/table/grain.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
@@ -60,10 +60,10 @@ export class CopyCarrier {
     const { cipher, record, mirror } = this.#attached;
     if (mirror?.isActive === true) return true;
     if (cipher !== null || this.#source.keyDomain !== undefined) return true;
-    const pin = openPin(this.#attached.state(), record);
-    if (pin === null) return false;
-    const extents = [...found.values()].flat();
-    return extents.some((extent) => hasChunk(extent) && !extent.holders.includes(pin));
+    if (record.pin === undefined) return false;
+    const state = this.#attached.state();
+    const chunks = [...found.values()].flat().filter(hasChunk);
+    return chunks.some(({ holders }) => missingPin(state, record, holders) !== null);
   }
 
   abandon(): void {

@@ -1,7 +1,7 @@
+import { copiesNeeded } from "../../cluster/redundancy.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 import { stage } from "../../metrics/stage-times.ts";
-import { copiesNeeded } from "../chunks/chunk-context.ts";
 import type { Piece } from "../piece.ts";
 import type { VolumeDone, VolumeFault } from "../volume.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
