@@ -149,6 +149,8 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
     (volume) =>
       (isRepairing ? 1 : copiesLeft(state, volume)) <= holders && !unmapped.includes(volume),
   );
+  // A volume's first use may give it other shards, which only the lost voters would know.
+  const unused = keptVolumes(state).filter(({ isNew }) => isNew);
   const names = (volumes: readonly { name: string }[]) => {
     const all = volumes.map(({ name }) => name);
     return listText(all, volumesNamedMax);
@@ -163,6 +165,11 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
     ...(thin.length > 0
       ? [
           `${thin.length === 1 ? "Volume" : "Volumes"} ${names(thin)} may have had all copies of some data there. \`endisk status\` will name what is lost.`,
+        ]
+      : []),
+    ...(unused.length > 0
+      ? [
+          `No survivor has heard that ${names(unused)} had been used. If a host wrote to such a volume, it may now read as empty, without an error.`,
         ]
       : []),
     `Make sure that ${bricksText(lost)} cannot start again. Until a survivor reaches it, such a brick may serve old data to hosts. If it is only cut off, it stops for good once it is reached.`,

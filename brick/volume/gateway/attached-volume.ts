@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import type { ChunkCache } from "../../chunk/chunk-cache.ts";
 import {
   type ClusterState,
@@ -95,6 +96,7 @@ export class AttachedVolume implements ShardLinkDeps {
   #originSequence = 0;
 
   constructor(deps: GatewayDeps, record: VolumeRecord, epoch: number) {
+    assert(!record.isNew, "an attachment fixes the volume's shards");
     const { host, calls, options, stats } = deps.context;
     this.#deps = deps;
     this.epoch = epoch;

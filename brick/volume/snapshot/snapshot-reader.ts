@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import type { SnapshotSource } from "../../backup/backup-data.ts";
 import type { ChunkCache } from "../../chunk/chunk-cache.ts";
 import {
@@ -79,6 +80,7 @@ export class SnapshotReader implements SnapshotSource {
     part: SnapshotVolume,
     older: Bookmark | undefined,
   ) {
+    assert(!volume.isNew, "a snapshot fixes the volume's shards");
     const { context, chunks, reader } = deps;
     const { clock } = context.host;
     const { branch, generation, origins, sizeBytes } = part;

@@ -138,6 +138,19 @@ test("after force-quorum, a new volume does not inherit the data of a forgotten 
   assert.deepEqual(read.ok && Buffer.concat(read.buffers), Buffer.alloc(512));
 });
 
+test("force-quorum names the volumes whose first use the survivors may have missed", async () => {
+  const scene = await ClusterScene.begin({ bricks: 2, shardsPerBrick: 8 });
+  const { cluster } = scene;
+  await scene.write(1, 0, "used");
+  await cluster.addVolume("unseen", "1".repeat(32));
+  await scene.run(2000);
+  scene.lose(1, messageType.raft);
+  const by = { brick: 1, boot: 1 };
+  await cluster.submit({ type: "attach", uuid: "1".repeat(32), ...by, expectEpoch: 0, by });
+  cluster.dismiss(1);
+  assert.match(await refusal(scene, 2, [1], false), /has heard that unseen had been used.*empty/);
+});
+
 test("an old majority that returns after force-quorum is expelled and reported", async () => {
   const scene = await ClusterScene.begin({ copies: 3 });
   const { cluster } = scene;
