@@ -1,3 +1,5 @@
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { grainsPerShardRun } from "../../../brick/cluster/cluster-state.ts";
 import type { Disk, Kv, KvChange } from "../../../brick/host/host.ts";
@@ -8,12 +10,13 @@ import { openRealDisk } from "../../../brick/machine/host-io.ts";
 import * as metadata from "../../../brick/map/replica/replica-metadata.ts";
 import { encodeGrain } from "../../../brick/map/table/grain.ts";
 import * as mapKeys from "../../../brick/map/table/map-table-keys.ts";
+import { memoryBytesDefault, memoryBytesFor } from "../../../brick/memory/memory-budget.ts";
 import { GiB, grainBytes, KiB, sectorBytes, sectorsPerGrain } from "../../../brick/sizes.ts";
 import * as storeKeys from "../../../brick/store/index/store-keys.ts";
 import { packedBytesOf } from "../../../brick/store/space/space.ts";
 import { readCheckpoint, readSuperblock } from "../../../brick/store/store-open.ts";
 import { transferCdb } from "../../harness/load/initiator-io.ts";
-import { RealCluster, type RealClusterOptions } from "../../harness/real-cluster-io.ts";
+import { RealCluster } from "../../harness/real-cluster-io.ts";
 import { commandUntilReady, connectToVolume } from "../start-up/write-grains-io.ts";
 import type { SparseVolume } from "./sparse-volume.ts";
 
@@ -25,41 +28,65 @@ import type { SparseVolume } from "./sparse-volume.ts";
 
 /** The bricks that hold the chunks. The map lies wherever the cluster has put its shards. */
 export const holders = [1, 2];
-const bricks = [1, 2, 3];
+export const bricks = [1, 2, 3];
 /** A volume's shards take its runs of grains in turn. */
 const shardsPerVolume = 4;
 const probeBytes = 4 * KiB;
 const changesPerBatch = 8192;
 
-/** Returns a stopped cluster of three bricks, whose volume `disk0` begins with these grains. */
-export async function buildLargeCluster(
-  volume: SparseVolume,
-  options: RealClusterOptions = {},
-): Promise<RealCluster> {
+/**
+ * Returns a stopped cluster of three bricks, whose volume `disk0` begins with these grains. The
+ * folder `keep` saves later runs the building: each of them gets a copy.
+ */
+export async function largeCluster(volume: SparseVolume, keep?: string): Promise<RealCluster> {
   const sizeGiB = Math.ceil((volume.grains * grainBytes) / GiB);
-  const sizes = {
+  const cluster = new RealCluster({
+    bricks: bricks.length,
+    restart: false,
     capacity: `${Math.max(8, 5 * sizeGiB)}GiB`,
+    memory: `${memoryBudgetOf(volume)}`,
     volumes: [`disk0:${sizeGiB + 1}GiB`],
-  };
-  const cluster = new RealCluster({ bricks: bricks.length, ...sizes, ...options });
+  });
+  const kept = keep && join(keep, `${volume.grains}x${volume.chunksPerGrain}`);
   try {
-    await cluster.start();
-    await cluster.waitFullyReplicated();
-    // A backup replica learns that an entry has committed only from a later one.
-    for (let pass = 0; pass < 3; pass += 1) await writeProbes(cluster, sizeGiB * GiB);
-    await cluster.waitFullyReplicated();
-    await cluster.stop();
-    for (const brick of bricks) {
-      const disk = await openRealDisk(join(cluster.brickFolder(brick), "store"));
-      const kv = await disk.openKv("index");
-      if (holders.includes(brick)) await addChunks(disk, kv, volume);
-      addRecords(kv, volume);
-      await kv.close();
+    if (kept && existsSync(kept)) copySparsely(kept, cluster.data);
+    else await build(cluster, volume, sizeGiB * GiB);
+    if (kept && !existsSync(kept)) {
+      mkdirSync(keep, { recursive: true });
+      copySparsely(cluster.data, `${kept}.partial`);
+      renameSync(`${kept}.partial`, kept);
     }
+    process.stderr.write(`the store is ready after ${Math.round(process.uptime())} s\n`);
     return cluster;
   } catch (error) {
     await cluster.dispose();
     throw error;
+  }
+}
+
+/** What the sizing guide recommends for a brick that holds these chunks. */
+export function memoryBudgetOf(volume: SparseVolume): number {
+  return Math.max(memoryBytesDefault, memoryBytesFor(volume.chunks));
+}
+
+/** Node's own copy would fill the holes of the segments. */
+function copySparsely(from: string, to: string): void {
+  execFileSync("cp", ["--archive", "--no-target-directory", "--sparse=always", from, to]);
+}
+
+async function build(cluster: RealCluster, volume: SparseVolume, endBytes: number): Promise<void> {
+  await cluster.start();
+  await cluster.waitFullyReplicated();
+  // A backup replica learns that an entry has committed only from a later one.
+  for (let pass = 0; pass < 3; pass += 1) await writeProbes(cluster, endBytes);
+  await cluster.waitFullyReplicated();
+  await cluster.stop();
+  for (const brick of bricks) {
+    const disk = await openRealDisk(join(cluster.brickFolder(brick), "store"));
+    const kv = await disk.openKv("index");
+    if (holders.includes(brick)) await addChunks(disk, kv, volume);
+    addRecords(kv, volume);
+    await kv.close();
   }
 }
 
