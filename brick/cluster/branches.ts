@@ -66,6 +66,8 @@ export class Branches {
   #state: ClusterState | null = null;
   /** One index from branch to readers for each kind of reader in the cluster state. */
   #tables: readonly ReadersByBranch[] = [];
+  /** The last answer of `#find`. A walk asks for the same branch millions of times. */
+  #found: { readonly branch: number; readonly readers: readonly BranchReaders[] } | null = null;
   /** The branches that receive writes, from a volume or from a restore, by branch number. */
   #written: ReadonlyMap<number, WrittenBranch> = new Map();
 
@@ -83,14 +85,14 @@ export class Branches {
 
   /** The pinned copies that need any version (generation) of the branch in (`after`, `upTo`]. */
   pinsBetween(state: ClusterState, branch: number, after: number, upTo: number): PinnedCopy[] {
-    const found = new Map<string, PinnedCopy>();
+    const found: PinnedCopy[] = [];
     for (const { pins } of this.#find(state, branch)) {
       for (const { pin, generations } of pins) {
-        if (found.has(pin.uuid)) continue;
-        if (generations.some((list) => hasBetween(list, after, upTo))) found.set(pin.uuid, pin);
+        if (found.some(({ uuid }) => uuid === pin.uuid)) continue;
+        if (generations.some((list) => hasBetween(list, after, upTo))) found.push(pin);
       }
     }
-    return [...found.values()];
+    return found;
   }
 
   /** Whether a volume or restore writes the branch. Also true if it is too new for `state`. */
@@ -192,15 +194,19 @@ export class Branches {
     return this.#find(state, branch).flatMap(({ readers }) => readers);
   }
 
-  #find(state: ClusterState, branch: number): BranchReaders[] {
+  #find(state: ClusterState, branch: number): readonly BranchReaders[] {
     this.#follow(state);
-    return this.#tables.flatMap((readers) => readers.get(branch) ?? []);
+    if (this.#found?.branch !== branch) {
+      this.#found = { branch, readers: this.#tables.flatMap((table) => table.get(branch) ?? []) };
+    }
+    return this.#found.readers;
   }
 
   #follow(state: ClusterState): void {
     const last = this.#state;
     if (last === state) return;
     this.#state = state;
+    this.#found = null;
     const { volumes, deleted, cuts, journals } = state;
     if (last?.volumes !== volumes || last.deleted !== deleted) {
       this.#written = new Map(keptVolumes(state).flatMap(writtenBranches));

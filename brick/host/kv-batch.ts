@@ -23,7 +23,8 @@ export class BatchEncoder {
     this.#pieceBytes = pieceBytes;
   }
 
-  add({ key, value }: KvChange): void {
+  /** A value that is a string has one character for each byte. */
+  add({ key, value }: { key: Buffer; value: Buffer | string | null }): void {
     const valueBytes = value === null ? 0 : value.length;
     const lengthBytes = headBytes + key.length + valueBytes;
     if (this.#at + lengthBytes > this.#piece.length) {
@@ -34,8 +35,9 @@ export class BatchEncoder {
     const keyAt = this.#at + headBytes;
     piece.writeUInt32LE(key.length, this.#at);
     piece.writeUInt32LE(value === null ? 0 : valueBytes + 1, this.#at + 4);
-    key.copy(piece, keyAt);
-    value?.copy(piece, keyAt + key.length);
+    piece.set(key, keyAt);
+    if (typeof value === "string") piece.write(value, keyAt + key.length, "latin1");
+    else if (value !== null) piece.set(value, keyAt + key.length);
     this.#at += lengthBytes;
   }
 

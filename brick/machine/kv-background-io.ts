@@ -98,9 +98,9 @@ export class KvThread implements KvBackground {
     });
   }
 
-  scan({ start, end, limit }: KvRange): Promise<EncodedBatch> {
+  scan({ start, end, ...rest }: KvRange): Promise<EncodedBatch> {
     // Copy the keys, because posting a slice to a thread would copy its whole backing buffer.
-    const range = { start: Uint8Array.from(start), end: Uint8Array.from(end), limit };
+    const range = { start: Uint8Array.from(start), end: Uint8Array.from(end), ...rest };
     return new Promise((resolve, reject) => {
       this.#post({ range }, (answer) => {
         if ("failure" in answer) reject(new Error(answer.failure));

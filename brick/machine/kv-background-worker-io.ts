@@ -36,8 +36,8 @@ function pairsOf(task: KvTask): EncodedBatch {
   // Another thread must not reopen the store during a read.
   const release = holdLock(lock);
   try {
-    const { start, end, limit } = task.range;
-    return packRange(rocks, store, { start: Buffer.from(start), end: Buffer.from(end), limit });
+    const { start, end, ...rest } = task.range;
+    return packRange(rocks, store, { start: Buffer.from(start), end: Buffer.from(end), ...rest });
   } finally {
     release();
   }

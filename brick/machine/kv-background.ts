@@ -1,4 +1,4 @@
-import type { EncodedBatch } from "../host/host.ts";
+import type { EncodedBatch, KvRange } from "../host/host.ts";
 import { memoryOf } from "../host/kv-batch.ts";
 
 /** Messages between a brick's main thread and the background thread of its key-value store. */
@@ -12,10 +12,9 @@ export interface KvThreadData {
 }
 
 /** A `KvRange` after postMessage, which turns Buffers into plain Uint8Arrays. */
-export interface SentRange {
+export interface SentRange extends Omit<KvRange, "start" | "end"> {
   readonly start: Uint8Array;
   readonly end: Uint8Array;
-  readonly limit: number;
 }
 
 /** A task: write a synced batch, or scan a range. */

@@ -76,19 +76,22 @@ const rangeStepBytes = 1 * MiB;
 /** Read results are encoded in buffers of this size: about 1000 chunk index entries each. */
 const readPieceBytes = 64 * KiB;
 
-/** Calls `take` for at most `limit` pairs with start <= key < end, in order. */
-export function eachInRange(
+/**
+ * Calls `take` for at most `limit` pairs with start <= key < end, in order. ASCII values come as
+ * strings.
+ */
+export function eachInRange<Value extends Buffer | string = Buffer>(
   rocks: RocksReads,
   store: RocksStore,
-  { start, end, limit }: KvRange,
-  take: (key: Buffer, value: Buffer) => void,
+  { start, end, limit, areValuesAscii }: KvRange,
+  take: (key: Buffer, value: Value) => void,
 ): void {
   if (limit <= 0 || Buffer.compare(start, end) >= 0) return;
   const iterator = rocks.iterator_init(store, {
     keys: true,
     values: true,
     keyEncoding: "buffer",
-    valueEncoding: "buffer",
+    valueEncoding: areValuesAscii ? "utf8" : "buffer",
     gte: start,
     lt: end,
     limit: Math.min(limit, 2 ** 31 - 1),
@@ -100,7 +103,7 @@ export function eachInRange(
         iterator,
         Math.min(left, rangeStepPairs),
       );
-      for (let at = 0; at + 1 < rows.length; at += 2) take(rows[at]!, rows[at + 1]!);
+      for (let at = 0; at + 1 < rows.length; at += 2) take(rows[at]!, rows[at + 1] as Value);
       left -= rows.length / 2;
       if (finished) break;
     }
@@ -112,6 +115,6 @@ export function eachInRange(
 /** Like `eachInRange`, packed so that the result can move to another thread. */
 export function packRange(rocks: RocksReads, store: RocksStore, range: KvRange): EncodedBatch {
   const encoder = new BatchEncoder(readPieceBytes);
-  eachInRange(rocks, store, range, (key, value) => encoder.add({ key, value }));
+  eachInRange<Buffer | string>(rocks, store, range, (key, value) => encoder.add({ key, value }));
   return encoder.end();
 }

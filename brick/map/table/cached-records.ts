@@ -179,7 +179,8 @@ export function mergeInto(
     if (storedKey !== null && compareKeys(storedKey, key) === 0) storedAt += 1;
     if (isChanged) changedAt += 1;
     const bytes = isChanged ? entry!.bytes : pair![1];
-    if (bytes !== null) entries.push({ ...key, value: decode(bytes), bytes });
+    const { branch, grain, generation } = key;
+    if (bytes !== null) entries.push({ branch, grain, generation, value: decode(bytes), bytes });
   }
 }
 

@@ -421,7 +421,7 @@ function isEmptyExtent(extent: Extent): boolean {
 }
 
 function isZeroKey(key: Buffer): boolean {
-  return key === zeroKey || key.equals(zeroKey);
+  return key === zeroKey || (key[0] === 0 && key.equals(zeroKey));
 }
 
 /** Encodes the bricks that hold a chunk as 8 slots of 2 bytes. Unused slots are 0. */

@@ -10,9 +10,10 @@ import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 /**
  * The store's entries in the key-value store, big-endian:
  *
- * Chunk index. Key: 0x01, chunk key[32]. Value, 20 bytes:
- *   version[1] = 1, flags[1] (1: found damaged, 2: shared), GC epoch[2], segment[4],
- *   segment epoch[4], offset in the segment[4], chunk length[4]
+ * Chunk index. Key: 0x01, chunk key[32]. Value, 25 bytes:
+ *   version[1] = 1, flags[1] (1: found damaged, 2: shared), GC epoch[3], segment[5],
+ *   segment epoch[5], offset in the segment[5], chunk length[5]
+ *   Each byte holds seven bits, because RocksDB's binding makes a string much faster than a buffer.
  *
  * Checkpoint. Key: 0x03 0x01. Value, 48 bytes:
  *   version[1] = 1, zero[3], next log position[8], segment[4], offset in it[4],
@@ -33,7 +34,7 @@ export const chunkKvKeyBytes = 33;
 /** All chunk keys lie in [indexStart, indexEnd). */
 export const indexStart = Buffer.from([kvPrefix.chunk]);
 export const indexEnd = Buffer.from([kvPrefix.chunk + 1]);
-const chunkValueBytes = 20;
+const chunkValueBytes = 25;
 const flagDamaged = 1;
 const flagShared = 2;
 export const gcEpochMask = 0xffff;
@@ -71,13 +72,28 @@ export function encodeChunkEntry(entry: ChunkEntry): Buffer {
   const out = pooledZeros(chunkValueBytes);
   out[0] = 1;
   out[1] = (entry.damaged ? flagDamaged : 0) | (entry.shared ? flagShared : 0);
-  out.writeUInt16BE(entry.gcEpoch, 2);
-  let at = out.writeUInt32BE(entry.segment, 4);
-  at = out.writeUInt32BE(entry.epoch, at);
-  at = out.writeUInt32BE(entry.offsetBytes, at);
-  at = out.writeUInt32BE(entry.lengthBytes, at);
+  let at = writeSeptets(out, entry.gcEpoch, 2, 3);
+  at = writeSeptets(out, entry.segment, at, 5);
+  at = writeSeptets(out, entry.epoch, at, 5);
+  at = writeSeptets(out, entry.offsetBytes, at, 5);
+  at = writeSeptets(out, entry.lengthBytes, at, 5);
   assert(at === chunkValueBytes);
   return out;
+}
+
+/** Writes a number of up to 32 bits as `count` bytes of seven bits each. Returns their end. */
+function writeSeptets(out: Buffer, number: number, at: number, count: number): number {
+  assert(number >= 0 && number < 2 ** 32);
+  let rest = number;
+  for (let to = at + count - 1; to >= at; to -= 1, rest >>>= 7) out[to] = rest & 0x7f;
+  assert(rest === 0);
+  return at + count;
+}
+
+function readSeptets(bytes: Buffer, at: number, count: number): number {
+  let number = 0;
+  for (let from = at; from < at + count; from += 1) number = (number << 7) | bytes[from]!;
+  return number >>> 0;
 }
 
 /** Decodes the value in [at, endAt). */
@@ -86,11 +102,11 @@ export function decodeChunkEntry(bytes: Buffer, at = 0, endAt = bytes.length): C
   return {
     damaged: (bytes[at + 1]! & flagDamaged) !== 0,
     shared: (bytes[at + 1]! & flagShared) !== 0,
-    gcEpoch: bytes.readUInt16BE(at + 2),
-    segment: bytes.readUInt32BE(at + 4),
-    epoch: bytes.readUInt32BE(at + 8),
-    offsetBytes: bytes.readUInt32BE(at + 12),
-    lengthBytes: bytes.readUInt32BE(at + 16),
+    gcEpoch: readSeptets(bytes, at + 2, 3),
+    segment: readSeptets(bytes, at + 5, 5),
+    epoch: readSeptets(bytes, at + 10, 5),
+    offsetBytes: readSeptets(bytes, at + 15, 5),
+    lengthBytes: readSeptets(bytes, at + 20, 5),
   };
 }
 

@@ -228,7 +228,7 @@ export class Marks {
     for (let start: Buffer | null = round.file.startOf(range); start !== null; await pace.rest()) {
       if (!pace.mayGoOn()) return false;
       const { storedVersion } = index;
-      const pairs = await kv.scan({ start, end, limit });
+      const pairs = await kv.scan({ start, end, limit, areValuesAscii: true });
       if (round.stage === "over" || !pace.mayGoOn()) return false;
       // A checkpoint was written meanwhile, so the entries may be stale: read them again.
       if (index.storedVersion !== storedVersion) continue;

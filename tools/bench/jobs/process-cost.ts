@@ -38,7 +38,9 @@ export function memoryBytes(pids: readonly number[]): number {
 
 /** The most resident memory that the process has ever had, shared pages included. */
 export function peakMemoryBytes(pid: number): number {
-  return 1024 * Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "latin1"))![1]);
+  return (
+    1024 * Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "latin1"))![1])
+  );
 }
 
 const sectorBytes = 512;
