@@ -79,6 +79,8 @@ interface UncachedChange {
  * evicted.
  */
 export class MapTable {
+  /** The records that `scan` has returned, for whatever purpose. */
+  scannedCount = 0;
   readonly #options: MapTableOptions;
   #kv: Kv | null = null;
   /** Set while `runOver` runs a query. */
@@ -211,6 +213,7 @@ export class MapTable {
       const changedTo = changed.length < want ? last : keyOf(changed.at(-1)!);
       const until = earlier(storedTo, changedTo);
       mergeInto(entries, limit, stored, changed, until);
+      this.scannedCount += entries.length - (limit - want);
       if (entries.length >= limit) break;
       if (until === last) return { entries, next: null };
       if (read !== undefined) return { entries, next: until };

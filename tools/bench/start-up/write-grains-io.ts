@@ -8,8 +8,12 @@ const depth = 32;
 /** SAM-5 §5.3.1: the target cannot run the command now; the initiator should send it again. */
 const busyStatus = 0x08;
 
-export async function connectToVolume(cluster: RealCluster, volume = "disk0"): Promise<Initiator> {
-  const [host, port] = cluster.portal(1).split(":");
+export async function connectToVolume(
+  cluster: RealCluster,
+  volume = "disk0",
+  brick = 1,
+): Promise<Initiator> {
+  const [host, port] = cluster.portal(brick).split(":");
   const address = { host: host!, port: Number(port), target: targetOf(volume) };
   const initiator = await Initiator.connect(address);
   // The first command of a session fails with a unit attention, which this call retries.

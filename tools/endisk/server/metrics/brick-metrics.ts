@@ -68,6 +68,7 @@ export function brickMetrics(parts: {
         endisk_heal_bytes_total: heal.counters.healBytes,
         endisk_healed_chunks_total: heal.counters.healedChunks,
         endisk_settle_bytes_total: counters.settleBytes,
+        endisk_map_scanned_records_total: map.table.scannedCount,
         endisk_map_transfer_bytes_total: counters.transferBytes,
         endisk_map_transfer_read_records_total: counters.transferReadRecords,
         endisk_chunk_written_bytes_total: store.counters.chunkBytesWritten,

@@ -17,6 +17,7 @@ export const metricTable = {
   endisk_heal_bytes_total: ["counter", "Chunk bytes fetched to replace damaged local chunks"],
   endisk_healed_chunks_total: ["counter", "Damaged chunks restored from another brick"],
   endisk_lost_chunks: ["gauge", "Chunks that volumes or snapshots need but no brick has"],
+  endisk_map_scanned_records_total: ["counter", "Map records read in order, mostly by upkeep"],
   endisk_map_transfer_bytes_total: ["counter", "Map bytes sent to replicas that are catching up"],
   endisk_map_transfer_read_records_total: [
     "counter",
