@@ -14,9 +14,10 @@ export const markKeysMax = 1024;
 
 /**
  * Why chunks are marked live: a `walk` of the map has found them, a `copy` is about to reference
- * them, or any `other` reason. A walk is answered without look-ups. The index is the wire value.
+ * them, a `recheck` repeats a walk's marks after the check, or any `other` reason. A walk is
+ * answered without look-ups, and a recheck with few. The index is the wire value.
  */
-const markSources = ["other", "walk", "copy"] as const;
+const markSources = ["other", "walk", "copy", "recheck"] as const;
 type MarkSource = (typeof markSources)[number];
 
 export interface ChunkMarks {

@@ -26,12 +26,38 @@ export function sweepBefore(state: ClusterState, self: BrickNumber, boot: number
 }
 
 /**
- * Whether the brick has to check the current epoch's marks now. After a restart it has lost some,
- * and a check of the rest would pass.
+ * Whether the brick may answer marks without look-ups, and check them later. After a restart it has
+ * lost some, and a check of the rest would pass.
  */
-export function isCheckDue({ gc }: ClusterState, self: BrickNumber, boot: number): boolean {
-  if (!gc.isChecking || !gc.checkers?.includes(self)) return false;
+export function mayKeepMarks({ gc }: ClusterState, self: BrickNumber, boot: number): boolean {
   return gc.steady[self]?.boot === boot;
+}
+
+export function isCheckDue(state: ClusterState, self: BrickNumber, boot: number): boolean {
+  return state.gc.isChecking === true && mayKeepMarks(state, self, boot);
+}
+
+/** Numbers the passes over the map: each epoch has one, and a second one if a brick is doubted. */
+export function markPassOf({ gc, gcEpoch }: ClusterState): number {
+  return 2 * gcEpoch + (gc.doubted === undefined ? 0 : 1);
+}
+
+/**
+ * What a primary's marks are in the present pass (chunk/mark-messages.ts). The checks vouch only for
+ * the marks that were sent. Another primary's records may name other bricks, so a primary that has
+ * not made the first pass itself has all marks of the second looked up.
+ */
+export function markSourceOf(
+  { gc }: ClusterState,
+  hasMadeFirstPass: boolean,
+): "walk" | "recheck" | "other" {
+  if (gc.doubted === undefined) return "walk";
+  return hasMadeFirstPass ? "recheck" : "other";
+}
+
+/** Whether a recheck covers a chunk for which a record names these bricks. */
+export function isDoubted({ gc }: ClusterState, holders: readonly BrickNumber[]): boolean {
+  return holders.some((brick) => gc.doubted?.includes(brick));
 }
 
 /**

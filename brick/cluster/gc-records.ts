@@ -8,10 +8,10 @@ export interface GcRecord {
   readonly begunMs: number;
   /** For each continuously running brick, the GC epoch (`since`) from which it has been up. */
   readonly steady: { readonly [number: string]: SteadyBrick };
-  /** Until the epoch is finished: the bricks that may answer its marks without look-ups. */
-  readonly checkers?: readonly BrickNumber[];
-  /** Every shard has sent its marks, and those bricks compare them with their indexes. */
+  /** Every shard has sent its marks, and the `steady` bricks compare them with their indexes. */
   readonly isChecking?: true;
+  /** The bricks whose check has not passed. The shards mark the records that name them again. */
+  readonly doubted?: readonly BrickNumber[];
 }
 
 /** Tracks when the space of a destroyed volume, or of dropped recovery points, should be free. */

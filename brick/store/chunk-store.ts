@@ -203,6 +203,7 @@ export class ChunkStore {
   protectMany({ gcEpoch, source, keys, tags }: ChunkMarks): Promise<boolean[]> {
     const { protection, marks } = this.#deps;
     if (tags !== undefined) return marks.take(gcEpoch, keys, tags);
+    if (source === "recheck") return marks.recheck(gcEpoch, keys);
     protection.advanceTo(gcEpoch);
     return protection.protectMany(keys, source === "copy");
   }

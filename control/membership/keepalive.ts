@@ -26,7 +26,7 @@ const shardStatus = z.object({
   empty: z.boolean().optional(),
   /** Set by a replica that cannot trust its data and has stopped serving. */
   damaged: z.boolean().optional(),
-  /** Set by a primary: the GC epoch in which it has marked all chunks of its shard. */
+  /** Set by a primary: the pass (`markPassOf`) in which it has marked all chunks of its shard. */
   marked: counter.optional(),
 });
 export type ShardStatus = z.infer<typeof shardStatus>;

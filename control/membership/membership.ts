@@ -10,6 +10,7 @@ import {
   type VolumeRecord,
   widenedVolumes,
 } from "../../brick/cluster/cluster-state.ts";
+import { markPassOf } from "../../brick/cluster/epochs.ts";
 import { isSpaceComing } from "../../brick/cluster/space-freed.ts";
 import { levelRefusal } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -462,13 +463,13 @@ function heldFor<Key>(sinceMs: Map<Key, number>, key: Key, holds: boolean, nowMs
   return nowMs - beganMs;
 }
 
-/** Shards whose primary has marked every referenced chunk in the current GC epoch. */
+/** Shards whose primary has marked every referenced chunk in the current pass of GC. */
 export function markedShards(tracker: BrickTracker, state: ClusterState): Set<number> {
   const marked = new Set<number>();
   for (const { from, status } of statuses(tracker, state)) {
     const shard = state.shards[status.shard]!;
     const leads = from === shard.primary && brickOf(state, from)?.boot === shard.primaryBoot;
-    if (leads && status.marked === state.gcEpoch) marked.add(status.shard);
+    if (leads && status.marked === markPassOf(state)) marked.add(status.shard);
   }
   return marked;
 }

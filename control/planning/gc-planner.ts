@@ -20,28 +20,30 @@ export function planGc(
   seen: {
     readonly nowMs: number;
     readonly timing: { readonly gcEveryMs: number; readonly gcUrgentEveryMs: number };
-    /** Shards that have finished marking in the current epoch. */
+    /** Shards that have finished marking in the current pass. */
     readonly marked: ReadonlySet<number>;
     /** For the bricks that have checked the marks of this epoch, whether the check passed. */
     readonly checks: ReadonlyMap<BrickNumber, boolean>;
     readonly garbage: readonly GarbageReport[];
   },
-): CommandOf<"beginGc" | "checkGc" | "finishGc"> | null {
+): CommandOf<"beginGc" | "checkGc" | "recheckGc" | "finishGc"> | null {
   if (state.version === 0) return null;
   const { marked, begunMs } = state.gc;
   const { gcEpoch: epoch } = state;
   if (state.gc.isChecking) {
-    const { checkers = [] } = state.gc;
+    const doubted = Object.keys(state.gc.steady)
+      .map(Number)
+      .filter((brick) => seen.checks.get(brick) !== true);
     // A shard that was appended since has taken only chunks that were protected lately.
-    const finish = { type: "finishGc", epoch, shards: state.shards.length } as const;
-    if (checkers.every((brick) => seen.checks.get(brick) === true)) return finish;
-    // A wrong or lost mark may hide the only copy of a chunk, so nothing is swept by this epoch.
-    const isOver = checkers.every((brick) => seen.checks.has(brick) || !isSteady(state, brick));
-    return isOver ? { type: "beginGc", expect: epoch } : null;
+    if (doubted.length === 0) return { type: "finishGc", epoch, shards: state.shards.length };
+    // A wrong or lost mark may hide the only copy of a chunk, so nothing is swept yet.
+    const isOver = doubted.every((brick) => seen.checks.has(brick) || !isSteady(state, brick));
+    return isOver ? { type: "recheckGc", epoch, doubted } : null;
   }
   if (marked < epoch) {
     const shards = seen.marked.size;
-    return shards === state.shards.length ? { type: "checkGc", epoch, shards } : null;
+    const type = state.gc.doubted === undefined ? "checkGc" : "finishGc";
+    return shards === state.shards.length ? { type, epoch, shards } : null;
   }
   const wanted = seen.garbage.filter(({ wantedEpoch }) => wantedEpoch > epoch);
   if (wanted.length === 0) return null;

@@ -1,18 +1,21 @@
+import { z } from "zod";
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import { isSteady } from "../../brick/cluster/epochs.ts";
 import type { SpaceFreedRecord, SteadyBrick } from "../../brick/cluster/gc-records.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import { type CommandIn, counter, leaderCommand } from "./command-row.ts";
-
-/** After so many unfinished epochs in a row, bricks that were interrupted look all marks up. */
-const failedEpochsMax = 2;
+import { brickNumber, type CommandIn, counter, leaderCommand } from "./command-row.ts";
 
 export const gcCommands = {
   /** Starts epoch `expect + 1` of garbage collection, in which the shards mark live chunks. */
   beginGc: leaderCommand(beginGc, { expect: counter }),
   /** All `shards` have sent their marks in that epoch: the bricks check them. */
   checkGc: leaderCommand(checkGc, { epoch: counter, shards: counter }),
-  /** Every check of that epoch has passed: the bricks may sweep. */
+  /** The checks of these bricks have not passed: the shards mark their chunks again. */
+  recheckGc: leaderCommand(recheckGc, {
+    epoch: counter,
+    doubted: z.array(brickNumber).min(1).max(65_535).readonly(),
+  }),
+  /** Every check of that epoch has passed, or all `shards` have marked again: the bricks may sweep. */
   finishGc: leaderCommand(finishGc, { epoch: counter, shards: counter }),
 };
 type CommandOf<Type> = CommandIn<typeof gcCommands, Type>;
@@ -24,7 +27,7 @@ type CommandOf<Type> = CommandIn<typeof gcCommands, Type>;
 function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): Applied {
   const { marked } = state.gc;
   if (state.gcEpoch !== expect) return stale(state, expect);
-  if (marked !== expect && !state.gc.isChecking) {
+  if (marked !== expect) {
     const message = `epoch ${expect} of garbage collection is not marked yet`;
     return refuse(state, "not_now", message);
   }
@@ -36,22 +39,26 @@ function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): Applied
     const since = isSteady(state, number) ? state.gc.steady[number]!.since : gcEpoch;
     steady[number] = { boot, absences, since };
   }
-  // A brick that restarts loses its marks, and so the epoch. It must not do so again and again.
-  const isHeldUp = expect - marked >= failedEpochsMax;
-  const checkers = Object.keys(steady)
-    .map(Number)
-    .filter((number) => !isHeldUp || steady[number]!.since <= marked + 1);
-  const gc = { marked, begunMs: state.clusterTimeMs, steady, checkers };
+  const gc = { marked, begunMs: state.clusterTimeMs, steady };
   return done({ ...state, gcEpoch, gc }, gcEpoch);
 }
 
 function checkGc(state: ClusterState, { epoch, shards }: CommandOf<"checkGc">): Applied {
   if (state.gcEpoch !== epoch) return stale(state, epoch);
-  if (state.gc.marked === epoch || state.gc.isChecking) {
+  if (state.gc.marked === epoch || state.gc.isChecking || state.gc.doubted !== undefined) {
     return refuse(state, "no_change", `epoch ${epoch} of garbage collection is marked already`);
   }
   if (shards !== state.shards.length) return uncounted(state, epoch, shards);
   return done({ ...state, gc: { ...state.gc, isChecking: true } });
+}
+
+function recheckGc(state: ClusterState, { epoch, doubted }: CommandOf<"recheckGc">): Applied {
+  if (state.gcEpoch !== epoch) return stale(state, epoch);
+  const { isChecking, ...gc } = state.gc;
+  if (!isChecking) {
+    return refuse(state, "no_change", `the checks of epoch ${epoch} are over or have not begun`);
+  }
+  return done({ ...state, gc: { ...gc, doubted } });
 }
 
 /**

@@ -17,11 +17,34 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "a restart that loses a wrong mark does not cost the only copy of its chunk",
     },
     {
-      name: "marks: a brick that has looked all marks up once trusts its answers again",
+      name: "marks: a recheck trusts a brick that has lost its marks",
       file: "brick/store/upkeep/marks.ts",
-      text: "if (!isTrue) this.#failures += 1;",
-      instead: "this.#failures = isTrue ? 0 : this.#failures + 1;",
-      scenario: "an epoch ends although two bricks keep failing their checks in turn",
+      text: 'const isKnown = round?.stage === "checked" &&',
+      instead: "const isKnown = round !== null &&",
+      scenario: "a restart that loses a wrong mark does not cost the only copy of its chunk",
+    },
+    {
+      name: "marks: a brick keeps marks that it will never check",
+      file: "brick/store/upkeep/marks.ts",
+      text: "const isOpen = this.mayKeep && ",
+      instead: "const isOpen = ",
+      scenario: "a brick that has restarted since its check does not presume that it has a chunk",
+    },
+  ]),
+  ...inFile("test/sim/rules/garbage.test.ts", [
+    {
+      name: "marks: the first pass counts for the second",
+      file: "brick/cluster/epochs.ts",
+      text: "(gc.doubted === undefined ? 0 : 1)",
+      instead: "(gc.doubted === undefined ? 0 : 0)",
+      scenario: "an epoch in which a named brick restarts keeps a copy that no record names",
+    },
+    {
+      name: "marks: a new primary rechecks only what the old one has marked",
+      file: "brick/upkeep/gc/mark-walk.ts",
+      text: "markSourceOf(state, markedEpoch === epoch)",
+      instead: "markSourceOf(state, markedEpoch <= epoch)",
+      scenario: "a second pass covers the doubted bricks' records, and all under a new primary",
     },
   ]),
   ...inFile("test/sim/gc-race.test.ts", [

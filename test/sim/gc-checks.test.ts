@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isCheckDue, sweepBefore } from "../../brick/cluster/epochs.ts";
+import { isCheckDue, mayKeepMarks, sweepBefore } from "../../brick/cluster/epochs.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { planGc } from "../../control/planning/gc-planner.ts";
 import { apply } from "../../control/state/cluster-machine.ts";
@@ -10,6 +10,7 @@ import { RaceHolder } from "./gc-race-holder.ts";
 
 /** Checks of marks, step by step, in cases that the random race hardly ever reaches. */
 
+const allShards = new Set([0, 1, 2]);
 const pace = { stepChunks: 64, rest: async () => {}, mayGoOn: () => true };
 
 class Rounds {
@@ -33,19 +34,18 @@ class Rounds {
     const { state, result } = apply(this.state, command);
     assert.ok(result.ok, command.type);
     this.state = state;
-    for (const { holder } of this.bricks) {
+    for (const { number, boot, holder } of this.bricks) {
       holder.protection.advanceTo(state.gcEpoch);
-      holder.marks.noteMarked(state.gc.marked);
+      holder.marks.mayKeep = mayKeepMarks(state, number, boot);
     }
   }
 
   begin(): void {
-    if (this.state.gc.marked < this.state.gcEpoch) return;
     this.command({ type: "beginGc", expect: this.state.gcEpoch });
   }
 
-  async mark(number: number, key: Buffer): Promise<boolean> {
-    return (await this.holder(number).marks.take(this.state.gcEpoch, [key], [0]))[0]!;
+  async mark(number: number, key: Buffer, source = "walk"): Promise<boolean> {
+    return (await this.holder(number).mark(this.state.gcEpoch, source, key))[0]!;
   }
 
   /** The cluster does not hear of it yet. */
@@ -68,9 +68,9 @@ class Rounds {
   }
 
   /** Lets the leader act on the reports, and returns what it did. */
-  lead(checks: Map<number, boolean>): string | undefined {
+  lead(checks: Map<number, boolean>, marked = new Set<number>()): string | undefined {
     const timing = { gcEveryMs: 0, gcUrgentEveryMs: 0 };
-    const seen = { nowMs: 0, timing, marked: new Set<number>(), checks, garbage: [] };
+    const seen = { nowMs: 0, timing, marked, checks, garbage: [] };
     const command = planGc(this.state, seen);
     if (command !== null) this.command(command);
     return command?.type;
@@ -105,26 +105,47 @@ test("a restart that loses a wrong mark does not cost the only copy of its chunk
 
   const start = { cut: false, discarded: false, witnessed: true };
   rounds.command({ type: "announceBrick", ...facts(1, 2), ...start });
-  assert.equal(rounds.lead(checks), "beginGc");
-  assert.ok(await rounds.mark(1, key));
-  assert.equal(rounds.lead(await rounds.check()), "beginGc");
-  assert.ok(!(await rounds.mark(1, key)));
-  assert.deepEqual(await rounds.holder(2).protection.protectMany([key]), [true]);
-  assert.equal(rounds.lead(await rounds.check()), "finishGc");
+  assert.equal(rounds.lead(checks), "recheckGc");
+  assert.deepEqual(rounds.state.gc.doubted, [1]);
+  await rounds.sweep();
+  assert.ok(!(await rounds.mark(1, key, "recheck")));
+  assert.ok(await rounds.mark(2, key, "other"));
+  assert.equal(rounds.lead(checks), undefined, "the epoch ends before the second pass has");
+  assert.equal(rounds.lead(checks, allShards), "finishGc");
   await rounds.sweep();
   assert.deepEqual([rounds.holder(2).has(key), rounds.holder(2).has(garbage)], [true, false]);
 });
 
-test("an epoch ends although two bricks keep failing their checks in turn", async () => {
+test("every epoch frees garbage, although two bricks fail their checks in each", async () => {
+  const rounds = new Rounds();
+  const live = rounds.newKey();
+  rounds.holder(1).write(live);
+  for (let epoch = 1; epoch <= 4; epoch += 1) {
+    rounds.holder(1).write(rounds.newKey());
+    rounds.begin();
+    const missing = rounds.newKey();
+    for (const brick of [1, 2]) assert.ok(await rounds.mark(brick, missing));
+    await rounds.mark(1, live);
+    assert.equal(rounds.lead(await rounds.check()), "recheckGc");
+    assert.deepEqual(rounds.state.gc.doubted, [1, 2]);
+    assert.ok(!(await rounds.mark(1, missing, "recheck")));
+    assert.ok(await rounds.mark(1, live, "recheck"));
+    assert.equal(rounds.lead(new Map(), allShards), "finishGc");
+    await rounds.sweep();
+    const { sweptChunks, markLookUps } = rounds.holder(1).counters;
+    assert.deepEqual([sweptChunks, markLookUps], [epoch - 1, epoch]);
+  }
+  assert.ok(rounds.holder(1).has(live));
+});
+
+test("a brick that has restarted since its check does not presume that it has a chunk", async () => {
   const rounds = new Rounds();
   rounds.begin();
-  // In each epoch, a brick misses another chunk. Brick 2 begins to do so one epoch later.
-  for (let failed = 0; rounds.state.gc.marked === 0; failed += 1) {
-    assert.ok(failed <= 4, "no epoch ends");
-    await rounds.mark(1, rounds.newKey());
-    if (failed > 0) await rounds.mark(2, rounds.newKey());
-    rounds.lead(await rounds.check());
-  }
-  rounds.begin();
-  assert.ok(await rounds.mark(1, rounds.newKey()), "brick 1 still looks its marks up");
+  await rounds.mark(1, rounds.newKey());
+  const checks = await rounds.check();
+  rounds.restart(2);
+  rounds.lead(checks);
+  assert.deepEqual(rounds.state.gc.doubted, [1]);
+  // A new primary that lags behind is still at the first pass.
+  assert.ok(!(await rounds.mark(2, rounds.newKey())));
 });

@@ -11,6 +11,8 @@ import { Protection } from "../../brick/store/upkeep/protection.ts";
 
 /** So little that the marks of the race fill several ranges, and reach the file. */
 const memoryBytes = 4096;
+/** Each mark is sent as if so many records named the chunk, so that the marks reach the file. */
+const namesPerChunk = 8;
 const damageChance = 0.004;
 const fullChance = 0.01;
 
@@ -49,6 +51,14 @@ export class RaceHolder {
 
   write(key: Buffer): void {
     this.index.set(keyName(key), { ...entryOf(1), gcEpoch: this.protection.entryEpoch }, null);
+  }
+
+  /** Answers a mark from this source (chunk/mark-messages.ts), as the store does. */
+  mark(epoch: number, source: string, key: Buffer): Promise<boolean[]> {
+    this.protection.advanceTo(epoch);
+    if (source === "recheck") return this.marks.recheck(epoch, [key]);
+    if (source !== "walk") return this.protection.protectMany([key]);
+    return this.marks.take(epoch, Array(namesPerChunk).fill(key), Array(namesPerChunk).fill(0));
   }
 
   checkpoint(): void {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isCheckDue, sweepBefore } from "../../brick/cluster/epochs.ts";
+import { isCheckDue, markSourceOf, sweepBefore } from "../../brick/cluster/epochs.ts";
 import { planGc } from "../../control/planning/gc-planner.ts";
 import { GcRace, type RaceRules, rightRules } from "./gc-race.ts";
 
@@ -42,6 +42,13 @@ const wrong: Readonly<Record<string, Partial<RaceRules>>> = {
       const checks = new Map([...seen.checks.keys()].map((brick) => [brick, true]));
       return planGc(state, { ...seen, checks });
     },
+  },
+  "a recheck skips the records that name a doubted brick": { isDoubted: () => false },
+  "a recheck needs all named bricks to be doubted": {
+    isDoubted: ({ gc }, holders) => holders.every((brick) => gc.doubted!.includes(brick)),
+  },
+  "a new primary relies on the first pass of the old one": {
+    markSourceOf: (state) => markSourceOf(state, true),
   },
   "a mark is not repeated": { marksAgain: false },
 };

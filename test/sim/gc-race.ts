@@ -1,5 +1,14 @@
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
-import { isCheckDue, isSteady, isTooOld, sweepBefore } from "../../brick/cluster/epochs.ts";
+import {
+  isCheckDue,
+  isDoubted,
+  isSteady,
+  isTooOld,
+  markPassOf,
+  markSourceOf,
+  mayKeepMarks,
+  sweepBefore,
+} from "../../brick/cluster/epochs.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { keyName } from "../../brick/store/index/chunk-index.ts";
@@ -29,6 +38,8 @@ export interface RaceRules {
   /** Whether a GC mark message is resent if it gets no reply. */
   readonly marksAgain: boolean;
   readonly isCheckDue: typeof isCheckDue;
+  readonly isDoubted: typeof isDoubted;
+  readonly markSourceOf: typeof markSourceOf;
   readonly planGc: typeof planGc;
 }
 
@@ -39,6 +50,8 @@ export const rightRules: RaceRules = {
   marksPending: true,
   marksAgain: true,
   isCheckDue,
+  isDoubted,
+  markSourceOf,
   planGc,
 };
 
@@ -65,8 +78,6 @@ const copies = 2;
 const delayMax = 6;
 const longDelayMax = 4000;
 const longDelayChance = 0.004;
-/** Each mark is sent as if so many records named the chunk, so that the marks reach the file. */
-const namesPerChunk = 8;
 const stallMax = 600;
 /** The chance that a GC mark message is lost and has to be resent. */
 const lossChance = 0.02;
@@ -101,11 +112,9 @@ interface Accepted {
   /** The number of the chunk that is mapped, or -1 for an unmap. */
   readonly key: number;
   readonly holders: readonly BrickNumber[];
-  readonly view: number;
 }
 
 interface RaceShard {
-  view: number;
   primary: BrickNumber;
   readonly keys: Int16Array;
   readonly holders: (readonly BrickNumber[])[];
@@ -114,8 +123,10 @@ interface RaceShard {
   readonly accepted: Set<Accepted>;
   /** Nothing commits before this tick, because a backup replica does not answer. */
   stalledTo: number;
-  walk: { epoch: number; view: number; next: number; waiting: number } | null;
-  /** The last GC epoch for which the leader knows that this shard's mark phase is complete. */
+  walk: { pass: number; epoch: number; source: string; next: number; waiting: number } | null;
+  /** The last epoch in which the present primary has made a whole pass. */
+  ownEpoch: number;
+  /** The last pass for which the leader knows that this shard's marks are complete. */
   marked: number;
 }
 
@@ -158,7 +169,6 @@ export class GcRace {
     }));
     this.#gateways = Array.from({ length: gatewayCount }, () => state);
     this.#shards = Array.from({ length: shardCount }, (_, at) => ({
-      view: 1,
       primary: 1 + (at % brickCount),
       keys: new Int16Array(grainsPerShard).fill(-1),
       holders: Array.from({ length: grainsPerShard }, () => []),
@@ -166,6 +176,7 @@ export class GcRace {
       accepted: new Set<Accepted>(),
       stalledTo: 0,
       walk: null,
+      ownEpoch: 0,
       marked: 0,
     }));
     this.#wheel = Array.from({ length: longDelayMax + 1 }, () => []);
@@ -198,9 +209,7 @@ export class GcRace {
     // Each brick learns of a new cluster state after some time, or much later.
     for (const brick of this.#bricks) {
       if (!brick.running || !prng.chance(0.1)) continue;
-      brick.state = this.#truth;
-      brick.holder.marks.noteMarked(this.#truth.gc.marked);
-      brick.holder.protection.advanceTo(this.#truth.gcEpoch);
+      this.#learn(brick, this.#truth);
     }
     for (let at = 0; at < gatewayCount; at += 1) {
       if (prng.chance(0.05)) this.#gateways[at] = this.#truth;
@@ -217,6 +226,12 @@ export class GcRace {
       if (brick.running && prng.chance(0.05)) brick.holder.checkpoint();
       if (brick.running && !brick.isBusy) void this.#checkOrSweep(brick);
     }
+  }
+
+  #learn(brick: RaceBrick, state: ClusterState): void {
+    brick.state = state;
+    brick.holder.marks.mayKeep = mayKeepMarks(state, brick.number, brick.boot);
+    brick.holder.protection.advanceTo(state.gcEpoch);
   }
 
   #command(command: Command): void {
@@ -293,7 +308,7 @@ export class GcRace {
         this.#counts.refusedAsStale += 1;
         return;
       }
-      const accepted: Accepted = { grain, key, holders, view: shard.view };
+      const accepted: Accepted = { grain, key, holders };
       shard.accepted.add(accepted);
       this.#name(key, holders, 1);
       this.#commitLater(shard, accepted);
@@ -351,6 +366,8 @@ export class GcRace {
     if (key < collidingKeys) return;
     const lacking = this.#bricks.filter(({ holder }) => !holder.has(keys[key]!));
     if (lacking.length < copies) return;
+    // A record that is wrong already changes only with the replica that leads.
+    if (shard.hints[grain] !== shard.holders[grain]) this.#newView(shard, shard.primary);
     this.#counts.wrongHints += 1;
     const right = this.#prng.chance(0.7) ? shard.holders[grain]!.slice(0, 1) : [];
     const named = new Set([...right, ...lacking.map(({ number }) => number)]);
@@ -377,7 +394,7 @@ export class GcRace {
     brick.holder = new RaceHolder(this.#prng, this.#counts, brick.holder);
     brick.isBusy = false;
     brick.checked = null;
-    brick.holder.protection.advanceTo(brick.state.gcEpoch);
+    this.#learn(brick, brick.state);
     // The brick serves from its log before the cluster has noted its return.
     const noticeAt =
       this.#tick + this.#prng.between(1, this.#prng.chance(0.3) ? stallMax : delayMax);
@@ -413,12 +430,14 @@ export class GcRace {
 
   /** Changes the primary, which learns the latest state. Pending entries may be dropped. */
   #newView(shard: RaceShard, primary: BrickNumber): void {
-    shard.view += 1;
     shard.primary = primary;
     shard.walk = null;
-    const brick = this.#bricks[primary - 1]!;
-    brick.state = this.#truth;
-    brick.holder.protection.advanceTo(this.#truth.gcEpoch);
+    shard.ownEpoch = 0;
+    this.#learn(this.#bricks[primary - 1]!, this.#truth);
+    // Another replica may have missed other moves, or none.
+    for (const [grain, holders] of shard.holders.entries()) {
+      if (this.#prng.chance(0.5)) shard.hints[grain] = holders;
+    }
     let lost = false;
     for (const accepted of shard.accepted) {
       lost ||= this.#prng.chance(0.2);
@@ -433,7 +452,7 @@ export class GcRace {
   #lead(): void {
     const marked = new Set<number>();
     for (const [at, shard] of this.#shards.entries()) {
-      if (shard.marked === this.#truth.gcEpoch) marked.add(at);
+      if (shard.marked === markPassOf(this.#truth)) marked.add(at);
     }
     const state = this.#truth;
     const checks = new Map<BrickNumber, boolean>();
@@ -453,22 +472,25 @@ export class GcRace {
   #stepWalk(shard: RaceShard): void {
     const primary = this.#bricks[shard.primary - 1]!;
     if (!this.#leads(primary, shard)) return;
-    const { gcEpoch } = primary.state;
-    if (primary.state.gc.marked >= gcEpoch || shard.marked >= gcEpoch) return;
-    if (shard.walk?.epoch !== gcEpoch || shard.walk.view !== shard.view) {
-      const walk = { epoch: gcEpoch, view: shard.view, next: 0, waiting: 0 };
+    const { state } = primary;
+    const [pass, epoch] = [markPassOf(state), state.gcEpoch];
+    if (state.gc.marked >= epoch || state.gc.isChecking) return;
+    if (shard.walk?.pass !== pass) {
+      const source = this.#rules.markSourceOf(state, shard.ownEpoch === epoch);
+      const walk = { pass, epoch, source, next: 0, waiting: 0 };
       shard.walk = walk;
       for (const { key, holders } of this.#rules.marksPending ? shard.accepted : []) {
-        if (key >= 0) void this.#mark(shard, walk, { key, hints: holders }, true);
+        if (key >= 0) void this.#mark(shard, walk, { key, hints: holders }, "other");
       }
       return;
     }
     const { walk } = shard;
     if (walk.waiting > 0) return;
     if (walk.next >= grainsPerShard) {
+      shard.ownEpoch = epoch;
       // The report to the leader is delayed like any other message.
       this.#later(() => {
-        if (shard.walk === walk) shard.marked = Math.max(shard.marked, walk.epoch);
+        if (shard.walk === walk) shard.marked = Math.max(shard.marked, pass);
       });
       walk.waiting = 1;
       return;
@@ -477,7 +499,8 @@ export class GcRace {
     for (; walk.next < end; walk.next += 1) {
       const key = shard.keys[walk.next]!;
       const record = { key, hints: shard.hints[walk.next]! };
-      if (key >= 0) void this.#mark(shard, walk, record, false);
+      if (walk.source === "recheck" && !this.#rules.isDoubted(state, record.hints)) continue;
+      if (key >= 0) void this.#mark(shard, walk, record, walk.source);
     }
   }
 
@@ -485,36 +508,29 @@ export class GcRace {
     shard: RaceShard,
     walk: NonNullable<RaceShard["walk"]>,
     { key, hints }: { key: number; hints: readonly number[] },
-    isPending: boolean,
+    holdersSource: string,
   ): Promise<void> {
     const primary = this.#bricks[shard.primary - 1]!;
     const page = new MarkPage();
     page.add(keys[key]!, hints, copies);
-    const ask = async (number: BrickNumber, mayPresume: boolean) => {
+    const ask = async (number: BrickNumber, source: string) => {
       const brick = this.#bricks[number - 1]!;
       do {
         await this.#delay();
         if (shard.walk !== walk || !isSteady(primary.state, number)) return;
         if (!brick.running || this.#prng.chance(lossChance)) continue;
-        const { marks, protection } = brick.holder;
         this.#counts.operations += 1;
-        protection.advanceTo(walk.epoch);
-        const asked = [keys[key]!];
-        const isKept = mayPresume && primary.state.gc.checkers?.includes(number);
-        const has = await (isKept
-          ? marks.take(
-              walk.epoch,
-              Array(namesPerChunk).fill(keys[key]),
-              Array(namesPerChunk).fill(0),
-            )
-          : protection.protectMany(asked));
-        page.noteAnswer(number, asked, has);
+        page.noteAnswer(
+          number,
+          [keys[key]!],
+          await brick.holder.mark(walk.epoch, source, keys[key]!),
+        );
         return;
       } while (this.#rules.marksAgain);
     };
     walk.waiting += 1;
-    await Promise.all([...page.byHolder(primary.state).keys()].map((to) => ask(to, !isPending)));
-    await Promise.all([...page.byOtherBrick(primary.state).keys()].map((to) => ask(to, false)));
+    await Promise.all([...page.byHolder(primary.state).keys()].map((to) => ask(to, holdersSource)));
+    await Promise.all([...page.byOtherBrick(primary.state).keys()].map((to) => ask(to, "other")));
     walk.waiting -= 1;
   }
 

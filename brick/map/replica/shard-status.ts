@@ -14,7 +14,7 @@ export interface ShardStatus {
 
 /**
  * Builds the replica's status report, or null if there is nothing to report. `present` is the
- * shard's record in the cluster state. `markedIn` gives the epoch of the shard's last GC mark.
+ * shard's record in the cluster state. `markedIn` gives the pass of the shard's last GC mark.
  */
 export function statusOf(
   replica: Replica,

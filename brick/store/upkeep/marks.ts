@@ -7,10 +7,8 @@ import { MarkFile, type MarkFileDeps, removeMarkFiles } from "./mark-file.ts";
 import { type MarkTable, markName } from "./mark-table.ts";
 import type { Protection } from "./protection.ts";
 
-/** The most missing chunks that are remembered. With more, the next epoch looks all marks up. */
+/** The most missing chunks that are remembered. With more, all marks are looked up. */
 const lackingMax = 16_384;
-/** After so many failed checks too, until an epoch ends: dying disks must not stop the others. */
-const failuresMax = 2;
 
 export interface MarksDeps extends MarkFileDeps {
   readonly kv: Kv;
@@ -34,7 +32,7 @@ export interface PassPace {
 interface Round {
   readonly epoch: number;
   readonly file: MarkFile;
-  stage: "open" | "checking" | "passed" | "over";
+  stage: "open" | "checking" | "checked" | "over";
   /** The marks that are looked up, because the epoch before has found their chunks missing. */
   readonly doubted: ReadonlySet<string> | "all";
   readonly lacking: Set<string>;
@@ -48,21 +46,22 @@ type Visit = (bytes: Buffer, keyAt: number, stored: ChunkEntry) => void;
  * it" unseen, and keeps it. When all shards are marked, it compares the marks with its index in the
  * order of the keys, twice:
  *
- * 1. The check finds the marks whose answer was wrong. If any brick finds one, or has lost marks,
- *    no brick sweeps by this epoch. The next epoch follows at once, and looks those marks up.
+ * 1. The check finds the marks whose answer was wrong. If a brick finds one, or has lost marks, it
+ *    gets them again (`recheck`), and answers truly. No brick sweeps before that.
  * 2. The sweep drops the chunks that have no mark, and were not protected lately.
  *
  * A mark that cannot be kept is looked up, which protects its chunk without any file. So a full or
  * failing disk makes garbage collection slow, but does not stop it (docs/internals/garbage.md).
  */
 export class Marks {
+  /** False while no check of this boot would count (cluster/epochs.ts). */
+  mayKeep = true;
   readonly #deps: MarksDeps;
   #current: Round | null = null;
   /** The round before, whose sweep may run beside the current round's marking. */
   #previous: Round | null = null;
-  /** The checks that have failed since the epoch `#marked` ended. */
-  #failures = 0;
-  #marked = 0;
+  /** A round has lost marks. The next does without a file, so that a bad disk cannot stop sweeps. */
+  #hasLost = false;
   /** Resolves when all files that are not needed any more are removed. */
   #removed: Promise<void> | null = null;
 
@@ -74,22 +73,36 @@ export class Marks {
     return (this.#current?.file.memoryBytes ?? 0) + (this.#previous?.file.memoryBytes ?? 0);
   }
 
-  /** Notes the newest epoch that has ended. Its own pass is not enough for a brick to try again. */
-  noteMarked(epoch: number): void {
-    if (epoch > this.#marked) this.#failures = 0;
-    this.#marked = epoch;
-  }
-
   /** Takes marks, and tells for each whether its chunk is here, or presumably so. */
   async take(epoch: number, keys: readonly Buffer[], tags: readonly number[]): Promise<boolean[]> {
-    const { protection, counters } = this.#deps;
-    protection.advanceTo(epoch);
     const round = this.#roundOf(epoch);
-    const doubted = round?.stage === "open" && round.file.hasRoom ? round.doubted : "all";
+    const isOpen = this.mayKeep && round?.stage === "open" && round.file.hasRoom;
+    const keep = (at: number) => round!.file.add(keys[at]!, tags[at]!);
+    const has = await this.#answer(round, keys, isOpen ? round.doubted : "all", keep);
+    await round?.file.flush();
+    return has;
+  }
+
+  /** Tells for each of these marks, which `take` has got before, whether its chunk is here. */
+  recheck(epoch: number, keys: readonly Buffer[]): Promise<boolean[]> {
+    const round = this.#roundOf(epoch);
+    const isKnown = round?.stage === "checked" && round.lacking.size < lackingMax;
+    return this.#answer(round, keys, isKnown ? round.lacking : "all", () => {});
+  }
+
+  /** Looks the doubted marks up, which protects their chunks. The others count as here. */
+  async #answer(
+    round: Round | null,
+    keys: readonly Buffer[],
+    doubted: Round["doubted"],
+    presume: (at: number) => void,
+  ): Promise<boolean[]> {
+    const { protection, counters } = this.#deps;
     const asked: number[] = [];
-    for (const [at, key] of keys.entries()) {
-      if (doubted === "all" || (doubted.size > 0 && doubted.has(markName(key)))) asked.push(at);
-      else round!.file.add(key, tags[at]!);
+    for (let at = 0; at < keys.length; at += 1) {
+      if (doubted === "all" || (doubted.size > 0 && doubted.has(markName(keys[at]!))))
+        asked.push(at);
+      else presume(at);
     }
     counters.markLookUps += asked.length;
     const has = keys.map(() => true);
@@ -98,7 +111,6 @@ export class Marks {
       has[at] = found[nth]!;
       if (!has[at] && round !== null) noteLacking(round, markName(keys[at]!));
     }
-    await round?.file.flush();
     return has;
   }
 
@@ -137,20 +149,19 @@ export class Marks {
         noteLacking(round, name);
       }
     }
-    if (!isTrue) this.#failures += 1;
-    if (!isTrue || round.stage !== "checking") return this.#end(round);
-    round.stage = "passed";
-    return true;
+    if (round.stage !== "checking") return false;
+    round.stage = "checked";
+    return isTrue;
   }
 
   /** Whether this brick has checked the epoch's marks, and still has them. */
   maySweep(epoch: number): boolean {
-    return this.#passedRound(epoch) !== undefined;
+    return this.#checkedRound(epoch) !== undefined;
   }
 
   /**
    * Drops the chunks that have no mark in `epoch`, and were last protected before `before`. Call it
-   * only when every brick's check has passed. It sees the index as of the last checkpoint.
+   * only when that epoch has ended. It sees the index as of the last checkpoint.
    */
   async sweep(
     { epoch, before }: { epoch: number; before: number },
@@ -158,7 +169,7 @@ export class Marks {
     isPinned: (name: string) => boolean,
   ): Promise<boolean> {
     const { index, protection, counters, noteChange } = this.#deps;
-    const round = this.#passedRound(epoch);
+    const round = this.#checkedRound(epoch);
     if (round === undefined) return false;
     for (let range = 0; range < round.file.rangeCount; range += 1) {
       const table = await this.#load(round, range);
@@ -187,13 +198,15 @@ export class Marks {
 
   /** The round of this epoch, which may begin now. Null if a later one has begun. */
   #roundOf(epoch: number): Round | null {
+    this.#deps.protection.advanceTo(epoch);
     const last = this.#current;
     if (last !== null && epoch <= last.epoch) return epoch === last.epoch ? last : null;
     this.#removed ??= removeMarkFiles(this.#deps.disk);
     this.#end(this.#previous);
-    if (last?.stage !== "passed") this.#end(last);
+    if (last?.stage !== "checked") this.#end(last);
     const lacking = last?.lacking ?? new Set<string>();
-    const isUnsure = lacking.size >= lackingMax || this.#failures >= failuresMax;
+    const isUnsure = lacking.size >= lackingMax || this.#hasLost;
+    this.#hasLost = false;
     const file = new MarkFile(this.#deps, epoch, this.#deps.index.count, this.#removed);
     const doubted = isUnsure ? "all" : lacking;
     this.#previous = last;
@@ -201,9 +214,9 @@ export class Marks {
     return this.#current;
   }
 
-  #passedRound(epoch: number): Round | undefined {
+  #checkedRound(epoch: number): Round | undefined {
     const rounds = [this.#current, this.#previous];
-    return rounds.find((round) => round?.epoch === epoch && round.stage === "passed") ?? undefined;
+    return rounds.find((round) => round?.epoch === epoch && round.stage === "checked") ?? undefined;
   }
 
   /** Discards a round's marks. Returns false, as the result of a pass that cannot go on. */
@@ -216,7 +229,7 @@ export class Marks {
 
   async #load(round: Round, range: number): Promise<MarkTable | null> {
     const table = await round.file.load(range);
-    if (table === null && round.stage !== "over") this.#failures = failuresMax;
+    if (table === null && round.stage !== "over") this.#hasLost = true;
     return table;
   }
 

@@ -1,6 +1,7 @@
 import { encodeChunkHasReply } from "../../chunk/chunk-messages.ts";
 import { decodeChunkMark } from "../../chunk/mark-messages.ts";
 import { type ClusterState, isReachable, type SpacePressure } from "../../cluster/cluster-state.ts";
+import { markPassOf, mayKeepMarks } from "../../cluster/epochs.ts";
 import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
 import { type GarbageBytes, garbageShares } from "../../cluster/space-pressure.ts";
 import type { Host, TimerHandle } from "../../host/host.ts";
@@ -137,11 +138,13 @@ export class Gc {
   }
 
   onState(state: ClusterState): void {
-    this.#deps.store.protection.advanceTo(state.gcEpoch);
-    this.#deps.store.marks.noteMarked(state.gc.marked);
+    const { store, self } = this.#deps;
+    store.protection.advanceTo(state.gcEpoch);
+    store.marks.mayKeep = mayKeepMarks(state, self, store.superblock.boot);
     this.#ledger.onState(state, this.#totals(), this.#nowMs());
     const release = this.#seen && releaseBetween(this.#seen, state);
-    if (this.#seen?.gcEpoch !== state.gcEpoch) this.#deps.walk.wake();
+    const isNewPass = this.#seen === null || markPassOf(this.#seen) !== markPassOf(state);
+    if (isNewPass) this.#deps.walk.wake();
     const { marked, isChecking } = this.#seen?.gc ?? state.gc;
     if (marked !== state.gc.marked || isChecking !== state.gc.isChecking) this.#wakeSweep();
     this.#seen = state;

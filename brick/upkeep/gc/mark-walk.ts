@@ -3,7 +3,7 @@ import { encodeChunkHeal, healKeysMax } from "../../chunk/heal-messages.ts";
 import { type ChunkMarks, encodeChunkMark, markKeysMax } from "../../chunk/mark-messages.ts";
 import { ownBranch } from "../../cluster/branch-numbers.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import { isSteady } from "../../cluster/epochs.ts";
+import { isDoubted, isSteady, markPassOf, markSourceOf } from "../../cluster/epochs.ts";
 import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { TimeShare } from "../../host/time-share.ts";
@@ -64,10 +64,12 @@ interface MarkDeps {
   urgency(): number;
 }
 
-/** One shard's marks in one epoch. */
+/** One shard's marks. The goal is the number of the pass (`markPassOf`). */
 class ShardMarks extends ShardWalk {
   epoch = 0;
   isMarked = false;
+  /** The last epoch in which this primary has made a whole pass. */
+  markedEpoch = 0;
   /** The chunks of entries that had not committed when the pass began, until they are marked. */
   pending = new MarkPage();
   readonly #hooks: { begin(): MarkPage; finish(): void };
@@ -79,7 +81,7 @@ class ShardMarks extends ShardWalk {
 
   override restart(): void {
     super.restart();
-    this.epoch = Number(this.goal);
+    this.epoch = Math.floor(Number(this.goal) / 2);
     this.isMarked = false;
   }
 
@@ -91,6 +93,7 @@ class ShardMarks extends ShardWalk {
   override finish(nowMs: number): void {
     super.finish(nowMs);
     this.isMarked = true;
+    this.markedEpoch = this.epoch;
     this.#hooks.finish();
   }
 }
@@ -98,6 +101,7 @@ class ShardMarks extends ShardWalk {
 /** A page of the map, and the epoch in which it is marked. */
 interface Marking extends Page<ShardMarks> {
   readonly epoch: number;
+  readonly source: ChunkMarks["source"];
 }
 
 /**
@@ -131,19 +135,31 @@ export class MarkWalk {
       pageRecords: deps.options.markPageRecords,
       newWalk: (replica) => new ShardMarks({ begin: () => this.#pendingIn(replica), finish }),
       goalOf: () => {
-        const { gc, gcEpoch } = deps.state();
-        return gc.marked < gcEpoch && !gc.isChecking && !deps.isClosed() ? String(gcEpoch) : null;
+        const state = deps.state();
+        return state.gc.marked < state.gcEpoch && !deps.isClosed() ? `${markPassOf(state)}` : null;
       },
-      mayRun: isLeadConfirmed,
-      visit: (page) => deps.untilDone(this.#visit({ ...page, epoch: page.walk.epoch })),
+      mayRun: (replica) => isLeadConfirmed(replica) && !deps.state().gc.isChecking,
+      visit: (page) => deps.untilDone(this.#visit(this.#markingOf(page))),
       urgency: deps.urgency,
     });
   }
 
-  /** The current GC epoch, if this primary has marked the shard and the cluster is still at it. */
+  /** The current pass, if this primary has marked the shard and the cluster is still at it. */
   markedIn(replica: Replica): number | undefined {
     const walk = this.#walkOf(replica);
-    return walk?.isMarked && isLeadConfirmed(replica) ? walk.epoch : undefined;
+    return walk?.isMarked && isLeadConfirmed(replica) ? Number(walk.goal) : undefined;
+  }
+
+  /** A recheck covers only the records that name a doubted brick. */
+  #markingOf(page: Page<ShardMarks>): Marking {
+    const state = this.#deps.state();
+    const { epoch, markedEpoch } = page.walk;
+    const source = markSourceOf(state, markedEpoch === epoch);
+    if (source !== "recheck") return { ...page, epoch, source };
+    const entries = page.entries.filter(({ value }) =>
+      value.extents.some(({ holders }) => isDoubted(state, holders)),
+    );
+    return { ...page, entries, epoch, source };
   }
 
   #pendingIn(replica: Replica): MarkPage {
@@ -239,9 +255,12 @@ export class MarkWalk {
     const isAsked = await inParts(byHolder(state, chunks), async (brick, part) => {
       this.counters.marks += part.length;
       const keys = part.map(({ key }) => key);
-      const marks = state.gc.checkers?.includes(brick)
-        ? ({ source: "walk", keys, tags: part.map(({ tag }) => tag) } as const)
-        : ({ source: "other", keys } as const);
+      const { source } = walk;
+      const marks = {
+        source,
+        keys,
+        ...(source === "walk" && { tags: part.map(({ tag }) => tag) }),
+      };
       return this.#ask(walk, brick, marks, (has) => noteAnswers(brick, part, has));
     });
     const page = unsettledOf(chunks);

@@ -5,6 +5,7 @@ import { grainsPerShardRun, shardOf } from "../../../brick/cluster/cluster-state
 import { isTooOld } from "../../../brick/cluster/epochs.ts";
 import { TimeShare } from "../../../brick/host/time-share.ts";
 import { decodeMapGroup } from "../../../brick/map/messages/group-messages.ts";
+import { proposeHolders } from "../../../brick/map/replica/upkeep-changes.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { gcOptionsDefault } from "../../../brick/upkeep/gc/gc-options.ts";
@@ -12,7 +13,7 @@ import { MarkWalk } from "../../../brick/upkeep/gc/mark-walk.ts";
 import { MapWalk } from "../../../brick/upkeep/walk/map-walk.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
 import { volumeName } from "../sim-cluster.ts";
-import { ClusterScene } from "./testing/cluster-scene.ts";
+import { ClusterScene, keyOf } from "./testing/cluster-scene.ts";
 import { MapScene } from "./testing/map-scene.ts";
 
 /** Chunks that garbage collection must keep. */
@@ -141,6 +142,38 @@ test("chunks of an unfinished cross-shard write are kept for any number of GC ep
   assert.equal(having().length, 2);
 });
 
+test("an epoch in which a named brick restarts keeps a copy that no record names", async () => {
+  const scene = await ClusterScene.begin({ bricks: 4, gcEveryMs });
+  const { primary } = scene.shard();
+  const texts = Array.from({ length: 100 }, (_, at) => `stray ${at}`);
+  const text = texts.find((one) => !scene.holdersFor(one, grainBytes).includes(primary))!;
+  await scene.write(primary, 1, text, grainBytes);
+  const [named, unnamed] = scene.copiesOf(1) as [number, number];
+  const lacking = scene.otherThan(primary, named, unnamed);
+  const writtenIn = scene.state.gcEpoch;
+  await epochs(scene, () => scene.state.gcEpoch > writtenIn + 2);
+  await scene.run(5000);
+  const [replica] = scene.node(primary).map.led();
+  const { branch } = scene.state.volumes[volumeName]!;
+  const chunk = { branch, generation: 0, grain: 1, key: keyOf(text, grainBytes) };
+  const epoch = scene.state.gcEpoch + 1;
+  assert.ok(proposeHolders(replica!, { ...chunk, holders: [named, lacking] }, epoch - 1));
+  // The walk waits for one brick, while the other answers wrongly and then loses its marks.
+  const { network } = scene.cluster.world;
+  network.filter = (_from, to, { type }) => to !== named || type !== messageType.chunkMark;
+  await epochs(scene, () => scene.state.gcEpoch === epoch);
+  await scene.run(500);
+  scene.kill(lacking);
+  await scene.start(lacking);
+  await scene.back(lacking);
+  network.filter = null;
+  await scene.until(() => scene.state.gc.marked >= epoch);
+  assert.equal(scene.state.gc.marked, epoch);
+  assert.ok(scene.node(primary).gc.counters.broadcasts > 0);
+  await scene.until(() => scene.node(unnamed).gc.sweptEpoch >= epoch);
+  assert.deepEqual(scene.copiesOf(1), [named, unnamed]);
+});
+
 /** Marks the three records of a shard on brick 1, one every 400 ms. */
 async function slowMarks() {
   const scene = await MapScene.begin();
@@ -151,20 +184,44 @@ async function slowMarks() {
   const share = new TimeShare({ clock, share: () => 1, servedCount: () => 0 });
   share.book = () => 400;
   const walk = new MapWalk({ clock, share, led: () => map.led() });
+  // The state has no bricks, so every chunk that is marked is also reported as missing.
+  const marked: Buffer[] = [];
   const marks = new MarkWalk({
     ...{ host, calls, store, share, walk },
     self: 1,
     options: { ...gcOptionsDefault, markPageRecords: 1 },
-    suspect: () => {},
+    suspect: (key) => marked.push(key),
     nudge: () => {},
     untilDone: (running) => running,
     urgency: () => 0,
     state: () => ({ ...emptyClusterState, ...state }),
     isClosed: () => false,
   });
-  const isMarked = () => marks.markedIn(scene.replica(1)) === 1;
-  return { scene, walk, marks, isMarked };
+  const isMarked = () => marks.markedIn(scene.replica(1)) === 2;
+  return { scene, walk, marks, isMarked, state, marked };
 }
+
+test("a second pass covers the doubted bricks' records, and all under a new primary", async () => {
+  const cases = [
+    { doubted: [1], primaries: [], expected: 3 },
+    { doubted: [9], primaries: [], expected: 0 },
+    { doubted: [9], primaries: [2, 1], expected: 3 },
+  ];
+  for (const { doubted, primaries, expected } of cases) {
+    const { scene, marks, isMarked, state, marked } = await slowMarks();
+    await scene.world.runUntil(isMarked);
+    assert.equal(marked.splice(0).length, 3);
+    Object.assign(state.gc, { isChecking: true });
+    for (const primary of primaries) {
+      scene.view({ primary, members: [1, 2] });
+      await scene.run(50);
+    }
+    await scene.run(1000);
+    Object.assign(state.gc, { isChecking: undefined, doubted });
+    await scene.world.runUntil(() => marks.markedIn(scene.replica(1)) === 3);
+    assert.equal(marked.length, expected);
+  }
+});
 
 test("GC marking of a shard starts over when another brick has led it meanwhile", async () => {
   const { scene, walk, marks, isMarked } = await slowMarks();
