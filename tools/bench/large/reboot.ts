@@ -35,7 +35,7 @@ export function addReboot(bench: Command): void {
     .option("--seconds <N>", "how long the brick is away", "120");
   onLargeStore<{ seconds: string }>(reboot, async (cluster, volume, given) => {
     const awayMs = 1000 * parseOption("--seconds", given.seconds, wholeNumberSchema(1, 3600));
-    const rows = [];
+    const rows: Record<string, number>[] = [];
     for (const role of roles) {
       rows.push(await measureReboot(cluster, volume, { ...role, awayMs }));
       process.stderr.write(`${JSON.stringify(rows.at(-1))}\n`);
