@@ -43,9 +43,9 @@ export function markPassOf({ gc, gcEpoch }: ClusterState): number {
 }
 
 /**
- * What a primary's marks are in the present pass (chunk/mark-messages.ts). The checks vouch only for
- * the marks that were sent. Another primary's records may name other bricks, so a primary that has
- * not made the first pass itself has all marks of the second looked up.
+ * The source of a primary's marks (chunk/mark-messages.ts). The checks vouch only for the marks
+ * that were sent. Another primary's records may name other bricks, so a primary that has not made
+ * the first pass itself has all marks of the second looked up.
  */
 export function markSourceOf(
   { gc }: ClusterState,

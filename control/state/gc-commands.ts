@@ -15,7 +15,7 @@ export const gcCommands = {
     epoch: counter,
     doubted: z.array(brickNumber).min(1).max(65_535).readonly(),
   }),
-  /** Every check of that epoch has passed, or all `shards` have marked again: the bricks may sweep. */
+  /** Every check has passed, or all `shards` have marked again: the bricks may sweep. */
   finishGc: leaderCommand(finishGc, { epoch: counter, shards: counter }),
 };
 type CommandOf<Type> = CommandIn<typeof gcCommands, Type>;

@@ -60,7 +60,7 @@ export class Marks {
   #current: Round | null = null;
   /** The round before, whose sweep may run beside the current round's marking. */
   #previous: Round | null = null;
-  /** A round has lost marks. The next does without a file, so that a bad disk cannot stop sweeps. */
+  /** A round has lost marks. The next needs no file, so that a bad disk cannot stop sweeps. */
   #hasLost = false;
   /** Resolves when all files that are not needed any more are removed. */
   #removed: Promise<void> | null = null;

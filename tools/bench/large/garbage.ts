@@ -21,8 +21,8 @@ export function addGarbage(bench: Command): void {
 }
 
 /**
- * Bricks that have started ask for two epochs, and sweep after the second. This counts all that they
- * do from the start of that epoch to the end of its sweeps.
+ * Bricks that have started ask for two epochs, and sweep after the second. This counts all that
+ * they do from the start of that epoch to the end of its sweeps.
  */
 async function measureRound(cluster: RealCluster, volume: SparseVolume): Promise<void> {
   const pids = bricks.map((brick) => cluster.pid(brick));
