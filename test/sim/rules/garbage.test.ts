@@ -144,34 +144,34 @@ test("chunks of an unfinished cross-shard write are kept for any number of GC ep
 
 test("an epoch in which a named brick restarts keeps a copy that no record names", async () => {
   const scene = await ClusterScene.begin({ bricks: 4, gcEveryMs });
-  const { primary } = scene.shard();
-  const texts = Array.from({ length: 100 }, (_, at) => `stray ${at}`);
-  const text = texts.find((one) => !scene.holdersFor(one, grainBytes).includes(primary))!;
-  await scene.write(primary, 1, text, grainBytes);
-  const [named, unnamed] = scene.copiesOf(1) as [number, number];
-  const lacking = scene.otherThan(primary, named, unnamed);
+  const { primary, members } = scene.shard();
+  await scene.write(primary, 1, "stray", grainBytes);
+  const holders = scene.copiesOf(1);
+  const unnamed = holders.find((brick) => brick !== primary)!;
+  const lacking = scene.otherThan(...holders, ...members);
   const writtenIn = scene.state.gcEpoch;
   await epochs(scene, () => scene.state.gcEpoch > writtenIn + 2);
-  await scene.run(5000);
-  const [replica] = scene.node(primary).map.led();
+  await scene.until(() => scene.state.gc.marked === scene.state.gcEpoch);
+  const { map, gc } = scene.node(primary);
   const { branch } = scene.state.volumes[volumeName]!;
-  const chunk = { branch, generation: 0, grain: 1, key: keyOf(text, grainBytes) };
+  const chunk = { branch, generation: 0, grain: 1, key: keyOf("stray", grainBytes) };
+  const wrong = holders.map((brick) => (brick === unnamed ? lacking : brick));
   const epoch = scene.state.gcEpoch + 1;
-  assert.ok(proposeHolders(replica!, { ...chunk, holders: [named, lacking] }, epoch - 1));
-  // The walk waits for one brick, while the other answers wrongly and then loses its marks.
-  const { network } = scene.cluster.world;
-  network.filter = (_from, to, { type }) => to !== named || type !== messageType.chunkMark;
+  assert.ok(proposeHolders(map.led()[0]!, { ...chunk, holders: wrong }, epoch - 1));
+  // The brick answers wrongly, and loses its marks before it can check them.
+  const { walks } = gc.counters;
+  scene.lose(primary, messageType.chunkMark);
   await epochs(scene, () => scene.state.gcEpoch === epoch);
-  await scene.run(500);
+  scene.lose(null);
+  await scene.until(() => gc.counters.walks > walks);
   scene.kill(lacking);
+  assert.equal(gc.counters.broadcasts, 0);
   await scene.start(lacking);
-  await scene.back(lacking);
-  network.filter = null;
   await scene.until(() => scene.state.gc.marked >= epoch);
-  assert.equal(scene.state.gc.marked, epoch);
-  assert.ok(scene.node(primary).gc.counters.broadcasts > 0);
+  assert.deepEqual([scene.state.gc.marked, gc.counters.walks], [epoch, walks + 2]);
   await scene.until(() => scene.node(unnamed).gc.sweptEpoch >= epoch);
-  assert.deepEqual(scene.copiesOf(1), [named, unnamed]);
+  assert.ok(gc.counters.corrections > 0);
+  assert.deepEqual(scene.copiesOf(1), holders);
 });
 
 /** Marks the three records of a shard on brick 1, one every 400 ms. */
