@@ -2,7 +2,14 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { chunkKey } from "./key.ts";
-import { areSlicesOf, hashSliceBytes, isOutboardOf, isSliced, outboardOf } from "./outboard.ts";
+import {
+  areSlicesOf,
+  hashSliceBytes,
+  isOutboardOf,
+  isSliced,
+  keyOfOutboard,
+  outboardOf,
+} from "./outboard.ts";
 
 const sizes = Array.from({ length: 13 }, (_, at) => (at + 4) * hashSliceBytes);
 
@@ -13,6 +20,8 @@ test("a chunk's slice hashes (outboard) match its own key and no other", () => {
     assert.equal(outboard.length, (size / hashSliceBytes) * 32);
     assert.ok(isOutboardOf(outboard, chunkKey(chunk)), `${size} B`);
     assert.ok(!isOutboardOf(outboard, chunkKey(randomBytes(size))));
+    const parts = [chunk.subarray(0, 513), chunk.subarray(513, 9000), chunk.subarray(9000)];
+    assert.deepEqual(keyOfOutboard(outboardOf(parts)), chunkKey(chunk));
     for (let at = 0; at < outboard.length; at += 7) {
       const changed = Buffer.from(outboard);
       changed[at]! ^= 1 << (at % 8);

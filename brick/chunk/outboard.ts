@@ -45,17 +45,20 @@ export function outboardOf(chunk: Buffer | readonly Buffer[]): Buffer {
   for (let slice = 0; slice * hashSliceBytes < lengthBytes; slice += 1) {
     hashSlice(cursor.take(hashSliceBytes)!, slice, at.outboard + slice * chainingValueBytes);
   }
-  const outboard = Buffer.allocUnsafeSlow(outboardBytes(lengthBytes));
-  tree.memory.copy(outboard, 0, at.outboard, at.outboard + outboard.length);
-  return outboard;
+  return Buffer.from(tree.memory.subarray(at.outboard, at.outboard + outboardBytes(lengthBytes)));
+}
+
+/** The key of the chunk that has these slice hashes: the same as `chunkKey` of its bytes. */
+export function keyOfOutboard(outboard: Buffer): Buffer {
+  hashRoot(outboard);
+  return Buffer.from(tree.memory.subarray(at.outboard, at.outboard + chunkKeyBytes));
 }
 
 /** Whether the slice hashes in `outboard` combine to the chunk key `key`. */
 export function isOutboardOf(outboard: Buffer, key: Buffer): boolean {
   const count = outboard.length / chainingValueBytes;
   if (!Number.isInteger(count) || count < 2 || count > slicesMax) return false;
-  outboard.copy(tree.memory, at.outboard);
-  hashRange(0, count, flagRoot);
+  hashRoot(outboard);
   return tree.memory.compare(key, 0, chunkKeyBytes, at.outboard, at.outboard + chunkKeyBytes) === 0;
 }
 
@@ -79,11 +82,20 @@ export function areSlicesOf(outboard: Buffer, first: number, bytes: Buffer): boo
 /** Writes the chaining value of slice number `slice` to `to` in the module's memory. */
 function hashSlice(parts: readonly Buffer[], slice: number, to: number): void {
   let filled = at.slice;
-  for (const part of parts) filled += part.copy(tree.memory, filled);
+  for (const part of parts) {
+    tree.memory.set(part, filled);
+    filled += part.length;
+  }
   tree.leaves4(at.slice, slice * leavesPerSlice, at.leaves);
   tree.parent(at.leaves, at.leaves, 0);
   tree.parent(at.leaves + 2 * chainingValueBytes, at.leaves + chainingValueBytes, 0);
   tree.parent(at.leaves, to, 0);
+}
+
+/** Combines all slice hashes into the chunk's key, at `at.outboard` in the module's memory. */
+function hashRoot(outboard: Buffer): void {
+  tree.memory.set(outboard, at.outboard);
+  hashRange(0, outboard.length / chainingValueBytes, flagRoot);
 }
 
 /**
@@ -92,7 +104,7 @@ function hashSlice(parts: readonly Buffer[], slice: number, to: number): void {
  */
 function hashRange(first: number, count: number, flags: number): void {
   if (count === 1) return;
-  const left = 2 ** Math.floor(Math.log2(count - 1));
+  const left = 1 << (31 - Math.clz32(count - 1));
   hashRange(first, left, 0);
   hashRange(first + left, count - left, 0);
   const to = at.outboard + first * chainingValueBytes;

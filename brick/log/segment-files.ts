@@ -83,7 +83,7 @@ export class SegmentFiles {
     const open = this.#acquire(segment, create, passing);
     open.users += 1;
     try {
-      return await action(await open.file);
+      return await action(open.opened ?? (await open.file));
     } finally {
       open.users -= 1;
     }

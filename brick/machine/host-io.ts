@@ -16,6 +16,7 @@ import { allocateForRead } from "../memory/read-buffers.ts";
 import { KiB } from "../sizes.ts";
 import { BlockingPace } from "./blocking-pace.ts";
 import { disableReadAhead, readCached, reserveFileSpace } from "./c-library-io.ts";
+import { CacheProbes } from "./cache-probes.ts";
 import { call, toDiskError } from "./disk-call.ts";
 import { type KvMemory, openRealKv } from "./kv-io.ts";
 import { type ReadDone, ReadRing } from "./read-ring-io.ts";
@@ -166,6 +167,7 @@ interface Paces {
 
 class RealFile implements DiskFile {
   readonly #fd: number;
+  readonly #probes = new CacheProbes();
   readonly #name: string;
   readonly #paces: Paces;
   readonly #synced: boolean;
@@ -187,9 +189,11 @@ class RealFile implements DiskFile {
 
   readNow(offsetBytes: number, lengthBytes: number): Buffer | null {
     this.#check();
-    if (lengthBytes > blockingReadBytesMax) return null;
+    if (lengthBytes > blockingReadBytesMax || !this.#probes.isWorthTrying()) return null;
     const bytes = allocateForRead(lengthBytes);
-    if (readCached(this.#fd, bytes, offsetBytes)) return bytes;
+    const isHit = readCached(this.#fd, bytes, offsetBytes);
+    this.#probes.record(isHit);
+    if (isHit) return bytes;
     if (isLent(bytes)) giveBack(bytes);
     return null;
   }

@@ -48,6 +48,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
   calls.serveData(messageType.chunkPuts, (from, received, reply) => {
     const puts = decodeChunkPuts(received.parts);
     if (puts === null) return;
+    store.chunks.loadNow(puts.map(({ key }) => key));
     // One reply for all, when the last chunk has been stored or refused.
     const statuses: PutStatus[] = [];
     let waiting = puts.length;
@@ -116,11 +117,8 @@ function putChecked(
     return;
   }
   store.protection.advanceTo(put.gcEpoch);
-  // A chunk written by this brick's own gateway will probably be read back from this brick.
-  const { purpose } = put;
-  const isRead = isOwn && purpose !== "upkeep";
   const answer = (result: PutResult) => done(statusOfPut(result));
-  store.chunks.put(put.key, put.data, put.origin, answer, { isRead, purpose });
+  store.chunks.put(put.key, put.data, put.origin, answer, { purpose: put.purpose });
 }
 
 /** Releases a read's buffer to the pool. Chunks not yet in the log are not in pooled memory. */

@@ -10,7 +10,6 @@ import { type ChunkIndex, keyName } from "./index/chunk-index.ts";
 import { chunkEntry } from "./index/store-keys.ts";
 import { PendingChunks } from "./pending-chunks.ts";
 import type { ChunkRead, ChunkReads, ChunksRead } from "./reads/chunk-reads.ts";
-import type { ChunkWritten, EarlyOutboards } from "./reads/early-outboards.ts";
 import type { SliceReads } from "./reads/slice-reads.ts";
 import type { SpaceGauge } from "./space/space-gauge.ts";
 import type { Throttle } from "./space/throttle.ts";
@@ -31,7 +30,6 @@ interface ChunkStoreDeps {
   readonly index: ChunkIndex;
   readonly reads: ChunkReads;
   readonly slices: SliceReads;
-  readonly earlyOutboards: EarlyOutboards;
   readonly protection: Protection;
   readonly marks: Marks;
   readonly counters: StoreCounters;
@@ -41,8 +39,6 @@ const deduplicated: PutResult = { ok: true, deduplicated: true };
 
 interface PutOptions {
   readonly purpose: PutPurpose;
-  /** Parts of the chunk will probably be read on this brick. */
-  readonly isRead: boolean;
   /** True if no host waits for this chunk. */
   readonly isBackground: boolean;
 }
@@ -79,7 +75,7 @@ export class ChunkStore {
     data: Buffer | readonly Buffer[],
     origin: ChunkOrigin,
     done: PutDone,
-    { isRead = false, isBackground = false, purpose = "new" }: Partial<PutOptions> = {},
+    { isBackground = false, purpose = "new" }: Partial<PutOptions> = {},
   ): void {
     const { segments, index, logQueueBytesMax, counters } = this.#deps;
     counters.puts += 1;
@@ -91,8 +87,8 @@ export class ChunkStore {
       return;
     }
     const chunk: RecordChunk = { key, offsetBytes: 0, lengthBytes, origin };
-    const put: Put = { name: keyName(key), chunk, parts, purpose, isRead, isBackground, done };
-    const loading = index.load([key]);
+    const put: Put = { name: keyName(key), chunk, parts, purpose, isBackground, done };
+    const loading = index.findNow(key, put.name) === undefined ? index.load([key]) : null;
     if (loading === null) this.#admit(put);
     else if (this.#loadingBytes > logQueueBytesMax) this.#answer(done, this.#refusal(purpose));
     else {
@@ -139,17 +135,14 @@ export class ChunkStore {
     return true;
   }
 
-  #write({ chunk, parts, purpose, isRead, isBackground, done }: Put): void {
+  #write({ chunk, parts, purpose, isBackground, done }: Put): void {
     const { lengthBytes } = chunk;
-    let written: ChunkWritten | null = null;
     this.#deps.cachePolicy.add(lengthBytes, false);
     const record = { type: recordType.chunk, parts, bodyBytes: lengthBytes, chunk } as const;
     this.appendRecord({ ...record, claim: "ordinary", stream: 0, isBackground }, (location) => {
-      written?.(location);
+      if (location !== null) this.slices.noteStored(chunk.key, location);
       done(location === null ? this.#refusal(purpose) : { ok: true, deduplicated: false });
     });
-    // Hash the chunk's slices only after the append, so that the disk write starts first.
-    if (isRead) written = this.#deps.earlyOutboards.begin(parts, lengthBytes);
   }
 
   /** The fault for a refused put: `busy` if reclaiming garbage will make space, else `no_space`. */
@@ -186,6 +179,11 @@ export class ChunkStore {
   /** Makes `has` and `protect` cheap for these keys; see `ChunkIndex.load`. */
   load(keys: readonly Buffer[]): Promise<void> | null {
     return this.#deps.index.load(keys);
+  }
+
+  /** Call before several puts; see `ChunkIndex.loadNow`. */
+  loadNow(keys: readonly Buffer[]): void {
+    this.#deps.index.loadNow(keys);
   }
 
   /** Whether the chunk is durable, indexed and not known to be damaged. */

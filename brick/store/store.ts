@@ -14,7 +14,6 @@ import { FatalKv } from "./fatal-kv.ts";
 import { ChunkIndex } from "./index/chunk-index.ts";
 import { MapRecordWriter } from "./map-record-writer.ts";
 import { ChunkReads } from "./reads/chunk-reads.ts";
-import { EarlyOutboards } from "./reads/early-outboards.ts";
 import { OutboardFile } from "./reads/outboard-file.ts";
 import { SliceReads } from "./reads/slice-reads.ts";
 import { replaySinks } from "./replay-sinks.ts";
@@ -224,7 +223,6 @@ export class Store {
       cachePolicy,
       logQueueBytesMax: memory.logQueueBytes,
       slices: new SliceReads({ index, files, reads, outboardFile }, memory.outboardCacheBytes),
-      earlyOutboards: new EarlyOutboards(clock, outboardFile),
     });
     this.mapRecords = new MapRecordWriter({ ...shared, cachePolicy, chunks: this.chunks });
     this.upkeep = new StoreUpkeep({

@@ -144,6 +144,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: gatewayTests,
   },
   {
+    name: "a gateway does not verify slices from its own disk",
+    file: "brick/volume/chunks/slice-reader.ts",
+    text: "return isProven ? read.bytes : null;",
+    instead: "return isProven || first >= 0 ? read.bytes : null;",
+    caughtBy: gatewayTests,
+  },
+  {
     name: "a gateway does not verify an outboard from a holder",
     file: "brick/volume/chunks/slice-reader.ts",
     text: "if (!isOutboardOf(result.outboard, key)) return null;",

@@ -50,6 +50,16 @@ function targetOf({ branch, generation, op }: Entry): RecordTarget {
     : { branch, generation: 0, lastChange: { op, generation } };
 }
 
+/** Tells the table which records a logged write will read when it is applied. */
+export function expectEntry({ table, shard, facts }: Replica, entry: Entry): void {
+  if (facts.overlayFrom !== 0) return;
+  const { branch } = entry;
+  for (const { grain, key, isHandoff } of changesOf(entry)) {
+    if (key === null || isHandoff) continue;
+    table.expect(shard, facts.incarnation, { branch, grain, generation: 0 });
+  }
+}
+
 /** Applies a log entry to the base or overlay table, and to the request dedup windows. */
 export function applyEntry(replica: Replica, entry: Entry, kind: TableKind): void {
   const { windows } = replica.facts;

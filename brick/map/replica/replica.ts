@@ -6,7 +6,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import { type Entry, encodeEntryHead } from "../messages/entry.ts";
 import { holdersMax } from "../table/grain.ts";
 import type { MapTable } from "../table/map-table.ts";
-import { applyEntry } from "./apply-entry.ts";
+import { applyEntry, expectEntry } from "./apply-entry.ts";
 import { ChangeBitmap } from "./changed-grains.ts";
 import { isOwnChange } from "./pending-changes.ts";
 import { encodeReplicaHead, type ReplicaKind } from "./replica-messages.ts";
@@ -119,6 +119,7 @@ export function journalEntry(
     effects.counters.inlineDedupHits += 1;
     effects.counters.inlineDedupBytes += entry.inlineBytes;
   }
+  expectEntry(replica, entry);
   const withInline = entry.inlineBytes > 0 && !stored;
   const head = encodeEntryHead(entry, commitOp, withInline);
   const inline = withInline ? entry : null;

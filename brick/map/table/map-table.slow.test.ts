@@ -79,6 +79,7 @@ const stepUnder = (generation: fc.Arbitrary<number>) => {
     { weight: 12, arbitrary: place.map((at) => ({ type: "put" as const, ...at })) },
     { weight: 5, arbitrary: place.map((at) => ({ type: "remove" as const, ...at })) },
     { weight: 6, arbitrary: place.map((at) => ({ type: "get" as const, ...at })) },
+    { weight: 6, arbitrary: place.map((at) => ({ type: "expect" as const, ...at })) },
     {
       weight: 3,
       arbitrary: fc.record({
@@ -167,6 +168,10 @@ class Trial {
         assert.deepEqual(table.get(kind, shard, incarnation, key), model.records.get(place));
         return;
       }
+      case "expect":
+        if (this.ended.has(`${step.shard} ${step.incarnation}`)) return;
+        table.expect(step.shard, step.incarnation, step.key);
+        return;
       case "scan":
         this.scan(step);
         return;

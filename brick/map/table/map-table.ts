@@ -21,7 +21,7 @@ import {
   type TableEntry,
   tableId,
 } from "./cached-records.ts";
-import { encodeGrain, type Grain } from "./grain.ts";
+import { decodeGrain, encodeGrain, type Grain } from "./grain.ts";
 import {
   aboveRecords,
   type GrainKey,
@@ -55,6 +55,8 @@ const optionsDefault: MapTableOptions = {
 const sweepTablesMax = 16;
 /** Up to this many grains are read key by key: opening an iterator costs as much as eight reads. */
 const singlesMax = 8;
+/** The most records that are read ahead in one call. */
+const expectedMax = 512;
 /** How many of the records kept for snapshots are read from the store in one page. */
 const pastPageMax = 64;
 
@@ -87,6 +89,7 @@ export class MapTable {
   #storedReads: StoredReads | null = null;
   readonly #tables = new Map<number, Table>();
   #bucketLast: Bucket | null = null;
+  readonly #expected: { bucket: Bucket; key: GrainKey }[] = [];
   /** The changed cache entries. It may still list entries of dropped tables, which are skipped. */
   #dirty: CachedRecord[] = [];
   #dirtyBytes = 0;
@@ -138,6 +141,10 @@ export class MapTable {
   ): Buffer | undefined {
     const bucket = this.#bucket(kind, shard, incarnation, key.branch);
     let entry = findCached(bucket, key);
+    if (entry === undefined && this.#expected.length > 0 && this.#storedReads === null) {
+      this.#loadExpected();
+      entry = findCached(bucket, key);
+    }
     if (entry === undefined) {
       const bytes = this.#store().get(recordKey(bucket.table, key)) ?? null;
       if (bytes !== null) decode(bytes);
@@ -147,6 +154,29 @@ export class MapTable {
     }
     entry.used = true;
     return entry.bytes ?? undefined;
+  }
+
+  /**
+   * Announces a `getRecord` of the base table. The first one that misses the cache reads all
+   * announced records in one call, which costs less than half of reading them singly.
+   */
+  expect(shard: number, incarnation: number, key: GrainKey): void {
+    const bucket = this.#bucket("base", shard, incarnation, key.branch);
+    if (findCached(bucket, key) !== undefined) return;
+    if (this.#expected.length < expectedMax) this.#expected.push({ bucket, key });
+  }
+
+  #loadExpected(): void {
+    const expected = this.#expected.splice(0);
+    const values = this.#kv!.getMany(
+      expected.map(({ bucket, key }) => recordKey(bucket.table, key)),
+    );
+    for (const [at, { bucket, key }] of expected.entries()) {
+      const bytes = values[at] ?? null;
+      if (bucket.table.dropped || findCached(bucket, key) !== undefined) continue;
+      // A damaged record is left for its own reader to report.
+      if (bytes === null || decodeGrain(bytes) !== null) this.#cache(addCached(bucket, key, bytes));
+    }
   }
 
   /** Writes a record, or removes it if `grain` is null. The next checkpoint persists the change. */

@@ -19,7 +19,7 @@ export function keyName(key: Buffer): string {
 }
 
 /** Keys in one synchronous read. After each, the store is asked again whether it may block. */
-const blockingKeysMax = 8;
+const blockingKeysMax = 16;
 
 /**
  * Maps chunk keys to locations in the log. The key-value store holds the entries of the last
@@ -88,15 +88,24 @@ export class ChunkIndex {
    * if that needed no waiting, as is nearly always so while the index fits into memory.
    */
   load(keys: readonly Buffer[]): Promise<void> | null {
+    const unknown = this.loadNow(keys);
+    if (unknown.length === 0) return null;
+    const loading = this.#loadLater(unknown).finally(() => this.#loads.delete(loading));
+    this.#loads.add(loading);
+    return loading;
+  }
+
+  /**
+   * Like `load`, but leaves out the keys that would have to wait, and returns them. A look-up among
+   * sixteen costs a third of one that is made alone.
+   */
+  loadNow(keys: readonly Buffer[]): Buffer[] {
     const unknown = keys.filter((key) => this.#findInMemory(keyName(key)) === undefined);
     while (unknown.length > 0 && this.#mayBlock()) {
       const some = unknown.splice(-blockingKeysMax);
       this.#remember(some.map(keyName), this.#kv.getMany(some.map((key) => chunkKvKey(key))));
     }
-    if (unknown.length === 0) return null;
-    const loading = this.#loadLater(unknown).finally(() => this.#loads.delete(loading));
-    this.#loads.add(loading);
-    return loading;
+    return unknown;
   }
 
   async #loadLater(keys: readonly Buffer[]): Promise<void> {

@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { chunkKey } from "../../chunk/key.ts";
-import { areSlicesOf, hashSliceBytes, isOutboardOf, outboardBytes } from "../../chunk/outboard.ts";
+import {
+  areSlicesOf,
+  hashSliceBytes,
+  isOutboardOf,
+  outboardBytes,
+  outboardOf,
+} from "../../chunk/outboard.ts";
 import type { Host } from "../../host/host.ts";
 import { Prng } from "../../host/prng.ts";
 import { logFolder } from "../../log/segment-files.ts";
@@ -17,21 +23,19 @@ const chunkBytes = 64 * KiB;
 const partBytes = outboardBytes(chunkBytes) + hashSliceBytes;
 
 /** Opens a store with too little memory to cache slice hashes, so that they are read from disk. */
-function openStore(host: Host): Promise<Store> {
+function openStore(host: Host, outboardCacheBytes = 0): Promise<Store> {
   const sizes = { capacityBytes: 16 * MiB, segmentBytes: 1 * MiB, diskFloorBytes: 0 };
-  const memory = { ...memoryPartsDefault, outboardCacheBytes: 0 };
+  const memory = { ...memoryPartsDefault, outboardCacheBytes };
   return Store.open(host, { ...sizes, memory, participants: [], identity });
 }
 
-async function fill(store: Store, count: number, { isRead = false } = {}): Promise<Buffer[]> {
+async function fill(store: Store, count: number, { isOwn = false } = {}): Promise<Buffer[]> {
   const prng = new Prng(5);
   const chunks = Array.from({ length: count }, () => prng.fill(Buffer.alloc(chunkBytes)));
-  const stored = chunks.map(
-    (chunk) =>
-      new Promise((resolve) =>
-        store.chunks.put(chunkKey(chunk), chunk, origin, resolve, { isRead }),
-      ),
-  );
+  const stored = chunks.map((chunk) => {
+    if (isOwn) store.chunks.slices.expect(chunkKey(chunk), outboardOf(chunk));
+    return new Promise((resolve) => store.chunks.put(chunkKey(chunk), chunk, origin, resolve));
+  });
   await Promise.all(stored);
   await turn();
   return chunks;
@@ -96,21 +100,19 @@ test("after a chunk was read whole once, only the requested slices are read", as
   assert.equal(await readSlice(host, reopened, second!, 2), partBytes);
 });
 
-test("a chunk that will be read locally gets its slice hashes while it is written", async () => {
+test("the slice hashes that a gateway supplies are stored with one write", async () => {
   const host = new TraceHost();
-  const store = await openStore(withSlow(host, logFolder, 20));
-  const chunks = await fill(store, 12, { isRead: true });
+  const store = await openStore(withSlow(host, logFolder, 20), 4 * MiB);
+  const chunks = await fill(store, 12, { isOwn: true });
   const outboardWrites = host.trace.filter(
     (event) => event.type === "write" && event.path === outboardsPath,
   );
   assert.equal(outboardWrites.length, 1);
+  await store.close();
+  const reopened = await openStore(host);
   for (const [at, chunk] of chunks.entries()) {
-    assert.equal(await readSlice(host, store, chunk, at), partBytes);
+    assert.equal(await readSlice(host, reopened, chunk, at), partBytes);
   }
-  const quick = new TraceHost();
-  const opened = await openStore(quick);
-  const [chunk] = await fill(opened, 1, { isRead: true });
-  assert.equal(await readSlice(quick, opened, chunk!, 0), chunkBytes);
 });
 
 test("a chunk moved by the segment cleaner keeps its slice hashes", async () => {

@@ -1,6 +1,7 @@
-import { ChunkCache } from "../../chunk/chunk-cache.ts";
+import { ChunkCache, outboardPart } from "../../chunk/chunk-cache.ts";
 import { hashSliceBytes, isOutboardOf, isSliced, outboardOf } from "../../chunk/outboard.ts";
 import { DiskError } from "../../host/host.ts";
+import type { RecordLocation } from "../../log/log.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
 import type { ChunkIndex } from "../index/chunk-index.ts";
@@ -28,9 +29,9 @@ interface Wanted {
 }
 
 /**
- * Reads 4 KiB slices of chunks. The first read of a chunk reads and verifies all of it, and keeps
- * its outboard (a hash for each slice). Later reads take only the requested slices from the disk;
- * the caller verifies them against those hashes.
+ * Reads 4 KiB slices of chunks, which the caller verifies against the chunk's outboard (a hash for
+ * each slice). This brick's gateways supply the outboards of what they write. The first read of any
+ * other chunk reads and verifies all of it, and keeps its outboard.
  */
 export class SliceReads {
   readonly #index: ChunkIndex;
@@ -53,24 +54,40 @@ export class SliceReads {
 
   /** Reads `count` slices and the hashes that verify them. It is synchronous if they are cached. */
   read(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead> {
-    const readLoaded = () => this.#readLoaded(key, first, count);
+    const entry = this.#index.findNow(key);
+    if (entry !== undefined) return this.#readFound(key, entry, first, count);
+    const readLoaded = () => this.#readFound(key, this.#index.find(key), first, count);
     return this.#index.load([key])?.then(readLoaded) ?? readLoaded();
   }
 
-  #readLoaded(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead> {
-    const entry = this.#index.find(key);
+  #readFound(
+    key: Buffer,
+    entry: ChunkEntry | null,
+    first: number,
+    count: number,
+  ): SliceRead | Promise<SliceRead> {
     if (entry === null || !isWithin(entry, first, count)) return absent;
     const wanted = { key, entry, first, count };
     const outboard = this.#findOutboard(wanted);
     return this.#readSlicesNow(wanted, outboard) ?? this.#readSlicesLater(wanted, outboard);
   }
 
-  /** Like `read`, but returns null if it would have to wait for the disk. */
-  readNow(key: Buffer, first: number, count: number): SliceRead | null {
-    const entry = this.#index.findNow(key);
-    if (!entry || !isWithin(entry, first, count)) return null;
-    const wanted = { key, entry, first, count };
-    return this.#readSlicesNow(wanted, this.#findOutboard(wanted));
+  /** Keeps the slice hashes of a chunk that is about to be stored here. */
+  expect(key: Buffer, outboard: Buffer): void {
+    this.#outboards.put(key, outboard, outboardPart);
+  }
+
+  /** Writes the slice hashes that `expect` got, if any, now that the chunk has a location. */
+  noteStored(key: Buffer, location: RecordLocation): void {
+    const outboard = isSliced(location.lengthBytes)
+      ? this.#outboards.get(key, outboardPart)
+      : undefined;
+    if (outboard !== undefined) this.#outboardFile.write(location, outboard);
+  }
+
+  /** See `ChunkIndex.loadNow`. */
+  loadNow(keys: readonly Buffer[]): void {
+    this.#index.loadNow(keys);
   }
 
   /**
@@ -91,10 +108,10 @@ export class SliceReads {
   /** The chunk's slice hashes; null if they must be computed; "later" if they need a disk read. */
   #findOutboard({ key, entry }: Wanted): Buffer | null | "later" {
     if (entry.damaged) return null;
-    const known = this.#outboards.get(key);
+    const known = this.#outboards.get(key, outboardPart);
     if (known !== undefined) return known;
     const stored = this.#outboardFile.readNow(key, entry);
-    if (Buffer.isBuffer(stored)) this.#outboards.put(key, stored);
+    if (Buffer.isBuffer(stored)) this.#outboards.put(key, stored, outboardPart);
     return stored;
   }
 
@@ -139,14 +156,14 @@ export class SliceReads {
     const bytes = Buffer.from(whole.subarray(fromBytes, fromBytes + count * hashSliceBytes));
     if (isLent(whole)) giveBack(whole);
     if (!isOutboardOf(outboard, key)) return null;
-    this.#outboards.put(key, outboard);
+    this.#outboards.put(key, outboard, outboardPart);
     this.#outboardFile.write(entry, outboard);
     return { ok: true, outboard, bytes };
   }
 
   async #readStoredOutboard(key: Buffer, entry: ChunkEntry): Promise<Buffer | null> {
     const stored = await this.#outboardFile.read(key, entry);
-    if (stored !== null) this.#outboards.put(key, stored);
+    if (stored !== null) this.#outboards.put(key, stored, outboardPart);
     return stored;
   }
 

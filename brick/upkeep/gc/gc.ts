@@ -75,6 +75,7 @@ export class Gc {
   readonly #stall = new StallWatch();
   #seen: ClusterState | null = null;
   #wasFull = false;
+  #recent: { atMs: number; storedBytes: number; estimate: GarbageEstimate } | null = null;
   /** A full brick delays refusing writes until this GC epoch is swept or this deadline passes. */
   #reclaiming = { epoch: 0, untilMs: 0 };
   #closed = false;
@@ -101,7 +102,7 @@ export class Gc {
     this.#pastSpace = new SnapshotSpaceWalk(shared);
     this.#visibleSpace = new VisibleSpace(shared);
     deps.map.markedIn = (replica) => this.#marks.markedIn(replica);
-    deps.store.gauge.garbage = () => this.#estimate();
+    deps.store.gauge.garbage = () => this.#recentEstimate();
     this.#serve();
     this.onState(deps.state());
     this.#repeat(this.#sweepStep);
@@ -224,6 +225,16 @@ export class Gc {
       hiddenBytes: this.#stall.isStalled ? 0 : Math.round(hidden * own.storedBytes),
       roundMs: this.#ledger.roundMs(this.#nowMs()),
     };
+  }
+
+  /** The gauge asks several times for each put. Within a millisecond, only a commit matters. */
+  #recentEstimate(): GarbageEstimate {
+    const atMs = Math.floor(this.#nowMs());
+    const storedBytes = this.#deps.store.gauge.storedBytes();
+    if (this.#recent?.atMs !== atMs || this.#recent.storedBytes !== storedBytes) {
+      this.#recent = { atMs, storedBytes, estimate: this.#estimate() };
+    }
+    return this.#recent.estimate;
   }
 
   /** Requests an urgent GC of data that is marked live for the last time in `epoch`. */

@@ -43,13 +43,14 @@ export class BrickLatency {
     else health.slowUntilMs = nowMs + slowForMs;
   }
 
-  readBegun(brick: BrickNumber): void {
-    this.#readsWaiting.set(brick, (this.#readsWaiting.get(brick) ?? 0) + 1);
+  /** A small read has a `weight` below 1: a power of two, so that sums are exact. */
+  readBegun(brick: BrickNumber, weight = 1): void {
+    this.#readsWaiting.set(brick, (this.#readsWaiting.get(brick) ?? 0) + weight);
   }
 
   /** Records that a chunk read from the brick has been answered or has timed out. */
-  readEnded(brick: BrickNumber): void {
-    const left = (this.#readsWaiting.get(brick) ?? 0) - 1;
+  readEnded(brick: BrickNumber, weight = 1): void {
+    const left = (this.#readsWaiting.get(brick) ?? 0) - weight;
     if (left > 0) this.#readsWaiting.set(brick, left);
     else this.#readsWaiting.delete(brick);
   }

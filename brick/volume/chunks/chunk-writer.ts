@@ -31,7 +31,7 @@ import { type Guarded, guardChunk } from "./chunk-guard.ts";
 import { LocalCopyPolicy } from "./local-copy-policy.ts";
 
 /** How often requests in flight are checked for slow ones. */
-const sweepEveryMs = 10;
+const sweepEveryMs = 50;
 const retryEveryMs = 200;
 
 export type StoreOutcome =
@@ -164,6 +164,11 @@ export class ChunkWriter {
 
   get activeCount(): number {
     return this.#active.length;
+  }
+
+  /** Whether this brick is asked to keep a copy of new chunks now. */
+  get wantsLocalCopy(): boolean {
+    return this.#localCopyPolicy.isWanted;
   }
 
   store(

@@ -1,7 +1,15 @@
 import { type ChunkCache, outboardPart } from "../../chunk/chunk-cache.ts";
 import { getStatus } from "../../chunk/chunk-messages.ts";
 import { chunkKey, keyEquals } from "../../chunk/key.ts";
-import { areSlicesOf, hashSliceBytes, isOutboardOf, outboardBytes } from "../../chunk/outboard.ts";
+import {
+  areSlicesOf,
+  hashSliceBytes,
+  isOutboardOf,
+  isSliced,
+  keyOfOutboard,
+  outboardBytes,
+  outboardOf,
+} from "../../chunk/outboard.ts";
 import {
   decodeSliceReply,
   encodeSliceRequest,
@@ -19,6 +27,8 @@ import type { ChunkContext } from "./chunk-context.ts";
 import type { SlicesWanted } from "./slice-plan.ts";
 
 const sweepEveryMs = 10;
+/** A read of slices loads a disk this much, compared with a read of whole chunks. */
+const frameWeight = 1 / 4;
 
 interface Wish extends SlicesWanted {
   /** Gets null if the slices could not be fetched, so that the caller reads the whole chunk. */
@@ -27,17 +37,21 @@ interface Wish extends SlicesWanted {
   readonly outboard: Buffer | null;
 }
 
-/** Synchronous reads of this brick's own chunks. They return null if that is not possible. */
+/** This brick's own chunks, which need no message. The caller must verify the data. */
 export interface OwnChunks {
-  /** Reads slices of a chunk with its verified hash tree. The caller must verify the data. */
-  readNow(key: Buffer, first: number, count: number): SliceRead | null;
-  /** Reads a whole chunk. The caller must verify the data. */
+  /** Reads slices of a chunk with its verified hash tree; synchronously if they are cached. */
+  read(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead>;
+  /** Reads a whole chunk, or returns null if that would have to wait for the disk. */
   readWholeNow(key: Buffer): Buffer | null;
+  /** Looks up together the chunks that `readWholeNow` is about to read. */
+  loadNow(keys: readonly Buffer[]): void;
+  /** Takes the hash tree of a chunk that is about to be stored here. */
+  expect(key: Buffer, outboard: Buffer): void;
 }
 
 interface Frame {
   readonly brick: BrickNumber;
-  readonly wishes: readonly Wish[];
+  readonly wishes: readonly Pick<Wish, "done">[];
   readonly sinceMs: number;
 }
 
@@ -71,21 +85,28 @@ export class SliceReader {
       return;
     }
     if (brick === this.#context.self) {
-      const bytes = this.#ownNow(wanted);
-      if (bytes !== null) {
-        done(bytes);
-        return;
-      }
+      this.#fetchOwn(wanted, done);
+      return;
     }
     const { key, chunkBytes, first, count } = wanted;
     const outboard = this.#cache.get(key, outboardPart) ?? null;
     this.#outgoing.add(brick, { key, chunkBytes, first, count, done, outboard });
   }
 
-  /** Reads and verifies local slices synchronously. On null, the caller sends a request. */
-  #ownNow({ key, first, count }: SlicesWanted): Buffer | null {
-    const read = this.#own.readNow(key, first, count);
-    if (read === null || !read.ok) return null;
+  #fetchOwn({ key, first, count }: SlicesWanted, done: Wish["done"]): void {
+    const read = this.#own.read(key, first, count);
+    if (!(read instanceof Promise)) {
+      done(this.#verifiedOwn(read, first));
+      return;
+    }
+    const frame = this.#beginFrame(this.#context.self, [{ done }]);
+    void read.then((slices) => {
+      if (this.#endFrame(frame, true)) done(this.#verifiedOwn(slices, first));
+    });
+  }
+
+  #verifiedOwn(read: SliceRead, first: number): Buffer | null {
+    if (!read.ok) return null;
     const { stages } = this.#context.stats;
     const sinceMs = stages.since(stage.readVerify);
     const isProven = areSlicesOf(read.outboard, first, read.bytes);
@@ -95,6 +116,23 @@ export class SliceReader {
 
   isOwn(holders: readonly BrickNumber[]): boolean {
     return holders.includes(this.#context.self);
+  }
+
+  /**
+   * The key of a new chunk that this brick will store. It is computed by way of the slice hashes,
+   * which the store keeps: without them, the first small read would hash the whole chunk.
+   */
+  keyOfOwn(data: readonly Buffer[], lengthBytes: number): Buffer {
+    if (!isSliced(lengthBytes)) return chunkKey(data);
+    const outboard = outboardOf(data);
+    const key = keyOfOutboard(outboard);
+    this.#own.expect(key, outboard);
+    return key;
+  }
+
+  /** Call before `ownWhole` reads several chunks. */
+  loadOwn(keys: readonly Buffer[]): void {
+    this.#own.loadNow(keys);
   }
 
   /** Reads and verifies a whole local chunk synchronously. On null, use the `ChunkReader`. */
@@ -118,35 +156,46 @@ export class SliceReader {
   }
 
   #send(brick: BrickNumber, wishes: readonly Wish[]): void {
-    const { calls, host, options } = this.#context;
-    const frame: Frame = { brick, wishes, sinceMs: host.clock.nowMs() };
-    this.#frames.push(frame);
-    this.#startSweep();
+    const { calls, options } = this.#context;
+    const frame = this.#beginFrame(brick, wishes);
     const body = encodeSliceRequest(
       wishes.map(({ key, first, count, outboard }) => {
         return { key, first, count, withOutboard: outboard === null };
       }),
     );
-    this.#context.health.readBegun(brick);
     calls.call(brick, messageType.chunkSlices, body, options.chunkTimeoutMs, (reply) => {
-      this.#handleReply(frame, reply);
+      if (this.#endFrame(frame, reply.ok)) this.#handleReply(wishes, reply);
     });
   }
 
-  #handleReply(frame: Frame, reply: CallReply): void {
+  #beginFrame(brick: BrickNumber, wishes: Frame["wishes"]): Frame {
     const { health, host } = this.#context;
+    const frame: Frame = { brick, wishes, sinceMs: host.clock.nowMs() };
+    this.#frames.push(frame);
+    this.#startSweep();
+    health.readBegun(brick, frameWeight);
+    return frame;
+  }
+
+  /** Returns false if the frame took so long that its callers have turned elsewhere. */
+  #endFrame(frame: Frame, isAnswered: boolean): boolean {
+    const { health, host, stats } = this.#context;
     const nowMs = host.clock.nowMs();
-    health.readEnded(frame.brick);
-    if (reply.ok) health.answered(frame.brick, nowMs - frame.sinceMs);
+    health.readEnded(frame.brick, frameWeight);
+    if (isAnswered) health.answered(frame.brick, nowMs - frame.sinceMs);
     else health.timedOut(frame.brick, nowMs);
     const at = this.#frames.indexOf(frame);
-    if (at < 0) return;
+    if (at < 0) return false;
     this.#frames.splice(at, 1);
+    stats.stages.took(stage.readFetch, stats.stages.sample(stage.readFetch, frame.sinceMs));
+    return true;
+  }
+
+  #handleReply(wishes: readonly Wish[], reply: CallReply): void {
     const { stages } = this.#context.stats;
-    stages.took(stage.readFetch, stages.sample(stage.readFetch, frame.sinceMs));
     const results = reply.ok ? decodeSliceReply(reply.body) : null;
-    const fits = results?.length === frame.wishes.length;
-    for (const [index, wish] of frame.wishes.entries()) {
+    const fits = results?.length === wishes.length;
+    for (const [index, wish] of wishes.entries()) {
       const sinceMs = stages.since(stage.readVerify);
       const proven = fits ? this.#verified(wish, results[index]!) : null;
       stages.took(stage.readVerify, sinceMs);

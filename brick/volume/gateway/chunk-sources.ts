@@ -51,6 +51,10 @@ export class ChunkSources {
     this.#attached.flushReads();
     if (this.#own.length === 0) return;
     const own = this.#own.splice(0);
+    if (own.length > 1) {
+      const awaited = own.filter(isAwaited);
+      this.#attached.slices.loadOwn(awaited.map(({ part, index }) => part.extents[index]!.key));
+    }
     for (const [at, awaited] of own.entries()) {
       if (!isAwaited(awaited)) continue;
       const { part, index, round } = awaited;

@@ -96,7 +96,7 @@ export class PieceWrite {
       return;
     }
     const hashSinceMs = stats.stages.since(stage.writeHash);
-    const key = chunkKey(piece.data);
+    const key = this.#keyOf(piece, piece.data);
     stats.stages.took(stage.writeHash, hashSinceMs);
     if (piece.lengthBytes < options.inlineMaxBytes && this.#mayInline()) {
       stats.piecesInline += 1;
@@ -167,7 +167,7 @@ export class PieceWrite {
   /** Stores all chunks of a multi-grain write, however small, before updating the map. */
   #storeGroup(group: readonly Piece[]): void {
     const store: StorePiece = (piece, data, stored) => {
-      const key = chunkKey(data);
+      const key = this.#keyOf(piece, data);
       return this.#store(piece, key, data, (outcome) => stored(key, outcome));
     };
     const handle = storeGroup(group, store, (outcome) => {
@@ -182,6 +182,11 @@ export class PieceWrite {
     });
     if (this.#ended) handle.abandon();
     else if (this.#mapOperation === null) this.#storing = handle;
+  }
+
+  #keyOf({ lengthBytes }: Piece, data: readonly Buffer[]): Buffer {
+    const { writer, slices } = this.#owner.attached;
+    return writer.wantsLocalCopy ? slices.keyOfOwn(data, lengthBytes) : chunkKey(data);
   }
 
   #store(

@@ -35,6 +35,8 @@ export class FakeBrick {
   /** Enables synchronous local reads. Cached hash trees stay valid even if a chunk is damaged. */
   atHand = false;
   ownReads = 0;
+  /** How long a local read of slices takes if it is not synchronous. */
+  ownReadMs = 0;
   /** Each chunk's hash tree (outboard), computed when the chunk was stored. */
   readonly outboards = new Map<string, Buffer>();
   receive: (from: BrickNumber, message: Message) => void = () => {};
@@ -46,13 +48,27 @@ export class FakeBrick {
     this.#serve();
   }
 
-  readNow(key: Buffer, first: number, count: number): SliceRead | null {
+  read(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead> {
+    const read = this.#slicesOf(key, first, count);
+    if (this.atHand) {
+      this.ownReads += 1;
+      return read;
+    }
+    this.sliceGets += 1;
+    return new Promise((resolve) => this.host.clock.after(this.ownReadMs, () => resolve(read)));
+  }
+
+  loadNow(): void {}
+
+  expect(): void {}
+
+  #slicesOf(key: Buffer, first: number, count: number): SliceRead {
     const name = key.toString("hex");
     const bytes = this.chunks.get(name);
-    if (!this.atHand || bytes === undefined || !isSliced(bytes.length)) return null;
-    this.ownReads += 1;
+    if (bytes === undefined || !isSliced(bytes.length)) {
+      return { ok: false, fault: { code: "absent" } };
+    }
     const outboard = this.outboards.get(name) ?? outboardOf(bytes);
-    this.outboards.set(name, outboard);
     const part = bytes.subarray(first * hashSliceBytes, (first + count) * hashSliceBytes);
     return { ok: true, outboard, bytes: part };
   }
@@ -107,6 +123,7 @@ export class FakeBrick {
     if (this.chunks.has(name)) return putStatus.deduplicated;
     if (this.full) return putStatus.noSpace;
     this.chunks.set(name, bytes);
+    if (isSliced(bytes.length)) this.outboards.set(name, outboardOf(bytes));
     return putStatus.stored;
   }
 }
