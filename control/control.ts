@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from "node:util";
 import type { BrickHealth, ClusterState } from "../brick/cluster/cluster-state.ts";
 import type { MachineFacts } from "../brick/cluster/machine-record.ts";
 import { ChangeWaits } from "../brick/host/change-waits.ts";
@@ -79,6 +78,8 @@ interface ControlOptions {
   onLease(untilMs: number): void;
   readonly timing?: Partial<MembershipTiming>;
   readonly openRaft: OpenRaft;
+  /** Lets the bricks of a large simulation share the results of this pure function. */
+  readonly applyEntry?: typeof applyEntry;
 }
 
 /** How a new cluster shards its address map (state/shard-choice.ts). */
@@ -402,7 +403,7 @@ export class Control {
   #apply(payloads: readonly Buffer[]): void {
     const before = this.#machine.cluster;
     for (const payload of payloads) {
-      const applied = applyEntry(this.#machine, payload);
+      const applied = (this.#options.applyEntry ?? applyEntry)(this.#machine, payload);
       // Crash rather than skip an entry that other bricks may apply: the states would diverge.
       if (!applied.ok) this.#options.host.crash(new Error(applied.message));
       const { machine, id, result, skipped } = applied;
@@ -448,7 +449,9 @@ export class Control {
       const left = !peers.has(number) && state.bricks[number]?.status === "removed";
       if (left && this.#staysPeer(number, place, peers)) peers.set(number, place);
     }
-    if (!isDeepStrictEqual(peers, known)) this.#usePeers(peers);
+    // `peersOf` keeps the objects of unchanged peers.
+    const isSame = [...peers.keys()].every((number) => peers.get(number) === known.get(number));
+    if (!isSame || peers.size !== known.size) this.#usePeers(peers);
   }
 
   #notePeer(number: BrickNumber, place: PeerAddress): void {
@@ -460,7 +463,8 @@ export class Control {
     this.#peers = peers;
     host.network.setPeers(addressesOf(peers));
     this.#peersWrite = this.#peersWrite
-      .then(() => writePeers(host, addressesFile, peers))
+      // When many bricks start, only the newest of the queued lists is worth writing.
+      .then(() => (peers === this.#peers ? writePeers(host, addressesFile, peers) : undefined))
       .catch((error) => host.log(`peers could not be noted: ${error}`));
   }
 

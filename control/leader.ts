@@ -2,6 +2,7 @@ import { type ClusterState, isRemoved } from "../brick/cluster/cluster-state.ts"
 import type { Host, TimerHandle } from "../brick/host/host.ts";
 import { pauseFor } from "../brick/host/pause.ts";
 import type { LevelRange } from "../brick/rpc/feature-level.ts";
+import { smallClusterBricksMax } from "../brick/rpc/relay.ts";
 import type { BrickNumber } from "../brick/sizes.ts";
 import { ClusterClock } from "./membership/cluster-clock.ts";
 import type { Keepalive, KeepaliveAnswer } from "./membership/keepalive.ts";
@@ -53,6 +54,8 @@ const reviewEveryMs = 1000;
 const changesMax = 64;
 /** The most keepalives queued for one Raft quorum check. Excess ones are dropped; bricks retry. */
 const pendingMax = 4096;
+/** In a large cluster, keepalives gather for this long between two quorum checks. */
+const gatherMs = 25;
 
 interface LeaderDeps {
   host: Host;
@@ -235,6 +238,8 @@ export class Leadership {
         for (const { from, keepalive, answer } of pending) {
           answer(this.#leaseFor(from, keepalive, ok && !this.#ended));
         }
+        const isLarge = this.#tracker.heard.size > smallClusterBricksMax;
+        if (isLarge) await pauseFor(this.#deps.host.clock, gatherMs);
       }
       this.#answering = false;
     });

@@ -495,10 +495,20 @@ export function widenedVolumes({ volumes }: ClusterState): readonly VolumeRecord
 }
 
 /** How many replicas each shard should have: as many as any volume has copies, at least two. */
-export function replicasWanted(state: ClusterState): number {
-  let wanted = 2;
-  for (const volume of keptVolumes(state)) wanted = Math.max(wanted, volume.copies);
-  return wanted;
+export function replicasWanted({ volumes, deleted }: ClusterState): number {
+  return Math.max(2, mostCopiesIn(volumes), mostCopiesIn(deleted));
+}
+
+/** Cached for each immutable table of volumes, because every command needs it. */
+const mostCopies = new WeakMap<ClusterState["volumes"], number>();
+
+function mostCopiesIn(table: ClusterState["volumes"]): number {
+  let most = mostCopies.get(table);
+  if (most === undefined) {
+    most = Object.values(table).reduce((found, { copies }) => Math.max(found, copies), 0);
+    mostCopies.set(table, most);
+  }
+  return most;
 }
 
 /** Looks up a volume, ignoring inherited properties such as "constructor". */
@@ -533,7 +543,7 @@ export function snapshotById({ snapshots }: ClusterState, id: string): SnapshotR
 }
 
 export function brickOf(state: ClusterState, number: BrickNumber): BrickRecord | undefined {
-  return state.bricks[String(number)];
+  return state.bricks[number];
 }
 
 /** Whether the brick was removed. Its record may be gone, but its number is never reused. */

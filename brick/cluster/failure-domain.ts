@@ -38,11 +38,11 @@ function findDomains(bricks: readonly BrickRecord[]): Domains {
   const alone = (number: BrickNumber) => `brick ${number}`;
   const machine = (brick: BrickRecord) =>
     brick.machine === undefined ? alone(brick.number) : `machine ${brick.machine.id}`;
+  // All bricks of a machine are in the same rack, even if it was set for only one of them.
+  const named = members.filter(({ domain }) => domain).reverse();
+  const racks = new Map(named.map((brick) => [machine(brick), brick.domain]));
   const rack = (brick: BrickRecord) => {
-    // All bricks of a machine are in the same rack, even if it was set for only one of them.
-    const isNeighbour = (other: BrickRecord) => machine(other) === machine(brick);
-    const name =
-      brick.domain || members.find((member) => member.domain && isNeighbour(member))?.domain;
+    const name = brick.domain || racks.get(machine(brick));
     return name === undefined ? machine(brick) : `domain ${name}`;
   };
   const level = (textOf: (brick: BrickRecord) => string): DomainOf => {

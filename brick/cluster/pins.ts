@@ -66,6 +66,7 @@ export function pinsWithSpace(state: ClusterState, shard: number): BrickNumber[]
  * span `usual` failure domains.
  */
 export function replicasWithPins(state: ClusterState, shard: number, usual: number): number {
+  if (volumesWithPin(state, shard).length === 0) return usual;
   const pins = pinsWithSpace(state, shard);
   return pins.length + Math.max(0, usual - domainCount(state, pins));
 }

@@ -7,7 +7,7 @@ import { messageType } from "./message-types.ts";
 const version = 1;
 
 /**
- * The heartbeat that bricks exchange to detect broken links. It gets no reply. Big-endian:
+ * The heartbeat that bricks exchange to detect broken links. Big-endian:
  *
  *      version[1] = 1, hearsUs[1] (0 or 1), then a brick number[2] for each brick with which the
  *      sender's link is broken

@@ -9,11 +9,14 @@ import { decodeHeartbeat, encodeHeartbeat, unwrap, wrap } from "./relay-messages
  * Both stay up, so there is no failover, and anything that needs both would hang: a forwarded
  * command, a shard's replication, garbage collection.
  *
- * So messages are relayed around a broken link, through a third brick. Each brick sends each peer a
- * heartbeat every second, which says whether it hears that peer and lists its own broken links. A
- * link is broken if either direction is. Its messages then go through a brick with working links to
- * both ends, until heartbeats cross it again. The layers above tolerate lost and reordered
+ * So messages are relayed around a broken link, through a third brick. A brick watches a link by
+ * sending a heartbeat every second, which says whether it hears that peer and lists its own broken
+ * links. A link is broken if either direction is. Its messages then go through a brick with working
+ * links to both ends, until heartbeats cross it again. The layers above tolerate lost and reordered
  * messages.
+ *
+ * A small cluster watches all links. In a large one that would be quadratic, so a brick watches the
+ * links that are in use or in doubt, and probes the others in turn.
  *
  * Declaring one end down would discard a healthy brick's copies and vote, and it would return with
  * its next keepalive (Ceph calls this flapping). Relaying is the remedy of Alfatafta et al.,
@@ -28,11 +31,21 @@ const silentBeatsMax = 3;
 const reportAfterBeats = 3;
 /** The longest time from the break of a link to its report. */
 export const linkReportMsMax = (silentBeatsMax + 1 + reportAfterBeats) * heartbeatEveryMs;
+/** In a cluster of up to this many bricks, each one sends its periodic messages to all others. */
+export const smallClusterBricksMax = 16;
+/** A link is in use for so many heartbeats after its last message. A break shows within them. */
+const usedBeatsMax = silentBeatsMax + 2;
+/** How many unused links a brick probes with each heartbeat. */
+const probesPerBeat = 2;
 
 interface Link {
   readonly peer: BrickNumber;
-  /** Heartbeats sent since the peer's last message. A timer would misfire after we were paused. */
+  /** Heartbeats since the peer's last message. A timer would misfire after we were paused. */
   silentBeats: number;
+  /** Consecutive heartbeats that were sent on this link; 0 while it is not watched. */
+  watchedBeats: number;
+  /** The link is in use until the heartbeat with this number. */
+  usedUntilBeat: number;
   /** From the peer's last heartbeat: whether it receives our messages, and its broken links. */
   hearsUs: boolean;
   unreached: readonly BrickNumber[];
@@ -55,6 +68,9 @@ export class Relay implements Network {
   readonly #deps: RelayDeps;
   readonly #byPeer = new NumberMap<Link>();
   #links: Link[] = [];
+  /** The peers whose links were broken at the last heartbeat. */
+  #unreached: readonly BrickNumber[] = [];
+  #beats = 0;
   #timer: TimerHandle;
 
   constructor(deps: RelayDeps) {
@@ -68,7 +84,9 @@ export class Relay implements Network {
     const detour =
       link === undefined || works(link)
         ? undefined
-        : this.#links.find((via) => works(via) && !via.unreached.includes(to));
+        : this.#links.find((via) => isProven(via) && !via.unreached.includes(to));
+    this.#noteUse(link);
+    this.#noteUse(detour);
     if (detour === undefined) network.send(to, message);
     else network.send(detour.peer, wrap(message, { from: self, to }));
   }
@@ -77,9 +95,10 @@ export class Relay implements Network {
     this.#deps.network.onMessage((from, message) => {
       const link = this.#byPeer.get(from);
       if (link !== undefined) link.silentBeats = 0;
+      if (message.type !== messageType.heartbeat) this.#noteUse(link);
       if (message.type === messageType.relayed) this.#receiveRelayed(from, message, receiver);
       else if (message.type !== messageType.heartbeat) receiver(from, message);
-      else if (link !== undefined) Object.assign(link, decodeHeartbeat(message.body[0]));
+      else if (link !== undefined) this.#receiveHeartbeat(link, message);
     });
   }
 
@@ -91,6 +110,8 @@ export class Relay implements Network {
         this.#byPeer.get(peer) ?? {
           peer,
           silentBeats: 0,
+          watchedBeats: 0,
+          usedUntilBeat: 0,
           hearsUs: true,
           unreached: [],
           brokenBeats: 0,
@@ -111,6 +132,27 @@ export class Relay implements Network {
     this.#timer.cancel();
   }
 
+  #isSmall(): boolean {
+    return this.#links.length < smallClusterBricksMax;
+  }
+
+  #noteUse(link: Link | undefined): void {
+    if (link !== undefined) link.usedUntilBeat = this.#beats + usedBeatsMax;
+  }
+
+  #isUsed(link: Link): boolean {
+    return this.#isSmall() || this.#beats < link.usedUntilBeat;
+  }
+
+  #receiveHeartbeat(link: Link, { body, reply }: Message): void {
+    Object.assign(link, decodeHeartbeat(body[0]));
+    if (!reply && !this.#isUsed(link)) this.#sendHeartbeat(link, true);
+    // The sender may want to go through this brick, and must learn whether that would work.
+    for (const peer of link.unreached) {
+      if (this.#deps.areBothUp(peer)) this.#noteUse(this.#byPeer.get(peer));
+    }
+  }
+
   #receiveRelayed(
     sender: BrickNumber,
     outer: Message,
@@ -120,34 +162,63 @@ export class Relay implements Network {
     const relayed = unwrap(outer);
     if (relayed === null) return;
     const { from, to, message } = relayed;
-    if (to === self) receiver(from, message);
-    else if (from === sender) {
+    if (to === self) {
+      const link = this.#byPeer.get(from);
+      // The sender found the link broken while it was unused here. The reply needs the detour, too.
+      if (link !== undefined && !this.#isUsed(link)) link.hearsUs = false;
+      this.#noteUse(link);
+      receiver(from, message);
+    } else if (from === sender) {
       this.relayedCount += 1;
+      this.#noteUse(this.#byPeer.get(to));
       // The original sender's boot number is known only from the first hop's frame.
       network.send(to, wrap({ ...message, boot: outer.boot }, { from, to }));
     }
   }
 
   #beat(): void {
-    const { clock, network, areBothUp } = this.#deps;
+    const { clock, areBothUp } = this.#deps;
     this.#timer = clock.after(heartbeatEveryMs, () => this.#beat());
-    for (const link of this.#links) {
+    this.#beats += 1;
+    const isSearching = this.#unreached.length > 0;
+    for (const [at, link] of this.#links.entries()) {
+      const isWatched = this.#isUsed(link) || this.#isProbed(link, at, isSearching);
       link.silentBeats += 1;
+      link.watchedBeats = isWatched ? link.watchedBeats + 1 : 0;
+      link.hearsUs ||= !isWatched;
       link.brokenBeats = works(link) || !areBothUp(link.peer) ? 0 : link.brokenBeats + 1;
     }
-    const unreached = this.#links.filter((link) => !works(link)).map(({ peer }) => peer);
-    for (const link of this.#links) {
-      const body = encodeHeartbeat({ hearsUs: isHeard(link), unreached });
-      const { heartbeat: type } = messageType;
-      network.send(link.peer, { type, request: 0, reply: false, boot: 0, body });
-    }
+    this.#unreached = this.#links.filter((link) => !works(link)).map(({ peer }) => peer);
+    for (const link of this.#links) if (link.watchedBeats > 0) this.#sendHeartbeat(link, false);
+  }
+
+  /** Whether an unused link gets a heartbeat: it is in doubt, may be a detour, or has its turn. */
+  #isProbed(link: Link, at: number, isSearching: boolean): boolean {
+    const { self, areBothUp } = this.#deps;
+    const count = this.#links.length;
+    const isInDoubt = !link.hearsUs || (link.watchedBeats > 0 && link.silentBeats > 0);
+    if (isInDoubt && areBothUp(link.peer)) return true;
+    if (isSearching && (at + self) % Math.ceil(count / smallClusterBricksMax) === 0) return true;
+    return (at + self + this.#beats * probesPerBeat) % count < probesPerBeat;
+  }
+
+  #sendHeartbeat(link: Link, reply: boolean): void {
+    const body = encodeHeartbeat({ hearsUs: isHeard(link), unreached: this.#unreached });
+    const { heartbeat: type } = messageType;
+    this.#deps.network.send(link.peer, { type, request: 0, reply, boot: 0, body });
   }
 }
 
-function isHeard({ silentBeats }: Link): boolean {
-  return silentBeats < silentBeatsMax;
+/** Silence counts only while the link is watched. */
+function isHeard({ silentBeats, watchedBeats }: Link): boolean {
+  return Math.min(silentBeats, watchedBeats) < silentBeatsMax;
 }
 
 function works(link: Link): boolean {
   return isHeard(link) && link.hearsUs;
+}
+
+/** Whether the link is known to work. An unwatched one is only assumed to. */
+function isProven(link: Link): boolean {
+  return works(link) && link.silentBeats < silentBeatsMax;
 }

@@ -1,4 +1,4 @@
-import { brickOf, type ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import {
   type Host,
   type Inquiries,
@@ -10,9 +10,11 @@ import {
 import { pauseFor } from "../../brick/host/pause.ts";
 import { NumberMap } from "../../brick/memory/number-map.ts";
 import { inquiryMessage, messageType } from "../../brick/rpc/message-types.ts";
+import { smallClusterBricksMax } from "../../brick/rpc/relay.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { afterForcedQuorum, afterRevert } from "../../brick/store/lineage.ts";
 import type { Store } from "../../brick/store/store.ts";
+import type { Configuration } from "../raft/raft-types.ts";
 import { addressesFile, readPeers, writePeers } from "./peer-files.ts";
 import {
   aliveMs,
@@ -42,6 +44,10 @@ import {
  * The check continues while the brick runs. That catches a virtual machine resumed with its memory,
  * and an older copy that started while all peers with newer sightings were down.
  *
+ * In a large cluster, reports to all peers would be quadratic. There they go to the peers that rely
+ * on this brick: the voters, without which it gets no lease, and every peer to which it has sent a
+ * message, which may have been an acknowledgement. The others get a report in turn.
+ *
  * The guard sits below the relay (rpc/relay.ts). A peer behind a broken link cannot be asked, so
  * its messages pass once the brick that relays them has been checked.
  */
@@ -49,6 +55,8 @@ import {
 const tickMs = 250;
 /** The number of ticks between two progress reports to the peers. */
 const ticksPerBeat = 4;
+/** How many of the peers that do not rely on this brick get a report in each beat. */
+const turnsPerBeat = 2;
 const inquiryTimeoutMs = 1000;
 /** The peers' last reported states are saved at most this often, unless a peer has restarted. */
 const saveEveryMs = 5000;
@@ -63,7 +71,7 @@ export interface LineageGuardDeps {
   control(): {
     leaseValid(nowMs: number): boolean;
     term(): number;
-    members(): { readonly expelled?: readonly BrickNumber[] };
+    members(): Pick<Configuration, "voters" | "expelled">;
     state(): ClusterState;
     submit(command: { type: "noteClone"; number: BrickNumber; address: string }): unknown;
   } | null;
@@ -80,7 +88,9 @@ interface Peer {
   isAsked: boolean;
   /** The address at which the peer was last queried; null if it never was. */
   askedAt: string | null;
-  silentTicks: number;
+  /** The ticks at which the last message came from the peer, and went to it. */
+  heardTick: number;
+  sentTick: number;
   /** When the peer last reported its own state; null if not since this process started. */
   seenMs: number | null;
 }
@@ -154,6 +164,7 @@ export class LineageGuard implements Network {
   }
 
   send(to: BrickNumber, message: Message): void {
+    if (!isPeriodic(message)) this.#peer(to).sentTick = this.#ticks;
     if (this.#isOpenTo(to)) this.#deps.host.network.send(to, message);
     else message.release?.();
   }
@@ -163,10 +174,7 @@ export class LineageGuard implements Network {
       if (this.#store === null) return;
       if (message.type === messageType.lineage) this.#takeReport(from, Buffer.concat(message.body));
       if (!this.#isOpenTo(from)) return;
-      const peer = this.#peer(from);
-      // A long-silent peer may be a resumed VM snapshot. Send it our record of it, so it can tell.
-      if (peer.silentTicks > 2 * ticksPerBeat) this.#sendReport(from);
-      peer.silentTicks = 0;
+      if (this.#isSmall() || !isPeriodic(message)) this.#noteHeard(from);
       if (message.type !== messageType.lineage) receiver(from, message);
     });
   }
@@ -188,10 +196,28 @@ export class LineageGuard implements Network {
     let peer = this.#peers.get(brick);
     if (peer === undefined) {
       const isChecked = brick === this.#store?.superblock.brick;
-      peer = { isChecked, isAsked: false, askedAt: null, silentTicks: 0, seenMs: null };
+      const ticks = { heardTick: this.#ticks, sentTick: Number.NEGATIVE_INFINITY };
+      peer = { isChecked, isAsked: false, askedAt: null, seenMs: null, ...ticks };
       this.#peers.set(brick, peer);
     }
     return peer;
+  }
+
+  /** A long-silent peer may be a resumed VM snapshot. It gets our record of it, so it can tell. */
+  #noteHeard(brick: BrickNumber): void {
+    const peer = this.#peer(brick);
+    if (this.#ticks - peer.heardTick > 2 * ticksPerBeat) this.#sendReport(brick);
+    peer.heardTick = this.#ticks;
+  }
+
+  #isSmall(): boolean {
+    return this.#addresses.size < smallClusterBricksMax;
+  }
+
+  /** Whether the peer votes, or may have got an acknowledgement at or after that tick. */
+  #reliesOnUs(brick: BrickNumber, sinceTick: number): boolean {
+    if (this.#isSmall() || this.#peer(brick).sentTick >= sinceTick) return true;
+    return this.#deps.control()?.members().voters.includes(brick) === true;
   }
 
   #isOpenTo(brick: BrickNumber): boolean {
@@ -244,7 +270,11 @@ export class LineageGuard implements Network {
       own = { address, boot, ...mark, beat: this.#beat, term: control()!.term() };
     }
     const seenAgoMs = seenMs === null ? null : host.clock.nowMs() - seenMs;
-    return encodeReport({ own, seen: this.#sightings.get(brick) ?? null, seenAgoMs });
+    const seen = this.#sightings.get(brick) ?? null;
+    // Without a recent sighting, only the cluster state can tell a clone from a brick that moved.
+    const record = this.#isSmall() ? undefined : control()?.state().bricks[brick];
+    const isUp = isReachable(record) && this.#hasLease();
+    return encodeReport({ own, seen, seenAgoMs, ...(isUp && { upAt: record!.peerAddress }) });
   }
 
   #takeReport(from: BrickNumber, bytes: Buffer): void {
@@ -262,7 +292,7 @@ export class LineageGuard implements Network {
     if (verdict === "elsewhere") this.#noteElsewhere(from, report);
     else if (verdict === "older") {
       this.#setBack(`brick ${from} has seen a later state of it`, report.seen!);
-    } else if (!this.#peer(from).isChecked) {
+    } else if (verdict === "sound" && !this.#peer(from).isChecked) {
       this.#peer(from).isChecked = true;
       this.#connect();
     }
@@ -290,7 +320,8 @@ export class LineageGuard implements Network {
     const nowMs = host.clock.nowMs();
     const seenMs = nowMs - seenAgoMs!;
     const sinceMs = this.#elsewhere?.sinceMs ?? nowMs;
-    this.#elsewhere = { sinceMs, untilMs: seenMs + aliveMs };
+    const untilMs = Math.max(seenMs + aliveMs, this.#elsewhere?.untilMs ?? 0);
+    this.#elsewhere = { sinceMs, untilMs };
     if (seenMs < sinceMs + inquiryTimeoutMs) return;
     const { brick } = this.#store!.superblock;
     const why = `brick ${brick} is running at ${seen!.address}, and this folder is a copy of it; to add a brick, join with an empty folder`;
@@ -336,16 +367,21 @@ export class LineageGuard implements Network {
     this.#timer = clock.after(tickMs, () => this.#tick());
     this.#ticks += 1;
     this.#followForcedQuorum();
-    const isBeat = this.#ticks % ticksPerBeat === 0;
-    if (this.#elsewhere !== null && isBeat) this.#connect();
-    for (const [brick, address] of this.#addresses) {
-      this.#peer(brick).silentTicks += 1;
-      if (!isBeat) continue;
-      if (this.#peer(brick).isChecked) this.#sendReport(brick);
-      else this.#ask(brick, address);
-    }
+    if (this.#ticks % ticksPerBeat === 0) this.#sendBeat();
     if (this.#ticks - this.#counted.tick >= ticksPerBeat) this.#countProgress();
     if (clock.nowMs() >= this.#saveAtMs && this.#saving === null) this.#save();
+  }
+
+  #sendBeat(): void {
+    if (this.#elsewhere !== null) this.#connect();
+    let turn = this.#store!.superblock.brick + (this.#ticks / ticksPerBeat) * turnsPerBeat;
+    for (const [brick, address] of this.#addresses) {
+      turn += 1;
+      const hasTurn = turn % this.#addresses.size < turnsPerBeat;
+      const isDue = hasTurn || this.#reliesOnUs(brick, this.#ticks - ticksPerBeat);
+      if (!this.#peer(brick).isChecked) this.#ask(brick, address);
+      else if (isDue) this.#sendReport(brick);
+    }
   }
 
   /** Advances the progress counter if anything was written, and reports it once it is durable. */
@@ -359,8 +395,12 @@ export class LineageGuard implements Network {
     this.#counting = store
       .changeSuperblock({ lineage: { ...lineage, progress: counted.progress } })
       .then(() => {
+        // What was acknowledged since the previous count began may be covered only by this one.
+        const sinceTick = this.#counted.tick;
         this.#counted = counted;
-        for (const brick of this.#addresses.keys()) this.#sendReport(brick);
+        for (const brick of this.#addresses.keys()) {
+          if (this.#reliesOnUs(brick, sinceTick)) this.#sendReport(brick);
+        }
       })
       .catch((error: unknown) => {
         if (!isNoSpace(error)) host.crash(error);
@@ -386,4 +426,8 @@ export class LineageGuard implements Network {
       });
     return this.#saving;
   }
+}
+
+function isPeriodic({ type }: Message): boolean {
+  return type === messageType.lineage || type === messageType.heartbeat;
 }

@@ -235,7 +235,7 @@ export function membershipCommands(
       if (!tracker.goingDown.has(number) && isGone(tracker, heard, nowMs)) {
         tracker.goingDown.add(number);
         commands.push({ type: "brickDown", number, boot: brick.boot });
-      } else if (heard !== undefined) commands.push(...spaceCommands(state, heard));
+      } else if (heard !== undefined) commands.push(...spaceCommands(state, brick, heard));
       continue;
     }
     const waiting = brick.status === "down" || brick.status === "draining";
@@ -546,10 +546,8 @@ function isHeardNow(tracker: BrickTracker, heard: HeardBrick, nowMs: number): bo
   return nowMs - fromMs < keepaliveEveryMs * missedRounds;
 }
 
-function spaceCommands(state: ClusterState, heard: HeardBrick): Command[] {
+function spaceCommands(state: ClusterState, brick: BrickRecord, heard: HeardBrick): Command[] {
   const { keepalive } = heard;
-  const brick = Object.values(state.bricks).find((record) => record.uuid === keepalive.uuid);
-  if (brick === undefined) return [];
   const worse = isHealthWorthNoting(state, brick, keepalive.health);
   if (!worse && !shouldCommitSpace(brick, keepalive)) return [];
   const health = worse ? keepalive.health : brick.health;

@@ -28,6 +28,8 @@ const report = z.object({
   seen: sighting.nullable(),
   /** The age of `seen`; null if it dates from before the sender's start. */
   seenAgoMs: z.number().nullable(),
+  /** From a sender with a lease in a large cluster: the address at which the receiver is up. */
+  upAt: address.optional(),
   /** Set if the sender found that it is a duplicate of a running brick, and exits: its address. */
   refusedAt: address.optional(),
 });
@@ -46,17 +48,19 @@ export const aliveMs = 3000;
 
 /**
  * Compares this process with a peer's record of its brick. `elsewhere` means that the brick was
- * just seen at another address, and `older` that this process runs from an outdated copy.
+ * just seen at another address, and `older` that this process runs from an outdated copy. `unsure`
+ * means that the peer has no recent sighting, but the brick still counts as up at another address.
  */
 export function judge(
   own: { readonly lineage: Lineage; readonly address: string; readonly beat: number },
-  { seen, seenAgoMs }: LineageReport,
-): "sound" | "elsewhere" | "older" {
-  if (seen === null) return "sound";
+  { seen, seenAgoMs, upAt = own.address }: LineageReport,
+): "sound" | "unsure" | "elsewhere" | "older" {
+  const otherwise = upAt === own.address ? "sound" : "unsure";
+  if (seen === null) return otherwise;
   const isThisStart = seen.start === own.lineage.starts.at(-1)?.id;
   if (isThisStart && seen.beat > own.beat) return "older";
   if (seen.address !== own.address && (seenAgoMs ?? aliveMs) < aliveMs) return "elsewhere";
-  return descendsFrom(own.lineage, seen) ? "sound" : "older";
+  return descendsFrom(own.lineage, seen) ? otherwise : "older";
 }
 
 /** Whether a peer's reported state is newer than the known one. Reports may be reordered. */

@@ -47,6 +47,7 @@ import { openRaft } from "../raft/raft-driver.ts";
 import { Sites } from "../site/sites.ts";
 import { snapshotNotTaken } from "../snapshots.ts";
 import type { Command } from "../state/commands.ts";
+import type { applyEntry } from "../state/committed-entry.ts";
 import { askAllStats, askStats, mappedBytes, serveStats } from "./brick-stats.ts";
 import { serveForceQuorum } from "./force-quorum.ts";
 import { SecretRotation } from "./secret-rotation.ts";
@@ -102,6 +103,7 @@ export interface NodeOptions {
   readonly build?: string;
   readonly defragOptions?: Partial<DefragOptions>;
   readonly hooks?: VolumeHooks;
+  readonly applyEntry?: typeof applyEntry;
   /** Overrides where restores read their backups; the default is through `backupWorker`. */
   readonly backups?: BackupSource;
   readonly keys: KeyOptions;

@@ -18,12 +18,23 @@ export function shardOrders(
   { shards, shardSpan }: ClusterState,
   holders: readonly Holder[],
 ): (shard: number) => readonly BrickNumber[] {
-  const placement = new Placement(holders);
-  const keys = Array.from({ length: Math.ceil(shards.length / shardSpan) }, (_, at) =>
-    familyKey(at),
-  );
-  const orders = balancedOrders(placement, holders, keys);
-  return (number) => orders[Math.floor(number / shardSpan)]!;
+  let orders: BrickNumber[][] | undefined;
+  return (number) => {
+    orders ??= familyOrders(holders, Math.ceil(shards.length / shardSpan));
+    return orders[Math.floor(number / shardSpan)]!;
+  };
+}
+
+/** The last result of `familyOrders`. It costs families × bricks, and its input rarely changes. */
+let last = { input: "", orders: [] as BrickNumber[][] };
+
+function familyOrders(holders: readonly Holder[], count: number): BrickNumber[][] {
+  const input = JSON.stringify([count, holders]);
+  if (last.input !== input) {
+    const keys = Array.from({ length: count }, (_, at) => familyKey(at));
+    last = { input, orders: balancedOrders(new Placement(holders), holders, keys) };
+  }
+  return last.orders;
 }
 
 /**

@@ -3,7 +3,7 @@ import {
   type ClusterState,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import { spreadOverDomains } from "../../brick/cluster/failure-domain.ts";
+import { domainCount, isLasting, spreadOverDomains } from "../../brick/cluster/failure-domain.ts";
 import { type Crowd, clusterUsedShare, isCrowded } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 
@@ -69,17 +69,23 @@ export class ShardGateways {
     const gateway = this.of(shard, holders);
     if (gateway === null) return spreadOverDomains(this.#state, [], order);
     const settled = gateway.isStable || isEmpty || holders.includes(gateway.brick);
-    const first = settled ? [gateway.brick] : [];
-    const known = [...new Set([...first, ...holders, ...order])].filter((brick) =>
-      order.includes(brick),
-    );
-    const isCrowded = (brick: BrickNumber) => this.#isCrowded(brick, holders.includes(brick));
-    const crowded = known.filter(isCrowded);
-    return spreadOverDomains(
-      this.#state,
-      [],
-      [...known.filter((brick) => !crowded.includes(brick)), ...crowded],
-    );
+    const first = [...(settled ? [gateway.brick] : []), ...holders];
+    const known = new Set([...first.filter((brick) => order.includes(brick)), ...order]);
+    const spacious: BrickNumber[] = [];
+    const crowded: BrickNumber[] = [];
+    for (const brick of known) {
+      (this.#isCrowded(brick, holders.includes(brick)) ? crowded : spacious).push(brick);
+    }
+    return spreadOverDomains(this.#state, [], [...spacious, ...crowded]);
+  }
+
+  /** True only if `orderFor` would rank these holders first, whichever other bricks there are. */
+  keeps(shard: number, holders: readonly BrickNumber[]): boolean {
+    const gateway = this.of(shard, holders);
+    if (gateway === null || !holders.includes(gateway.brick)) return false;
+    const isFit = (brick: BrickNumber) =>
+      isLasting(brickOf(this.#state, brick)!) && !this.#isCrowded(brick, true);
+    return holders.every(isFit) && domainCount(this.#state, holders) === holders.length;
   }
 
   #count({ uuid, shards }: VolumeRecord, stableVolumes: ReadonlySet<string>): void {

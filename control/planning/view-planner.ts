@@ -191,6 +191,15 @@ function planShard(planning: Planning, number: number, shard: ShardRecord): Plan
       : { type: "recover", shard: number, view: shard.view, bricks };
   }
   const mayLead = !report.released && primaryMayLead(state, shard);
+  if (mayLead && isInPlace(planning, number, shard, live)) {
+    const { primary } = shard;
+    return nextStep(planning, number, shard, {
+      primary,
+      members: live,
+      candidates: [],
+      handsOver: false,
+    });
+  }
   // A replica may have failed along with the last Raft leader, so require a recent keepalive.
   const leaders = live.filter((brick) => input.heard.has(brick));
   if (!mayLead && leaders.length === 0) return null;
@@ -202,6 +211,18 @@ function planShard(planning: Planning, number: number, shard: ShardRecord): Plan
     planning.leadCounts.move(shard.primary, desired.primary);
   }
   return nextStep(planning, number, shard, desired);
+}
+
+/** Whether the replicas are where they belong. Most are, and then the bricks need not be ranked. */
+function isInPlace(
+  { state, gateways, leaving, wantedOf }: Planning,
+  number: number,
+  { members, candidates, chain }: ShardRecord,
+  live: readonly BrickNumber[],
+): boolean {
+  if (candidates.length > 0 || chain.length > 0 || live.length < members.length) return false;
+  if (live.length !== wantedOf(number) || live.some((brick) => leaving.has(brick))) return false;
+  return pinsWithSpace(state, number).length === 0 && gateways.keeps(number, members);
 }
 
 /** The shard's next replicas, given the bricks that are up. The primary stays the same. */

@@ -58,10 +58,11 @@ export function planVoters(
 ): MembershipChange | null {
   const bricks = Object.values(state.bricks);
   const known = new Set([...members.voters, ...members.learners]);
-  for (const brick of bricks) {
-    if (isMember(brick) && !known.has(brick.number)) {
-      return { type: "addLearner", brick: brick.number };
-    }
+  const [first, ...others] = bricks
+    .filter((brick) => isMember(brick) && !known.has(brick.number))
+    .map(({ number }) => number);
+  if (first !== undefined) {
+    return { type: "addLearner", brick: first, ...(others.length > 0 && { others }) };
   }
   const lasting = bricks.filter((brick) => brick.status === "up" || brick.status === "down");
   const fit = members.voters.filter((voter) => lasting.some(({ number }) => number === voter));
@@ -123,7 +124,8 @@ function nextVoter(
   const able = learners.filter(
     (brick) => state.bricks[brick]?.status === "up" && !voters.includes(brick),
   );
-  return able.sort(byVotes(state, votesBeside))[0] ?? null;
+  const compare = byVotes(state, votesBeside);
+  return able.length === 0 ? null : able.reduce((a, b) => (compare(a, b) <= 0 ? a : b));
 }
 
 /** The voter to demote: an unreachable one, else the newest in the domain with the most votes. */

@@ -34,15 +34,20 @@ type ChangedConfiguration =
 
 /**
  * The configuration after a change. Only one server changes at a time, so that any majority of the
- * old voters and any of the new have a member in common (Raft thesis, section 4.1).
+ * old voters and any of the new have a member in common (Raft thesis, section 4.1). Learners count
+ * in no majority, so many may be added at once.
  */
 export function changeConfiguration(
   configuration: Configuration,
   change: MembershipChange,
 ): ChangedConfiguration {
   const { expelled } = configuration;
-  if (expelled?.includes(change.brick)) return invalid(`brick ${change.brick} is expelled`);
-  const changed = changeMembers(configuration, change);
+  const others = change.type === "addLearner" ? (change.others ?? []) : [];
+  let changed: ChangedConfiguration = { ok: true, configuration };
+  for (const brick of [change.brick, ...others]) {
+    if (expelled?.includes(brick)) return invalid(`brick ${brick} is expelled`);
+    if (changed.ok) changed = changeMembers(changed.configuration, { type: change.type, brick });
+  }
   if (!changed.ok || expelled === undefined) return changed;
   return { ok: true, configuration: { ...changed.configuration, expelled } };
 }

@@ -18,9 +18,13 @@ export interface Configuration {
   readonly expelled?: readonly BrickNumber[];
 }
 
-/** A change to the membership of one server. The next may begin once it is committed. */
+/** A change of one server, or several new learners. The next may begin once it is committed. */
 export type MembershipChange =
-  | { readonly type: "addLearner"; readonly brick: BrickNumber }
+  | {
+      readonly type: "addLearner";
+      readonly brick: BrickNumber;
+      readonly others?: readonly BrickNumber[];
+    }
   | { readonly type: "promote"; readonly brick: BrickNumber }
   | { readonly type: "demote"; readonly brick: BrickNumber }
   | { readonly type: "remove"; readonly brick: BrickNumber };

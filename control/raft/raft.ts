@@ -23,11 +23,17 @@ import * as transfer from "./transfer.ts";
 export function step(raft: Raft, nowMs: number, event: RaftEvent): RaftEffect[] {
   assert(nowMs >= raft.nowMs, "time does not go back");
   raft.nowMs = nowMs;
+  const { role, commitIndex } = raft;
+  const { lastIndex } = raft.log;
   takeEvent(raft, event);
   if (raft.role.name === "leader") advanceCommit(raft, raft.role);
   repair.endHealing(raft);
   applyCommitted(raft);
-  if (raft.role.name === "leader") settleLeader(raft, raft.role);
+  if (raft.role.name === "leader") {
+    const isSame = role === raft.role && commitIndex === raft.commitIndex;
+    const isLocal = isSame && lastIndex === raft.log.lastIndex && event.type === "message";
+    settleLeader(raft, raft.role, isLocal ? event.from : null);
+  }
   announceRole(raft);
   raft.wakeAtMs = nextWakeMs(raft);
   const { term, votedFor, healing, effects } = raft;
@@ -232,8 +238,10 @@ function heartbeat(raft: Raft, leader: Leader): void {
 }
 
 /** Runs at the end of each step of a leader, after committed entries were applied. */
-function settleLeader(raft: Raft, leader: Leader): void {
-  for (const peer of leader.peers.values()) replication.replicateTo(raft, peer);
+/** `only` names the one peer that the event concerned. Visiting all for each reply is quadratic. */
+function settleLeader(raft: Raft, leader: Leader, only: BrickNumber | null): void {
+  const peers = only === null ? leader.peers.values() : [leader.peers.get(only)];
+  for (const peer of peers) if (peer !== undefined) replication.replicateTo(raft, peer);
   confirmReads(raft, leader);
   leaveIfNoVoter(raft, leader);
 }

@@ -186,7 +186,7 @@ function finish(before: ClusterState, applied: Applied): Applied {
     return applied;
   }
   if (state === before) return applied;
-  const after = withoutUsedJoinTokens(afterPowerLoss(withShortage(state)));
+  const after = withoutUsedJoinTokens(afterPowerLoss(withShortage(before, state)));
   return { state: { ...after, version: before.version + 1 }, result };
 }
 

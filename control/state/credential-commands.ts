@@ -77,9 +77,10 @@ export function withoutExpiredTokens(state: ClusterState, nowMs: number): Cluste
 
 /** A used join token serves only its brick's retries. It ends when that brick starts or leaves. */
 export function withoutUsedJoinTokens(state: ClusterState): ClusterState {
-  const isJoining = (uuid: string) =>
-    Object.values(state.bricks).some((brick) => brick.uuid === uuid && brick.status === "joining");
-  const joinTokens = kept(state.joinTokens, ({ usedBy }) => !usedBy || isJoining(usedBy));
+  if (Object.keys(state.joinTokens).length === 0) return state;
+  const joining = Object.values(state.bricks).filter(({ status }) => status === "joining");
+  const uuids = new Set(joining.map(({ uuid }) => uuid));
+  const joinTokens = kept(state.joinTokens, ({ usedBy }) => !usedBy || uuids.has(usedBy));
   return joinTokens === state.joinTokens ? state : { ...state, joinTokens };
 }
 

@@ -98,17 +98,27 @@ export function withInterruption(shard: ShardRecord, downBrick: BrickNumber): Sh
   return { ...shard, interrupted: true };
 }
 
-/** Updates each shard's `shortSinceMs`, the time since which it has been under-replicated. */
-export function withShortage(state: ClusterState): ClusterState {
+/**
+ * Updates each shard's `shortSinceMs`, the time since which it has been under-replicated. Every
+ * brick does this for every command, so it looks only at shards that the command can have affected.
+ */
+export function withShortage(before: ClusterState, state: ClusterState): ClusterState {
+  const isLocal =
+    before.bricks === state.bricks &&
+    before.volumes === state.volumes &&
+    before.deleted === state.deleted;
+  if (isLocal && before.shards === state.shards) return state;
   const wanted = replicasNow(state);
-  let changed = false;
-  const shards = state.shards.map((shard, number) => {
+  let shards: ShardRecord[] | null = null;
+  for (let number = 0; number < state.shards.length; number += 1) {
+    const shard = state.shards[number]!;
+    if (isLocal && shard === before.shards[number]) continue;
     const short = liveMembers(state, shard).length < wanted(number);
-    if (short === shard.shortSinceMs > 0) return shard;
-    changed = true;
-    return { ...shard, shortSinceMs: short ? state.clusterTimeMs : 0 };
-  });
-  return changed ? { ...state, shards } : state;
+    if (short === shard.shortSinceMs > 0) continue;
+    shards ??= [...state.shards];
+    shards[number] = { ...shard, shortSinceMs: short ? state.clusterTimeMs : 0 };
+  }
+  return shards === null ? state : { ...state, shards };
 }
 
 function changeView(state: ClusterState, command: CommandOf<"changeView">): Applied {

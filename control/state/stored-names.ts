@@ -66,6 +66,10 @@ const reading: Translation = {
   scheme: [/^rooms:/, "servers:"],
 };
 
+/** Translating makes parsing several times slower, and most commands have nothing to translate. */
+const storedNames = [...reading.fields.keys(), ...reading.values.keys()];
+const mayHaveStoredName = new RegExp(`\\\\|"(rooms:|(${storedNames.join("|")})")`);
+
 /** Serializes the value as JSON, translating the code's names to those of the stored format. */
 export function toStoredJson(value: object): string {
   return JSON.stringify(value, translator(writing));
@@ -73,7 +77,7 @@ export function toStoredJson(value: object): string {
 
 /** Parses stored JSON, translating its names to those of the code. Throws on invalid JSON. */
 export function fromStoredJson(text: string): unknown {
-  return JSON.parse(text, translator(reading));
+  return JSON.parse(text, mayHaveStoredName.test(text) ? translator(reading) : undefined);
 }
 
 function translator({ fields, values, scheme }: Translation) {

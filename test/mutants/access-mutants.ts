@@ -57,8 +57,8 @@ export const accessMutants: readonly Mutant[] = [
     {
       name: "access: a used join token lives on",
       file: "control/state/credential-commands.ts",
-      text: 'brick.uuid === uuid && brick.status === "joining"',
-      instead: "brick.uuid === uuid",
+      text: '.filter(({ status }) => status === "joining")',
+      instead: "",
       scenario: "a used join token serves retries only until its brick starts, or is removed",
     },
     {

@@ -18,6 +18,29 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "a brick that is down, frozen or isolated is not reported as a broken link",
     },
   ]),
+  ...inFile("test/sim/rules/large-cluster.test.ts", [
+    {
+      name: "large cluster: unused links are never probed",
+      file: "brick/rpc/relay.ts",
+      text: "% count < probesPerBeat;",
+      instead: "% count < 0;",
+      scenario: "in a large cluster, an unused link that breaks is reported and gets a detour",
+    },
+    {
+      name: "large cluster: a peer that got an acknowledgement gets no report",
+      file: "control/membership/lineage-guard.ts",
+      text: " || this.#peer(brick).sentTick >= sinceTick",
+      instead: "",
+      scenario: "in a large cluster, a brick reports to the voters and to the peers that it serves",
+    },
+    {
+      name: "large cluster: a peer without a recent sighting accepts a clone",
+      file: "control/membership/sighting.ts",
+      text: 'upAt === own.address ? "sound" : "unsure"',
+      instead: '"sound"',
+      scenario: "in a large cluster, no peer accepts a clone, however old its last sighting is",
+    },
+  ]),
   ...inFile("test/sim/starvation.test.ts", [
     {
       name: "status: the hold of a snapshot does not grow",

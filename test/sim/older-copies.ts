@@ -10,7 +10,7 @@ import type { SimCluster } from "./sim-cluster.ts";
 
 const pollEveryMs = 250;
 /** The number of the machine that runs a cloned disk. No brick has this number. */
-const cloneMachine = 1000;
+export const cloneMachine = 1000;
 
 /** A snapshot of a brick's disk, taken while the brick runs. */
 export interface DiskCopy {

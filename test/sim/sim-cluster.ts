@@ -16,6 +16,7 @@ import type { MembershipTiming } from "../../control/membership/membership.ts";
 import { type BrickNode, type MemoryUse, openBrickNode } from "../../control/node/brick-node.ts";
 import { planVoters, voterCommands } from "../../control/planning/voters.ts";
 import type { Command, CommandOf } from "../../control/state/commands.ts";
+import type { applyEntry } from "../../control/state/committed-entry.ts";
 import { noSiteNetwork } from "./host/no-site-network.ts";
 import type { EventOwner, SimClock } from "./host/sim-clock.ts";
 import type { DiskDials } from "./host/sim-disk.ts";
@@ -62,6 +63,8 @@ export interface SimClusterOptions {
   readonly backups?: (host: Host) => BackupSource;
   /** Creates the worker for repository operations. Called at each start of a brick. */
   readonly backupWorker?: () => BackupWorker;
+  /** Replaces the function by which each brick applies a committed Raft entry. */
+  readonly applyEntry?: typeof applyEntry;
   /** Set for a cluster that shares its simulation with another one. */
   readonly site?: {
     readonly clock: SimClock;
@@ -225,13 +228,27 @@ export class SimCluster {
     return brick;
   }
 
-  /** Returns the commands that register the next brick. `admit` then starts it. */
-  joining({ spare = false }: { spare?: boolean } = {}): {
+  /** Adds many bricks at once. It does not wait for them to come up. */
+  async joinMany(count: number): Promise<void> {
+    const { control } = this.anyNode()!;
+    const joins = Array.from({ length: count }, (_, at) => this.joining({ later: at }));
+    for (const step of ["token", "join"] as const) {
+      const submitted = Promise.all(joins.map((join) => control.submit(join[step])));
+      for (const [at, result] of (await this.world.complete(submitted)).entries()) {
+        if (result.ok && (step === "token" || result.value === joins[at]!.brick)) continue;
+        throw new Error(`brick ${joins[at]!.brick} cannot join: ${JSON.stringify(result)}`);
+      }
+    }
+    for (const { brick } of joins) this.admit(brick);
+  }
+
+  /** The commands that register the next brick, or a `later` one. `admit` then starts it. */
+  joining({ spare = false, later = 0 }: { spare?: boolean; later?: number } = {}): {
     brick: BrickNumber;
     token: Command;
     join: Command;
   } {
-    const brick = this.#numbers.length + 1;
+    const brick = this.#numbers.length + 1 + later;
     const id = `token-${brick}`;
     const hash = String(brick).padStart(64, "0");
     const join: Command = {
@@ -335,6 +352,7 @@ export class SimCluster {
       ...(this.options.copyBytesPerSecondMax !== undefined && {
         copyBytesPerSecondMax: this.options.copyBytesPerSecondMax,
       }),
+      ...(this.options.applyEntry !== undefined && { applyEntry: this.options.applyEntry }),
       ...(this.options.levelsOf !== undefined && { levels: this.options.levelsOf(brick) }),
       ...(this.options.defragOptions !== undefined && {
         defragOptions: this.options.defragOptions,

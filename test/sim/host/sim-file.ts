@@ -4,6 +4,8 @@ import { KiB, sectorBytes } from "../../../brick/sizes.ts";
 
 /** Content is kept in pages; an absent page reads as zeros and takes no space. */
 const pageBytes = 64 * KiB;
+/** Stands for every page that was filled with zeros, as logs do ahead of their end. */
+const zeroPage = Buffer.alloc(pageBytes);
 
 /** A change that may not be on the disk yet, with the data needed to undo it. */
 interface Unsynced {
@@ -234,7 +236,7 @@ export class SimFile {
 
   #page(page: number): Buffer {
     let content = this.#pages.get(page);
-    if (content === undefined) {
+    if (content === undefined || content === zeroPage) {
       this.#pages.set(page, (content = Buffer.alloc(pageBytes)));
       this.#allocated.delete(page);
     }
@@ -243,7 +245,10 @@ export class SimFile {
 
   #put(offsetBytes: number, bytes: Buffer): void {
     eachPage(offsetBytes, bytes.length, (page, from, at, count) => {
-      bytes.copy(this.#page(page), from, at, at + count);
+      if (count === pageBytes && zeroPage.compare(bytes, at, at + count) === 0) {
+        this.#pages.set(page, zeroPage);
+        this.#allocated.delete(page);
+      } else bytes.copy(this.#page(page), from, at, at + count);
     });
   }
 }

@@ -7,6 +7,7 @@ import {
   wholeNumberSchema,
 } from "../../../tools/endisk/command-line/options.ts";
 import { table } from "../../../tools/endisk/command-line/table.ts";
+import { runFaults } from "./faults-run.ts";
 import { measureLeaders } from "./leaders-run.ts";
 import { measureRepair } from "./repair-run.ts";
 import { linearityOf, measureScaling, type ScalingResult, scalingJobs } from "./scaling-run.ts";
@@ -28,6 +29,7 @@ await new Command("scaling")
   .option("--depth <N>", "of each volume", "16")
   .option("--measure <MS>", "of simulated time for each job", "100")
   .option("--leaders", "count instead the bricks that lead shards, and the idle messages")
+  .option("--faults", "check instead the invariants, while bricks crash, lose power and are lost")
   .option("--repair", "measure instead how fast a brick is drained, in large and in small chunks")
   .action(
     async (
@@ -35,12 +37,14 @@ await new Command("scaling")
         bricks: string[];
         madeOn?: string;
         evened?: true;
+        faults?: true;
         repair?: true;
         leaders?: true;
       },
     ) => {
       const number = (name: string) => Number.parseInt(given[name]!, 10);
       if (given.repair) return printRepair(number("seed"));
+      if (given.faults) return printFaults(number("seed"), given.bricks);
       if (given.leaders) {
         const madeOn = given.madeOn === undefined ? bricksMax : number("madeOn");
         return printLeaders(number("seed"), given.bricks, madeOn);
@@ -83,6 +87,24 @@ async function printRepair(seed: number): Promise<void> {
     rows.push([`${kib} KiB`, Math.round(bytesPerSecond / MiB), messagesPerChunk.toFixed(2)]);
   }
   process.stdout.write(`${table(["chunks", "MiB/s", "messages a chunk"], rows)}\n`);
+}
+
+async function printFaults(seed: number, sizes: string[]): Promise<void> {
+  const rows: number[][] = [];
+  for (const size of sizes) {
+    const bricks = parseOption("--bricks", size, wholeNumberSchema(10, bricksMax));
+    const found = await runFaults({ seed, bricks }, (line) => {
+      const cpuS = Math.round((process.cpuUsage().user + process.cpuUsage().system) / 1e6);
+      const residentMiB = Math.round(process.memoryUsage.rss() / MiB);
+      process.stderr.write(`${line} (${cpuS} s of CPU, ${residentMiB} MiB)\n`);
+    });
+    const { volumes, reads, writes, reboots, rebuiltBytes, idleMessagesPerBrick } = found;
+    const rounded = [rebuiltBytes / KiB, idleMessagesPerBrick].map(Math.round);
+    rows.push([bricks, volumes, reads, writes, reboots, ...rounded]);
+  }
+  const counts = ["bricks", "volumes", "reads", "writes", "reboots", "KiB rebuilt"];
+  const heads = [...counts, "idle messages/s a brick"];
+  process.stdout.write(`${table(heads, rows)}\nAll invariants held.\n`);
 }
 
 async function printLeaders(seed: number, sizes: string[], madeOn: number): Promise<void> {

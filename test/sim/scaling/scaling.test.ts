@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { runFaults } from "./faults-run.ts";
 import { measureLeaders } from "./leaders-run.ts";
 import { linearityOf, measureScaling, type ScalingPlan, scalingJobs } from "./scaling-run.ts";
 
@@ -48,4 +49,14 @@ test("volumes created on two bricks are faster once backup replicas use all four
 test("every brick leads shards after the cluster has grown from three to eight", async () => {
   const { shards, leaders } = await measureLeaders({ seed: 7, bricks: 8, madeOn: 3 });
   assert.deepEqual({ shards, leaders }, { shards: 32, leaders: 8 });
+});
+
+test("60 bricks hold the invariants through crashes, power cuts and the loss of one", async () => {
+  const { reads, writes, rebuiltBytes, idleMessagesPerBrick } = await runFaults({
+    seed: 7,
+    bricks: 60,
+  });
+  assert.ok(reads > 100 && writes > 100, `${reads} reads, ${writes} writes`);
+  assert.ok(rebuiltBytes > 0);
+  assert.ok(idleMessagesPerBrick <= 50, `${idleMessagesPerBrick}`);
 });

@@ -1,0 +1,112 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { messageType } from "../../../brick/rpc/message-types.ts";
+import { linkReportMsMax } from "../../../brick/rpc/relay.ts";
+import type { BrickNumber } from "../../../brick/sizes.ts";
+import { noLineage } from "../../../brick/store/lineage.ts";
+import { decodeReport, encodeReport, judge } from "../../../control/membership/sighting.ts";
+import { askStats } from "../../../control/node/brick-stats.ts";
+import { cloneMachine, copyDisk, startClone } from "../older-copies.ts";
+import { eventTexts } from "../testing/status-scene.ts";
+import { ClusterScene } from "./testing/cluster-scene.ts";
+
+/** Beyond 16 bricks, heartbeats and reports on lineage no longer go to every peer each second. */
+
+const bricks = 20;
+
+/** A cluster at rest, with two bricks that neither vote nor hold a replica. */
+async function withTwoIdle() {
+  const scene = await ClusterScene.begin({ bricks });
+  const { voters } = scene.node(1).control.members();
+  const busy = [...voters, ...scene.shard().members];
+  const [one, other] = scene.cluster.bricks.filter((brick) => !busy.includes(brick));
+  await scene.run(6000);
+  return { scene, voters, one: one!, other: other! };
+}
+
+/** Whether a request gets its reply. */
+function isAnswered(scene: ClusterScene, from: BrickNumber, to: BrickNumber): Promise<boolean> {
+  return scene.cluster.world.complete(askStats(scene.node(from).calls, to).then(Boolean));
+}
+
+test("in a large cluster, an unused link that breaks is reported and gets a detour", async () => {
+  const { scene, one, other } = await withTwoIdle();
+  const { network } = scene.cluster.world;
+  network.set(one, other, { cut: true });
+  await scene.run((bricks / 2) * 1000 + linkReportMsMax);
+  const ends = `bricks ${one} and ${other}`;
+  assert.deepEqual(eventTexts(scene, "link_broken"), [`${ends} cannot reach each other`]);
+  assert.ok(await isAnswered(scene, one, other));
+  assert.ok(await isAnswered(scene, other, one));
+  scene.heal();
+  await scene.run(5000);
+  assert.deepEqual(eventTexts(scene, "link_restored"), [`${ends} reach each other again`]);
+
+  // Few bricks reach both ends, and the leader is not among them.
+  const far = scene.cluster.bricks.filter((brick) => brick !== other && brick % 4 !== 0);
+  await scene.write(other, 0, "before");
+  network.partition([one], [other]);
+  network.partition(
+    [other],
+    far.filter((brick) => brick !== scene.raftLeader),
+  );
+  network.partition([one], [scene.raftLeader]);
+  await scene.run(10_000);
+  assert.equal(await scene.read(one, 0), "before");
+  assert.ok(scene.isLeased(one));
+});
+
+test("in a large cluster, a brick reports to the voters and to the peers that it serves", async () => {
+  const { scene, voters, one, other } = await withTwoIdle();
+  const { network } = scene.cluster.world;
+  const told = new Set<BrickNumber>();
+  network.filter = (from, to, { type }) => {
+    if (from === one && type === messageType.lineage) told.add(to);
+    return true;
+  };
+  for (let round = 0; round < 3; round += 1) {
+    assert.ok(await isAnswered(scene, other, one));
+    told.clear();
+    await scene.run(1000);
+    for (const peer of [...voters, other]) assert.ok(told.has(peer), `brick ${peer}`);
+    assert.ok(told.size < bricks / 2, `${[...told]}`);
+  }
+
+  const copy = copyDisk(scene.cluster, one);
+  await scene.write(one, 0, "new");
+  await scene.run(2000);
+  scene.crash(one);
+  copy.putOn();
+  await scene.start(one);
+  await scene.until(
+    () => scene.cluster.anyNode()!.control.state().bricks[one]!.setBack !== undefined,
+  );
+});
+
+test("in a large cluster, no peer accepts a clone, however old its last sighting is", async () => {
+  const { scene, one, other } = await withTwoIdle();
+  const { cluster } = scene;
+  const { network } = cluster.world.machine(bricks + 1).start();
+  network.actAs(one);
+  const question = encodeReport({ own: null, seen: null, seenAgoMs: null });
+  const clone = { lineage: noLineage, address: "10.9.9.9:3270", beat: 0 };
+  const verdicts = new Set<string>();
+  for (const peer of cluster.bricks.filter((brick) => brick !== one)) {
+    const asked = network.ask(peer, cluster.addressesOf(peer).peerAddress, question, 1000);
+    verdicts.add(judge(clone, decodeReport((await cluster.world.complete(asked))!)!));
+  }
+  assert.deepEqual(verdicts, new Set(["elsewhere", "unsure"]));
+
+  // A peer that does not answer makes the clone wait, while the older sightings expire.
+  cluster.world.network.partition([cloneMachine], [other]);
+  const refusal = await cluster.world.complete(startClone(cluster, copyDisk(cluster, one)));
+  assert.match(refusal ?? "", /this folder is a copy/);
+
+  // The brick itself may still move.
+  scene.crash(one);
+  cluster.moveAway();
+  await scene.start(one);
+  await scene.until(() => scene.isLeased(one));
+  await scene.run(2000);
+  assert.ok(await isAnswered(scene, one, other));
+});
