@@ -1,6 +1,6 @@
 /** What operators can set for the whole cluster with `endisk cluster set`. */
 export interface ClusterSettings {
-  /** The share of a brick's time for repair and garbage collection while hosts are busy. */
+  /** The share of a brick's time for background work while hosts are busy. */
   readonly backgroundPercent?: number | undefined;
   /** A brick that has been down for this long counts as lost, and its data is rebuilt elsewhere. */
   readonly lostAfterMs?: number | undefined;

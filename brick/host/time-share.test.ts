@@ -53,7 +53,7 @@ test("work that hosts wait for is not held up by other work, and does not hold i
   const share = shareOf(0.1);
   assert.equal(share.book(50), 450);
   assert.equal(share.book(8, 1), 2);
-  assert.equal(share.book(0), 450);
+  assert.equal(share.book(10), 550);
 });
 
 test("hosts count as busy for a second after a command has been noticed", () => {
@@ -63,4 +63,26 @@ test("hosts count as busy for a second after a command has been noticed", () => 
   assert.ok(share.areHostsBusy);
   share.now.ms += 1000;
   assert.ok(!share.areHostsBusy);
+});
+
+test("work in short steps keeps its part of the share beside work in long steps", () => {
+  const share = shareOf(0.1);
+  share.book(50);
+  assert.equal(share.book(1, 0, 1 / 2), 19);
+  assert.equal(share.book(1), 79);
+  assert.equal(share.book(50), 970, "the long steps pay for it");
+});
+
+test("a step that waits for disks is followed by a rest only while hosts are busy", async () => {
+  const share = shareOf(0.25);
+  const { now } = share;
+  const step = async () => void (now.ms += 10);
+  await share.run(step);
+  assert.equal(now.restMs, 0);
+  now.servedCount += 1;
+  await new Promise((resolve) => {
+    share.run(step);
+    setImmediate(resolve);
+  });
+  assert.equal(now.restMs, 30);
 });

@@ -317,7 +317,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   });
   const repair = new Repair({
     ...deps,
-    isWrittenOff: (shard, key) => audit.isWrittenOff(shard, key),
+    isWrittenOff: (replica, key) => audit.isWrittenOff(replica, key),
     copyBytesPerSecondMax: options.copyBytesPerSecondMax,
   });
   const pins = new PinnedCopies({ ...deps, mover: repair.mover });

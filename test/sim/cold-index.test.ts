@@ -16,7 +16,7 @@ const contentOf = (grain: number, round: number, lengthBytes: number) =>
 /** Two bricks that have restarted, so that no cache knows the grains that were written before. */
 async function coldScene(lengthBytes: number): Promise<ClusterScene> {
   // The scrub's look-ups would count as those of the commands.
-  const healOptions = { scrubBytesPerSecondMin: 1, scrubBytesPerSecondMax: 1 };
+  const healOptions = { scrubBytesPerSecondMin: 1, scrubPeriodMs: Number.POSITIVE_INFINITY };
   const scene = await ClusterScene.begin({ bricks: bricks.length, healOptions });
   await scene.write(1, grainCount, "attached");
   await measure(scene, 0, grainCount, 32, (grain) => write(scene, grain, 0, lengthBytes));

@@ -16,8 +16,6 @@ const defragOptions = {
   wasteSectorsMin: 16,
   idleMs: 500,
   walkEveryMs: 500,
-  bytesPerSecond: 64 * MiB,
-  busyBytesPerSecond: 64 * MiB,
 };
 
 /** A cluster whose volume was written in small pieces, so that its grains are fragmented. */
@@ -133,6 +131,21 @@ for (const encrypt of [false, true]) {
     await scene.check([...scene.cluster.nodes.keys()][0]!);
   });
 }
+
+test("a volume that is written once a second is defragmented between the writes", async () => {
+  const scene = new AgedScene(9, { defragOptions: { idleMs: 5000, walkEveryMs: 500 } });
+  await scene.cluster.create();
+  await scene.age(3);
+  for (let second = 0; second < 10; second += 1) {
+    await scene.write(5, 0);
+    await scene.cluster.world.runFor(1000);
+  }
+  assert.deepEqual(
+    [0, 1, 2].map((grain) => scene.chunksOf(grain)),
+    [1, 1, 1],
+  );
+  await scene.check(1);
+});
 
 test("grains are not defragmented while the brick with the pinned copy is down", async () => {
   const scene = new AgedScene(8, {

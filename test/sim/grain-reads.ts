@@ -23,7 +23,7 @@ async function measure(chunks: number): Promise<string> {
     copies: 2,
     // Disable the chunk cache, so that every read goes to a brick's store. Map records stay cached.
     memory: { chunkCacheBytes: 0 },
-    defragOptions: { chunksMin: 2, bytesPerSecond: 1024 * MiB, idleMs: 20_000 },
+    defragOptions: { chunksMin: 2, idleMs: 20_000 },
   });
   const { world } = cluster;
   await cluster.create();

@@ -1,5 +1,5 @@
 import { Prng } from "../../brick/host/prng.ts";
-import { type BrickNumber, KiB } from "../../brick/sizes.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
 
 /**
  * The properties of a run, other than faults, that its seed determines. Each is drawn from its own
@@ -20,9 +20,6 @@ export const defragOptions = {
   wasteSectorsMin: 8,
   idleMs: 0,
   walkEveryMs: 300,
-  // Limit defragmentation to a few grains a second, so that other work is not starved.
-  bytesPerSecond: 256 * KiB,
-  busyBytesPerSecond: 256 * KiB,
 };
 
 export function isDefragging(seed: number): boolean {

@@ -11,9 +11,10 @@ import type { MapService } from "../../map/map-service.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import { hasChunk } from "../../map/table/grain.ts";
-import type { GrainKey } from "../../map/table/map-table-keys.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
+import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
+import { ShardWalk } from "../walk/shard-walk.ts";
 import { findMissing, type SoughtChunk } from "./chunk-search.ts";
 import { LossTally, type LostGrain } from "./loss-tally.ts";
 
@@ -29,8 +30,8 @@ import { LossTally, type LostGrain } from "./loss-tally.ts";
  * A new primary walks a shard with losses again.
  */
 
-const pageRecords = 256;
-/** The pause after each page of records or look-ups, for a duty cycle of about 10%. */
+/** A tally of losses pauses after this many look-ups, for a duty cycle of about 10%. */
+const lookUpsPerStep = 256;
 const pauseMs = 10;
 const idleMs = 500;
 /** The interval for rechecking known losses, and for retrying a page that waits for a brick. */
@@ -58,15 +59,15 @@ interface AuditDeps {
   readonly host: Host;
   readonly calls: Calls;
   readonly map: MapService;
+  readonly walk: MapWalk;
   state(): ClusterState;
   submit(command: AuditCommand): Promise<{ readonly ok: boolean }>;
 }
 
-/** One walk through a shard, and what it has found. It lasts while this brick leads the shard. */
-interface Walk {
+/** What one pass through a shard has found. */
+interface Findings {
   readonly round: number;
-  /** The last map key that was checked. The scan of the shard resumes after it. */
-  after: GrainKey | null | "ended";
+  stage: "scanning" | "scanned" | "reported";
   resumeAtMs: number;
   endedMs: number;
   /** Chunks that no brick has, by `keyName`. */
@@ -77,10 +78,20 @@ interface Walk {
   isPartial: boolean;
 }
 
+class AuditWalk extends ShardWalk {
+  found: Findings | null = null;
+
+  override finish(nowMs: number): void {
+    super.finish(nowMs);
+    this.found!.stage = "scanned";
+    this.found!.endedMs = nowMs;
+  }
+}
+
 export class Audit {
   readonly #deps: AuditDeps;
   readonly #branches = new Branches();
-  readonly #walks = new Map<number, Walk>();
+  readonly #walkOf: WalkOf<AuditWalk>;
   readonly #suspected = new Set<string>();
   #suspectedSinceMs = 0;
   /** Counts the chunks reported as missing, and how many of them an audit round has covered. */
@@ -90,8 +101,14 @@ export class Audit {
 
   constructor(deps: AuditDeps) {
     this.#deps = deps;
+    this.#walkOf = deps.walk.add({
+      newWalk: () => new AuditWalk(),
+      goalOf: () => "",
+      mayRun: (replica) => this.#dueIn(replica)?.stage === "scanning",
+      visit: (page) => this.#visit(page),
+    });
     const work = { idleMs, isClosed: () => this.#closed };
-    repeatSteps(deps.host.clock, { ...work, pauseMs, step: () => this.#step() });
+    repeatSteps(deps.host.clock, { ...work, pauseMs, step: () => this.#reportNext() });
     repeatSteps(deps.host.clock, { ...work, pauseMs: idleMs, step: () => this.#askForRound() });
   }
 
@@ -112,8 +129,8 @@ export class Audit {
   }
 
   /** Whether the chunk is lost and nothing in the shard uses it, so that repair can skip it. */
-  isWrittenOff(shard: number, key: Buffer): boolean {
-    const unread = this.#walks.get(shard)?.unreadKeys;
+  isWrittenOff(replica: Replica, key: Buffer): boolean {
+    const unread = this.#walkOf(replica)?.found?.unreadKeys;
     return unread !== undefined && unread.size > 0 && unread.has(keyName(key));
   }
 
@@ -128,43 +145,45 @@ export class Audit {
     return true;
   }
 
-  /** Scans one page of a shard, or rechecks its known losses. False if nothing is due. */
-  async #step(): Promise<boolean> {
-    const { host, map } = this.#deps;
-    const led = map.led();
-    for (const shard of this.#walks.keys()) {
-      if (!led.some((replica) => replica.shard === shard)) this.#walks.delete(shard);
-    }
-    for (const replica of led) {
-      const walk = this.#walkOf(replica.shard);
-      if (walk === null || walk.resumeAtMs > host.clock.nowMs() || !this.#leads(replica)) continue;
-      if (walk.after === "ended") await this.#report(replica, walk);
-      else await this.#page(replica, walk, walk.after);
+  /** Reports one shard's losses, or rechecks them. False if nothing is due. */
+  async #reportNext(): Promise<boolean> {
+    for (const replica of this.#deps.map.led()) {
+      const found = this.#dueIn(replica);
+      if (found === null || found.stage === "scanning") continue;
+      await this.#report(replica, found);
       return true;
     }
     return false;
   }
 
-  /** The shard's audit scan, or null if it needs none. A running scan finishes first. */
-  #walkOf(shard: number): Walk | null {
-    const { round, shards } = auditOf(this.#deps.state());
-    const noted = shards[shard];
-    const walk = this.#walks.get(shard);
-    if (walk !== undefined && (walk.after !== "ended" || walk.resumeAtMs === 0)) return walk;
-    const hasLosses = noted?.loss !== undefined || (walk?.lostKeys.size ?? 0) > 0;
-    if (!hasLosses && (noted?.round ?? 0) >= round) return null;
-    const isStale = walk?.isPartial && this.#deps.host.clock.nowMs() - walk.endedMs >= walkAgainMs;
-    if (walk?.round === round && !isStale) return walk;
-    const found = { lostKeys: new Map(), unreadKeys: new Set<string>(), grains: [] };
-    const next = { round, after: null, resumeAtMs: 0, endedMs: 0, ...found, isPartial: false };
-    this.#walks.set(shard, next);
-    return next;
+  #dueIn(replica: Replica): Findings | null {
+    const found = this.#findingsOf(replica);
+    const isDue = found !== null && found.resumeAtMs <= this.#deps.host.clock.nowMs();
+    return isDue && this.#leads(replica) ? found : null;
   }
 
-  async #page({ table, shard, facts }: Replica, walk: Walk, after: GrainKey | null): Promise<void> {
+  /** The shard's audit, or null if it needs none. A pass is reported before the next begins. */
+  #findingsOf(replica: Replica): Findings | null {
+    const { round, shards } = auditOf(this.#deps.state());
+    const noted = shards[replica.shard];
+    const walk = this.#walkOf(replica)!;
+    const { found } = walk;
+    if (found !== null && found.stage !== "reported") return found;
+    const hasLosses = noted?.loss !== undefined || (found?.lostKeys.size ?? 0) > 0;
+    if (!hasLosses && (noted?.round ?? 0) >= round) return null;
+    const nowMs = this.#deps.host.clock.nowMs();
+    const isStale = found?.isPartial && nowMs - found.endedMs >= walkAgainMs;
+    if (found?.round === round && !isStale) return found;
+    const none = { lostKeys: new Map(), unreadKeys: new Set<string>(), grains: [] };
+    walk.restart();
+    walk.found = { round, stage: "scanning", resumeAtMs: 0, endedMs: 0, ...none, isPartial: false };
+    return walk.found;
+  }
+
+  async #visit({ entries, walk }: Page<AuditWalk>): Promise<boolean> {
     const { host, calls } = this.#deps;
     const state = this.#deps.state();
-    const { entries, next } = table.scan("base", shard, facts.incarnation, after, pageRecords);
+    const found = walk.found!;
     const chunks: (SoughtChunk & { at: LostGrain })[] = [];
     for (const { branch, grain, value } of entries) {
       if (this.#branches.copiesOf(state, branch) === null) continue;
@@ -174,47 +193,43 @@ export class Audit {
       }
     }
     const { missing, isCertain } = await findMissing(calls, state, chunks);
-    if (!isCertain) {
-      walk.resumeAtMs = host.clock.nowMs() + recheckMs;
-      return;
-    }
-    for (const { key, at } of missing) noteLost(walk, key, at);
-    walk.after = next ?? "ended";
-    walk.resumeAtMs = 0;
-    walk.endedMs = host.clock.nowMs();
+    if (isCertain) for (const { key, at } of missing) noteLost(found, key, at);
+    else found.resumeAtMs = host.clock.nowMs() + recheckMs;
+    return isCertain;
   }
 
   /** Records in the cluster state which lost chunks a volume or snapshot still references. */
-  async #report(replica: Replica, walk: Walk): Promise<void> {
+  async #report(replica: Replica, found: Findings): Promise<void> {
     const { host, calls, submit } = this.#deps;
-    const known = [...walk.lostKeys.values()].map((key) => ({ key, holders: [] }));
+    const known = [...found.lostKeys.values()].map((key) => ({ key, holders: [] }));
     const { missing } = await findMissing(calls, this.#deps.state(), known);
-    walk.lostKeys.clear();
-    for (const { key } of missing) walk.lostKeys.set(keyName(key), key);
-    const tally = await this.#tally(replica, walk);
+    found.lostKeys.clear();
+    for (const { key } of missing) found.lostKeys.set(keyName(key), key);
+    const tally = await this.#tally(replica, found);
     if (tally === null) return;
-    walk.unreadKeys = new Set(
-      [...walk.lostKeys.keys()].filter((name) => !tally.readKeys.has(name)),
+    found.unreadKeys = new Set(
+      [...found.lostKeys.keys()].filter((name) => !tally.readKeys.has(name)),
     );
-    const loss = walk.lostKeys.size > 0 || walk.isPartial ? tally.result(walk.isPartial) : null;
+    const loss = found.lostKeys.size > 0 || found.isPartial ? tally.result(found.isPartial) : null;
     const { shard } = replica;
-    const { round } = walk;
+    const { round } = found;
     const noted = auditOf(this.#deps.state()).shards[shard];
     const expected = loss === null ? { round } : { round, loss: { ...noted?.loss, ...loss } };
     if (!isDeepStrictEqual(noted, expected)) {
       await submit({ type: "noteAudit", shard, view: replica.view!.view, round, loss });
     }
-    walk.resumeAtMs = host.clock.nowMs() + recheckMs;
+    found.stage = "reported";
+    found.resumeAtMs = host.clock.nowMs() + recheckMs;
   }
 
   /** Totals the losses per volume and snapshot. Null if this brick is no longer the primary. */
-  async #tally(replica: Replica, { lostKeys, grains }: Walk): Promise<LossTally | null> {
+  async #tally(replica: Replica, { lostKeys, grains }: Findings): Promise<LossTally | null> {
     const tally = new LossTally(replica, lostKeys);
     let lookups = 0;
     for (const lost of lostKeys.size === 0 ? [] : grains) {
       for (const reader of this.#branches.readersOf(this.#deps.state(), lost.branch)) {
         lookups += 1;
-        if (lookups % pageRecords === 0) await pauseFor(this.#deps.host.clock, pauseMs);
+        if (lookups % lookUpsPerStep === 0) await pauseFor(this.#deps.host.clock, pauseMs);
         if (!this.#leads(replica)) return null;
         tally.add(lost, reader);
       }
@@ -227,16 +242,16 @@ export class Audit {
   }
 }
 
-function noteLost(walk: Walk, key: Buffer, at: LostGrain): void {
-  const { grains } = walk;
+function noteLost(found: Findings, key: Buffer, at: LostGrain): void {
+  const { grains } = found;
   if (grains.at(-1) !== at) {
     // Records are sorted by branch, so one look back shows whether this branch is at its limit.
     const isBranchFull = grains.at(-branchGrainsMax)?.branch === at.branch;
     if (isBranchFull || grains.length >= grainsMax) {
-      walk.isPartial = true;
+      found.isPartial = true;
       return;
     }
     grains.push(at);
   }
-  walk.lostKeys.set(keyName(key), key);
+  found.lostKeys.set(keyName(key), key);
 }

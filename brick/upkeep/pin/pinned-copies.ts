@@ -3,7 +3,6 @@ import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-s
 import { isPinOpen, volumesWithPin } from "../../cluster/pins.ts";
 import { pinsOfRecord } from "../../cluster/redundancy.ts";
 import type { Host } from "../../host/host.ts";
-import type { TimeShare } from "../../host/time-share.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
@@ -31,7 +30,6 @@ interface PinDeps {
   readonly mover: ChunkMover;
   readonly map: MapService;
   readonly walk: MapWalk;
-  readonly share: TimeShare;
   readonly state: () => ClusterState;
 }
 
@@ -59,7 +57,6 @@ export class PinnedCopies {
       newWalk: () => new PinWalk(),
       goalOf: (replica) => goalOf(deps.state(), replica) || null,
       visit: (page) => this.#visit(page),
-      urgency: () => (deps.share.areHostsBusy ? 0 : 1),
     });
   }
 

@@ -42,7 +42,6 @@ export function addBalance(deps: BalanceDeps): void {
           else page.replica.effects.counters.releasedBytes += to.chunkBytes;
         },
       }),
-    urgency: () => (deps.share.areHostsBusy ? 0 : 1),
   });
 }
 

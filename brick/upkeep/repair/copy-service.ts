@@ -20,6 +20,8 @@ const steps = {
   whileIdle: { bytes: 1 * MiB, inFlightMax: 4 },
   whileBusy: { bytes: 128 * KiB, inFlightMax: 1 },
 } as const;
+/** Repair gets at least this part of the share of time, so that a backup cannot hold it up. */
+const repairPartMin = 1 / 2;
 /** After this time no more chunks of a request are started, and its caller asks again. */
 const requestMsMax = 1000;
 /** The most requests that may wait. Further ones fail, and are repeated by the next walk. */
@@ -156,7 +158,8 @@ export class CopyService {
     pending.stepCount -= 1;
     const nowMs = host.clock.nowMs();
     if (this.#areHostsBusy()) {
-      const restEndMs = nowMs + share.book(nowMs - begunMs);
+      const partMin = pending.request.urgency === "repair" ? repairPartMin : undefined;
+      const restEndMs = nowMs + share.book(nowMs - begunMs, 0, partMin);
       this.#restEndMs = Math.max(this.#restEndMs, restEndMs);
     }
     this.#answerIfOver(pending);

@@ -7,10 +7,9 @@ export interface HealOptions {
   readonly healBytesPerSecond: number;
   /** The retry delay when a brick that may have the chunk is down. */
   readonly healRetryMs: number;
-  /** The scrub aims to verify all stored data once per period, within the rate limits below. */
+  /** The scrub aims to verify all stored data once per period, or faster at this rate. */
   readonly scrubPeriodMs: number;
   readonly scrubBytesPerSecondMin: number;
-  readonly scrubBytesPerSecondMax: number;
   /** After a crash, the scrub repeats at most this much of its work. */
   readonly scrubSaveEveryMs: number;
 }
@@ -21,13 +20,11 @@ export const healOptionsDefault: HealOptions = {
   healRetryMs: 10_000,
   scrubPeriodMs: 7 * 24 * 3_600_000,
   scrubBytesPerSecondMin: 1 * MiB,
-  scrubBytesPerSecondMax: 16 * MiB,
   scrubSaveEveryMs: 600_000,
 };
 
 /** The scrub's rate in bytes per second, for a log that holds `usedBytes`. */
 export function scrubBytesPerSecond(usedBytes: number, options: HealOptions): number {
-  const { scrubPeriodMs, scrubBytesPerSecondMin, scrubBytesPerSecondMax } = options;
-  const wanted = usedBytes / (scrubPeriodMs / 1000);
-  return Math.min(scrubBytesPerSecondMax, Math.max(scrubBytesPerSecondMin, Math.ceil(wanted)));
+  const wanted = usedBytes / (options.scrubPeriodMs / 1000);
+  return Math.max(options.scrubBytesPerSecondMin, Math.ceil(wanted));
 }

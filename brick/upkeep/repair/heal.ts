@@ -3,9 +3,11 @@ import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isReachable } from "../../cluster/cluster-state.ts";
 import { readPlacement } from "../../cluster/placement.ts";
 import { DiskError, type Host } from "../../host/host.ts";
+import type { TimeShare } from "../../host/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
+import { MiB } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import type { Store } from "../../store/store.ts";
 import { fetchChunk } from "./fetch-chunk.ts";
@@ -22,13 +24,15 @@ interface HealDeps {
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly store: Store;
+  readonly share: TimeShare;
   readonly state: () => ClusterState;
   /** Reports that no brick has a good copy. Only the map can tell whether the chunk is needed. */
   suspect(key: Buffer): void;
   readonly options?: Partial<HealOptions>;
 }
 
-const scrubStepsPerSecond = 1;
+/** A step of the scrub reads what is due in a second, but no more than this. */
+const scrubStepBytesMax = 1 * MiB;
 
 /**
  * Repairs damage on this brick's medium. The scrub reads and verifies the whole store again and
@@ -146,11 +150,15 @@ export class Heal {
   }
 
   async #scrub(): Promise<number> {
-    const { store } = this.#deps;
+    const { store, share } = this.#deps;
     const host: Host = this.#deps.host;
     const bytesPerSecond = scrubBytesPerSecond(store.gauge.logBytes(), this.#options);
+    const stepBytes = Math.min(bytesPerSecond, scrubStepBytesMax);
+    const begunMs = host.clock.nowMs();
+    let stepMs = 1000;
     try {
-      await store.upkeep.scrubStep(bytesPerSecond / scrubStepsPerSecond);
+      const { finished } = await store.upkeep.scrubStep(stepBytes);
+      if (!finished) stepMs *= stepBytes / bytesPerSecond;
     } catch (error) {
       if (!(error instanceof DiskError)) host.crash(error);
       host.log(`scrub: ${error.message}`);
@@ -160,6 +168,7 @@ export class Heal {
       this.#scrubSavedMs = host.clock.nowMs();
       store.checkpoint();
     }
-    return 1000 / scrubStepsPerSecond;
+    const workMs = host.clock.nowMs() - begunMs;
+    return Math.max(stepMs - workMs, share.book(workMs, share.usualUrgency));
   }
 }

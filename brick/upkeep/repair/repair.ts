@@ -67,7 +67,7 @@ interface RepairDeps {
   readonly walk: MapWalk;
   readonly share: TimeShare;
   /** Whether the chunk is lost and no volume or snapshot in that shard still references it. */
-  isWrittenOff(shard: number, key: Buffer): boolean;
+  isWrittenOff(replica: Replica, key: Buffer): boolean;
   readonly copyBytesPerSecondMax?: number | undefined;
 }
 
@@ -102,8 +102,6 @@ export class Repair {
         return true;
       },
       visit: (page) => this.#visit(page),
-      // Status cannot say whether data is safe until the scan is over, so it hurries.
-      urgency: () => (deps.share.areHostsBusy ? 1 / 2 : 1),
     });
     addBalance({
       ...deps,
@@ -238,7 +236,7 @@ export class Repair {
   #visit(page: Page<RepairWalk>): Promise<boolean> {
     const { replica, entries, walk } = page;
     if (walk.after === null) this.#forgetEndedMoves(this.#deps.state());
-    return this.mover.move(page, this.#tasksIn(replica.shard, entries, walk), {
+    return this.mover.move(page, this.#tasksIn(replica, entries, walk), {
       urgency: "repair",
       moved: ({ to }, { bytes, done }) => this.#noteRepaired(walk, to, bytes, done),
     });
@@ -246,7 +244,7 @@ export class Repair {
 
   /** Plans the repair tasks for these map records. During a scan pass, it only counts them. */
   #tasksIn(
-    shard: number,
+    replica: Replica,
     entries: readonly TableEntry[],
     walk: RepairWalk,
   ): { entry: TableEntry; to: RepairTask }[] {
@@ -257,7 +255,7 @@ export class Repair {
       const wanted = this.#wantedOf(entry);
       if (wanted === null) continue;
       const extents = entry.value.extents.filter(
-        (extent) => hasChunk(extent) && !this.#deps.isWrittenOff(shard, extent.key),
+        (extent) => hasChunk(extent) && !this.#deps.isWrittenOff(replica, extent.key),
       );
       if (livingMax === null) noteThin(walk, state, wanted.copies, extents);
       for (const task of planRepairs(state, wanted, entry.grain, extents)) {

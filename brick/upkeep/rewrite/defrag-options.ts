@@ -1,19 +1,13 @@
-import { MiB } from "../../sizes.ts";
-
-/** Which grains are worth rewriting, and how much bandwidth that may take. */
+/** Which grains are worth rewriting, and when. */
 export interface DefragOptions {
   /** A grain is defragmented if its data is spread over at least this many chunks. */
   readonly chunksMin: number;
   /** A grain is also rewritten if its chunks have at least this many unreferenced sectors. */
   readonly wasteSectorsMin: number;
-  /** A shard is idle when no gateway has changed it for this long. */
+  /** A walk is due this long after a write. A shard is idle after this long without one. */
   readonly idleMs: number;
   /** The minimum interval between the starts of two walks through a shard. */
   readonly walkEveryMs: number;
-  /** A brick's rewrite rate limit while its gateway is idle. */
-  readonly bytesPerSecond: number;
-  /** A brick's rewrite rate limit while its gateway serves initiators. */
-  readonly busyBytesPerSecond: number;
 }
 
 /**
@@ -26,6 +20,4 @@ export const defragOptionsDefault: DefragOptions = {
   wasteSectorsMin: 64,
   idleMs: 30_000,
   walkEveryMs: 600_000,
-  bytesPerSecond: 8 * MiB,
-  busyBytesPerSecond: 1 * MiB,
 };

@@ -1,4 +1,4 @@
-import type { GrainKey } from "../../map/table/map-table-keys.ts";
+import { ShardWalk } from "../walk/shard-walk.ts";
 
 /** While space is plentiful, a changed shard is scanned for partly dead chunks this often. */
 const countEveryMs = 600_000;
@@ -13,7 +13,6 @@ const slackStepShare = 1 / 8;
 
 /** The inputs that decide whether a walk is due. Sizes are in bytes. */
 export interface SplitInputs {
-  readonly nowMs: number;
   /** The fullest brick's free fraction after GC, and whether it is low enough to split chunks. */
   readonly slack: number;
   readonly isShort: boolean;
@@ -26,14 +25,12 @@ export interface SplitInputs {
 }
 
 /** Counts a shard's hidden bytes (overwritten parts of live chunks), and decides when to rescan. */
-export class SplitWalk {
-  /** The last map key that was processed. The scan resumes after it. */
-  after: GrainKey | null = null;
+export class SplitWalk extends ShardWalk {
   /** Whether at least one walk has completed. */
   isCounted = false;
   /** The inputs when the last walk began, or null before the first. */
-  #begun: SplitInputs | null = null;
-  #isInFlight = false;
+  #begun: (SplitInputs & { readonly nowMs: number }) | null = null;
+  readonly #inputs: () => SplitInputs;
   /** True if the shard has changed since the last scan began. */
   #isChanged = true;
   /** True if the last scan found partly overwritten chunks, even if it could not split them. */
@@ -48,7 +45,9 @@ export class SplitWalk {
    * The previous primary may already have reclaimed most of `hiddenByHostsBytes`, so the estimate
    * is capped at `guessBytesMax` until the first scan has completed.
    */
-  constructor(hiddenByHostsBytes: number, guessBytesMax: number) {
+  constructor(inputs: () => SplitInputs, hiddenByHostsBytes: number, guessBytesMax: number) {
+    super();
+    this.#inputs = inputs;
     this.#baseBytes = Math.min(0, guessBytesMax - hiddenByHostsBytes);
   }
 
@@ -57,22 +56,19 @@ export class SplitWalk {
    * take long, and a brick that underestimates its garbage would refuse writes that fit.
    */
   hiddenBytes(hiddenByHostsBytes: number): number {
-    return Math.max(
-      0,
-      this.#baseBytes + hiddenByHostsBytes,
-      this.#isInFlight ? this.#foundBytes : 0,
-    );
+    return Math.max(0, this.#baseBytes + hiddenByHostsBytes, this.isRunning ? this.#foundBytes : 0);
   }
 
   noteChange(): void {
     this.#isChanged = true;
   }
 
-  isDue(now: SplitInputs): boolean {
+  override isDue(nowMs: number): boolean {
     const begun = this.#begun;
-    if (this.#isInFlight || begun === null) return true;
-    const passedMs = now.nowMs - begun.nowMs;
+    if (this.isRunning || begun === null) return true;
+    const passedMs = nowMs - begun.nowMs;
     if (passedMs < walkEveryMsMin || (!this.#isChanged && !this.#hasFound)) return false;
+    const now = this.#inputs();
     // A GC mark phase drops deleted snapshots' records and shows which chunks are shared.
     const isMarked = now.marked > begun.marked;
     if (!now.isShort) return passedMs >= countEveryMs && (this.#isChanged || isMarked);
@@ -85,11 +81,9 @@ export class SplitWalk {
     );
   }
 
-  /** Starts a scan unless one is running. Call it before processing each page of map records. */
-  begin(now: SplitInputs): void {
-    if (this.#isInFlight) return;
-    this.#isInFlight = true;
-    this.#begun = now;
+  override begin(nowMs: number): void {
+    super.begin(nowMs);
+    this.#begun = { ...this.#inputs(), nowMs };
     this.#isChanged = false;
     this.#hasFound = false;
     this.#hasFailed = false;
@@ -111,19 +105,14 @@ export class SplitWalk {
     this.#hasFailed = true;
   }
 
-  /** Finishes a page. The walk continues after `next`, or is complete if `next` is null. */
-  advance(next: GrainKey | null): void {
-    this.after = next;
-    if (next !== null) return;
-    this.#isInFlight = false;
+  override finish(nowMs: number): void {
+    super.finish(nowMs);
     this.isCounted = true;
     this.#baseBytes = this.#foundBytes - this.#begun!.hiddenByHostsBytes;
   }
 
-  /** Abandons the walk after an unfinished page. The next walk starts from the beginning. */
-  restart(): void {
-    this.after = null;
-    this.#isInFlight = false;
+  override restart(): void {
+    super.restart();
     this.#begun = null;
   }
 }

@@ -4,26 +4,23 @@ import { brickOf, isReachable } from "../../cluster/cluster-state.ts";
 import { isSteady, sweepBefore } from "../../cluster/epochs.ts";
 import { writingCount } from "../../cluster/redundancy.ts";
 import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
-import { repeatSteps } from "../../host/repeat-steps.ts";
-import type { TimeShare } from "../../host/time-share.ts";
 import { recordsOfGrain } from "../../map/replica/grain-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { walkPage } from "../../map/table-walk.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, grainBytes, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { mayBeShared } from "../../store/upkeep/protection.ts";
+import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
 import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
 import { sourcesOf } from "./rewrite-plan.ts";
 import { coveredBytesOf, type GrainInShard, readRecords } from "./rewrite-records.ts";
 import { isSplitDue, paysIfShared, possibleSplits, type Split } from "./split-rule.ts";
 import { type SplitInputs, SplitWalk } from "./split-walk.ts";
 
-const pauseMs = 2;
-/** The poll interval while no shard needs a scan. */
-const idleMs = 500;
+/** Pages are short, because the shards take turns and a page may hold a split for each record. */
+const pageRecords = 128;
 /** While space is short, the scan gets about half of a brick's time (see `TimeShare`). */
 const urgencyShort = 3 / 4;
 /** Splits in flight are capped at this count, and at the bytes the throttle admits in this time. */
@@ -37,7 +34,7 @@ const hiddenShareGuessed = 1 / 8;
 
 interface SplitterDeps extends RewriterDeps {
   readonly store: Store;
-  readonly share: TimeShare;
+  readonly walk: MapWalk;
 }
 
 /** For each planned split, whether other grains share its chunk. No entry means unknown. */
@@ -58,18 +55,22 @@ interface Found extends Omit<RewriteTask, "chunks"> {
 export class Splitter {
   readonly #deps: SplitterDeps;
   readonly #rewriter: GrainRewriter;
-  readonly #walks = new Map<number, SplitWalk>();
-  /** The shard that was scanned last, so that shards take turns. */
-  #lastShard = -1;
+  readonly #walkOf: WalkOf<SplitWalk>;
+  #pageCount = 0;
   #counted = { hiddenBytes: 0, atMs: 0 };
-  #closed = false;
 
   constructor(deps: SplitterDeps) {
     this.#deps = deps;
     this.#rewriter = new GrainRewriter(deps, "upkeep");
-    deps.map.onCommit.push(({ shard }) => this.#walks.get(shard)?.noteChange());
-    const isClosed = () => this.#closed;
-    repeatSteps(deps.host.clock, { pauseMs, idleMs, isClosed, step: () => this.#step() });
+    this.#walkOf = deps.walk.add({
+      pageRecords,
+      newWalk: (replica) => this.#newWalk(replica),
+      goalOf: () => "",
+      mayRun: isLeadConfirmed,
+      visit: (page) => this.#visit(page),
+      urgency: () => (slackOf(deps.state()) < splitSlackMax ? urgencyShort : 0),
+    });
+    deps.map.onCommit.push((replica) => this.#walkOf(replica)?.noteChange());
   }
 
   get counters() {
@@ -83,7 +84,7 @@ export class Splitter {
     const atMs = this.#deps.host.clock.nowMs();
     if (atMs - this.#counted.atMs >= countLastsMs) {
       const bytesIn = (replica: Replica) =>
-        this.#walkOf(replica).hiddenBytes(hiddenByHosts(replica));
+        this.#walkOf(replica)!.hiddenBytes(hiddenByHosts(replica));
       const hiddenBytes = this.#deps.map.led().reduce((sum, replica) => sum + bytesIn(replica), 0);
       this.#counted = { hiddenBytes, atMs };
     }
@@ -92,82 +93,49 @@ export class Splitter {
 
   /** Whether every shard assigned to this primary has been scanned at least once. */
   get isCounted(): boolean {
-    const { self, state } = this.#deps;
-    return state().shards.every(
-      ({ primary }, shard) => primary !== self || this.#walks.get(shard)?.isCounted,
-    );
+    const { self, state, map } = this.#deps;
+    const counted = map.led().filter((replica) => this.#walkOf(replica)!.isCounted);
+    const shards = new Set(counted.map(({ shard }) => shard));
+    return state().shards.every(({ primary }, shard) => primary !== self || shards.has(shard));
   }
 
   close(): void {
-    this.#closed = true;
     this.#rewriter.close();
   }
 
-  /** Processes one page of map records of a shard that needs a scan. False if no shard does. */
-  async #step(): Promise<boolean> {
-    const led = this.#deps.map.led().sort((a, b) => a.shard - b.shard);
-    for (const shard of this.#walks.keys()) {
-      if (!led.some((replica) => replica.shard === shard)) this.#walks.delete(shard);
-    }
-    const common = this.#sight(led.length);
-    const sightOf = (replica: Replica) => ({
-      ...common,
-      hiddenByHostsBytes: hiddenByHosts(replica),
-    });
-    const due = led.filter((replica) => {
-      return isLeadConfirmed(replica) && this.#walkOf(replica).isDue(sightOf(replica));
-    });
-    const next = due.find(({ shard }) => shard > this.#lastShard) ?? due[0];
-    if (next !== undefined) await this.#page(next, this.#walkOf(next), sightOf(next));
-    return next !== undefined;
+  #newWalk(replica: Replica): SplitWalk {
+    const sectors = [...replica.mapped.values()].reduce((sum, more) => sum + more, 0);
+    const guessBytesMax = hiddenShareGuessed * sectors * sectorBytes * copiesIn(replica);
+    return new SplitWalk(() => this.#inputsOf(replica), hiddenByHosts(replica), guessBytesMax);
   }
 
-  #sight(ledCount: number): Omit<SplitInputs, "hiddenByHostsBytes"> {
-    const { host, store } = this.#deps;
+  #inputsOf(replica: Replica): SplitInputs {
+    const { store, map } = this.#deps;
     const state = this.#deps.state();
     const slack = slackOf(state);
+    const isShort = slack < splitSlackMax;
     return {
-      nowMs: host.clock.nowMs(),
       slack,
-      isShort: slack < splitSlackMax,
+      isShort,
       marked: state.gc.marked,
-      headroomBytes: store.gauge.headroomBytes() / Math.max(1, ledCount),
+      hiddenByHostsBytes: hiddenByHosts(replica),
+      headroomBytes: isShort ? store.gauge.headroomBytes() / Math.max(1, map.led().length) : 0,
     };
   }
 
-  #walkOf(replica: Replica): SplitWalk {
-    let walk = this.#walks.get(replica.shard);
-    if (walk === undefined) {
-      const sectors = [...replica.mapped.values()].reduce((sum, more) => sum + more, 0);
-      const guessBytesMax = hiddenShareGuessed * sectors * sectorBytes * copiesIn(replica);
-      walk = new SplitWalk(hiddenByHosts(replica), guessBytesMax);
-      this.#walks.set(replica.shard, walk);
-    }
-    return walk;
-  }
-
-  async #page(replica: Replica, walk: SplitWalk, sight: SplitInputs): Promise<void> {
-    const { clock } = this.#deps.host;
-    this.#lastShard = replica.shard;
-    walk.begin(sight);
-    let workMs = 0;
-    const next = await walkPage(replica, walk.after, {
-      inFlightMax: this.#inFlightMax(),
-      plan: (entries) => {
-        const found = this.#findIn(replica, entries, walk);
-        workMs = clock.nowMs() - sight.nowMs;
-        return this.#tasksFor(found, walk);
-      },
-      mayGoOn: () => !this.#closed && isLeadConfirmed(replica),
-      carryOut: async ({ task, freedBytes, coveredBytes }) => {
-        if (!(await this.#rewriter.rewrite(task))) return walk.noteFailure();
-        walk.noteFreed(freedBytes);
-        this.#deps.map.counters.releasedBytes += coveredBytes;
-      },
+  async #visit(page: Page<SplitWalk>): Promise<boolean> {
+    const { replica, entries, walk } = page;
+    // The shard goes to the back of the queue.
+    walk.rank = ++this.#pageCount;
+    const tasks = await this.#tasksFor(this.#findIn(replica, entries, walk), walk);
+    const isDone = await runTasks(page, tasks, this.#inFlightMax(), async (split) => {
+      if (!(await this.#rewriter.rewrite(split.task))) return walk.noteFailure();
+      walk.noteFreed(split.freedBytes);
+      this.#deps.map.counters.releasedBytes += split.coveredBytes;
     });
-    if (next === "cut") walk.restart();
-    else walk.advance(next);
-    await this.#deps.share.rest(workMs, sight.isShort ? urgencyShort : 0);
+    // The page's hidden bytes have been counted, and must not count twice.
+    if (!isDone) walk.restart();
+    return isDone;
   }
 
   /** Limits concurrency: throttled stores time out, and a half-stored split frees nothing. */

@@ -36,7 +36,7 @@ export interface WalkJob<Walk extends ShardWalk> {
   mayRun?(replica: Replica, walk: Walk): boolean;
   /** Handles a page. False means that the job needs the same records again. */
   visit(page: Page<Walk>): Promise<boolean> | boolean;
-  /** See `TimeShare.book`. */
+  /** See `TimeShare.book`. The default is `TimeShare.usualUrgency`. */
   urgency?(): number;
 }
 
@@ -157,7 +157,9 @@ export class MapWalk {
         else ready.push(step.lane);
       });
     }
-    const urgency = Math.max(...steps.map((step) => step.lane.job.urgency?.() ?? 0));
+    const urgency = Math.max(
+      ...steps.map((step) => step.lane.job.urgency?.() ?? share.usualUrgency),
+    );
     await share.rest(clock.nowMs() - begunMs, urgency, pauseMs);
     this.#run(ready);
     ready = null;

@@ -12,6 +12,7 @@ import { portalAddressOf } from "../../cluster/portal-address.ts";
 import { type CipherSource, noKeys } from "../../crypt/volume-cipher.ts";
 import { ChangeWaits } from "../../host/change-waits.ts";
 import type { Host } from "../../host/host.ts";
+import type { TimeShare } from "../../host/time-share.ts";
 import type { UnitChange } from "../../logical-unit/unit-changes.ts";
 import { decodeMapForget } from "../../map/messages/forget-messages.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
@@ -61,6 +62,7 @@ export interface VolumesDeps {
   readonly host: Host;
   readonly calls: Calls;
   readonly self: BrickNumber;
+  readonly share: TimeShare;
   boot(): number;
   state(): ClusterState;
   submit(command: VolumeControlCommand): Promise<Submitted>;
@@ -107,7 +109,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
   readonly #readAheadBudget: ReadAheadBudget;
   readonly #sanitizer: Sanitizer;
   readonly #mapped: MappedBytes;
-  readonly #past: SnapshotReaderDeps;
+  readonly #past: Omit<SnapshotReaderDeps, "share">;
   readonly #handles = new Map<string, VolumeHandle>();
   #portal: PortalStamp;
   readonly #changes: ChangeWaits;
@@ -198,7 +200,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
 
   /** Opens a snapshot of a volume for reading. Returns null if there is no such snapshot. */
   openSnapshot(choice: SnapshotChoice): SnapshotReader | null {
-    return SnapshotReader.open(this.#past, choice);
+    return SnapshotReader.open({ ...this.#past, share: this.#deps.share }, choice);
   }
 
   portals(): { address: string; tag: number }[] {

@@ -12,12 +12,12 @@ import {
 import type { Bookmark } from "../../cluster/mirrors.ts";
 import type { CipherSource, VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { pauseFor } from "../../host/pause.ts";
+import type { TimeShare } from "../../host/time-share.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { grainBytes } from "../../sizes.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
 import { GrainChunks, type GrainRead } from "./grain-chunks.ts";
-import { ReadPace } from "./read-pace.ts";
 import { SnapshotFault } from "./snapshot-fault.ts";
 import { type GrainRange, SnapshotMap } from "./snapshot-map.ts";
 
@@ -33,6 +33,7 @@ export interface SnapshotReaderDeps {
   readonly chunks: ChunkCache;
   readonly reader: ChunkReader;
   readonly keys: CipherSource;
+  readonly share: TimeShare;
   /** Brings the cluster state up to date. Resolves false if the control plane is unreachable. */
   refresh(): Promise<boolean>;
 }
@@ -58,7 +59,6 @@ export class SnapshotReader implements SnapshotSource {
   readonly #choice: SnapshotChoice;
   readonly #map: SnapshotMap;
   readonly #grains: GrainChunks;
-  readonly #pace: ReadPace;
   /** For incremental reads: the older snapshot's generation, and the grain at which it ends. */
   readonly #compared: { readonly since: number; readonly end: number };
 
@@ -90,7 +90,6 @@ export class SnapshotReader implements SnapshotSource {
     const points = [{ branch, generation }, ...origins];
     this.#map = new SnapshotMap(context, volume, points, () => this.#volume());
     this.#grains = new GrainChunks(chunks, reader, (action) => clock.soon(action));
-    this.#pace = new ReadPace(clock, () => context.stats.reads + context.stats.writes);
     this.#compared =
       older !== undefined && isEarlier(older, part)
         ? { since: older.generation, end: older.sizeBytes / grainBytes }
@@ -111,7 +110,7 @@ export class SnapshotReader implements SnapshotSource {
     const states = new Uint8Array(count);
     for (const { range, since } of parts) {
       if (range.grainCount === 0) continue;
-      const found = await this.#pace.run(() => this.#map.changes(range, since));
+      const found = await this.#deps.share.run(() => this.#map.changes(range, since));
       states.set(found, range.firstGrain - firstGrain);
     }
     return states;
@@ -121,7 +120,7 @@ export class SnapshotReader implements SnapshotSource {
     const read: Buffer[] = [];
     for (let at = 0; at < grains.length; at += batchGrains) {
       const batch = grains.slice(at, at + batchGrains);
-      read.push(...(await this.#pace.run(() => this.#readBatch(batch))));
+      read.push(...(await this.#deps.share.run(() => this.#readBatch(batch))));
     }
     return read;
   }

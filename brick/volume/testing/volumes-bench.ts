@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { apply } from "../../../control/state/cluster-machine.ts";
 import type { Command } from "../../../control/state/commands.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { TimeShare } from "../../host/time-share.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Submitted } from "../attach/unit-coordinator.ts";
 import type { VolumeOptions } from "../options.ts";
@@ -28,6 +29,7 @@ export class VolumesBench {
         host,
         calls,
         self: number,
+        share: new TimeShare({ clock: host.clock, share: () => 1, servedCount: () => 0 }),
         boot: () => 1,
         state: () => this.states.get(number)!,
         submit: (command: Command) => this.#submit(number, command),

@@ -19,7 +19,7 @@ const rebalancing = z.object({ mode: z.enum(rebalanceModes) });
 const settings = z.object({
   backgroundPercent: about(
     backgroundPercent,
-    "the share of a brick's time for repair and garbage collection while hosts are busy",
+    "the share of a brick's time for background work while hosts are busy",
   ),
   lostAfterSeconds: about(lostAfterSeconds, "a brick that is down this long counts as lost"),
 });

@@ -32,7 +32,7 @@ export function addCluster(endisk: Command): void {
     .description("Change the pace of background work, or when a brick counts as lost")
     .option(
       "--background <PERCENT>",
-      "share of a brick's time for repair and garbage collection while hosts are busy (at first 10%)",
+      "share of a brick's time for background work while hosts are busy (at first 10%)",
     )
     .option(
       "--lost-after <DURATION>",
