@@ -1,4 +1,4 @@
-import { handoffBranch, isPastBranch, pastBranch } from "../cluster/branch-numbers.ts";
+import { handoffBranch, pastBranch } from "../cluster/branch-numbers.ts";
 import type { MapLog } from "./map-log.ts";
 import { changesOf, type Entry } from "./messages/entry.ts";
 import type { MapGroupRequest } from "./messages/group-messages.ts";
@@ -124,8 +124,7 @@ function readApplied(replica: Replica, entry: Entry): void {
   for (const { generation } of entry.rewritten) {
     readRecord(replica, generation === 0 ? branch : pastBranch(branch), grain, generation);
   }
-  if (entry.kind !== "rehint") return;
-  readRecord(replica, branch, grain, isPastBranch(branch) ? generation : 0);
+  for (const hint of entry.hints) readRecord(replica, branch, hint.grain, hint.generation);
 }
 
 function readChanged(replica: Replica, branch: number, changes: readonly ChangedGrains[]): void {

@@ -86,9 +86,9 @@ for (const seed of [1, 2, 3]) {
     cluster.crash(2);
     const chain = [cluster.shard];
     cluster.view({ primary: 1, members: [1], candidates: [3], transfer: true, chain });
-    assert.equal((await cluster.rehint(3, key, [1, 3])).status, "ok");
+    await cluster.rehint({ grain: 3, generation: 0, key, holders: [1, 3] });
     await cluster.complete(3);
-    assert.equal((await cluster.rehint(3, key, [1, 4])).status, "ok");
+    await cluster.rehint({ grain: 3, generation: 0, key, holders: [1, 4] });
     // Fail over to the rebuilt replica, and check that it has the new locations too.
     cluster.view({ primary: 3, members: [1, 3], chain: [] });
     const { grains } = await cluster.lookup(3, 1);
@@ -100,7 +100,7 @@ for (const seed of [1, 2, 3]) {
     const key = Buffer.from(expected.get(3)!, "hex");
     cluster.crash(2);
     cluster.view({ primary: 1, members: [1], candidates: [3], chain: [cluster.shard] });
-    assert.equal((await cluster.rehint(3, key, [1, 3])).status, "ok");
+    await cluster.rehint({ grain: 3, generation: 0, key, holders: [1, 3] });
     // Further writes tell the new replica that the location change has committed.
     await writeAll(cluster, expected, 10, 12, 3000);
     cluster.crash(1);

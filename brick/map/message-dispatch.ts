@@ -9,7 +9,6 @@ import {
   decodeMapCancel,
   decodeMapFence,
   decodeMapLookup,
-  decodeMapRehint,
   encodeLookupReply,
   type MapReply,
   type MapStatus,
@@ -27,7 +26,7 @@ import { onAck, onHello, onNeed } from "./replica/primary.ts";
 import { answerFetch, decodeFetch } from "./replica/recovery.ts";
 import { decodeReplicaHead, type ReplicaHead } from "./replica/replica-messages.ts";
 import type { Replica } from "./replica/replica-state.ts";
-import { onCancel, onFence, onGroup, onRehint, onWrite } from "./replica/requests.ts";
+import { onCancel, onFence, onGroup, onWrite } from "./replica/requests.ts";
 import { findChanges, lookUpSnapshot } from "./replica/snapshot-lookup.ts";
 import { onRecordsTaken } from "./replica/transfer.ts";
 
@@ -57,7 +56,6 @@ export class MessageDispatch {
     );
     this.#serveChange(messageType.mapFence, ({ body }) => decodeMapFence(body), onFence);
     this.#serveChange(messageType.mapCancel, ({ body }) => decodeMapCancel(body), onCancel);
-    this.#serveChange(messageType.mapRehint, ({ body }) => decodeMapRehint(body), onRehint);
     calls.serve(messageType.mapLookup, (_from, body, reply) => {
       const request = decodeMapLookup(body);
       const replica = request === null ? undefined : log.get(request.shard);

@@ -173,7 +173,7 @@ test("updating a chunk's location in a snapshot's record leaves the live record 
   const key = Buffer.from(expected.get(0)!, "hex");
   await writeAll(cluster, expected, 0, 1, 2000);
   cluster.branch = pastBranch(branch);
-  assert.equal((await cluster.rehint(0, key, [3], 40, 2)).status, "ok");
+  await cluster.rehint({ grain: 0, generation: 2, key, holders: [3] });
   const holders = (points: readonly Point[]) =>
     readThrough(replicaOf(cluster, 1), points, 0, 1)
       .get(0)!
@@ -241,4 +241,25 @@ test("a look-up is not answered until the brick knows whether the volume is a cl
   cluster.volumes = volumes;
   cluster.tell();
   assert.equal((await cluster.lookup(0, 2)).grains.size, 2);
+});
+
+test("one entry updates the locations of several chunks of one record, on every replica", async () => {
+  const { cluster } = await begin(1);
+  const places = [
+    [40, 0],
+    [40, 8],
+    [41, 0],
+  ] as const;
+  for (const [tag, [grain, sector]] of places.entries()) await cluster.write(grain, sector, 8, tag);
+  const { grains } = await cluster.lookup(40, 2);
+  const hints = [...grains].flatMap(([grain, extents]) =>
+    extents.map(({ key }, at) => ({ grain, generation: 0, key, holders: [grain, at + 1] })),
+  );
+  await cluster.rehint(...hints);
+  await cluster.world.runFor(1000);
+  for (const brick of [1, 2]) {
+    const found = readThrough(replicaOf(cluster, brick), pointsAt(liveGeneration), 40, 2);
+    const holders = [...found.values()].flat().map((extent) => extent.holders.join());
+    assert.deepEqual(holders, ["40,1", "40,2", "41,1"]);
+  }
 });

@@ -39,7 +39,6 @@ export const messageType = {
   mapCancel: 19,
   /** map: between the replicas of a shard. */
   mapReplica: 20,
-  mapRehint: 21,
   /** map: in a shard recovery, the merging brick fetches log entries from the others. */
   mapFetch: 22,
   /** map: gateway to primary, changes of several grains at once. */

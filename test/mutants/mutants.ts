@@ -203,8 +203,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: "a replica forgets that a chunk moved whose records it lacks",
     file: "brick/map/replica/apply-entry.ts",
-    text: 'kind === "overlay" ? rehintOverlay(old, op, chunk) : old && rehint(old, op, chunk),',
-    instead: 'old && (kind === "overlay" ? rehintOverlay : rehint)(old, op, chunk),',
+    text: 'kind === "overlay" ? rehintOverlay(old, op, chunk) : old && rehint(old, op, chunk);',
+    instead: 'old && (kind === "overlay" ? rehintOverlay : rehint)(old, op, chunk);',
     caughtBy: ["brick/map/map-cluster.slow.test.ts"],
   },
   {

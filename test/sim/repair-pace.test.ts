@@ -90,6 +90,9 @@ test("on an idle cluster, repair runs at the speed of the disks, also in small c
   ];
   assert.ok(large.bytesPerSecond >= 100 * MiB, `${large.bytesPerSecond} bytes a second`);
   assert.ok(small.bytesPerSecond >= 30 * MiB, `${small.bytesPerSecond} bytes a second`);
+  for (const { messagesPerChunk } of [large, small]) {
+    assert.ok(messagesPerChunk < 1, `${messagesPerChunk} messages a chunk`);
+  }
 });
 
 test("while hosts are busy, a larger share of time makes a rebuild faster", async () => {

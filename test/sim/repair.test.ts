@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { decodeMapReply, encodeMapRehint } from "../../brick/map/messages/map-messages.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
+import { proposeHints } from "../../brick/map/replica/upkeep-changes.ts";
 import { volumeName } from "./sim-cluster.ts";
 import { RepairScene } from "./testing/repair-scene.ts";
 import { apiAt } from "./testing/sim-api.ts";
@@ -144,18 +143,12 @@ test("chunks written to a draining brick after its shard was scanned are moved t
   // Record a copy on the draining brick in the map, as a gateway with stale state would.
   const late = [...scene.extents()].find(({ key }) => held.has(key.toString("hex")))!;
   const { branch, generation, grain, key, replica } = late;
-  const { shard, view } = replica;
   const holders = [leaving];
   const { gcEpoch } = scene.state;
-  const request = { shard, view: view!.view, branch, generation, grain, key, holders, gcEpoch };
-  const { calls } = cluster.nodes.get(leaving)!;
-  const body = encodeMapRehint(request);
-  const landed = new Promise<boolean>((resolve) => {
-    calls.call(replica.self, messageType.mapRehint, body, 2000, (reply) => {
-      resolve(reply.ok && decodeMapReply(reply.body)?.status === "ok");
-    });
-  });
-  assert.ok(await cluster.world.complete(landed));
+  const hints = [{ generation, grain, key, holders }];
+  const { promise, resolve } = Promise.withResolvers<void>();
+  assert.ok(proposeHints(replica, { branch, hints }, gcEpoch, resolve));
+  await cluster.world.complete(promise);
   assert.ok(!scene.isEmptied() && !scene.isInOrder());
   await cluster.world.runUntil(() => scene.isEmptied(), 300_000);
   assert.ok(scene.isInOrder());

@@ -2,7 +2,7 @@
  * The kinds of entries in a shard's log:
  * - `reference` maps sectors to part of a chunk that the map already references.
  * - `group` applies writes, references and unmaps to several grains atomically.
- * - `rehint` updates the list of bricks that hold a chunk.
+ * - `rehint` updates the lists of bricks that hold some chunks.
  * - `retire` drops the state that detects retried writes, once a branch is no longer written.
  * - `preserve` only copies records for snapshots, ahead of an entry that changes many grains.
  * - `drop` removes records that no volume, snapshot or clone reads any more.

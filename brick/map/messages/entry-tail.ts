@@ -1,6 +1,14 @@
 import { assert } from "../../assert.ts";
-import { KiB } from "../../sizes.ts";
-import { decodeGrain, grainRecordBytesMax } from "../table/grain.ts";
+import { chunkKeyBytes } from "../../chunk/key.ts";
+import { type BrickNumber, KiB } from "../../sizes.ts";
+import {
+  decodeGrain,
+  grainRecordBytesMax,
+  holdersMax,
+  readHolders,
+  writeHolders,
+  zeroKey,
+} from "../table/grain.ts";
 import { type GrainKey, uint32Max } from "../table/map-table-keys.ts";
 import type { EntryKind } from "./entry-kinds.ts";
 import {
@@ -13,12 +21,15 @@ import {
 
 /**
  * The variable-length part of a log entry, between its fixed head and its inline chunk (entry.ts).
- * It holds a group's parts, a drop's keys or an unmap's bitmap, and then whole map records.
+ * It holds a group's parts, a drop's keys, a rehint's hints or an unmap's bitmap, and then whole
+ * map records.
  */
 export interface EntryTail {
   readonly parts: readonly GroupPart[];
   /** Only in a `drop` entry: the keys of the unreferenced map records that it removes. */
   readonly dropped: readonly DroppedKey[];
+  /** Only in a `rehint` entry. */
+  readonly hints: readonly Hint[];
   /** Only in a clone's unmap: a bitmap of the grains whose origin data must now read as zeros. */
   readonly hidden: Buffer | null;
   /** The old map records that this entry saves for snapshots before it overwrites them. */
@@ -28,6 +39,12 @@ export interface EntryTail {
 }
 
 export type DroppedKey = Pick<GrainKey, "grain" | "generation">;
+
+/** The bricks that hold a chunk, for the record with this key in the entry's branch. */
+export interface Hint extends Pick<GrainKey, "grain" | "generation"> {
+  readonly key: Buffer;
+  readonly holders: readonly BrickNumber[];
+}
 
 /**
  * A grain's map record as it was before a log entry changed it. A snapshot or clone still reads
@@ -47,10 +64,14 @@ export interface RewrittenRecord {
 const droppedKeysMax = 1024;
 /** The encoded size of a dropped record's key: grain[6], generation[4]. */
 const droppedKeyBytes = 10;
-/** The size of each item that `partCount` counts: a group part, a dropped key or a bitmap byte. */
+export const hintsMax = 128;
+/** The encoded size of a hint: grain[6], generation[4], holders[8 x 2], key[32]. */
+const hintBytes = droppedKeyBytes + 2 * holdersMax + chunkKeyBytes;
+/** The size of each item that `partCount` counts. Those of an unmap are its bitmap's bytes. */
 const partBytes: Partial<Record<EntryKind, number>> = {
   group: groupPartBytes,
   drop: droppedKeyBytes,
+  rehint: hintBytes,
   unmap: 1,
 };
 /** The header of a preserved record: grain[6], length[2]. Rewritten ones prepend generation[6]. */
@@ -60,17 +81,19 @@ export const preservedBytesMax = 256 * KiB;
 assert(groupPartsMax * (preservedHeadBytes + grainRecordBytesMax) <= preservedBytesMax);
 export const tailBytesMax = droppedKeysMax * droppedKeyBytes + preservedBytesMax;
 assert(groupPartsMax * groupPartBytes <= droppedKeysMax * droppedKeyBytes);
+assert(hintsMax * hintBytes <= droppedKeysMax * droppedKeyBytes);
 
 export const emptyTail: EntryTail = {
   parts: [],
   dropped: [],
+  hints: [],
   hidden: null,
   preserved: [],
   rewritten: [],
 };
 
-export function partCountOf({ parts, dropped, hidden }: EntryTail): number {
-  return parts.length + dropped.length + (hidden?.length ?? 0);
+export function partCountOf({ parts, dropped, hints, hidden }: EntryTail): number {
+  return parts.length + dropped.length + hints.length + (hidden?.length ?? 0);
 }
 
 export function preservedBytesOf({ record }: { readonly record: Buffer }): number {
@@ -95,6 +118,10 @@ export function writeTail(out: Buffer, tail: EntryTail, from: number): number {
   for (const { grain, generation } of dropped) {
     at = out.writeUIntBE(grain, at, 6);
     at = out.writeUInt32BE(generation, at);
+  }
+  for (const { grain, generation, holders, key } of tail.hints) {
+    at = writeHolders(out, holders, out.writeUInt32BE(generation, out.writeUIntBE(grain, at, 6)));
+    at += key.copy(out, at);
   }
   if (hidden !== null) at += hidden.copy(out, at);
   for (const { grain, record } of preserved) at = writeRecord(out, grain, record, at);
@@ -127,10 +154,16 @@ export function readTail(
     const isInRange = rewritten.every(({ generation }) => generation <= uint32Max);
     return isInRange ? { ...emptyTail, rewritten } : null;
   }
+  if (kind === "rehint") {
+    const isValid = partCount <= hintsMax && preserved.length === 0;
+    const hints = isValid ? readHints(Buffer.from(bytes.subarray(from, preservedAt))) : null;
+    return hints && { ...emptyTail, hints };
+  }
   const dropped = kind === "drop" ? readDropped(bytes.subarray(from, preservedAt)) : [];
   const isHiding = kind === "unmap" && partCount > 0;
   const hidden = isHiding ? Buffer.from(bytes.subarray(from, preservedAt)) : null;
-  return { parts, dropped, hidden, preserved, rewritten: emptyTail.rewritten };
+  const { hints, rewritten } = emptyTail;
+  return { parts, dropped, hints, hidden, preserved, rewritten };
 }
 
 function readDropped(bytes: Buffer): DroppedKey[] {
@@ -139,6 +172,18 @@ function readDropped(bytes: Buffer): DroppedKey[] {
     keys.push({ grain: bytes.readUIntBE(at, 6), generation: bytes.readUInt32BE(at + 6) });
   }
   return keys;
+}
+
+function readHints(bytes: Buffer): Hint[] | null {
+  const hints: Hint[] = [];
+  for (let at = 0; at < bytes.length; at += hintBytes) {
+    const holders = readHolders(bytes, at + droppedKeyBytes);
+    const key = bytes.subarray(at + hintBytes - chunkKeyBytes, at + hintBytes);
+    if (holders === null || key.equals(zeroKey)) return null;
+    const [grain, generation] = [bytes.readUIntBE(at, 6), bytes.readUInt32BE(at + 6)];
+    hints.push({ grain, generation, holders, key });
+  }
+  return hints;
 }
 
 function readPreserved(bytes: Buffer): PreservedRecord[] | null {

@@ -95,6 +95,14 @@ const rewrite: Entry = {
   dropped: [],
   rewritten: [{ generation: 4, record }],
 };
+const hint = { grain: 0x0607, generation: 4, holders: [3, 0x0102], key };
+const rehint: Entry = { ...drop, kind: "rehint", dropped: [], hints: [hint] };
+
+test("a rehint is refused without hints, with too many, or with one for zeros", () => {
+  for (const hints of [[], new Array(129).fill(hint), [{ ...hint, key: Buffer.alloc(32) }]]) {
+    assert.equal(decodeEntry(encodeEntryHead({ ...rehint, hints }, 6, false), 0), null);
+  }
+});
 
 test("the variable-length tail of an entry round-trips, and is refused if truncated", () => {
   const tailOf = (entry: Entry) => encodeEntryHead({ ...entry }, 6, false).toString("hex", 152);
@@ -103,7 +111,9 @@ test("the variable-length tail of an entry round-trips, and is refused if trunca
   assert.equal(tailOf(rewrite), `0000000000040048${recordHex}`);
   assert.equal(tailOf(hiding), "8080");
   assert.equal(tailOf(drop), "00000000060700000004000000000608ffffffff");
-  for (const entry of [preserving, unmap, hiding, drop, rewrite]) {
+  const holdersHex = "00030102".padEnd(32, "0");
+  assert.equal(tailOf(rehint), `00000000060700000004${holdersHex}${key.toString("hex")}`);
+  for (const entry of [preserving, unmap, hiding, drop, rewrite, rehint]) {
     const bytes = encodeEntryHead({ ...entry }, 6, false);
     const decoded = decodeEntry(Buffer.concat([Buffer.alloc(3), bytes, Buffer.alloc(9)]), 3);
     assert.deepEqual(decoded, { entry, commitOp: 6, endBytes: 3 + bytes.length });

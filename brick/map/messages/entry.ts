@@ -43,7 +43,7 @@ export interface Entry extends EntryTail {
   /** Where the data starts in its chunk, and the chunk's size. A write has 0 and `sectorCount`. */
   readonly chunkSector: number;
   readonly chunkSectors: number;
-  /** The chunk's 32-byte key. Null unless `kind` is write, reference or rehint. */
+  /** The chunk's 32-byte key. Null unless `kind` is write or reference. */
   readonly key: Buffer | null;
   holders: readonly BrickNumber[];
   /** For a write or a reference, the chunk's encryption key domain (see `Extent`). */
@@ -96,7 +96,8 @@ function chunksIn(records: readonly { readonly record: Buffer }[]): NamedChunk[]
 
 /** Like `chunksOf`, but skips preserved records, whose chunks the map already referenced. */
 export function newChunksOf(entry: Entry): readonly NamedChunk[] {
-  const { key, holders, parts, rewritten } = entry;
+  const { key, holders, parts, hints, rewritten } = entry;
+  if (hints.length > 0) return hints;
   if (rewritten.length > 0) return chunksIn(rewritten);
   const chunks = key === null ? [] : [{ key, holders }];
   for (const part of parts) {
@@ -209,7 +210,7 @@ export function decodeEntry(bytes: Buffer, at: number): DecodedEntry | null {
   if (firstSector + sectorCount > sectorsPerGrain) return null;
   const partCount = head.readUInt16BE(148);
   const isOfParts = kind === "group";
-  const mustHaveParts = isOfParts || kind === "drop";
+  const mustHaveParts = isOfParts || kind === "drop" || kind === "rehint";
   if (partCount === 0 ? mustHaveParts : !mustHaveParts && kind !== "unmap") return null;
   const recordBytes = head.readUInt32BE(92);
   const tail = readTail(bytes, at + entryHeadBytes, kind, partCount, recordBytes);
@@ -225,7 +226,7 @@ export function decodeEntry(bytes: Buffer, at: number): DecodedEntry | null {
   const refers = kind === "reference";
   const keyDomain = head.readUInt16BE(150);
   if (keyDomain !== 0 && kind !== "write" && !refers) return null;
-  const hasKey = kind === "write" || kind === "rehint" || refers;
+  const hasKey = kind === "write" || refers;
   const part = refers
     ? { chunkSector: head[78]!, chunkSectors: head[79]! }
     : { chunkSector: 0, chunkSectors: kind === "write" ? sectorCount : 0 };

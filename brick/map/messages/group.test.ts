@@ -200,7 +200,8 @@ test("a multi-grain entry lists one change per part and one chunk per written pa
     { key, holders: [1, 2] },
     { key: secondKey, holders: [3] },
   ]);
-  const rehint = { ...entry, kind: "rehint" as const, key, holders: [4], parts: [] };
-  assert.deepEqual(chunksOf(rehint), [{ key, holders: [4] }]);
+  const hints = [{ grain: 1, generation: 0, key, holders: [4] }];
+  const rehint = { ...entry, kind: "rehint" as const, hints, parts: [] };
+  assert.deepEqual(chunksOf(rehint), hints);
   assert.deepEqual(changesOf(rehint), []);
 });

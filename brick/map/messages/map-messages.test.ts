@@ -54,8 +54,6 @@ const lookup = fc.record({
 });
 const fence = fc.record({ ...start, epoch: exact, generation: uint32 });
 const cancel = fc.record({ ...start, epoch: exact, sequence: exact, lowWater: exact });
-const rehintNumbers = { generation: uint32, grain: uint48, gcEpoch: uint32 };
-const rehint = fc.record({ ...start, ...rehintNumbers, key, holders });
 const status = fc.constantFrom<messages.MapStatus>(
   ...(["ok", "not_now", "fenced", "cancelled", "no_space", "refused", "stale"] as const),
 );
@@ -135,8 +133,6 @@ const { encodeMapFence, decodeMapFence } = messages;
 examine("fence", fence, encodeMapFence, decodeMapFence, encodeMapFence);
 const { encodeMapCancel, decodeMapCancel } = messages;
 examine("cancel", cancel, encodeMapCancel, decodeMapCancel, encodeMapCancel);
-const { encodeMapRehint, decodeMapRehint } = messages;
-examine("rehint", rehint, encodeMapRehint, decodeMapRehint, encodeMapRehint);
 const { encodeMapReply, decodeMapReply } = messages;
 examine("reply", reply, encodeMapReply, decodeMapReply, encodeMapReply);
 const { encodeLookupReply, decodeLookupReply } = messages;
@@ -215,10 +211,6 @@ test("every address map message encodes to its golden bytes", () => {
     bytes(`01 00 ${head} 000000000000 000000000000000b 000000000000000c 000000000000000d`),
   );
   const chunk = { key: Buffer.alloc(32, 0xcd), holders };
-  assert.equal(
-    hex(encodeMapRehint({ shard, view, branch, generation, grain, ...chunk, gcEpoch: 0x0f })),
-    bytes(`01 00 ${head} 000000000607 00000005 0000000f`, twoHolders, key),
-  );
   assert.equal(
     hex(encodeMapReply({ status: "no_space", view, holders })),
     bytes("01 04 0000 000000000000000a", twoHolders),

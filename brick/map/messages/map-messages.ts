@@ -11,7 +11,6 @@ import {
   hasChunk,
   holdersMax,
   isPart,
-  keyBytes,
   readExtents,
   readHolders,
   withKeyDomain,
@@ -78,20 +77,6 @@ export interface MapFenceRequest extends FromAttachment {
 export interface MapCancelRequest extends FromAttachment {
   sequence: number;
   lowWater: number;
-}
-
-/** Updates the list of bricks that hold a chunk, wherever one grain's record references it. */
-export interface MapRehintRequest {
-  shard: number;
-  view: number;
-  /** `branch`, `generation` and `grain` together identify the map record to update. */
-  branch: number;
-  generation: number;
-  grain: number;
-  key: Buffer;
-  holders: readonly BrickNumber[];
-  /** The GC epoch just before the listed bricks were asked whether they have the chunk. */
-  gcEpoch: number;
 }
 
 export type MapStatus =
@@ -353,45 +338,6 @@ function readAttachment(body: Buffer): FromAttachment | null {
   const epoch = readUint64(body, 24);
   if (!isZeroAt(body, 18, 2) || !areExact(view, epoch)) return null;
   return { shard: body.readUInt16BE(2), view, branch: body.readUIntBE(12, 6), epoch };
-}
-
-/**
- * The 80-byte encoding of a request to update a chunk's locations. Field sizes in bytes:
- *
- *     version[1] = 1, zero[1], shard[2], view[8], branch[6], grain[6], generation[4], gcEpoch[4],
- *     holders[8 x 2] (0 after the last), key[32]
- */
-const rehintBytes = 80;
-
-export function encodeMapRehint(request: MapRehintRequest): Buffer[] {
-  const out = pooledZeros(rehintBytes);
-  let at = writeStart(out, request.shard, request.view);
-  at = out.writeUIntBE(request.branch, at, 6);
-  at = out.writeUIntBE(request.grain, at, 6);
-  at = out.writeUInt32BE(request.generation, at);
-  at = out.writeUInt32BE(request.gcEpoch, at);
-  at = writeHolders(out, request.holders, at);
-  at += request.key.copy(out, at);
-  assert(at === rehintBytes);
-  return [out];
-}
-
-export function decodeMapRehint(body: Buffer): MapRehintRequest | null {
-  if (!isStart(body, rehintBytes)) return null;
-  const holders = readHolders(body, 32);
-  const key = body.subarray(48, 48 + keyBytes);
-  if (holders === null || key.equals(zeroKey)) return null;
-  const request = {
-    shard: body.readUInt16BE(2),
-    view: readUint64(body, 4),
-    branch: body.readUIntBE(12, 6),
-    grain: body.readUIntBE(18, 6),
-    generation: body.readUInt32BE(24),
-    key,
-    holders,
-    gcEpoch: body.readUInt32BE(28),
-  };
-  return areExact(request.view) ? request : null;
 }
 
 /**

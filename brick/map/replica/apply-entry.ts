@@ -83,7 +83,7 @@ export function applyEntry(replica: Replica, entry: Entry, kind: TableKind): voi
       windows.settle(entry, changes);
       return;
     case "rehint":
-      applyRehint(replica, entry, target, kind);
+      applyRehint(replica, entry, kind);
       return;
     case "fence":
       windows.fence(entry.branch, entry.epoch, entry.generation);
@@ -206,12 +206,18 @@ function unmapGrain(
   });
 }
 
-function applyRehint(replica: Replica, entry: Entry, target: RecordTarget, kind: TableKind): void {
-  const { op, grain, holders } = entry;
-  const chunk = { key: entry.key!, holders };
-  updateGrain(replica, target, kind, grain, (old) =>
-    kind === "overlay" ? rehintOverlay(old, op, chunk) : old && rehint(old, op, chunk),
-  );
+function applyRehint(replica: Replica, { op, branch, hints }: Entry, kind: TableKind): void {
+  const lastChange = { op, generation: 0 };
+  // An entry changes a record only once, so the hints for one record are applied together.
+  for (const same of Map.groupBy(hints, (hint) => `${hint.grain}/${hint.generation}`).values()) {
+    const { grain, generation } = same[0]!;
+    updateGrain(replica, { branch, generation, lastChange }, kind, grain, (found) =>
+      same.reduce((old, { key, holders }) => {
+        const chunk = { key, holders };
+        return kind === "overlay" ? rehintOverlay(old, op, chunk) : old && rehint(old, op, chunk);
+      }, found),
+    );
+  }
 }
 
 /** Updates one grain's record, unless the entry was already applied to it. */

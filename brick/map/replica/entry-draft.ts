@@ -4,6 +4,7 @@ import type { EntryKind } from "../messages/entry-kinds.ts";
 import {
   type DroppedKey,
   emptyTail,
+  type Hint,
   type PreservedRecord,
   type RewrittenRecord,
 } from "../messages/entry-tail.ts";
@@ -32,6 +33,7 @@ export interface EntryDraft {
   preserved?: readonly PreservedRecord[];
   rewritten?: readonly RewrittenRecord[];
   dropped?: readonly DroppedKey[];
+  hints?: readonly Hint[];
   inline?: Buffer | null;
 }
 
@@ -61,6 +63,7 @@ export function nextEntry(replica: Replica, draft: EntryDraft): Entry {
     preserved: draft.preserved ?? emptyTail.preserved,
     rewritten: draft.rewritten ?? emptyTail.rewritten,
     dropped: draft.dropped ?? emptyTail.dropped,
+    hints: draft.hints ?? emptyTail.hints,
     clusterTimeMs: effects.clusterTimeMs(),
     gcEpoch: effects.gcEpoch(),
     inlineBytes: draft.inline?.length ?? 0,

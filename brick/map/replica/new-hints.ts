@@ -22,7 +22,7 @@ interface StaleRecord {
 export function newHints(replica: Replica): EntryDraft[] {
   const { facts, pending } = replica;
   const bricks = inlineHolders(replica.view!);
-  const isStale = ({ holders }: Entry) =>
+  const isStale = ({ holders }: Pick<Entry, "holders">) =>
     holders.length !== bricks.length || !bricks.every((brick) => holders.includes(brick));
   const stale = new Map<string, StaleRecord>();
   const nameOf = ({ branch, grain, generation }: GrainKey) => `${branch}/${grain}/${generation}`;
@@ -41,11 +41,15 @@ export function newHints(replica: Replica): EntryDraft[] {
       const record = { branch, grain, generation: 0 };
       const { chunks } = stale.get(nameOf(record)) ?? { chunks: new Map<string, Buffer>() };
       stale.set(nameOf(record), { record, chunks: chunks.set(key!.toString("latin1"), key!) });
-    } else if (kind === "rehint" && !isStale(entry)) {
-      stale.get(nameOf({ branch, grain, generation }))?.chunks.delete(key!.toString("latin1"));
+    }
+    for (const hint of entry.hints) {
+      if (isStale(hint)) continue;
+      stale.get(nameOf({ branch, ...hint }))?.chunks.delete(hint.key.toString("latin1"));
     }
   }
-  return [...stale.values()].flatMap(({ record, chunks }) =>
-    [...chunks.values()].map((key) => ({ kind: "rehint", ...record, key, holders: bricks })),
+  return [...stale.values()].flatMap(({ record: { branch, ...record }, chunks }) =>
+    [...chunks.values()].map((key) => {
+      return { kind: "rehint", branch, hints: [{ ...record, key, holders: bricks }] };
+    }),
   );
 }

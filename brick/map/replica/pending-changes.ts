@@ -40,7 +40,7 @@ export function isGrainChanging(replica: Replica, branch: number, grain: number)
 function changesRecord(entry: Entry, { branch, grain, generation }: GrainKey): boolean {
   if (entry.kind === "rewrite") return entry.branch === ownBranch(branch) && entry.grain === grain;
   if (entry.branch === branch) {
-    if (entry.kind === "rehint" && entry.grain === grain) return true;
+    if (entry.hints.some((hint) => hint.grain === grain)) return true;
     if (entry.dropped.some((key) => key.grain === grain)) return true;
   } else if (isPastBranch(branch) && entry.branch === ownBranch(branch)) {
     const isPreserving = entry.preserved.some((record) => record.grain === grain);

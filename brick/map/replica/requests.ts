@@ -6,7 +6,6 @@ import type { MapGroupRequest } from "../messages/group-messages.ts";
 import type {
   MapCancelRequest,
   MapFenceRequest,
-  MapRehintRequest,
   MapReply,
   MapStatus,
   MapWriteRequest,
@@ -303,16 +302,4 @@ export function onCancel(replica: Replica, request: MapCancelRequest, answer: An
   if (role === null) return;
   const answerCancelled = answerWhenCommitted(replica, role, answer);
   propose(replica, role, { ...request, kind: "cancel" }, answerCancelled);
-}
-
-/** Updates the list of bricks that hold a chunk. It is idempotent, so has no sequence number. */
-export function onRehint(replica: Replica, request: MapRehintRequest, answer: Answer): void {
-  const role = leadingRole(replica);
-  if (role === null || !hasPipelineSlot(replica, role)) {
-    answerStatus(replica, answer, "not_now");
-    return;
-  }
-  if (isStale(replica, request.gcEpoch, answer)) return;
-  const draft: EntryDraft = { ...request, kind: "rehint", key: Buffer.from(request.key) };
-  propose(replica, role, draft, answerWhenCommitted(replica, role, answer));
 }

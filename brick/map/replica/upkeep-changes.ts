@@ -1,8 +1,10 @@
+import { assert } from "../../assert.ts";
 import { replicasOf } from "../../cluster/cluster-state.ts";
 import { isTooOld } from "../../cluster/epochs.ts";
-import type { BrickNumber } from "../../sizes.ts";
 import {
   type DroppedKey,
+  type Hint,
+  hintsMax,
   preservedBytesMax,
   preservedBytesOf,
   type RewrittenRecord,
@@ -51,22 +53,21 @@ export function proposeDrop(
   return true;
 }
 
-/** Records the bricks that were found to hold a chunk. False if it cannot be proposed now. */
-export function proposeHolders(
+/**
+ * Records the bricks that hold chunks, in one entry. They were asked in `gcEpoch` or later. False
+ * if it cannot be proposed now.
+ */
+export function proposeHints(
   replica: Replica,
-  chunk: {
-    branch: number;
-    generation: number;
-    grain: number;
-    key: Buffer;
-    holders: readonly BrickNumber[];
-  },
+  { branch, hints }: { branch: number; hints: readonly Hint[] },
   gcEpoch: number,
+  committed = () => {},
 ): boolean {
+  assert(hints.length >= 1 && hints.length <= hintsMax);
   const role = leadingRole(replica);
   if (role === null || !hasPipelineSlot(replica, role)) return false;
   if (isTooOld(gcEpoch, replica.effects.gcEpoch())) return false;
-  propose(replica, role, { ...chunk, kind: "rehint" }, () => {});
+  propose(replica, role, { kind: "rehint", branch, hints }, committed);
   return true;
 }
 

@@ -9,6 +9,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import { MiB, sectorBytes } from "../../sizes.ts";
 import { Store } from "../../store/store.ts";
 import { MapService } from "../map-service.ts";
+import type { Hint } from "../messages/entry-tail.ts";
 import type { GroupPart } from "../messages/group.ts";
 import { encodeMapGroup } from "../messages/group-messages.ts";
 import {
@@ -17,13 +18,13 @@ import {
   encodeMapCancel,
   encodeMapFence,
   encodeMapLookup,
-  encodeMapRehint,
   encodeMapWrite,
   type MapLookupReply,
   type MapReply,
 } from "../messages/map-messages.ts";
 import { decodeReplicaHead } from "../replica/replica-messages.ts";
 import type { Replica } from "../replica/replica-state.ts";
+import { proposeHints } from "../replica/upkeep-changes.ts";
 
 /** The most bricks in a test cluster. */
 const bricksMax = 9;
@@ -219,21 +220,14 @@ export class MapCluster {
     );
   }
 
-  /**
-   * Updates a chunk's location in the map, trying up to `limit` times until it is accepted.
-   * `generation` is that of the record's key in the table.
-   */
-  rehint(
-    grain: number,
-    key: Buffer,
-    holders: readonly BrickNumber[],
-    limit = 40,
-    generation = 0,
-  ): Promise<MapReply> {
-    const { branch } = this;
-    const { view } = this.shard;
-    const request = { shard: 0, view, branch, generation, grain, key, holders, gcEpoch: 0 };
-    return this.#until(messageType.mapRehint, () => encodeMapRehint(request), limit);
+  /** Has the primary record where chunks are, in one entry, and waits for the commit. */
+  async rehint(...hints: Hint[]): Promise<void> {
+    let isCommitted = false;
+    const committed = () => void (isCommitted = true);
+    const propose = (replica: Replica) =>
+      proposeHints(replica, { branch: this.branch, hints }, 0, committed);
+    await this.world.runUntil(() => this.nodes.get(this.shard.primary)!.map.led().some(propose));
+    await this.world.runUntil(() => isCommitted);
   }
 
   cancel(sequence: number): Promise<MapReply> {

@@ -9,7 +9,7 @@ import { pauseFor } from "../../host/pause.ts";
 import type { TimeShare } from "../../host/time-share.ts";
 import { chunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
-import { isLeadConfirmed, proposeHolders } from "../../map/replica/upkeep-changes.ts";
+import { isLeadConfirmed, proposeHints } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
 import type { Calls } from "../../rpc/calls.ts";
@@ -235,8 +235,8 @@ export class MarkWalk {
       for (const { branch, generation, grain, value } of entries) {
         const extent = value.extents.find((candidate) => candidate.key.equals(key));
         if (extent === undefined) continue;
-        const chunk = { branch, generation, grain, key: Buffer.from(key), holders };
-        if (!proposeHolders(replica, chunk, epoch)) continue;
+        const hints = [{ generation, grain, key: Buffer.from(key), holders }];
+        if (!proposeHints(replica, { branch, hints }, epoch)) continue;
         this.counters.corrections += 1;
         if (surplus === 0) continue;
         this.counters.trims += 1;

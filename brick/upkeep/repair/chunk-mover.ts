@@ -1,18 +1,18 @@
+import { assert } from "../../assert.ts";
 import { decodeChunkHasReply } from "../../chunk/chunk-messages.ts";
 import { encodeChunkMark } from "../../chunk/mark-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import type { Host } from "../../host/host.ts";
 import type { TimeShare } from "../../host/time-share.ts";
-import {
-  decodeMapReply,
-  encodeMapRehint,
-  type MapStatus,
-} from "../../map/messages/map-messages.ts";
+import { hintsMax } from "../../map/messages/entry-tail.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
+import { proposeHints } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { holdersMax } from "../../map/table/grain.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
+import { commitsInView } from "../walk/commit-wait.ts";
 import { type Page, runTasks } from "../walk/map-walk.ts";
 import {
   type CopyOutcome,
@@ -25,10 +25,10 @@ import {
 
 const copyTimeoutMs = 20_000;
 const askTimeoutMs = 3000;
-const rehintTimeoutMs = 2000;
 /** Chunks move in batches of at most `copyChunksMax` and this size, several at a time. */
 const batchBytesMax = 2 * MiB;
 const batchesInFlightMax = 4;
+assert(copyChunksMax <= hintsMax);
 
 /** A plan to copy a chunk to other bricks and record its new locations in the address map. */
 export interface Relocation extends WantedChunk {
@@ -54,10 +54,17 @@ export interface MoveWork<Planned extends Move> {
 }
 
 export interface MoverDeps {
+  readonly host: Host;
   readonly calls: Calls;
-  readonly self: BrickNumber;
   readonly state: () => ClusterState;
   readonly share: TimeShare;
+}
+
+/** The kept and new bricks that have a move's chunk, and whether they are all that it needs. */
+interface Found {
+  readonly move: Move;
+  readonly holders: readonly BrickNumber[];
+  readonly isComplete: boolean;
 }
 
 /** The answers of bricks about each move of a batch. */
@@ -65,7 +72,8 @@ type Answers<Answer> = Map<Move, Map<BrickNumber, Answer>>;
 
 /**
  * Has the target bricks copy chunks, and then records the new copies in the address map. A batch
- * takes one request to each brick, so the cost of messages and flushes is not paid for each chunk.
+ * takes one request to each brick and one map entry for each branch, so the cost of messages and
+ * flushes is not paid for each chunk.
  */
 export class ChunkMover {
   readonly #deps: MoverDeps;
@@ -109,39 +117,44 @@ export class ChunkMover {
       ({ to }) => to.kept,
       (brick, some) => this.#protect(brick, some, gcEpoch),
     );
-    const recorded = tried.map(async (move) => {
-      const made = targetsWith(move, "copied", "present");
-      const done = await this.#record(replica, move, made, has.get(move)!, gcEpoch);
-      work.moved(move, { bytes: targetsWith(move, "copied").length * move.to.chunkBytes, done });
-    });
-    await Promise.all(recorded);
+    const found = tried.flatMap(
+      (move) => foundOf(move, targetsWith(move, "copied", "present"), has.get(move)!) ?? [],
+    );
+    const done = await this.#record(replica, found, gcEpoch);
+    for (const move of tried) {
+      const bytes = targetsWith(move, "copied").length * move.to.chunkBytes;
+      work.moved(move, { bytes, done: done.has(move) });
+    }
     return !moves.some(isPutOff);
   }
 
-  /** Names the bricks that have the chunk in its map record. True if it has all its copies now. */
-  async #record(
-    replica: Replica,
-    move: Move,
-    made: readonly BrickNumber[],
-    has: ReadonlyMap<BrickNumber, boolean | null>,
-    gcEpoch: number,
-  ): Promise<boolean> {
-    const { entry, to } = move;
-    if (made.length === 0 && to.targets.length > 0) return false;
-    if (to.kept.some((brick) => has.get(brick) === null)) return false;
-    const kept = to.kept.filter((brick) => has.get(brick));
-    const complete = kept.length === to.kept.length && made.length === to.targets.length;
-    const enough = to.full && complete;
-    const holders = new Set([...kept, ...made]);
-    // Until the chunk has all its copies, keep draining bricks in the map: reads may need them.
-    for (const source of enough ? [] : to.sources) {
-      const [isThere] = await this.#protect(source, [move], gcEpoch);
-      if (isThere === null) return false;
-      if (isThere) holders.add(source);
-    }
-    const named = [...holders].slice(0, holdersMax);
-    const status = await this.#rehint(replica, entry, { key: to.key, holders: named, gcEpoch });
-    return status === "ok" && enough;
+  /** Names the bricks that have the chunks in the map. Returns the moves that are complete. */
+  async #record(replica: Replica, found: readonly Found[], gcEpoch: number): Promise<Set<Move>> {
+    // Until a chunk has all its copies, keep draining bricks in the map: reads may need them.
+    const atSources = await askBricks(
+      found.flatMap(({ move, isComplete }) => (isComplete ? [] : move)),
+      ({ to }) => to.sources,
+      (brick, some) => this.#protect(brick, some, gcEpoch),
+    );
+    const known = found.filter(
+      ({ move }) => ![...(atSources.get(move)?.values() ?? [])].includes(null),
+    );
+    const done = new Set<Move>();
+    const byBranch = Map.groupBy(known, ({ move }) => move.entry.branch);
+    const recorded = [...byBranch].map(async ([branch, some]) => {
+      const hints = some.map(({ move, holders }) => {
+        const sources = move.to.sources.filter((brick) => atSources.get(move)?.get(brick));
+        const named = [...new Set([...holders, ...sources])].slice(0, holdersMax);
+        const { grain, generation } = move.entry;
+        return { grain, generation, key: Buffer.from(move.to.key), holders: named };
+      });
+      const { promise, resolve } = Promise.withResolvers<void>();
+      if (!proposeHints(replica, { branch, hints }, gcEpoch, resolve)) return;
+      if (!(await commitsInView(this.#deps.host.clock, replica, promise))) return;
+      for (const { move, isComplete } of some) if (isComplete) done.add(move);
+    });
+    await Promise.all(recorded);
+    return done;
   }
 
   /**
@@ -177,23 +190,6 @@ export class ChunkMover {
     return moves.map((_, at) => (reply === null ? "failed" : copyOutcomeAt(reply, at)));
   }
 
-  async #rehint(
-    { view, shard }: Replica,
-    { branch, grain, generation }: TableEntry,
-    hints: { key: Buffer; holders: readonly BrickNumber[]; gcEpoch: number },
-  ): Promise<MapStatus | null> {
-    const body = encodeMapRehint({
-      shard,
-      view: view?.view ?? 0,
-      branch,
-      generation,
-      grain,
-      ...hints,
-    });
-    const reply = await this.#call(this.#deps.self, messageType.mapRehint, body, rehintTimeoutMs);
-    return reply && (decodeMapReply(reply)?.status ?? null);
-  }
-
   #call(
     brick: BrickNumber,
     type: number,
@@ -206,6 +202,20 @@ export class ChunkMover {
       );
     });
   }
+}
+
+/** Null if the map must stay as it is: no copy was made, or a kept brick has not answered. */
+function foundOf(
+  move: Move,
+  made: readonly BrickNumber[],
+  has: ReadonlyMap<BrickNumber, boolean | null>,
+): Found | null {
+  const { to } = move;
+  if (made.length === 0 && to.targets.length > 0) return null;
+  if (to.kept.some((brick) => has.get(brick) === null)) return null;
+  const holders = [...to.kept.filter((brick) => has.get(brick)), ...made];
+  const isComplete = to.full && holders.length === to.kept.length + to.targets.length;
+  return { move, holders, isComplete };
 }
 
 function inBatches<Planned extends Move>(moves: readonly Planned[]): Planned[][] {

@@ -22,14 +22,12 @@ import { ChunkReader } from "../../volume/chunks/chunk-reader.ts";
 import { ChunkWriter, type StoreOutcome } from "../../volume/chunks/chunk-writer.ts";
 import { volumeOptionsDefault } from "../../volume/options.ts";
 import { noHooks, VolumeStats } from "../../volume/stats.ts";
+import { commitsInView } from "../walk/commit-wait.ts";
 import { contentOf, type NewChunk, type Source, type StoredChunk } from "./rewrite-plan.ts";
 import { type GrainInShard, movedRecords } from "./rewrite-records.ts";
 
 /** If the new chunks lack copies after this time, the rewrite is abandoned and GC frees them. */
 const storeTimeoutMs = 10_000;
-/** How long to wait for the map change to commit. It may still commit later. */
-const commitTimeoutMs = 10_000;
-const viewCheckMs = 100;
 /** Attempts to update the map while hosts keep changing the grain, and the pause between them. */
 const namingTriesMax = 10;
 const namingPauseMs = 5;
@@ -232,19 +230,11 @@ export class GrainRewriter {
       const rewrite = { branch, grain, records: movedRecords(at, chunks) };
       // Hosts have since overwritten every copied sector, so there is nothing to update.
       if (rewrite.records.length === 0) break;
-      const { promise, resolve } = Promise.withResolvers<Outcome>();
-      const outcome = proposeRewrite(replica, rewrite, gcEpoch, () => resolve("named"));
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const outcome = proposeRewrite(replica, rewrite, gcEpoch, resolve);
       if (outcome === "stale") return outcome;
       if (outcome === "proposed") {
-        // After a view change the commit callback never runs, so poll for a view change too.
-        const { view } = replica;
-        const untilMs = clock.nowMs() + commitTimeoutMs;
-        const checkView = () => {
-          if (replica.view?.view !== view?.view || clock.nowMs() >= untilMs) resolve("not_now");
-          else timer = clock.after(viewCheckMs, checkView);
-        };
-        let timer = clock.after(viewCheckMs, checkView);
-        return promise.finally(() => timer.cancel());
+        return (await commitsInView(clock, replica, promise)) ? "named" : "not_now";
       }
       await pauseFor(clock, namingPauseMs);
     }
