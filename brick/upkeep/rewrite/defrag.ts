@@ -5,7 +5,6 @@ import { packSlackMin, slackOf } from "../../cluster/slack.ts";
 import type { TimeShare } from "../../host/time-share.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
-import type { TableEntry } from "../../map/table/cached-records.ts";
 import { type MapWalk, type Page, runTasks } from "../walk/map-walk.ts";
 import { type DefragOptions, defragOptionsDefault } from "./defrag-options.ts";
 import { DefragWalk } from "./defrag-walk.ts";
@@ -77,11 +76,13 @@ export class Defrag {
     if (!walk.isDue(nowMs) || (!walk.isIdle(nowMs) && share.quietMs() < momentMs)) return false;
     const { candidates, chain } = replica.view!;
     if (candidates.length > 0 || chain.length > 0 || !isLeadConfirmed(replica)) return false;
+    // Hosts that wait for space look idle, and rewrites would take that space from them.
+    if (Object.values(state().bricks).some(({ pressure }) => pressure?.short)) return false;
     return slackOf(state()) >= packSlackMin && isInOrder();
   }
 
   #visit(page: Page<DefragWalk>): Promise<boolean> {
-    const tasks = this.#tasksIn(page.replica, page.entries);
+    const tasks = this.#tasksIn(page);
     return runTasks(page, tasks, grainsInFlightMax, async (task) => {
       const begunMs = this.#nowMs();
       if (!(await this.#rewriter.rewrite(task))) page.walk.repeatBy(begunMs);
@@ -89,7 +90,7 @@ export class Defrag {
     });
   }
 
-  #tasksIn(replica: Replica, entries: readonly TableEntry[]): RewriteTask[] {
+  #tasksIn({ replica, entries, walk }: Page): RewriteTask[] {
     const state = this.#deps.state();
     const volumes = new Map<number, VolumeRecord>();
     for (const volume of Object.values(state.volumes)) volumes.set(volume.branch, volume);
@@ -105,9 +106,12 @@ export class Defrag {
       const records = readRecords(at, replica.mapped.has(pastBranch(branch)) ? undefined : [entry]);
       const sources = sourcesOf(records.map(({ value }) => value.extents));
       const chunks = planPack(extents, sources, this.#options);
+      if (chunks === null) return [];
       const redundancy = this.#rewriter.redundancyOf(records);
-      const arePinsOpen = redundancy.pins.every((pin) => isPinOpen(state, pin));
-      return chunks === null || !arePinsOpen ? [] : [{ at, chunks, ...redundancy }];
+      if (redundancy.pins.every((pin) => isPinOpen(state, pin)))
+        return { at, chunks, ...redundancy };
+      walk.repeatBy(this.#nowMs());
+      return [];
     });
   }
 }
