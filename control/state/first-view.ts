@@ -2,7 +2,10 @@ import type { BrickRecord, ShardRecord } from "../../brick/cluster/cluster-state
 import type { BrickNumber } from "../../brick/sizes.ts";
 
 /** The record of a shard that has just been made. */
-export function firstView(primary: BrickRecord, members: readonly BrickNumber[]): ShardRecord {
+export function firstView(
+  primary: Pick<BrickRecord, "number" | "boot">,
+  members: readonly BrickNumber[],
+): ShardRecord {
   return {
     view: 1,
     primary: primary.number,

@@ -7,6 +7,7 @@ import * as messages from "./map-messages.ts";
 const uint16 = fc.nat(0xffff);
 const uint32 = fc.oneof(fc.nat(9), fc.nat(0xffff_ffff));
 const uint48 = fc.oneof(fc.nat(9), fc.nat(2 ** 48 - 1));
+const usableGrain = uint48.map((grain) => Math.min(grain, 2 ** 48 - 1025));
 const exact = fc.oneof(fc.nat(9), fc.nat(Number.MAX_SAFE_INTEGER));
 const key = fc.uint8Array({ minLength: 32, maxLength: 32 }).map((bytes) => {
   const key = Buffer.from(bytes);
@@ -25,7 +26,7 @@ const range = fc
 const numbers = { epoch: exact, sequence: exact, lowWater: exact };
 const write: fc.Arbitrary<messages.MapWriteRequest> = fc
   .tuple(
-    fc.record({ ...start, ...numbers, grain: uint48, key, holders, gcEpoch: uint32 }),
+    fc.record({ ...start, ...numbers, grain: usableGrain, key, holders, gcEpoch: uint32 }),
     range,
     fc.constantFrom("stored", "inline", "part", "unmap", "run"),
     fc.integer({ min: 1, max: 1024 }),
@@ -48,7 +49,7 @@ const write: fc.Arbitrary<messages.MapWriteRequest> = fc
 const lookup = fc.record({
   ...start,
   epoch: exact,
-  firstGrain: uint48.map((grain) => Math.min(grain, 2 ** 48 - 1024)),
+  firstGrain: usableGrain,
   grainCount: fc.integer({ min: 1, max: 1024 }),
   isHandoff: fc.boolean(),
 });
@@ -321,5 +322,17 @@ test("a look-up reply with grains out of order or out of range is refused", () =
     const wrong = Buffer.from(body);
     wrong[at] = value;
     assert.equal(decodeLookupReply(wrong), null, `byte ${at} = ${value}`);
+  }
+});
+
+test("a range that ends at grain 2^48 is refused, since no table can be scanned for it", () => {
+  const run = { key: null, inline: null, firstSector: 0, sectorCount: 0, grainCount: 4 };
+  const unmap = Buffer.concat(encodeMapWrite({ ...goldenWrite, ...run }));
+  const asked = { ...goldenWrite, firstGrain: 0, grainCount: 4, isHandoff: false };
+  const lookup = Buffer.concat(messages.encodeMapLookup(asked));
+  for (const end of [2 ** 48 - 1, 2 ** 48]) {
+    for (const body of [unmap, lookup]) body.writeUIntBE(end - 4, 18, 6);
+    assert.equal(messages.decodeMapWrite(unmap) === null, end === 2 ** 48);
+    assert.equal(messages.decodeMapLookup(lookup) === null, end === 2 ** 48);
   }
 });

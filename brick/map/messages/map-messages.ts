@@ -18,6 +18,7 @@ import {
   writeHolders,
   zeroKey,
 } from "../table/grain.ts";
+import { isScannable } from "../table/map-table-keys.ts";
 
 /** The requests that gateways send to a map shard's primary, and the primary's replies. */
 
@@ -135,7 +136,6 @@ const statuses: readonly MapStatus[] = [
 const lookupGrainsMax = grainsPerShardRun;
 
 const version = 1;
-const grainEnd = 2 ** 48;
 
 /**
  * The encoding of a write or unmap request: 108 bytes, then optional data according to the flags.
@@ -243,6 +243,7 @@ function isWriteRange(request: {
   key: Buffer | null;
 }): boolean {
   const { grain, grainCount, firstSector, sectorCount, key } = request;
+  if (!isScannable(grain, Math.max(1, grainCount))) return false;
   if (grainCount === 0) return sectorCount >= 1 && firstSector + sectorCount <= sectorsPerGrain;
   if (key !== null || firstSector !== 0 || sectorCount !== 0) return false;
   return (grain % grainsPerShardRun) + grainCount <= grainsPerShardRun;
@@ -284,7 +285,7 @@ export function decodeMapLookup(body: Buffer): MapLookupRequest | null {
   };
   const { view, epoch, firstGrain, grainCount } = request;
   if (grainCount < 1 || grainCount > lookupGrainsMax) return null;
-  return areExact(view, epoch) && firstGrain + grainCount <= grainEnd ? request : null;
+  return areExact(view, epoch) && isScannable(firstGrain, grainCount) ? request : null;
 }
 
 /**

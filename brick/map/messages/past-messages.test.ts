@@ -17,7 +17,7 @@ const request: fc.Arbitrary<MapPastRequest> = fc
   .record({
     shard: fc.nat(0xffff),
     points: fc.array(point, { minLength: 1, maxLength: 66 }),
-    firstGrain: uint48,
+    firstGrain: uint48.map((grain) => Math.min(grain, 2 ** 48 - 1025)),
     grainCount: fc.integer({ min: 1, max: 1024 }),
     since: uint32,
   })

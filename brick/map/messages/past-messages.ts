@@ -1,6 +1,7 @@
 import { assert } from "../../assert.ts";
 import { grainState } from "../../backup/backup-data.ts";
 import { grainsPerShardRun, type Point } from "../../cluster/cluster-state.ts";
+import { isScannable } from "../table/map-table-keys.ts";
 import { type MapStatus, readReplyStart, writeReplyStart } from "./map-messages.ts";
 
 /**
@@ -75,6 +76,7 @@ export function decodeMapPast(body: Buffer): MapPastRequest | null {
 }
 
 function isInOneRun(firstGrain: number, grainCount: number): boolean {
+  if (!isScannable(firstGrain, grainCount)) return false;
   return grainCount >= 1 && (firstGrain % grainsPerShardRun) + grainCount <= grainsPerShardRun;
 }
 

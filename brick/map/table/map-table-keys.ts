@@ -45,6 +45,12 @@ export const tablePrefixBytes = 8;
 const recordKeyBytes = 24;
 export const uint32Max = 2 ** 32 - 1;
 export const uint48Max = 2 ** 48 - 1;
+
+/** Whether a table can be scanned for these grains: the grain after them needs a key too. */
+export function isScannable(firstGrain: number, grainCount: number): boolean {
+  return firstGrain + grainCount <= uint48Max;
+}
+
 /** Appended to a table's prefix, this sorts after all of the table's records. */
 export const aboveRecords = Buffer.alloc(recordKeyBytes - tablePrefixBytes + 1, 0xff);
 export const recordsEnd = Buffer.from([keyPrefix, stateByte]);

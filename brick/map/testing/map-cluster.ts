@@ -1,4 +1,5 @@
 import { strict as check } from "node:assert";
+import { firstView } from "../../../control/state/first-view.ts";
 import { SimWorld } from "../../../test/sim/host/sim-host.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import type { ClusterState, ShardRecord, VolumeRecord } from "../../cluster/cluster-state.ts";
@@ -64,18 +65,7 @@ export class MapCluster {
     host.network.setBoot(1);
     this.gateway = new Calls(host);
     host.network.setPeers(peersTo(bricksMax));
-    this.shard = {
-      view: 0,
-      primary: 0,
-      primaryBoot: 0,
-      members: [],
-      candidates: [],
-      transfer: false,
-      chain: [],
-      shortSinceMs: 0,
-      damaged: [],
-      interrupted: false,
-    };
+    this.shard = { ...firstView({ number: 0, boot: 0 }, []), view: 0 };
   }
 
   async start(brick: BrickNumber, leaseMs = Number.POSITIVE_INFINITY): Promise<TestNode> {

@@ -1,5 +1,6 @@
 import { newBrick } from "../../../control/state/brick-commands.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
+import { firstView } from "../../../control/state/first-view.ts";
 import { assert } from "../../assert.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { handoffBranch } from "../../cluster/branch-numbers.ts";
@@ -485,18 +486,7 @@ function makeState(
   );
   const shards = Array.from({ length: shardCount }, (_, shard) => {
     const members = numbers.slice(0, 3);
-    return {
-      view: 1,
-      primary: members[shard % members.length]!,
-      primaryBoot: 1,
-      members,
-      candidates: [],
-      transfer: false,
-      chain: [],
-      shortSinceMs: 0,
-      damaged: [],
-      interrupted: false,
-    };
+    return firstView(bricks[members[shard % members.length]!]!, members);
   });
   const record: VolumeRecord = {
     wwn: "6".repeat(32),
