@@ -34,4 +34,22 @@ export const walkMutants: Mutant[] = [
       scenario: "a page that a job has not finished is read again",
     },
   ]),
+  ...inFile("brick/map/snapshots.test.ts", [
+    {
+      name: "walk: only the first of an entry's hints for a record is applied",
+      file: "brick/map/replica/apply-entry.ts",
+      text: "same.reduce(",
+      instead: "same.slice(0, 1).reduce(",
+      scenario: "one entry updates the locations of several chunks of one record, on every replica",
+    },
+  ]),
+  ...inFile("test/sim/defrag.test.ts", [
+    {
+      name: "walk: defragmentation does not use idle moments",
+      file: "brick/upkeep/rewrite/defrag.ts",
+      text: " && share.quietMs() < momentMs",
+      instead: "",
+      scenario: "a volume that is written once a second is defragmented between the writes",
+    },
+  ]),
 ];
