@@ -243,7 +243,7 @@ test("a look-up is not answered until the brick knows whether the volume is a cl
   assert.equal((await cluster.lookup(0, 2)).grains.size, 2);
 });
 
-test("one entry updates the locations of several chunks of one record, on every replica", async () => {
+test("one entry relocates several chunks of one record, on every replica", async () => {
   const { cluster } = await begin(1);
   const places = [
     [40, 0],

@@ -40,7 +40,7 @@ export const walkMutants: Mutant[] = [
       file: "brick/map/replica/apply-entry.ts",
       text: "same.reduce(",
       instead: "same.slice(0, 1).reduce(",
-      scenario: "one entry updates the locations of several chunks of one record, on every replica",
+      scenario: "one entry relocates several chunks of one record, on every replica",
     },
   ]),
   ...inFile("test/sim/defrag.test.ts", [
