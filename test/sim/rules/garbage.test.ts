@@ -5,7 +5,7 @@ import { grainsPerShardRun, shardOf } from "../../../brick/cluster/cluster-state
 import { isTooOld } from "../../../brick/cluster/epochs.ts";
 import { TimeShare } from "../../../brick/host/time-share.ts";
 import { decodeMapGroup } from "../../../brick/map/messages/group-messages.ts";
-import { proposeHolders } from "../../../brick/map/replica/upkeep-changes.ts";
+import { proposeHints } from "../../../brick/map/replica/upkeep-changes.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { gcOptionsDefault } from "../../../brick/upkeep/gc/gc-options.ts";
@@ -154,10 +154,11 @@ test("an epoch in which a named brick restarts keeps a copy that no record names
   await scene.until(() => scene.state.gc.marked === scene.state.gcEpoch);
   const { map, gc } = scene.node(primary);
   const { branch } = scene.state.volumes[volumeName]!;
-  const chunk = { branch, generation: 0, grain: 1, key: keyOf("stray", grainBytes) };
+  const chunk = { generation: 0, grain: 1, key: keyOf("stray", grainBytes) };
   const wrong = holders.map((brick) => (brick === unnamed ? lacking : brick));
   const epoch = scene.state.gcEpoch + 1;
-  assert.ok(proposeHolders(map.led()[0]!, { ...chunk, holders: wrong }, epoch - 1));
+  const hints = [{ ...chunk, holders: wrong }];
+  assert.ok(proposeHints(map.led()[0]!, { branch, hints }, epoch - 1));
   // The brick answers wrongly, and loses its marks before it can check them.
   const { walks } = gc.counters;
   scene.lose(primary, messageType.chunkMark);
