@@ -30,7 +30,7 @@ function fullBytes(parts: MemoryParts): number {
 }
 
 test("with any budget, full caches leave memory for requests in flight", () => {
-  for (const bytes of [memoryBytesMin, 256 * MiB, 300 * MiB, 512 * MiB, 1 * GiB, 8 * GiB]) {
+  for (const bytes of [memoryBytesMin, 300 * MiB, 320 * MiB, 512 * MiB, 1 * GiB, 8 * GiB]) {
     const parts = memoryParts(bytes);
     assert.ok(memoryBaseBytes + fullBytes(parts) <= bytes, `${bytes / MiB} MiB`);
     // The remaining fifth is for messages, garbage and the allocator.

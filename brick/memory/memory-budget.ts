@@ -6,9 +6,12 @@ import { GiB, KiB, MiB } from "../sizes.ts";
  * queue is derived from that one number. tools/endisk/server/brick-process.ts applies the limits.
  */
 
-/** The fixed overhead: program text, V8's basic heap, threads, and tables of fixed size. */
-export const memoryBaseBytes = 144 * MiB;
-export const memoryBytesMin = 192 * MiB;
+/**
+ * What a busy gateway takes without any cache: program text, V8's heap and compiled code, threads,
+ * and the data of commands in flight. An idle brick takes about 130 MiB.
+ */
+export const memoryBaseBytes = 208 * MiB;
+export const memoryBytesMin = 256 * MiB;
 export const memoryBytesMax = 1024 * GiB;
 /** The budget without `--memory` for a small brick on a machine below 30 GiB. */
 export const memoryBytesDefault = 320 * MiB;
@@ -74,7 +77,7 @@ export interface MemoryParts {
 }
 
 /** The smallest budget that gets a RocksDB background thread, which itself takes about 10 MiB. */
-const kvThreadMemoryBytesMin = 256 * MiB;
+const kvThreadMemoryBytesMin = 320 * MiB;
 
 /** Each cache's share of the budget above `memoryBaseBytes`. The rest is for I/O and heap slack. */
 const shares = {

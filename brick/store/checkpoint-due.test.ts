@@ -11,13 +11,13 @@ test("a checkpoint is due when pending changes exceed their memory or the log gr
   assert.equal(isCheckpointDue(calm, memory), false);
   assert.equal(isCheckpointDue({ ...calm, indexEntries: 29_000 }, memory), false);
   assert.equal(isCheckpointDue({ ...calm, indexEntries: 31_000 }, memory), true);
-  assert.equal(isCheckpointDue({ ...calm, participantBytes: 10 * MiB }, memory), false);
-  assert.equal(isCheckpointDue({ ...calm, participantBytes: 12 * MiB }, memory), true);
+  assert.equal(isCheckpointDue({ ...calm, participantBytes: 7 * MiB }, memory), false);
+  assert.equal(isCheckpointDue({ ...calm, participantBytes: 9 * MiB }, memory), true);
   assert.equal(isCheckpointDue({ ...calm, logBytes: 257 * MiB }, memory), true);
 });
 
 test("a brick without a background thread makes smaller checkpoints", () => {
-  const memory = memoryParts(192 * MiB);
+  const memory = memoryParts(256 * MiB);
   assert.equal(isCheckpointDue({ ...calm, indexEntries: 9000 }, memory), true);
   assert.equal(isCheckpointDue({ ...calm, indexEntries: 8000 }, memory), false);
 });

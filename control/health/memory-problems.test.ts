@@ -14,12 +14,12 @@ function problemsWith(memoryBytes: number, bytesPerChunk: number) {
 test("a budget that is too small is reported, with one that ends the warning", () => {
   const [problem, ...others] = problemsWith(320 * MiB, 64 * KiB);
   assert.deepEqual([problem?.subject, problem?.severity, others], ["brick 2", "warning", []]);
-  assert.match(problem!.advice, /`--memory 448MiB` or more; once full, it will need 1344MiB/);
-  assert.deepEqual(problemsWith(448 * MiB, 64 * KiB), []);
+  assert.match(problem!.advice, /`--memory 512MiB` or more; once full, it will need 1408MiB/);
+  assert.deepEqual(problemsWith(512 * MiB, 64 * KiB), []);
 });
 
 test("small chunks need more memory than large ones", () => {
-  assert.match(problemsWith(448 * MiB, 4 * KiB)[0]!.advice, /`--memory 2816MiB`/);
+  assert.match(problemsWith(512 * MiB, 4 * KiB)[0]!.advice, /`--memory 2880MiB`/);
 });
 
 test("a brick without a budget is not reported", () => {

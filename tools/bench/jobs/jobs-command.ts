@@ -38,7 +38,7 @@ export function addJobs(bench: Command): void {
     .option("--set <NAME>", `set of jobs: ${Object.keys(jobSets).join(", ")}`, "standard")
     .option("--only <REGEX>", "run only jobs whose name and depth match, as in 'write, 32'", ".")
     .option("--seconds <N>", "measured time of each job", "5")
-    .option("--warm-up <N>", "seconds that each job runs before it is measured", "2")
+    .option("--warm-up <N>", "seconds that each job runs before it is measured", "8")
     .option("--rounds <N>", "run all jobs N times, on new targets, and show medians", "1")
     .option(
       "--span <SIZE>",
