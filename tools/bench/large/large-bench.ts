@@ -33,11 +33,15 @@ export function onLargeStore<Given>(
     });
 }
 
+/** On a busy machine a brick gets little CPU even while it walks, so its count must rest, too. */
 export async function waitUntilIdle(cluster: RealCluster): Promise<void> {
   const pids = bricks.map((brick) => cluster.pid(brick));
+  const scannedBy = (brick: number) => cluster.metric(brick, "endisk_map_scanned_records_total");
+  const scanned = async () => (await Promise.all(bricks.map(scannedBy))).join();
   for (;;) {
-    const before = cpuSeconds(pids);
+    const before = { scanned: await scanned(), cpu: cpuSeconds(pids) };
     await sleep(idleMs);
-    if (cpuSeconds(pids) - before < (idleCores * idleMs) / 1000) return;
+    const isCalm = cpuSeconds(pids) - before.cpu < (idleCores * idleMs) / 1000;
+    if (isCalm && (await scanned()) === before.scanned) return;
   }
 }

@@ -36,7 +36,8 @@ const changesPerBatch = 8192;
 
 /**
  * Returns a stopped cluster of three bricks, whose volume `disk0` begins with these grains. The
- * folder `keep` saves later runs the building: each of them gets a copy.
+ * folder `keep` saves later runs the building: each of them gets a copy. Only one copy can run at
+ * a time, because a brick refuses to start beside its original.
  */
 export async function largeCluster(volume: SparseVolume, keep?: string): Promise<RealCluster> {
   const sizeGiB = Math.ceil((volume.grains * grainBytes) / GiB);
