@@ -152,10 +152,10 @@ export const cutMutants: readonly Mutant[] = [
   ...inFile("test/sim/repair.test.ts", [
     {
       name: "repair ignores what only snapshots hold",
-      file: "brick/cluster/redundancy.ts",
-      text: "const copies = branches.copiesOf(state, record.branch, unknownCopies);",
+      file: "brick/upkeep/repair/repair.ts",
+      text: "return wanted?.copies === 0 ? null : wanted;",
       instead:
-        "const isWritten = unknownCopies !== 0 || branches.isWritten(state, record.branch);\n  const copies = isWritten ? branches.copiesOf(state, record.branch, unknownCopies) : null;",
+        "return Object.values(this.#deps.state().volumes).some((one) => one.branch === entry.branch) ? wanted : null;",
       scenario: "data that only a snapshot holds is rebuilt after a brick is lost",
     },
   ]),
