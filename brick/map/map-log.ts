@@ -183,7 +183,7 @@ export class MapLog implements StoreParticipant {
   storeChunk(entry: Entry): Promise<boolean> {
     if (entry.inline === null) {
       const isHere =
-        entry.inlineBytes === 0 || this.effects.protectChunk(entry.key!, entry.gcEpoch);
+        entry.inlineBytes === 0 || this.effects.protectChunk(entry.key!, entry.gcEpoch, false);
       return Promise.resolve(isHere);
     }
     this.effects.counters.settleBytes += entry.inline.length;
@@ -215,9 +215,10 @@ export class MapLog implements StoreParticipant {
       stages: () => this.#store!.stages,
       boot: () => this.#store!.superblock.boot,
       hasChunk: (key) => this.#store!.chunks.has(key),
-      protectChunk: (key, gcEpoch) => {
-        this.#store!.protection.advanceTo(gcEpoch);
-        return this.#store!.chunks.protect(key);
+      protectChunk: (key, gcEpoch, hasBytes) => {
+        const { protection, chunks } = this.#store!;
+        protection.advanceTo(gcEpoch);
+        return hasBytes ? chunks.protectIfCached(key) : chunks.protect(key);
       },
       journal: (shard, record, done) => this.#journal(shard, record, done),
       mayCheckpoint: () => !this.#store!.postponesCheckpoints,

@@ -197,6 +197,14 @@ export class ChunkStore {
     return this.#deps.protection.protect(key, this.#deps.index.find(key));
   }
 
+  /**
+   * Like `protect`, but answers false if the chunk's entry is not in memory. The caller then logs
+   * the chunk. If it proves to be a duplicate, the first copy is kept and protected.
+   */
+  protectIfCached(key: Buffer): boolean {
+    return this.#deps.protection.protect(key, this.#deps.index.findOrExpect(key) ?? null);
+  }
+
   /** Like `protect`, for a batch of keys that garbage collection has marked as live. */
   protectMany({ gcEpoch, source, keys, tags }: ChunkMarks): Promise<boolean[]> {
     const { protection, marks } = this.#deps;

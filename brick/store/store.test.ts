@@ -95,6 +95,26 @@ test("a chunk inside a map record is indexed, and the record is replayed after a
   assert.deepEqual(await reopened.chunks.read(chunk.key), { ok: true, bytes });
 });
 
+test("a small chunk that is logged again without a look-up protects its first copy", async () => {
+  const host = new TraceHost();
+  const first = await openStore(host);
+  const bytes = chunkOf(9, 2048);
+  const chunk = { key: chunkKey(bytes), offsetBytes: 0, lengthBytes: 2048, origin };
+  await put(first, bytes);
+  await first.close();
+  const store = await openStore(host);
+  store.protection.advanceTo(5);
+  assert.equal(store.chunks.protectIfCached(chunk.key), false);
+  await new Promise((resolve) => store.mapRecords.append([bytes], chunk, resolve));
+  assert.equal(store.space().chunkCount, 1);
+  // A round of garbage collection that marks nothing.
+  const pace = { stepChunks: 100, rest: async () => {}, mayGoOn: () => true };
+  await store.marks.take(5, [], []);
+  assert.ok(await store.marks.check(5, pace));
+  assert.ok(await store.marks.sweep({ epoch: 5, before: 4 }, pace, () => false));
+  assert.equal(store.chunks.protectIfCached(chunk.key), true);
+});
+
 function collector(records: Buffer[]): StoreParticipant {
   return {
     replay: (record) => void records.push(record),

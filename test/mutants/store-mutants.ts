@@ -7,6 +7,14 @@ const missed = "daily maintenance applies the puts and deletions that a server m
 
 /** Each mutant loses objects of a repository, or lets somebody else have them. */
 export const storeMutants: readonly Mutant[] = [
+  {
+    name: "a small write that repeats a chunk does not protect it",
+    file: "brick/store/chunk-store.ts",
+    text: "protection.protect(chunk.key, known);",
+    instead: "",
+    caughtBy: ["brick/store/store.test.ts"],
+    scenario: "a small chunk that is logged again without a look-up protects its first copy",
+  },
   ...inFile("brick/backup/store/folder-store.test.ts", [
     {
       name: "an object in a folder has its name before its bytes are durable",

@@ -45,8 +45,11 @@ export interface ReplicaEffects {
   spaceIn(bricks: readonly BrickNumber[]): SpaceInView;
   /** Whether the chunk is durable here. */
   hasChunk(key: Buffer): boolean;
-  /** Like `hasChunk`, but also protects the chunk from GC as if it were stored in `gcEpoch`. */
-  protectChunk(key: Buffer, gcEpoch: number): boolean;
+  /**
+   * Like `hasChunk`, but also protects the chunk from GC as if it were stored in `gcEpoch`. If the
+   * caller `hasBytes` to log instead, the answer may be false to save a look-up.
+   */
+  protectChunk(key: Buffer, gcEpoch: number, hasBytes: boolean): boolean;
   /**
    * Appends a record to the brick's log, in order within the shard. If `inline` is set, the last
    * buffer is that entry's chunk. `control` marks the small records needed for failover, which get

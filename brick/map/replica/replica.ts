@@ -114,7 +114,8 @@ export function journalEntry(
   };
   const stored =
     entry.inlineBytes > 0 &&
-    (effects.protectChunk(entry.key!, entry.gcEpoch) || entry.inline === null);
+    (effects.protectChunk(entry.key!, entry.gcEpoch, entry.inline !== null) ||
+      entry.inline === null);
   if (stored && entry.inline !== null) {
     effects.counters.inlineDedupHits += 1;
     effects.counters.inlineDedupBytes += entry.inlineBytes;

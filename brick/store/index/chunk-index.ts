@@ -20,6 +20,8 @@ export function keyName(key: Buffer): string {
 
 /** Keys in one synchronous read. After each, the store is asked again whether it may block. */
 const blockingKeysMax = 16;
+/** The most keys that wait to be looked up together. */
+const expectedMax = 256;
 
 /**
  * Maps chunk keys to locations in the log. The key-value store holds the entries of the last
@@ -42,6 +44,8 @@ export class ChunkIndex {
   /** Caches recently written or read entries of the key-value store. */
   readonly #cache: LocationCache;
   readonly #lookUps: KvLookUps;
+  /** See `findOrExpect`. */
+  readonly #expected: string[] = [];
   readonly #loads = new Set<Promise<void>>();
   #isClosing = false;
   readonly #scratch = Buffer.alloc(chunkKvKeyBytes);
@@ -196,7 +200,26 @@ export class ChunkIndex {
     return this.findStored(keyName(key), entry);
   }
 
+  /**
+   * Like `find`, but returns undefined instead of reading the key-value store. The key is then
+   * looked up together with the next one that must be, because the caller will ask again.
+   */
+  findOrExpect(key: Buffer): ChunkEntry | null | undefined {
+    const name = keyName(key);
+    const entry = this.#findInMemory(name);
+    if (entry !== undefined) return this.#currentOrNull(entry);
+    if (this.#expected.length < expectedMax) this.#expected.push(name);
+    return undefined;
+  }
+
   #lookUp(key: Buffer, name: string): ChunkEntry | null {
+    if (this.#expected.length > 0) {
+      const names = this.#expected.splice(0);
+      const kvKeys = names.map((expected) => chunkKvKey(Buffer.from(expected, "latin1")));
+      this.#remember(names, this.#kv.getMany(kvKeys));
+      const loaded = this.#cache.get(name);
+      if (loaded !== undefined) return loaded;
+    }
     const value = this.#kv.get(chunkKvKey(key, this.#scratch));
     const entry = value === undefined ? null : decodeChunkEntry(value);
     this.#cache.put(name, entry);
