@@ -58,7 +58,7 @@ export function pinsOfRecord(
   return branches.pinsBetween(state, ownBranch(branch), value.generation, upTo);
 }
 
-/** What a chunk needs that several records share. */
+/** The redundancy of a chunk that several records share: the most that any of them needs. */
 export function strictestOf(all: readonly Redundancy[]): Redundancy {
   const copies = Math.max(0, ...all.map(({ copies }) => copies));
   return { copies, pins: [...new Set(all.flatMap(({ pins }) => pins))] };

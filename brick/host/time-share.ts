@@ -6,7 +6,7 @@ const shareAwaited = 0.8;
 /** From this urgency on, work has a share of its own, so that other work cannot hold it up. */
 const ownShareUrgency = 1 / 2;
 /** Work in short steps gets at least this part of the share, however long other steps are. */
-const partUsual = 1 / 8;
+const partMinDefault = 1 / 8;
 /** Caps the rest after a step, which can seem to take a minute if the process was frozen. */
 export const restMsMax = 1000;
 /** Hosts count as busy for this long after the last sign of them. */
@@ -42,7 +42,7 @@ export class TimeShare {
    * `urgency`, from 0 (none) to 1 (hosts wait for this work, or need none of the brick's time).
    * `partMin` is the part of the share that other work cannot take from this one.
    */
-  book(workMs: number, urgency = 0, partMin = partUsual): number {
+  book(workMs: number, urgency = 0, partMin = partMinDefault): number {
     const atEase = this.#deps.share();
     const share = atEase + Math.max(0, shareAwaited - atEase) * urgency ** 2;
     if (urgency >= ownShareUrgency) return Math.min(restMsMax, workMs / share - workMs);

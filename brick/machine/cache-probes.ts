@@ -1,4 +1,4 @@
-/** After many misses, only one read in this many more asks the page cache. */
+/** The most reads in a row that skip the page cache. */
 const skippedMax = 31;
 
 /**

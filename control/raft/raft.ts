@@ -237,8 +237,10 @@ function heartbeat(raft: Raft, leader: Leader): void {
   sendHeartbeats(raft, leader, configurationOf(raft).learners);
 }
 
-/** Runs at the end of each step of a leader, after committed entries were applied. */
-/** `only` names the one peer that the event concerned. Visiting all for each reply is quadratic. */
+/**
+ * Runs at the end of each step of a leader, after committed entries were applied. If the event
+ * concerned one peer alone, `only` names it: visiting all peers for each reply would be quadratic.
+ */
 function settleLeader(raft: Raft, leader: Leader, only: BrickNumber | null): void {
   const peers = only === null ? leader.peers.values() : [leader.peers.get(only)];
   for (const peer of peers) if (peer !== undefined) replication.replicateTo(raft, peer);

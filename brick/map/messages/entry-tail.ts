@@ -64,6 +64,7 @@ export interface RewrittenRecord {
 const droppedKeysMax = 1024;
 /** The encoded size of a dropped record's key: grain[6], generation[4]. */
 const droppedKeyBytes = 10;
+/** The most hints in one `rehint` entry. */
 export const hintsMax = 128;
 /** The encoded size of a hint: grain[6], generation[4], holders[8 x 2], key[32]. */
 const hintBytes = droppedKeyBytes + 2 * holdersMax + chunkKeyBytes;

@@ -25,8 +25,8 @@ export interface Entry extends EntryTail {
   readonly branch: number;
   /**
    * A generation, the counter that each snapshot advances. A gateway's change has the current one.
-   * A fence has the one that it starts, or 0. An upkeep change (GC, rewrite) has the one in the key
-   * of the changed record, which is 0 for a live record.
+   * A fence has the one that it starts, or 0. A drop, a rehint and a rewrite have 0, because their
+   * tails give the generation of each changed record.
    */
   readonly generation: number;
   /** The gateway's attachment epoch and request number. Both 0 if the shard made the entry. */

@@ -34,7 +34,7 @@ interface Round {
   readonly file: MarkFile;
   stage: "open" | "checking" | "checked" | "over";
   /** The marks that are looked up, because the epoch before has found their chunks missing. */
-  readonly doubted: ReadonlySet<string> | "all";
+  readonly toLookUp: ReadonlySet<string> | "all";
   readonly lacking: Set<string>;
 }
 
@@ -54,7 +54,7 @@ type Visit = (bytes: Buffer, keyAt: number, stored: ChunkEntry) => void;
  * failing disk makes garbage collection slow, but does not stop it (docs/internals/garbage.md).
  */
 export class Marks {
-  /** False while no check of this boot would count (cluster/epochs.ts). */
+  /** False after a restart, until the next epoch: all marks are looked up (`mayKeepMarks`). */
   mayKeep = true;
   readonly #deps: MarksDeps;
   #current: Round | null = null;
@@ -78,7 +78,7 @@ export class Marks {
     const round = this.#roundOf(epoch);
     const isOpen = this.mayKeep && round?.stage === "open" && round.file.hasRoom;
     const keep = (at: number) => round!.file.add(keys[at]!, tags[at]!);
-    const has = await this.#answer(round, keys, isOpen ? round.doubted : "all", keep);
+    const has = await this.#answer(round, keys, isOpen ? round.toLookUp : "all", keep);
     await round?.file.flush();
     return has;
   }
@@ -90,19 +90,19 @@ export class Marks {
     return this.#answer(round, keys, isKnown ? round.lacking : "all", () => {});
   }
 
-  /** Looks the doubted marks up, which protects their chunks. The others count as here. */
+  /** Looks up the marks in `toLookUp`, which protects their chunks. The others count as here. */
   async #answer(
     round: Round | null,
     keys: readonly Buffer[],
-    doubted: Round["doubted"],
+    toLookUp: Round["toLookUp"],
     presume: (at: number) => void,
   ): Promise<boolean[]> {
     const { protection, counters } = this.#deps;
     const asked: number[] = [];
     for (let at = 0; at < keys.length; at += 1) {
-      if (doubted === "all" || (doubted.size > 0 && doubted.has(markName(keys[at]!))))
+      if (toLookUp === "all" || (toLookUp.size > 0 && toLookUp.has(markName(keys[at]!)))) {
         asked.push(at);
-      else presume(at);
+      } else presume(at);
     }
     counters.markLookUps += asked.length;
     const has = keys.map(() => true);
@@ -208,9 +208,9 @@ export class Marks {
     const isUnsure = lacking.size >= lackingMax || this.#hasLost;
     this.#hasLost = false;
     const file = new MarkFile(this.#deps, epoch, this.#deps.index.count, this.#removed);
-    const doubted = isUnsure ? "all" : lacking;
+    const toLookUp = isUnsure ? "all" : lacking;
     this.#previous = last;
-    this.#current = { epoch, file, stage: "open", doubted, lacking: new Set() };
+    this.#current = { epoch, file, stage: "open", toLookUp, lacking: new Set() };
     return this.#current;
   }
 

@@ -227,7 +227,7 @@ export class Gc {
     };
   }
 
-  /** The gauge asks several times for each put. Within a millisecond, only a commit matters. */
+  /** The gauge asks several times for each put, so an estimate is reused for up to 1 ms. */
   #recentEstimate(): GarbageEstimate {
     const atMs = Math.floor(this.#nowMs());
     const storedBytes = this.#deps.store.gauge.storedBytes();

@@ -150,7 +150,7 @@ export class MarkWalk {
     return walk?.isMarked && isLeadConfirmed(replica) ? Number(walk.goal) : undefined;
   }
 
-  /** A recheck covers only the records that name a doubted brick. */
+  /** Chooses the page's source of marks. A recheck skips records that name no doubted brick. */
   #markingOf(page: Page<ShardMarks>): Marking {
     const state = this.#deps.state();
     const { epoch, markedEpoch } = page.walk;
@@ -252,15 +252,12 @@ export class MarkWalk {
    */
   async #mark(walk: Marking, chunks: readonly NamedChunk[]): Promise<MarkPage | null> {
     const state = this.#deps.state();
+    const { source } = walk;
     const isAsked = await inParts(byHolder(state, chunks), async (brick, part) => {
       this.counters.marks += part.length;
       const keys = part.map(({ key }) => key);
-      const { source } = walk;
-      const marks = {
-        source,
-        keys,
-        ...(source === "walk" && { tags: part.map(({ tag }) => tag) }),
-      };
+      const tags = source === "walk" && { tags: part.map(({ tag }) => tag) };
+      const marks = { source, keys, ...tags };
       return this.#ask(walk, brick, marks, (has) => noteAnswers(brick, part, has));
     });
     const page = unsettledOf(chunks);

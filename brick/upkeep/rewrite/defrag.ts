@@ -108,8 +108,8 @@ export class Defrag {
       const chunks = planPack(extents, sources, this.#options);
       if (chunks === null) return [];
       const redundancy = this.#rewriter.redundancyOf(records);
-      if (redundancy.pins.every((pin) => isPinOpen(state, pin)))
-        return { at, chunks, ...redundancy };
+      const arePinsOpen = redundancy.pins.every((pin) => isPinOpen(state, pin));
+      if (arePinsOpen) return { at, chunks, ...redundancy };
       walk.repeatBy(this.#nowMs());
       return [];
     });

@@ -27,7 +27,7 @@ import type { ChunkContext } from "./chunk-context.ts";
 import type { SlicesWanted } from "./slice-plan.ts";
 
 const sweepEveryMs = 10;
-/** A read of slices loads a disk this much, compared with a read of whole chunks. */
+/** A read of slices counts as this fraction of a chunk read in a brick's load (`BrickLatency`). */
 const frameWeight = 1 / 4;
 
 interface Wish extends SlicesWanted {
@@ -39,13 +39,13 @@ interface Wish extends SlicesWanted {
 
 /** This brick's own chunks, which need no message. The caller must verify the data. */
 export interface OwnChunks {
-  /** Reads slices of a chunk with its verified hash tree; synchronously if they are cached. */
+  /** Reads slices of a chunk with its verified outboard; synchronously if they are cached. */
   read(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead>;
   /** Reads a whole chunk, or returns null if that would have to wait for the disk. */
   readWholeNow(key: Buffer): Buffer | null;
   /** Looks up together the chunks that `readWholeNow` is about to read. */
   loadNow(keys: readonly Buffer[]): void;
-  /** Takes the hash tree of a chunk that is about to be stored here. */
+  /** Takes the outboard of a chunk that is about to be stored here. */
   expect(key: Buffer, outboard: Buffer): void;
 }
 
