@@ -480,3 +480,18 @@ test("an evicted record can be changed again", () => {
     { ...evictedKey, value: record(41), bytes: encodeGrain(record(41)) },
   ]);
 });
+
+test("an announced record whose branch has left the cache hides no later change", () => {
+  const table = new MapTable({ cacheEntriesMax: 2, cacheBytesMax: 1 << 20 });
+  table.attach(kvOf(new SimKvStore()));
+  const at = (branch: number, grain: number) => ({ branch, grain, generation: 0 });
+  table.get("base", 7, 1, at(1, 0));
+  table.put("base", 7, 1, at(2, 0), record(1));
+  for (let grain = 1; grain < 5; grain += 1) table.expect(7, 1, at(2, grain));
+  table.expect(7, 1, at(1, 1));
+  // The miss evicts branch 1's only record, and then loads its announced one.
+  table.get("base", 7, 1, at(2, 9));
+  table.put("base", 7, 1, at(1, 1), record(2));
+  for (let grain = 10; grain < 20; grain += 1) table.get("base", 7, 1, at(2, grain));
+  assert.deepEqual(table.get("base", 7, 1, at(1, 1)), record(2));
+});

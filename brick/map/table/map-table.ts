@@ -89,7 +89,8 @@ export class MapTable {
   #storedReads: StoredReads | null = null;
   readonly #tables = new Map<number, Table>();
   #bucketLast: Bucket | null = null;
-  readonly #expected: { bucket: Bucket; key: GrainKey }[] = [];
+  /** It holds no buckets, because an eviction may remove a bucket from its table. */
+  readonly #expected: { table: Table; key: GrainKey }[] = [];
   /** The changed cache entries. It may still list entries of dropped tables, which are skipped. */
   #dirty: CachedRecord[] = [];
   #dirtyBytes = 0;
@@ -139,10 +140,11 @@ export class MapTable {
     incarnation: number,
     key: GrainKey,
   ): Buffer | undefined {
-    const bucket = this.#bucket(kind, shard, incarnation, key.branch);
+    let bucket = this.#bucket(kind, shard, incarnation, key.branch);
     let entry = findCached(bucket, key);
     if (entry === undefined && this.#expected.length > 0 && this.#storedReads === null) {
       this.#loadExpected();
+      bucket = this.#bucket(kind, shard, incarnation, key.branch);
       entry = findCached(bucket, key);
     }
     if (entry === undefined) {
@@ -163,17 +165,17 @@ export class MapTable {
   expect(shard: number, incarnation: number, key: GrainKey): void {
     const bucket = this.#bucket("base", shard, incarnation, key.branch);
     if (findCached(bucket, key) !== undefined) return;
-    if (this.#expected.length < expectedMax) this.#expected.push({ bucket, key });
+    if (this.#expected.length < expectedMax) this.#expected.push({ table: bucket.table, key });
   }
 
   #loadExpected(): void {
     const expected = this.#expected.splice(0);
-    const values = this.#kv!.getMany(
-      expected.map(({ bucket, key }) => recordKey(bucket.table, key)),
-    );
-    for (const [at, { bucket, key }] of expected.entries()) {
+    const values = this.#kv!.getMany(expected.map(({ table, key }) => recordKey(table, key)));
+    for (const [at, { table, key }] of expected.entries()) {
       const bytes = values[at] ?? null;
-      if (bucket.table.dropped || findCached(bucket, key) !== undefined) continue;
+      if (table.dropped) continue;
+      const bucket = this.#bucket("base", table.shard, table.incarnation, key.branch);
+      if (findCached(bucket, key) !== undefined) continue;
       // A damaged record is left for its own reader to report.
       if (bytes === null || decodeGrain(bytes) !== null) this.#cache(addCached(bucket, key, bytes));
     }
