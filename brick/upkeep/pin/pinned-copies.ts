@@ -166,7 +166,8 @@ function goalOf(state: ClusterState, { shard }: Replica): string {
 function pinsOfEntry(branches: Branches, state: ClusterState, entry: Entry): PinnedCopy[] {
   // A host write affects only its own generation. A background entry, such as a repair, may change
   // the chunk locations in a record of any age.
-  const { branch, epoch, generation } = entry;
-  const value = { generation: epoch > 0 ? generation : 0 };
+  const { branch, epoch, hints } = entry;
+  const value = { generation: epoch > 0 ? entry.generation : 0 };
+  const generation = Math.max(entry.generation, ...hints.map((hint) => hint.generation));
   return pinsOfRecord(branches, state, { branch, generation, value });
 }
