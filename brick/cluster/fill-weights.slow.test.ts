@@ -119,3 +119,8 @@ test("unequal failure domains fill up together, so copies stay apart to the end"
   assert.ok(filled >= 0.98, `${filled}`);
   assert.ok(together <= 0.01, `${together} of all chunks have both copies in one domain`);
 });
+
+test("a gateway's local copies leave no space unusable on a machine with several bricks", () => {
+  const { filled } = fill({ sizes: [1, 1, 1], copies: 2, gateway: 1, domains: ["a", "a", "b"] });
+  assert.ok(filled > 0.95, `${filled}`);
+});

@@ -25,6 +25,8 @@ export interface Crowd {
 }
 /** A brick this full stops taking a local copy of everything that its own gateway writes. */
 const crowdedGateway: Crowd = { least: 1 / 2, above: 1 / 8, aboveFree: 1 / 8 };
+/** The same, compared with the bricks of its own failure domain; see `isAheadInLargeDomain`. */
+const crowdedInDomain: Crowd = { least: 0, above: 1 / 32 };
 
 /** The number of copies assumed when a chunk's volume is unknown. */
 const copiesUsual = 2;
@@ -156,9 +158,23 @@ export function localCopyPlacement(
       brick !== undefined &&
       takesNew(brick) &&
       brick.pressure?.short !== true &&
-      !isCrowded(brick, clusterUsedShare(state), crowdedGateway);
+      !isCrowded(brick, clusterUsedShare(state), crowdedGateway) &&
+      !isAheadInLargeDomain(state, brick, copies);
     return writePlacement(state, copies, isFirst ? gateway : null);
   });
+}
+
+/**
+ * A failure domain with more than its part of the capacity takes several copies of a chunk once the
+ * others are full. That needs space on several of its bricks, so they must fill evenly.
+ */
+function isAheadInLargeDomain(state: ClusterState, brick: BrickRecord, copies: number): boolean {
+  const { of } = domainsOf(state);
+  const all = Object.values(state.bricks).filter(isLasting);
+  const beside = all.filter(({ number }) => of(number) === of(brick.number));
+  const bytesOf = (bricks: BrickRecord[]) => bricks.reduce((sum, b) => sum + b.capacityBytes, 0);
+  if (beside.length === all.length || copies * bytesOf(beside) <= bytesOf(all)) return false;
+  return isCrowded(brick, usedShareOf(beside), crowdedInDomain);
 }
 
 /** The placement for a chunk that may use reserved space. Full bricks are the last choice. */

@@ -68,6 +68,8 @@ export const furtherSeeds: readonly SimRun[] = [
   { seed: 1_410_303, bricks: 6, dials: "all", short: true },
   // A full brick delayed copies for ever, expecting to reclaim garbage that was on other bricks.
   { seed: 5034, bricks: 4, dials: "all", short: true },
+  // A gateway's local copies filled its brick, while the other brick of its machine stayed empty.
+  { seed: 48_018, bricks: 3, dials: "all", short: true },
 ];
 
 /** The options of `npm run sim` that repeat a run. */
