@@ -46,6 +46,15 @@ export const scaleMutants: readonly Mutant[] = [
       scenario: "a load does not cache an old entry if a checkpoint is under way meanwhile",
     },
   ]),
+  ...inFile("brick/map/table/map-table.slow.test.ts", [
+    {
+      name: "scale: a map record is cached in a bucket that the read-ahead has evicted",
+      file: "brick/map/table/map-table.ts",
+      text: "      bucket = this.#bucket(kind, shard, incarnation, key.branch);\n",
+      instead: "",
+      scenario: "a record that is read ahead after its branch left the cache hides no change",
+    },
+  ]),
   ...inFile("brick/map/table-queries.test.ts", [
     {
       name: "scale: a map record that is not fetched yet is cached as absent",

@@ -380,6 +380,33 @@ test("a change made during a checkpoint is written by the next checkpoint", () =
   assert.deepEqual([...table.collect()], []);
 });
 
+test("a record that is read ahead after its branch left the cache hides no change", () => {
+  const at = (branch: number, grain: number) => ({ branch, grain, generation: 0 });
+  // The branch's last cached record is evicted before the read-ahead, or by it.
+  for (const [ahead, readsBetween] of [
+    [at(1, 1), 5],
+    [at(2, 99), 1],
+  ] as const) {
+    const table = new MapTable({ cacheEntriesMax: 4 });
+    table.attach(kvOf(new SimKvStore()));
+    let grain = 0;
+    const readOthers = (count: number) => {
+      for (let left = count; left > 0; left -= 1) table.get("base", 1, 1, at(2, grain++));
+    };
+    table.get("base", 1, 1, at(1, 0));
+    readOthers(3);
+    table.expect(1, 1, ahead);
+    // Queries of cold records fill the cache, but read nothing ahead.
+    table.runOver({ get: () => undefined, range: () => [], isComplete: true }, () =>
+      readOthers(readsBetween),
+    );
+    table.get("base", 1, 1, at(1, 2));
+    table.put("base", 1, 1, at(1, 3), record(1));
+    readOthers(20);
+    assert.deepEqual(table.get("base", 1, 1, at(1, 3)), record(1));
+  }
+});
+
 test("map record keys match their golden bytes and sort by branch, grain and generation", () => {
   const table = new MapTable();
   table.attach(kvOf(new SimKvStore()));
