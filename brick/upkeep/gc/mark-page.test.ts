@@ -219,6 +219,16 @@ test("a chunk's only copy on a second machine is never dropped as surplus", () =
   assert.deepEqual(namedAfter(withLayout(stateOf(3), "aab"), [1, 2, 3], [1, 2]), [1, 2, 3]);
 });
 
+test("a correction never names more bricks than a record can hold", () => {
+  const state = withLayout(stateOf(10), "aaaaaaaabb");
+  const pins = [1, 2, 3, 4, 5, 6, 7, 8];
+  const page = new MarkPage();
+  page.add(key(7), pins, 2, pins);
+  page.add(key(7), [9, 10], 2);
+  allHave(page, state);
+  assert.deepEqual(page.corrections(state), []);
+});
+
 test("a full brick that lacks a chunk is dropped from its locations, so that repair runs", () => {
   const page = new MarkPage();
   page.add(key(7), [1, 2], 2);

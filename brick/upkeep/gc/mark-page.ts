@@ -124,7 +124,9 @@ export class MarkPage {
         named.push(...away.filter((brick) => pins.has(brick)));
         // Also keep a down brick listed if it has the only copy in another failure domain.
         if (areTogether(state, named, copies)) named.push(...inOtherDomains(state, named, away));
-        found.push({ key, holders: named, surplus: surplus.length });
+        // Records that share a chunk may together need more bricks than one of them can name.
+        if (named.length <= holdersMax)
+          found.push({ key, holders: named, surplus: surplus.length });
         continue;
       }
       if (lacking.length === 0 && having.every((brick) => holders.has(brick))) continue;
