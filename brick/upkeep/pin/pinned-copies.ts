@@ -163,7 +163,11 @@ function goalOf(state: ClusterState, { shard }: Replica): string {
 }
 
 /** The pinned copies that need the chunks of this map log entry. */
-function pinsOfEntry(branches: Branches, state: ClusterState, entry: Entry): PinnedCopy[] {
+export function pinsOfEntry(
+  branches: Branches,
+  state: ClusterState,
+  entry: Pick<Entry, "branch" | "epoch" | "generation" | "hints">,
+): PinnedCopy[] {
   // A host write affects only its own generation. A background entry, such as a repair, may change
   // the chunk locations in a record of any age.
   const { branch, epoch, hints } = entry;
