@@ -22,7 +22,7 @@ async function catchUp(cluster: MapCluster, brick: number, expected: Map<number,
 }
 
 /** Changes 12 grains while one of the two bricks is down. Returns the records read for it. */
-async function rebootDuringChanges(absent: number, present: number): Promise<number> {
+async function rebootDuringChanges(absent: number, present: number, slowness = 1): Promise<number> {
   const { cluster, expected } = await begin(31, grains);
   cluster.crash(absent);
   cluster.view({ primary: present, members: [present], chain: [cluster.shard] });
@@ -30,6 +30,7 @@ async function rebootDuringChanges(absent: number, present: number): Promise<num
   await writeAll(cluster, expected, 5000, 5005, 2000);
   await cluster.unmapRun(100, 2);
   for (const grain of [100, 101]) expected.delete(grain);
+  cluster.world.machine(absent).disk.dials.slowness = slowness;
   const read = await catchUp(cluster, absent, expected);
   assert.deepEqual(new Set(await cluster.sectors(101)), new Set([null]));
   return read;
@@ -42,6 +43,11 @@ test("after the reboot of a backup replica, only the changed records are read", 
 test("after the reboot of a primary, only the changed records are read", async () => {
   // The new primary also commits the last entry of the old one.
   assert.equal(await rebootDuringChanges(1, 2), 12 + 1);
+});
+
+test("a brick that is slow to accept the view has the changed records read only once", async () => {
+  // The primary repeats its handshake several times before the first flush ends.
+  assert.equal(await rebootDuringChanges(2, 1, 300), 12);
 });
 
 test("records that were set aside for a snapshot meanwhile are sent, too", async () => {

@@ -307,17 +307,18 @@ export function onHello(
     send(replica, from, "overlay", facts.commitOp, [payload]);
   }
   sendEntries(replica, role, peer);
-  sendNextPart(replica, peer);
 }
 
 export function onAck(replica: Replica, role: Primary, from: BrickNumber, op: number): void {
   const peer = role.peers.get(from);
   if (peer === undefined || peer.state !== "streaming" || op > replica.facts.lastOp) return;
   peer.lastHeardMs = replica.effects.nowMs();
-  if (peer.acked && op <= peer.ackedOp) return;
+  const isFirst = !peer.acked;
+  if (!isFirst && op <= peer.ackedOp) return;
   peer.acked = true;
   peer.ackedOp = op;
   advanceCommit(replica, role);
+  if (isFirst) sendNextPart(replica, peer);
 }
 
 export function onNeed(replica: Replica, role: Primary, from: BrickNumber, op: number): void {
