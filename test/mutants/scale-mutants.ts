@@ -10,6 +10,22 @@ export const scaleMutants: readonly Mutant[] = [
       instead: "noteView(false,",
       scenario: "after the reboot of a backup replica, only the changed records are read",
     },
+    {
+      name: "scale: each repeated handshake reads the changed records again",
+      file: "brick/map/replica/transfer.ts",
+      text: "!peer.acked || isStandInOnly(",
+      instead: "isStandInOnly(",
+      scenario: "a brick that is slow to accept the view has the changed records read only once",
+    },
+  ]),
+  ...inFile("test/sim/rules/views.test.ts", [
+    {
+      name: "scale: a new primary reads its shard separately to count hidden bytes",
+      file: "brick/upkeep/rewrite/splitter.ts",
+      text: "isShort() ? pageRecordsShort : pageRecordsDefault",
+      instead: "pageRecordsShort",
+      scenario: "a new primary reads its shard once, for both repair and the count of hidden bytes",
+    },
   ]),
   ...inFile("control/raft/raft-thesis.test.ts", [
     {

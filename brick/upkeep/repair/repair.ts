@@ -8,6 +8,7 @@ import type { TimeShare } from "../../host/time-share.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
+import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
 import { Throughput } from "../../metrics/throughput.ts";
@@ -97,9 +98,10 @@ export class Repair {
     this.#walkOf = deps.walk.add({
       newWalk: () => new RepairWalk(),
       goalOf: () => this.#cause(),
-      mayRun: ({ view }, walk) => {
-        walk.noteView(view?.view);
-        return true;
+      mayRun: (replica, walk) => {
+        walk.noteView(replica.view?.view);
+        // A scan waits as marks and the splitter do, so that a new primary reads once for all.
+        return walk.livingMax !== null || isLeadConfirmed(replica);
       },
       visit: (page) => this.#visit(page),
     });

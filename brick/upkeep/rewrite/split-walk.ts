@@ -108,6 +108,8 @@ export class SplitWalk extends ShardWalk {
   override finish(nowMs: number): void {
     super.finish(nowMs);
     this.isCounted = true;
+    // The other shards go first, even if this one is due again.
+    this.rank = nowMs;
     this.#baseBytes = this.#foundBytes - this.#begun!.hiddenByHostsBytes;
   }
 

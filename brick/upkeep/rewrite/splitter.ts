@@ -12,15 +12,24 @@ import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, grainBytes, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { mayBeShared } from "../../store/upkeep/protection.ts";
-import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
+import {
+  type MapWalk,
+  type Page,
+  pageRecordsDefault,
+  runTasks,
+  type WalkOf,
+} from "../walk/map-walk.ts";
 import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
 import { sourcesOf } from "./rewrite-plan.ts";
 import { coveredBytesOf, type GrainInShard, readRecords } from "./rewrite-records.ts";
 import { isSplitDue, paysIfShared, possibleSplits, type Split } from "./split-rule.ts";
 import { type SplitInputs, SplitWalk } from "./split-walk.ts";
 
-/** Pages are short, because the shards take turns and a page may hold a split for each record. */
-const pageRecords = 128;
+/**
+ * While space is short, the shards take turns with short pages, which may hold a split for each
+ * record. Otherwise the scan only counts, and goes through them as other jobs do, to share pages.
+ */
+const pageRecordsShort = 128;
 /** While space is short, the scan gets about half of a brick's time (see `TimeShare`). */
 const urgencyShort = 3 / 4;
 /** Splits in flight are capped at this count, and at the bytes the throttle admits in this time. */
@@ -56,19 +65,21 @@ export class Splitter {
   readonly #deps: SplitterDeps;
   readonly #rewriter: GrainRewriter;
   readonly #walkOf: WalkOf<SplitWalk>;
-  #pageCount = 0;
   #counted = { hiddenBytes: 0, atMs: 0 };
 
   constructor(deps: SplitterDeps) {
     this.#deps = deps;
     this.#rewriter = new GrainRewriter(deps, "upkeep");
+    const isShort = () => slackOf(deps.state()) < splitSlackMax;
     this.#walkOf = deps.walk.add({
-      pageRecords,
+      get pageRecords() {
+        return isShort() ? pageRecordsShort : pageRecordsDefault;
+      },
       newWalk: (replica) => this.#newWalk(replica),
       goalOf: () => "",
       mayRun: isLeadConfirmed,
       visit: (page) => this.#visit(page),
-      urgency: () => (slackOf(deps.state()) < splitSlackMax ? urgencyShort : 0),
+      urgency: () => (isShort() ? urgencyShort : 0),
     });
     deps.map.onCommit.push((replica) => this.#walkOf(replica)?.noteChange());
   }
@@ -126,7 +137,7 @@ export class Splitter {
   async #visit(page: Page<SplitWalk>): Promise<boolean> {
     const { replica, entries, walk } = page;
     // The shard goes to the back of the queue.
-    walk.rank = ++this.#pageCount;
+    if (slackOf(this.#deps.state()) < splitSlackMax) walk.rank = this.#deps.host.clock.nowMs();
     const tasks = await this.#tasksFor(this.#findIn(replica, entries, walk), walk);
     const isDone = await runTasks(page, tasks, this.#inFlightMax(), async (split) => {
       if (!(await this.#rewriter.rewrite(split.task))) return walk.noteFailure();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { begin } from "../../map/testing/map-cluster-writes.ts";
-import type { WalkJob } from "./map-walk.ts";
+import { pageRecordsDefault, type WalkJob } from "./map-walk.ts";
 import { ShardWalk } from "./shard-walk.ts";
 import { walkOn } from "./testing/walk-on.ts";
 
@@ -34,6 +34,14 @@ test("jobs that want the same records share one reading", async () => {
   const seen = [add(), add(), add()];
   await run();
   for (const grains of seen) assert.equal(new Set(grains).size, recordCount);
+  assert.equal(walk.recordCount, recordCount);
+});
+
+test("a job that names the default page size shares pages with one that names none", async () => {
+  const { walk, add, run } = await scene();
+  add({ pageRecords: pageRecordsDefault });
+  walk.add({ newWalk: () => new ShardWalk(), goalOf: () => "", visit: () => true });
+  await run();
   assert.equal(walk.recordCount, recordCount);
 });
 

@@ -19,7 +19,7 @@ import type { ShardWalk } from "./shard-walk.ts";
  * change of the table is then a commit, of which jobs learn from `MapService.onCommit`.
  */
 
-const pageRecordsDefault = 256;
+export const pageRecordsDefault = 256;
 /** The shortest pause between two pages of a job. */
 const pauseMs = 2;
 /** The poll interval of jobs that have nothing to do. */
@@ -115,7 +115,7 @@ export class MapWalk {
     const led = this.#deps.led();
     const steps = lanes.flatMap((lane) => this.#nextStep(lane, led) ?? []);
     const placeOf = ({ lane, replica, walk }: Step) =>
-      JSON.stringify([replica.shard, walk.after, walk.last, lane.job.pageRecords]);
+      JSON.stringify([replica.shard, walk.after, walk.last, pageRecordsOf(lane)]);
     for (const together of Map.groupBy(steps, placeOf).values()) this.#take(together);
   }
 
@@ -143,7 +143,7 @@ export class MapWalk {
     const { lane, replica, walk } = steps[0]!;
     const { table, shard, facts } = replica;
     const begunMs = clock.nowMs();
-    const limit = lane.job.pageRecords ?? pageRecordsDefault;
+    const limit = pageRecordsOf(lane);
     const read = readPage(table, { ...walk, shard, incarnation: facts.incarnation, limit });
     this.#reads.add(read);
     const page = await read;
@@ -176,6 +176,10 @@ export class MapWalk {
     if (next === null) walk.finish(this.#deps.clock.nowMs());
     else walk.after = next;
   }
+}
+
+function pageRecordsOf({ job }: Lane): number {
+  return job.pageRecords ?? pageRecordsDefault;
 }
 
 /** The job's walk of the shard, brought up to date with the primary and the goal. */

@@ -51,6 +51,21 @@ for (const role of ["primary", "backup replica"]) {
   });
 }
 
+test("a new primary reads its shard once, for both repair and the count of hidden bytes", async () => {
+  const scene = await ClusterScene.begin({ timing: { transferAfterMs: 600_000 } });
+  // More than a page of the walk.
+  const recordCount = 300;
+  for (let grain = 0; grain < recordCount; grain += 1) await scene.write(1, grain, "before");
+  await scene.run(5000);
+  const { members, primary } = scene.shard();
+  const { table } = scene.node(members.find((brick) => brick !== primary)!).map;
+  const before = table.scannedCount;
+  scene.crash(primary);
+  await scene.until(() => scene.isDown(primary));
+  await scene.run(10_000);
+  assert.equal(table.scannedCount - before, recordCount);
+});
+
 test("while a brick is down, new writes still get all their copies immediately", async () => {
   const scene = await ClusterScene.begin();
   const { members, primary } = scene.shard();
