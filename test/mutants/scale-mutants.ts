@@ -13,8 +13,8 @@ export const scaleMutants: readonly Mutant[] = [
     {
       name: "scale: each repeated handshake reads the changed records again",
       file: "brick/map/replica/transfer.ts",
-      text: "!peer.acked || isStandInOnly(",
-      instead: "isStandInOnly(",
+      text: "  if (!peer.acked) return;\n",
+      instead: "",
       scenario: "a brick that is slow to accept the view has the changed records read only once",
     },
   ]),

@@ -37,7 +37,8 @@ export function sendNextPart(replica: Replica, peer: PeerReplica): void {
   // have committed here, or the table scan would miss them.
   if (role.is !== "primary" || facts.commitOp < role.startOp) return;
   // Until the peer has acknowledged, the handshake may be repeated, and the transfer with it.
-  if (!peer.acked || isStandInOnly(replica, role, peer)) return;
+  if (!peer.acked) return;
+  if (isStandInOnly(replica, role, peer)) return;
   const nowMs = replica.effects.nowMs();
   if (transfer.inFlight === null) transfer.inFlight = { ...readPart(replica, transfer), sentMs: 0 };
   else if (nowMs - transfer.inFlight.sentMs < resendAfterMs) return;
