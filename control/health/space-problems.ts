@@ -107,7 +107,9 @@ function fullBrick(facts: HealthInput, brick: BrickRecord, holders: SpaceHolders
         doing: full
           ? "writes go on without it, as if it were down; it still serves what it stores"
           : "it goes on within the space that it has already",
-        advice: "free some space in that file system; the brick then takes new data again",
+        advice:
+          "free some space in the file system of its data, or of its --index; " +
+          "the brick then takes new data again",
       },
     ];
   }

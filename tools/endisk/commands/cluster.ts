@@ -36,7 +36,7 @@ export function addCluster(endisk: Command): void {
     )
     .option(
       "--lost-after <DURATION>",
-      "rebuild the data of a brick that has been down for this long (at first 1d)",
+      "rebuild the data of a brick that has been down for this long, 10m to 30d (at first 1d)",
     );
   withExamples(
     withClusterOptions(set),

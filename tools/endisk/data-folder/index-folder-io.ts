@@ -4,6 +4,7 @@ import { dirname, join, resolve } from "node:path";
 import { lockFile } from "../../../brick/machine/c-library-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import {
+  type IndexLink,
   indexFault,
   indexLinkName,
   indexName,
@@ -48,6 +49,7 @@ export function holdIndex(request: IndexRequest): HeldIndex | null {
   const folder = wanted === null ? from : resolve(wanted);
   const isCopied = folder !== from && namesIn(join(folder, indexName)).length === 0;
   const source = isCopied ? from : folder;
+  if (source !== from) refuseLeftover(folder, from, found);
   const fault = indexFault(source, found, brick.begun);
   if (fault !== null) throw new BrickStartError("invalid", fault);
   if (folder !== from) refuseVolatile(folder, store);
@@ -55,6 +57,8 @@ export function holdIndex(request: IndexRequest): HeldIndex | null {
     const why = "that is inside the present index; choose a folder outside it";
     throw new BrickStartError("invalid", `--index ${folder}: ${why}`);
   }
+  // RocksDB would report a read-only disk as a failure of its lock file, without a remedy.
+  if (!isCopied) fs.accessSync(join(folder, indexName), fs.constants.W_OK);
   let lock = lockIndex(source);
   // The store's own folder is named ".", so that the data directory can be moved.
   const link = { ...found, folder: folder === store ? "." : folder };
@@ -91,6 +95,17 @@ export function holdIndex(request: IndexRequest): HeldIndex | null {
     },
     release: () => fs.closeSync(lock),
   };
+}
+
+/** A move leaves the old index behind, where it is in the way of a move back to that folder. */
+function refuseLeftover(folder: string, from: string, link: IndexLink): void {
+  const index = join(folder, indexName);
+  const isOwn = namesIn(index).some((name) => name.startsWith(markName(link.uuid, "")));
+  if (!isOwn || indexFault(folder, link, false) === null) return;
+  if (indexFault(from, link, true) !== null) return;
+  const why = `${index} is from another start, and the brick's index is in ${from}`;
+  const how = `move ${index} away, or choose another folder`;
+  throw new BrickStartError("invalid", `--index ${folder}: ${why}: ${how}`);
 }
 
 /** The index holds the address map, so a reboot must not empty its folder while the log stays. */

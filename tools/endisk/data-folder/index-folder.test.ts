@@ -56,8 +56,19 @@ test("an index of an earlier start is refused", (t) => {
   start(flash);
   fs.cpSync(flash, join(root, "older"), { recursive: true });
   start(null);
-  assert.throws(() => start(join(root, "older")), /of different starts/);
+  assert.throws(() => start(join(root, "older")), /is from another start/);
   assert.equal(start(null), "kept");
+  fs.rmSync(flash, { recursive: true });
+  assert.throws(() => start(join(root, "older")), /of different starts/);
+});
+
+test("a move back to a folder that has the old index says what is in the way", (t) => {
+  const { storeFolder, flash, start } = brickIn(t);
+  start(flash);
+  start(storeFolder);
+  assert.throws(() => start(flash), /move \S+flash\/index away/);
+  fs.rmSync(join(flash, "index"), { recursive: true });
+  assert.equal(start(flash), "kept");
 });
 
 test("an index that RocksDB would begin anew is refused", (t) => {

@@ -23,7 +23,7 @@ const linkSchema = z.object({
   /** The tokens that the mark may have. There are two while it is being renewed. */
   tokens: z.array(z.string().regex(/^[0-9a-f]{16}$/)).min(1),
 });
-type IndexLink = z.infer<typeof linkSchema>;
+export type IndexLink = z.infer<typeof linkSchema>;
 
 export function markName(uuid: string, token: string): string {
   return `${markPrefix}${uuid}-${token}`;
