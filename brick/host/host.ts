@@ -161,8 +161,8 @@ export interface KvRange {
   readonly start: Buffer;
   readonly end: Buffer;
   readonly limit: number;
-  /** Promises that no byte of a value is above 127. Such a range takes 40 % less time to read. */
-  readonly areValuesAscii?: boolean;
+  /** Promises that no byte of a key or value is above 127. Such a range is much faster to read. */
+  readonly isAscii?: boolean;
 }
 
 /** Changes, or the key-value pairs of a read, encoded by kv-batch.ts. */

@@ -23,8 +23,8 @@ export class BatchEncoder {
     this.#pieceBytes = pieceBytes;
   }
 
-  /** A value that is a string has one character for each byte. */
-  add({ key, value }: { key: Buffer; value: Buffer | string | null }): void {
+  /** A string has one character for each byte. */
+  add({ key, value }: { key: Buffer | string; value: Buffer | string | null }): void {
     const valueBytes = value === null ? 0 : value.length;
     const lengthBytes = headBytes + key.length + valueBytes;
     if (this.#at + lengthBytes > this.#piece.length) {
@@ -35,10 +35,14 @@ export class BatchEncoder {
     const keyAt = this.#at + headBytes;
     piece.writeUInt32LE(key.length, this.#at);
     piece.writeUInt32LE(value === null ? 0 : valueBytes + 1, this.#at + 4);
-    piece.set(key, keyAt);
-    if (typeof value === "string") piece.write(value, keyAt + key.length, "latin1");
-    else if (value !== null) piece.set(value, keyAt + key.length);
+    this.#put(key, keyAt);
+    if (value !== null) this.#put(value, keyAt + key.length);
     this.#at += lengthBytes;
+  }
+
+  #put(bytes: Buffer | string, at: number): void {
+    if (typeof bytes === "string") this.#piece.write(bytes, at, "latin1");
+    else this.#piece.set(bytes, at);
   }
 
   /** The finished batch. Nothing may be added afterwards. */

@@ -77,21 +77,21 @@ const rangeStepBytes = 1 * MiB;
 const readPieceBytes = 64 * KiB;
 
 /**
- * Calls `take` for at most `limit` pairs with start <= key < end, in order. ASCII values come as
+ * Calls `take` for at most `limit` pairs with start <= key < end, in order. An ASCII range comes as
  * strings.
  */
-export function eachInRange<Value extends Buffer | string = Buffer>(
+export function eachInRange<Bytes extends Buffer | string = Buffer>(
   rocks: RocksReads,
   store: RocksStore,
-  { start, end, limit, areValuesAscii }: KvRange,
-  take: (key: Buffer, value: Value) => void,
+  { start, end, limit, isAscii }: KvRange,
+  take: (key: Bytes, value: Bytes) => void,
 ): void {
   if (limit <= 0 || Buffer.compare(start, end) >= 0) return;
   const iterator = rocks.iterator_init(store, {
     keys: true,
     values: true,
-    keyEncoding: "buffer",
-    valueEncoding: areValuesAscii ? "utf8" : "buffer",
+    keyEncoding: isAscii ? "utf8" : "buffer",
+    valueEncoding: isAscii ? "utf8" : "buffer",
     gte: start,
     lt: end,
     limit: Math.min(limit, 2 ** 31 - 1),
@@ -103,7 +103,8 @@ export function eachInRange<Value extends Buffer | string = Buffer>(
         iterator,
         Math.min(left, rangeStepPairs),
       );
-      for (let at = 0; at + 1 < rows.length; at += 2) take(rows[at]!, rows[at + 1] as Value);
+      for (let at = 0; at + 1 < rows.length; at += 2)
+        take(rows[at] as Bytes, rows[at + 1] as Bytes);
       left -= rows.length / 2;
       if (finished) break;
     }

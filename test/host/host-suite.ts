@@ -238,13 +238,13 @@ export function examineDisk(
       await kv.close();
     });
 
-    examine("a scan that is promised ASCII values returns the same bytes", async (disk) => {
+    examine("a scan that is promised ASCII returns the same bytes", async (disk) => {
       const kv = await disk.openKv("index");
       const value = Buffer.from(Array.from({ length: 128 }, (_, byte) => byte));
-      const pair = { key: Buffer.from([1, 0xff, 0x80]), value };
+      const pair = { key: Buffer.from([1, 0, 0x7f]), value };
       kv.write([pair], { sync: true });
       const range = { start: Buffer.from([1]), end: Buffer.from([2]), limit: 2 };
-      assert.deepEqual([...decodeBatch(await kv.scan({ ...range, areValuesAscii: true }))], [pair]);
+      assert.deepEqual([...decodeBatch(await kv.scan({ ...range, isAscii: true }))], [pair]);
       await kv.close();
     });
 

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { isAscii } from "node:buffer";
 import { test } from "node:test";
-import { decodeChunkEntry, encodeChunkEntry } from "./store-keys.ts";
+import fc from "fast-check";
+import { chunkKvKey, decodeChunkEntry, encodeChunkEntry, readChunkKey } from "./store-keys.ts";
 
 test("a chunk's entry is ASCII, whatever its numbers are", () => {
   const place = { segment: 2 ** 32 - 1, epoch: 2 ** 31, offsetBytes: 128, lengthBytes: 65_536 };
@@ -10,4 +11,18 @@ test("a chunk's entry is ASCII, whatever its numbers are", () => {
   assert.equal(bytes.toString("hex"), "0103037f7f0f7f7f7f7f080000000000000001000000040000");
   assert.ok(isAscii(bytes));
   assert.deepEqual(decodeChunkEntry(bytes), entry);
+});
+
+test("a chunk's key in the index is ASCII, gives the key back, and keeps the order of keys", () => {
+  const keys = fc.uint8Array({ minLength: 32, maxLength: 32 }).map((bytes) => Buffer.from(bytes));
+  fc.assert(
+    fc.property(keys, keys, fc.nat(31), (key, other, sharedBytes) => {
+      const kvKey = chunkKvKey(key);
+      assert.ok(isAscii(kvKey));
+      assert.deepEqual(readChunkKey(kvKey, kvKey.length), key);
+      key.copy(other, 0, 0, sharedBytes);
+      assert.equal(kvKey.compare(chunkKvKey(other)), key.compare(other));
+    }),
+  );
+  assert.equal(chunkKvKey(Buffer.alloc(32, 0xff)).toString("hex"), `01${"7f".repeat(36)}78`);
 });

@@ -1,4 +1,5 @@
 import { assert } from "../../assert.ts";
+import { chunkKeyBytes } from "../../chunk/key.ts";
 import { crc32 } from "../../crc32.ts";
 import type { KvChange } from "../../host/host.ts";
 import type { RecordChunk } from "../../log/batch-format.ts";
@@ -10,10 +11,10 @@ import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 /**
  * The store's entries in the key-value store, big-endian:
  *
- * Chunk index. Key: 0x01, chunk key[32]. Value, 25 bytes:
+ * Chunk index. Key: 0x01, chunk key[37]. Value, 25 bytes:
  *   version[1] = 1, flags[1] (1: found damaged, 2: shared), GC epoch[3], segment[5],
  *   segment epoch[5], offset in the segment[5], chunk length[5]
- *   Each byte holds seven bits, because RocksDB's binding makes a string much faster than a buffer.
+ *   Each byte of both holds seven bits: RocksDB's binding makes a string much faster than a buffer.
  *
  * Checkpoint. Key: 0x03 0x01. Value, 48 bytes:
  *   version[1] = 1, zero[3], next log position[8], segment[4], offset in it[4],
@@ -30,7 +31,7 @@ import { readUint64, writeUint64 } from "../../memory/uint64.ts";
  */
 export const kvPrefix = { chunk: 1, map: 2, store: 3 } as const;
 
-export const chunkKvKeyBytes = 33;
+export const chunkKvKeyBytes = 38;
 /** All chunk keys lie in [indexStart, indexEnd). */
 export const indexStart = Buffer.from([kvPrefix.chunk]);
 export const indexEnd = Buffer.from([kvPrefix.chunk + 1]);
@@ -62,9 +63,32 @@ export function chunkEntry(chunk: RecordChunk, location: RecordLocation): ChunkE
   };
 }
 
+/** The index's key for a chunk. Such keys sort like the chunks' keys. */
 export function chunkKvKey(key: Buffer, out = Buffer.allocUnsafe(chunkKvKeyBytes)): Buffer {
   out[0] = kvPrefix.chunk;
-  key.copy(out, 1);
+  let bits = 0;
+  let bitCount = 0;
+  let to = 1;
+  for (let from = 0; from < chunkKeyBytes; from += 1) {
+    bits = (bits << 8) | key[from]!;
+    for (bitCount += 8; bitCount >= 7; bitCount -= 7) out[to++] = (bits >> (bitCount - 7)) & 0x7f;
+  }
+  out[to] = (bits << (7 - bitCount)) & 0x7f;
+  return out;
+}
+
+/** Reverses `chunkKvKey` for the index's key that ends at `endAt`. */
+export function readChunkKey(bytes: Buffer, endAt: number, out = Buffer.alloc(chunkKeyBytes)) {
+  let bits = 0;
+  let bitCount = 0;
+  let to = 0;
+  for (let from = endAt - chunkKvKeyBytes + 1; from < endAt; from += 1) {
+    bits = (bits << 7) | bytes[from]!;
+    bitCount += 7;
+    if (bitCount < 8) continue;
+    bitCount -= 8;
+    out[to++] = bits >> bitCount;
+  }
   return out;
 }
 

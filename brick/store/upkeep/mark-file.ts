@@ -1,6 +1,7 @@
+import { chunkKeyBytes } from "../../chunk/key.ts";
 import { crc32 } from "../../crc32.ts";
 import { type Disk, DiskError, type DiskFile } from "../../host/host.ts";
-import { chunkKvKeyBytes, indexEnd, indexStart } from "../index/store-keys.ts";
+import { chunkKvKey, indexEnd } from "../index/store-keys.ts";
 import { MarkTable, markWords, tableSlotBytes, writeMark } from "./mark-table.ts";
 
 /**
@@ -86,9 +87,9 @@ export class MarkFile {
   /** The first key of a range in the chunk index, or the index's end after the last range. */
   startOf(range: number): Buffer {
     if (range === this.rangeCount) return indexEnd;
-    const start = Buffer.concat([indexStart], chunkKvKeyBytes);
-    start.writeUInt16BE(range << (rangeBitsMax - this.#rangeBits), indexStart.length);
-    return start;
+    const first = Buffer.alloc(chunkKeyBytes);
+    first.writeUInt16BE(range << (rangeBitsMax - this.#rangeBits));
+    return chunkKvKey(first);
   }
 
   add(key: Buffer, tag: number): void {

@@ -63,10 +63,10 @@ export class MarkTable {
     return true;
   }
 
-  /** The slot of the mark for the key at `keyAt`, or -1. Several keys may have the same mark. */
-  find(bytes: Buffer, keyAt: number): number {
-    const last = bytes.readUInt16BE(keyAt + chunkKeyBytes - 2);
-    const slot = this.#slotOf(bytes.readUInt32BE(keyAt), bytes.readUInt32BE(keyAt + 4), last);
+  /** The slot of the mark for the key, or -1. Several keys may have the same mark. */
+  find(key: Buffer): number {
+    const last = key.readUInt16BE(chunkKeyBytes - 2);
+    const slot = this.#slotOf(key.readUInt32BE(0), key.readUInt32BE(4), last);
     return this.#flags[slot] === 0 ? -1 : slot;
   }
 

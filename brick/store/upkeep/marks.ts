@@ -2,7 +2,7 @@ import { chunkKeyBytes } from "../../chunk/key.ts";
 import type { Kv } from "../../host/host.ts";
 import { visitPairs } from "../../host/kv-batch.ts";
 import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
-import { type ChunkEntry, decodeChunkEntry } from "../index/store-keys.ts";
+import { type ChunkEntry, decodeChunkEntry, readChunkKey } from "../index/store-keys.ts";
 import { MarkFile, type MarkFileDeps, removeMarkFiles } from "./mark-file.ts";
 import { type MarkTable, markName } from "./mark-table.ts";
 import type { Protection } from "./protection.ts";
@@ -38,8 +38,8 @@ interface Round {
   readonly lacking: Set<string>;
 }
 
-/** Gets a key of the index at `keyAt`, and its entry as of the last checkpoint. */
-type Visit = (bytes: Buffer, keyAt: number, stored: ChunkEntry) => void;
+/** Gets a chunk's key, whose memory is reused, and its entry as of the last checkpoint. */
+type Visit = (key: Buffer, stored: ChunkEntry) => void;
 
 /**
  * A look-up for each mark would take days on a large brick. So a brick answers a mark with "I have
@@ -133,16 +133,16 @@ export class Marks {
         table.noteMatched(slot);
         protection.noteSharing(name, entry, table.isShared(slot), epoch);
       };
-      const isWhole = await this.#scan(round, range, pace, (bytes, keyAt, stored) => {
-        const slot = table.find(bytes, keyAt);
+      const isWhole = await this.#scan(round, range, pace, (key, stored) => {
+        const slot = table.find(key);
         if (slot < 0) return;
-        const name = nameAt(bytes, keyAt);
+        const name = keyName(key);
         match(slot, name, index.findStored(name, stored));
       });
       if (!isWhole) return this.#end(round);
-      const keys = (unwritten.get(range) ?? []).filter((key) => table.find(key, 0) >= 0);
+      const keys = (unwritten.get(range) ?? []).filter((key) => table.find(key) >= 0);
       await index.findMany(keys, (at, entry) => {
-        match(table.find(keys[at]!, 0), keyName(keys[at]!), entry);
+        match(table.find(keys[at]!), keyName(keys[at]!), entry);
       });
       for (const name of table.unmatched()) {
         isTrue = false;
@@ -174,9 +174,9 @@ export class Marks {
     for (let range = 0; range < round.file.rangeCount; range += 1) {
       const table = await this.#load(round, range);
       if (table === null) return this.#end(round);
-      const isWhole = await this.#scan(round, range, pace, (bytes, keyAt, stored) => {
-        if (table.find(bytes, keyAt) >= 0) return;
-        const name = nameAt(bytes, keyAt);
+      const isWhole = await this.#scan(round, range, pace, (key, stored) => {
+        if (table.find(key) >= 0) return;
+        const name = keyName(key);
         const entry = index.findStored(name, stored);
         if (entry === null || protection.isProtectedSince(before, entry) || isPinned(name)) return;
         index.remove(name, entry);
@@ -237,25 +237,22 @@ export class Marks {
   async #scan(round: Round, range: number, pace: PassPace, visit: Visit): Promise<boolean> {
     const { index, kv } = this.#deps;
     const limit = pace.stepChunks;
+    const key = Buffer.alloc(chunkKeyBytes);
     const end = round.file.startOf(range + 1);
     for (let start: Buffer | null = round.file.startOf(range); start !== null; await pace.rest()) {
       if (!pace.mayGoOn()) return false;
       const { storedVersion } = index;
-      const pairs = await kv.scan({ start, end, limit, areValuesAscii: true });
+      const pairs = await kv.scan({ start, end, limit, isAscii: true });
       if (round.stage === "over" || !pace.mayGoOn()) return false;
       // A checkpoint was written meanwhile, so the entries may be stale: read them again.
       if (index.storedVersion !== storedVersion) continue;
       start = visitPairs(pairs, limit, (bytes, _keyAt, valueAt, endAt) => {
         const stored = decodeChunkEntry(bytes, valueAt, endAt);
-        if (stored !== null) visit(bytes, valueAt - chunkKeyBytes, stored);
+        if (stored !== null) visit(readChunkKey(bytes, valueAt, key), stored);
       });
     }
     return true;
   }
-}
-
-function nameAt(bytes: Buffer, keyAt: number): string {
-  return bytes.toString("latin1", keyAt, keyAt + chunkKeyBytes);
 }
 
 function noteLacking({ lacking }: Round, name: string): void {

@@ -1,4 +1,4 @@
-import { chunkKey, chunkKeyBytes, keyEquals } from "../../chunk/key.ts";
+import { chunkKey, keyEquals } from "../../chunk/key.ts";
 import { type Clock, DiskError, type DiskFile, type Kv, type KvChange } from "../../host/host.ts";
 import { visitPairs } from "../../host/kv-batch.ts";
 import { ShortTurns } from "../../host/short-turns.ts";
@@ -17,6 +17,7 @@ import {
   encodeScrubPosition,
   indexEnd,
   indexStart,
+  readChunkKey,
   type ScrubPosition,
   scrubKvKey,
 } from "../index/store-keys.ts";
@@ -224,7 +225,7 @@ export class Scrub {
       start = visitPairs(pairs, indexEntriesPerRead, (bytes, _keyAt, valueAt, endAt) => {
         const entry = decodeChunkEntry(bytes, valueAt, endAt);
         if (entry === null || !inRanges(entry, step)) return;
-        suspects.push(Buffer.from(bytes.subarray(valueAt - chunkKeyBytes, valueAt)));
+        suspects.push(readChunkKey(bytes, valueAt));
       });
     }
     for (const key of suspects) {
