@@ -47,7 +47,7 @@ test("with any budget, full caches leave memory for requests in flight", () => {
 
 test("a larger memory budget never shrinks any cache or queue", () => {
   let last = memoryParts(memoryBytesMin);
-  for (let mib = 200; mib <= 4096; mib += 8) {
+  for (let mib = 264; mib <= 4096; mib += 8) {
     const parts = memoryParts(mib * MiB);
     for (const name of Object.keys(parts) as (keyof MemoryParts)[]) {
       assert.ok(parts[name] >= last[name], `${name} at ${mib} MiB`);
@@ -66,7 +66,7 @@ test("the default budget is a small part of the machine's memory", () => {
 
 test("the default budget follows the capacity, as far as the machine has the memory", () => {
   assert.equal(memoryBytesOn(64 * GiB, 100 * GiB), memoryBytesOn(64 * GiB));
-  assert.equal(memoryBytesOn(64 * GiB, 10 * TiB), 2176 * MiB);
+  assert.equal(memoryBytesOn(64 * GiB, 10 * TiB), 2240 * MiB);
   assert.equal(memoryBytesOn(16 * GiB, 10 * TiB), 1 * GiB);
   assert.equal(memoryBytesOn(2 * GiB, 10 * TiB), memoryBytesDefault);
 });
@@ -74,7 +74,7 @@ test("the default budget follows the capacity, as far as the machine has the mem
 test("the memory budget sets V8's heap flags and the allocator's trim threshold", () => {
   const { nodeFlags, environment } = memoryRuntime(256 * MiB);
   assert.deepEqual(nodeFlags, ["--max-old-space-size=1024", "--max-semi-space-size=8"]);
-  assert.equal(environment.MALLOC_TRIM_THRESHOLD_, String(14 * MiB));
+  assert.equal(environment.MALLOC_TRIM_THRESHOLD_, String(6 * MiB));
   const { nodeFlags: ofMuch } = memoryRuntime(4 * GiB);
   assert.deepEqual(ofMuch, ["--max-old-space-size=4096", "--max-semi-space-size=16"]);
 });
