@@ -30,6 +30,7 @@ import {
   recordGrant,
   recordKeepalive,
   shardReports,
+  shortageCommands,
   shouldCommitTime,
 } from "./membership/membership.ts";
 import type { Recoveries } from "./membership/recovery.ts";
@@ -43,7 +44,7 @@ import type { Command, CommandOf } from "./state/commands.ts";
 import { previewCommand } from "./state/committed-entry.ts";
 import { destructionsDue } from "./state/deletion-commands.ts";
 import { isShortOfSpace } from "./state/free-space.ts";
-import { grownBricks } from "./state/growth.ts";
+import { bricksToGrow, grownBricks } from "./state/growth.ts";
 import { levelCommand } from "./state/levels.ts";
 import { restartsDue } from "./state/loss-commands.ts";
 
@@ -199,6 +200,9 @@ export class Leadership {
     const { reportsVersion } = this.#tracker;
     if (!recordKeepalive(this.#tracker, from, keepalive, this.#nowMs())) return;
     this.#clusterTime.witness(from, keepalive, this.#nowMs());
+    for (const command of shortageCommands(this.#tracker, this.#deps.state(), from)) {
+      this.#decideIfValid(command);
+    }
     const arrival = arrivalCommand(this.#tracker, this.#deps.state(), from, keepalive);
     if (arrival !== null) {
       const fault = await this.#admitBrick(from, arrival);
@@ -299,6 +303,9 @@ export class Leadership {
 
   #review(state: ClusterState): void {
     for (const command of damageCommands(this.#tracker, state)) this.#decideIfValid(command);
+    for (const { number } of bricksToGrow(state)) {
+      this.#decideIfValid({ type: "growBrick", number });
+    }
     for (const { number } of grownBricks(state)) {
       this.#decideIfValid({ type: "brickGrown", number });
     }

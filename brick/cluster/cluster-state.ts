@@ -156,7 +156,7 @@ export interface BrickRecord {
   readonly voter: boolean;
   /** A hot spare holds no data until it replaces a lost brick. */
   readonly spare: boolean;
-  /** The brick was added with far more free space than the others, so rebalancing fills it. */
+  /** The brick has far more free space than the others, and rebalancing fills it. */
   readonly growing: boolean;
   /**
    * The brick is draining or lost, and some of its data has not been copied elsewhere yet. A lost

@@ -1,5 +1,6 @@
 import type { BrickNumber } from "../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, isReachable } from "./cluster-state.ts";
+import { strandedBricks } from "./fair-share.ts";
 import { type Crowd, clusterUsedShare, isCrowded, isLasting } from "./placement.ts";
 import { isSpaceComing } from "./space-freed.ts";
 
@@ -62,7 +63,8 @@ export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
   const isDestroying =
     Object.keys(state.deleted).length > 0 ||
     isSpaceComing(state.spaceFreed, state.clusterTimeMs, true);
-  return !isBalancing && !isDestroying && areBricksFull(state, copies);
+  const isFull = areBricksFull(state, copies) && strandedBricks(state).length === 0;
+  return !isBalancing && !isDestroying && isFull;
 }
 
 /**

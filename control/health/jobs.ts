@@ -5,6 +5,7 @@ import {
   type VolumeRecord,
   widenedVolumes,
 } from "../../brick/cluster/cluster-state.ts";
+import { shareBytesOf } from "../../brick/cluster/fair-share.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
 import { sanitizeWhole } from "../../brick/logical-unit/sanitize.ts";
 import { type Progress, progressOf } from "../../brick/metrics/progress.ts";
@@ -12,7 +13,6 @@ import { type Job, job as jobSchema } from "../api/resources/cluster-resources.t
 import { progressView } from "../api/resources/fields.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
-import { shareBytesOf } from "../state/growth.ts";
 import { backupJobs } from "./backup-status.ts";
 import { type CopyLimit, repairLimit } from "./copy-limit.ts";
 import { type HealthInput, notedAt } from "./health-input.ts";

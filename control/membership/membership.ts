@@ -546,6 +546,22 @@ function isHeardNow(tracker: BrickTracker, heard: HeardBrick, nowMs: number): bo
   return nowMs - fromMs < keepaliveEveryMs * missedRounds;
 }
 
+/**
+ * The report of a brick that has just become short of space. It cannot wait for the next check:
+ * until gateways know, they send it chunks inside map entries, which it cannot hold back.
+ */
+export function shortageCommands(
+  tracker: BrickTracker,
+  state: ClusterState,
+  from: BrickNumber,
+): Command[] {
+  const heard = tracker.heard.get(from)!;
+  if (!mayGrant(tracker, state, from, heard.boot)) return [];
+  const brick = brickOf(state, from)!;
+  const isNews = heard.keepalive.pressure?.short === true && brick.pressure?.short !== true;
+  return isNews ? spaceCommands(state, brick, heard) : [];
+}
+
 function spaceCommands(state: ClusterState, brick: BrickRecord, heard: HeardBrick): Command[] {
   const { keepalive } = heard;
   const worse = isHealthWorthNoting(state, brick, keepalive.health);

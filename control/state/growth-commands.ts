@@ -3,11 +3,13 @@ import { brickOf, type ClusterState } from "../../brick/cluster/cluster-state.ts
 import { rebalanceModes } from "../../brick/cluster/settings.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { brickNumber, type CommandIn, leaderCommand, plainCommand } from "./command-row.ts";
-import { withSpareUsed } from "./growth.ts";
+import { bricksToGrow, withSpareUsed } from "./growth.ts";
 
 export const growthCommands = {
   /** Puts a spare into service although no brick was lost. */
   useSpare: plainCommand(useSpare, { number: brickNumber }),
+  /** Starts rebalancing onto a brick, because the others are full. */
+  growBrick: leaderCommand(growBrick, { number: brickNumber }),
   /** Records that rebalancing has moved a fair share of the data to the brick. */
   brickGrown: leaderCommand(brickGrown, { number: brickNumber }),
   setRebalance: plainCommand(setRebalance, { mode: z.enum(rebalanceModes) }),
@@ -28,6 +30,14 @@ function useSpare(state: ClusterState, { number }: CommandOf<"useSpare">): Appli
     return refuse(state, "no_change", `brick ${number} is not a spare: it stores data`);
   }
   return done(withSpareUsed(state, brick));
+}
+
+function growBrick(state: ClusterState, { number }: CommandOf<"growBrick">): Applied {
+  const brick = bricksToGrow(state).find((brick) => brick.number === number);
+  if (brick === undefined) {
+    return refuse(state, "no_change", `brick ${number} needs no rebalancing`);
+  }
+  return done({ ...state, bricks: { ...state.bricks, [number]: { ...brick, growing: true } } });
 }
 
 function brickGrown(state: ClusterState, { number }: CommandOf<"brickGrown">): Applied {

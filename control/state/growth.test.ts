@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BrickRecord } from "../../brick/cluster/cluster-state.ts";
+import { isSpaceExhausted } from "../../brick/cluster/full-bricks.ts";
 import { repairPlacement } from "../../brick/cluster/placement.ts";
 import { noHealth } from "./brick-commands.ts";
 import type { Command } from "./commands.ts";
-import { grownBricks } from "./growth.ts";
+import { bricksToGrow, grownBricks } from "./growth.ts";
 import { replicasNow } from "./shard-commands.ts";
-import { announcement, facts, TestCluster } from "./testing/test-cluster.ts";
+import { announcement, facts, TestCluster, uuid } from "./testing/test-cluster.ts";
 
 /** Joins and announces another brick, and returns its number. */
 function join(cluster: TestCluster, { spare = false, domain = "" } = {}): number {
@@ -62,6 +63,47 @@ test("a brick is not rebalanced if it joins an empty cluster, or was only down",
   for (const other of [1, 2, 3]) space(cluster, other, 0.9 * brick(cluster, other).capacityBytes);
   cluster.ok({ type: "brickUp", number, boot: brick(cluster, number).boot });
   assert.equal(brick(cluster, number).growing, false);
+});
+
+/** Bricks 1 and 2 are full, brick 3 is half empty, and a volume wants two copies. */
+function unevenCluster(): TestCluster {
+  const cluster = clusterUsed(3, 0.5);
+  const volume = { name: "red", uuid: uuid(100), sizeBytes: 2 ** 30, copies: 2 };
+  cluster.ok({ type: "createVolume", ...volume, degradedWrites: true });
+  space(cluster, 1, 0.96 * brick(cluster, 1).capacityBytes, true);
+  assert.deepEqual(bricksToGrow(cluster.state), []);
+  space(cluster, 2, 0.96 * brick(cluster, 2).capacityBytes, true);
+  return cluster;
+}
+
+test("the last brick with space is rebalanced before writes are refused", () => {
+  const cluster = unevenCluster();
+  cluster.down(3);
+  assert.equal(isSpaceExhausted(cluster.state, 2), false);
+  cluster.refused({ type: "growBrick", number: 3 });
+  cluster.up(3);
+  cluster.ok({ type: "growBrick", number: 3 });
+  assert.equal(brick(cluster, 3).growing, true);
+  space(cluster, 3, 0.92 * brick(cluster, 3).capacityBytes);
+  cluster.ok({ type: "brickGrown", number: 3 });
+  assert.deepEqual(bricksToGrow(cluster.state), []);
+  assert.equal(isSpaceExhausted(cluster.state, 2), true);
+});
+
+test("writes do not wait for a rebalancing that could never end", () => {
+  const { capacityBytes, usedBytes } = brick(unevenCluster(), 3);
+  const large = { capacityBytes: 3 * capacityBytes, usedBytes, full: false, health: noHealth };
+  const obstacles: Command[] = [
+    { type: "setRebalance", mode: "off" },
+    { type: "pinVolume", name: "red", brick: 3 },
+    { type: "brickSpace", number: 3, ...large },
+  ];
+  for (const obstacle of obstacles) {
+    const cluster = unevenCluster();
+    cluster.ok(obstacle);
+    assert.deepEqual(bricksToGrow(cluster.state), [], obstacle.type);
+    assert.equal(isSpaceExhausted(cluster.state, 2), true, obstacle.type);
+  }
 });
 
 test("a spare holds nothing until a brick is lost, and then takes its place", () => {

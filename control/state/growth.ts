@@ -2,36 +2,28 @@ import {
   type BrickRecord,
   type ClusterState,
   isReachable,
-  usedShareOf,
 } from "../../brick/cluster/cluster-state.ts";
 import { domainsOf } from "../../brick/cluster/failure-domain.ts";
-import { isLasting } from "../../brick/cluster/placement.ts";
+import { isBelowShare, strandedBricks } from "../../brick/cluster/fair-share.ts";
 
 /**
  * Decides which bricks are rebalanced. A brick is `growing` if it starts emptier than the others: a
  * new brick, a spare that replaces a lost one, or a lost one that returns. Rebalancing moves data
- * to it until it has its share. A brick that was only down is never rebalanced, so that reboots
- * move no data.
+ * to it until it has its share. A brick that was only down is not rebalanced, so that reboots move
+ * no data, unless new data would otherwise be refused.
  */
-
-/** Rebalancing stops once a brick's used fraction is within this of the others' average. */
-const balancedShare = 1 / 20;
-
-/** The used bytes at which rebalancing onto this brick is complete. */
-export function shareBytesOf(state: ClusterState, brick: BrickRecord): number {
-  const others = Object.values(state.bricks).filter(
-    (other) => isLasting(other) && other.number !== brick.number,
-  );
-  return Math.max(0, usedShareOf(others) - balancedShare) * brick.capacityBytes;
-}
-
-function isBelowShare(state: ClusterState, brick: BrickRecord): boolean {
-  return brick.usedBytes < shareBytesOf(state, brick);
-}
 
 /** Marks a brick that enters service as a rebalancing target if it is emptier than the others. */
 export function withGrowth(state: ClusterState, brick: BrickRecord): BrickRecord {
   return { ...brick, growing: !brick.spare && isBelowShare(state, brick) };
+}
+
+/** The `strandedBricks` that are to be rebalanced, once the others are certain to be full. */
+export function bricksToGrow(state: ClusterState): BrickRecord[] {
+  const isUncertain = (brick: BrickRecord) =>
+    brick.full && isReachable(brick) && (brick.pressure?.reclaiming || brick.pressure?.counting);
+  if (Object.values(state.bricks).some(isUncertain)) return [];
+  return strandedBricks(state).filter((brick) => isReachable(brick) && !brick.growing);
 }
 
 /** Puts a spare, if there is one, into service for a lost brick. It prefers the same rack. */

@@ -146,6 +146,14 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "a full cluster accepts new data once a brick is added",
     },
     {
+      name: "space: nothing moves to the last brick with space",
+      file: "control/leader.ts",
+      text: 'this.#decideIfValid({ type: "growBrick", number });',
+      instead: "void number;",
+      scenario:
+        "if only a brick that is down has free space, writes wait for it instead of failing",
+    },
+    {
       name: "space: a brick that is down counts as full",
       file: "brick/cluster/full-bricks.ts",
       text: "return !brick.full || (isReachable(brick) &&",
@@ -189,6 +197,13 @@ export const spaceMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("test/sim/overwrite.test.ts", [
+    {
+      name: "space: the news of a shortage waits for the leader's next check",
+      file: "control/membership/membership.ts",
+      text: "return isNews ? spaceCommands(state, brick, heard) : [];",
+      instead: "return isNews ? [] : [];",
+      scenario: "gateways learn at once that a brick is short of space",
+    },
     {
       name: "space: hosts are never slowed down",
       file: "brick/store/chunk-store.ts",

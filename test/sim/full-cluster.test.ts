@@ -194,7 +194,7 @@ test("if only a brick that is down has free space, writes wait for it instead of
   const { scene, volume } = space;
   await space.fill(space.blocksFor(0.6));
   scene.crash(3);
-  const count = space.blocksFor(0.18);
+  const count = space.blocksFor(0.19);
   const filled = volume.fill({ first: space.filledCount, count });
   await scene.run(150_000);
   assert.ok(volume.outcomes.has("unavailable"), "the two others have taken it all");

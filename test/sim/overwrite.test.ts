@@ -30,6 +30,23 @@ test("a nearly full cluster accepts mixed-size overwrites of an encrypted volume
   await space.check();
 });
 
+test("gateways learn at once that a brick is short of space", async () => {
+  const space = await SpaceScene.begin();
+  const { scene } = space;
+  const untoldMs = new Map(scene.cluster.bricks.map((brick) => [brick, 0]));
+  const isTold = (brick: number) => scene.state.bricks[brick]!.pressure?.short === true;
+  const watch = () => {
+    for (const [brick, ms] of untoldMs) {
+      if (scene.node(brick).store.gauge.isShort() && !isTold(brick)) untoldMs.set(brick, ms + 1);
+    }
+    scene.cluster.world.after(1, watch);
+  };
+  watch();
+  await space.fill(space.blocksFor(0.79));
+  await scene.until(() => scene.cluster.bricks.every(isTold));
+  assert.ok(Math.max(...untoldMs.values()) < 40, `${[...untoldMs.values()]} ms`);
+});
+
 test("a nearly full cluster accepts overwrites of a volume that always has a snapshot", async () => {
   const space = await SpaceScene.begin();
   await space.fill(space.blocksFor(0.68));

@@ -116,6 +116,7 @@ const examples: Examples = {
   ],
   removeSite: [{ type: "removeSite", id: uuid(81) }],
   useSpare: [{ type: "useSpare", number: 3 }],
+  growBrick: [{ type: "growBrick", number: 3 }],
   brickGrown: [{ type: "brickGrown", number: 3 }],
   dataMoved: [{ type: "dataMoved", number: 3 }],
   setSettings: [{ type: "setSettings", backgroundPercent: 25, lostAfterSeconds: 3600 }],
