@@ -151,7 +151,8 @@ export class SimCluster {
     // While a machine is full, copies share the other machines and must be moved later.
     const open = up.filter((number) => !state.bricks[number]!.full);
     const isCrowded = open.length >= copies && this.machines.count(open) < copies;
-    if (this.machines.count(up) < copies || isCrowded) this.everShort = true;
+    const isUneven = open.length < copies && open.some((number) => state.bricks[number]!.growing);
+    if (this.machines.count(up) < copies || isCrowded || isUneven) this.everShort = true;
     this.machines.noteState(brick, state, this.world.clock.nowMs);
   }
 
