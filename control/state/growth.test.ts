@@ -106,6 +106,15 @@ test("writes do not wait for a rebalancing that could never end", () => {
   }
 });
 
+test("writes wait while data move to a new brick, also with a pinned volume", () => {
+  const cluster = unevenCluster();
+  cluster.ok({ type: "pinVolume", name: "red", brick: 3 });
+  space(cluster, 3, 0.96 * brick(cluster, 3).capacityBytes, true);
+  assert.equal(isSpaceExhausted(cluster.state, 2), true);
+  join(cluster);
+  assert.equal(isSpaceExhausted(cluster.state, 2), false);
+});
+
 test("a spare holds nothing until a brick is lost, and then takes its place", () => {
   for (const how of ["failed", "removed"] as const) {
     const cluster = clusterUsed(3, 0.5);

@@ -139,19 +139,11 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "a full cluster accepts overwrites and COMPARE AND WRITE",
     },
     {
-      name: "space: writes are refused while data move to a new brick",
-      file: "brick/cluster/full-bricks.ts",
-      text: "return !isBalancing && !isDestroying",
-      instead: "return !isDestroying",
-      scenario: "a full cluster accepts new data once a brick is added",
-    },
-    {
       name: "space: nothing moves to the last brick with space",
       file: "control/leader.ts",
       text: 'this.#decideIfValid({ type: "growBrick", number });',
       instead: "void number;",
-      scenario:
-        "if only a brick that is down has free space, writes wait for it instead of failing",
+      scenario: "if two bricks filled up while the third was down, data move there to make space",
     },
     {
       name: "space: a brick that is down counts as full",
@@ -160,6 +152,15 @@ export const spaceMutants: readonly Mutant[] = [
       instead: "return (!brick.full && isReachable(brick)) || (isReachable(brick) &&",
       scenario:
         "if only a brick that is down has free space, writes wait for it instead of failing",
+    },
+  ]),
+  ...inFile("control/state/growth.test.ts", [
+    {
+      name: "space: writes are refused while data move to a new brick",
+      file: "brick/cluster/full-bricks.ts",
+      text: "return !isBalancing && !isDestroying",
+      instead: "return !isDestroying",
+      scenario: "writes wait while data move to a new brick, also with a pinned volume",
     },
   ]),
   ...inFile("test/sim/rules/space.test.ts", [

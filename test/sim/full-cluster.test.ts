@@ -204,6 +204,20 @@ test("if only a brick that is down has free space, writes wait for it instead of
   await space.check();
 });
 
+test("if two bricks filled up while the third was down, data move there to make space", async () => {
+  const space = await SpaceScene.begin();
+  const { scene, volume } = space;
+  await space.fill(space.blocksFor(0.3));
+  scene.crash(3);
+  const count = space.blocksFor(0.48);
+  const filled = volume.fill({ first: space.filledCount, count });
+  await scene.until(() => volume.outcomes.has("unavailable"));
+  await scene.start(3);
+  assert.equal(await space.complete(filled), count);
+  assert.ok(scene.cluster.copiedBytes > 0);
+  await space.check();
+});
+
 test("deleted volumes and journals are kept if a power cut only hid reclaimable garbage", async () => {
   const space = await SpaceScene.begin();
   const { scene, volume } = space;
