@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { chunkKey } from "../chunk/key.ts";
 import { KiB, MiB } from "../sizes.ts";
 import { keyName } from "./index/chunk-index.ts";
+import { chunkKvKey } from "./index/store-keys.ts";
 import { Store } from "./store.ts";
 import type { PutResult, StoreParticipant } from "./store-options.ts";
 import { DiskImage, TraceHost } from "./testing/trace-disk.ts";
@@ -316,7 +317,7 @@ test("a put is not deduplicated against a stale index entry of a recycled segmen
   for (let seed = 0; seed < 6; seed += 1) await put(store, chunkOf(seed, 8192));
   store.checkpoint();
   await store.checkpointed();
-  const kvKey = Buffer.concat([Buffer.from([1]), chunkKey(chunkOf(0, 8192))]);
+  const kvKey = chunkKvKey(chunkKey(chunkOf(0, 8192)));
   const stale = store.kv.get(kvKey)!;
   for (let seed = 0; seed < 6; seed += 1) store.chunks.drop(chunkKey(chunkOf(seed, 8192)));
   store.checkpoint();
