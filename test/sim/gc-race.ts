@@ -120,6 +120,8 @@ interface RaceShard {
   readonly holders: (readonly BrickNumber[])[];
   /** The bricks that each record names. They are usually its holders. */
   readonly hints: (readonly BrickNumber[])[];
+  /** The holders that some replica's record has left out, since the grain was written. */
+  readonly omitted: (readonly BrickNumber[])[];
   readonly accepted: Set<Accepted>;
   /** Nothing commits before this tick, because a backup replica does not answer. */
   stalledTo: number;
@@ -173,6 +175,7 @@ export class GcRace {
       keys: new Int16Array(grainsPerShard).fill(-1),
       holders: Array.from({ length: grainsPerShard }, () => []),
       hints: Array.from({ length: grainsPerShard }, () => []),
+      omitted: Array.from({ length: grainsPerShard }, () => []),
       accepted: new Set<Accepted>(),
       stalledTo: 0,
       walk: null,
@@ -338,6 +341,7 @@ export class GcRace {
     shard.keys[grain] = key;
     shard.holders[grain] = holders;
     shard.hints[grain] = holders;
+    shard.omitted[grain] = [];
     for (const number of holders) {
       if (this.#bricks[number - 1]!.holder.has(keys[key]!)) continue;
       this.#violation ??= `tick ${this.#tick}: a committed record names chunk ${key}, which brick ${number} lacks`;
@@ -371,7 +375,11 @@ export class GcRace {
     this.#counts.wrongHints += 1;
     const right = this.#prng.chance(0.7) ? shard.holders[grain]!.slice(0, 1) : [];
     const named = new Set([...right, ...lacking.map(({ number }) => number)]);
-    shard.hints[grain] = [...named].slice(0, copies);
+    const hints = [...named].slice(0, copies);
+    const isOmitted = (brick: BrickNumber) =>
+      !hints.includes(brick) || shard.omitted[grain]!.includes(brick);
+    shard.hints[grain] = hints;
+    shard.omitted[grain] = shard.holders[grain]!.filter(isOmitted);
   }
 
   // Brick failures and restarts.
@@ -566,15 +574,15 @@ export class GcRace {
     this.#counts.operations += 1;
     this.#counts.dropped += 1;
     if (brick.named[key] === 0) return;
-    // A copy that no record names may go, if the bricks that are named in its place have theirs.
+    // A copy that a replica did not name may go if enough others exist, even after a view change.
     let spare = 0;
-    for (const { keys: mapped, holders, hints } of this.#shards) {
-      for (const [grain, named] of hints.entries()) {
-        if (mapped[grain] !== key || !holders[grain]!.includes(brick.number)) continue;
+    for (const { keys: mapped, omitted } of this.#shards) {
+      for (const [grain, bricks] of omitted.entries()) {
+        if (mapped[grain] !== key || !bricks.includes(brick.number)) continue;
         const others = this.#bricks.filter(
           (other) => other !== brick && other.holder.has(keys[key]!),
         );
-        if (!named.includes(brick.number) && others.length >= copies) spare += 1;
+        if (others.length >= copies) spare += 1;
       }
     }
     if (spare === brick.named[key]) return;
