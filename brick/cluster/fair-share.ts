@@ -5,7 +5,7 @@ import {
   widenedVolumes,
 } from "./cluster-state.ts";
 import { domainsOf } from "./failure-domain.ts";
-import { isLasting } from "./placement.ts";
+import { isLargeDomain, isLasting } from "./placement.ts";
 
 /** Rebalancing stops once a brick's used fraction is within this of the others' average. */
 const balancedShare = 1 / 20;
@@ -40,10 +40,6 @@ export function strandedBricks(state: ClusterState): BrickRecord[] {
   const { of } = domainsOf(state);
   return withSpace.filter((brick) => {
     const domain = lasting.filter(({ number }) => of(number) === of(brick.number));
-    return isBelowShare(state, brick) && copies * capacityOf(domain) <= capacityOf(lasting);
+    return isBelowShare(state, brick) && !isLargeDomain(domain, lasting, copies);
   });
-}
-
-function capacityOf(bricks: readonly BrickRecord[]): number {
-  return bricks.reduce((sum, { capacityBytes }) => sum + capacityBytes, 0);
 }

@@ -172,9 +172,14 @@ function isAheadInLargeDomain(state: ClusterState, brick: BrickRecord, copies: n
   const { of } = domainsOf(state);
   const all = Object.values(state.bricks).filter(isLasting);
   const beside = all.filter(({ number }) => of(number) === of(brick.number));
-  const bytesOf = (bricks: BrickRecord[]) => bricks.reduce((sum, b) => sum + b.capacityBytes, 0);
-  if (beside.length === all.length || copies * bytesOf(beside) <= bytesOf(all)) return false;
+  if (beside.length === all.length || !isLargeDomain(beside, all, copies)) return false;
   return isCrowded(brick, usedShareOf(beside), crowdedInDomain);
+}
+
+/** Whether a failure domain has more capacity than one copy of all data can fill. */
+export function isLargeDomain(domain: BrickRecord[], all: BrickRecord[], copies: number): boolean {
+  const sumOf = (bricks: BrickRecord[]) => bricks.map(capacityBytes).reduce((a, b) => a + b, 0);
+  return copies * sumOf(domain) > sumOf(all);
 }
 
 /** The placement for a chunk that may use reserved space. Full bricks are the last choice. */

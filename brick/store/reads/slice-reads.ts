@@ -29,9 +29,9 @@ interface Wanted {
 }
 
 /**
- * Reads 4 KiB slices of chunks, which the caller verifies against the chunk's outboard (a hash for
- * each slice). This brick's gateways supply the outboards of what they write. The first read of any
- * other chunk reads and verifies all of it, and keeps its outboard.
+ * Reads 4 KiB slices of chunks. The caller verifies them against the chunk's outboard, which has a
+ * hash for each slice. A gateway on this brick computes the outboard when it writes the chunk. If
+ * the outboard is missing, the first read computes it from the whole chunk and stores it.
  */
 export class SliceReads {
   readonly #index: ChunkIndex;
