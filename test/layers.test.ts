@@ -103,6 +103,7 @@ const layers = [
   "control/api/mirrors",
   "control/api/bricks",
   "control/api/hosts",
+  "control/api/projects",
   "control/api/accounts",
   "control/api/audit",
   "control/api/http",

@@ -15,6 +15,7 @@ import type { AuditRecord } from "./loss-records.ts";
 import type { MachineRecord } from "./machine-record.ts";
 import type { MirrorRecord } from "./mirrors.ts";
 import type { OrphanedSession } from "./orphans.ts";
+import type { Owned, ProjectRecord } from "./projects.ts";
 import type { RestoreRecord } from "./restore.ts";
 import type { SecretRecord } from "./secret-record.ts";
 import type { ClusterSettings, RebalanceMode } from "./settings.ts";
@@ -44,6 +45,8 @@ export interface ClusterState {
   readonly shardSpan: number;
   /** How many shards there may be for each brick before volumes share them. 0: none are added. */
   readonly shardsPerBrick: number;
+  /** Projects (tenants) by name. */
+  readonly projects: { readonly [name: string]: ProjectRecord };
   /** Volumes by name. */
   readonly volumes: { readonly [name: string]: VolumeRecord };
   /** Deleted volumes that can still be restored, by uuid. */
@@ -286,7 +289,7 @@ export function tombstonesSince(
   return awaited.find((replica) => replica.brick === brick)?.view ?? chain[0]?.view ?? view;
 }
 
-export interface VolumeRecord {
+export interface VolumeRecord extends Owned {
   readonly name: string;
   /** The volume's name before its last rename. Absent if it was never renamed. */
   readonly formerName?: string;
@@ -336,8 +339,8 @@ export interface VolumeRecord {
   readonly open: boolean;
   /**
    * If true, any initiator may use the volume without credentials through a loopback portal. True
-   * for a new volume. Granting access to a named initiator clears it; the operator can set it
-   * again.
+   * for a new volume without a project. Granting access to a named initiator clears it; the
+   * operator can set it again.
    */
   readonly loopback: boolean;
 }

@@ -1,7 +1,9 @@
+import type { Owned } from "./projects.ts";
+
 /** What the cluster state knows about initiators and their credentials. */
 
 /** An initiator and its CHAP credentials (RFC 7143 §12.1.3). */
-export interface InitiatorRecord {
+export interface InitiatorRecord extends Owned {
   /** iSCSI name, lower case. */
   readonly name: string;
   /** Null if the initiator is identified by its name alone. */

@@ -13,6 +13,7 @@ export const statusOfFault = {
   forbidden: 403,
   /** A secret, key or token is wrong, used up or expired. */
   refused: 403,
+  quota_exceeded: 403,
   not_found: 404,
   exists: 409,
   /** The request conflicts with the cluster's current state. */

@@ -10,7 +10,7 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import { addingCommand, type CommandIn, logOnly, plainCommand } from "./command-row.ts";
 import { counted } from "./counted-text.ts";
 import { isSealedBefore, refuseOldSeal } from "./secret-commands.ts";
-import { volumeName } from "./values.ts";
+import { projectName, volumeName } from "./values.ts";
 import { unknownVolume, withVolume } from "./volume-commands.ts";
 
 /** Commands that decide which hosts may use a volume, and how hosts authenticate. */
@@ -26,6 +26,8 @@ export const accessCommands = {
     chap: chap.nullable(),
     /** Must be true to replace the credentials of an existing host. */
     replace: z.boolean().optional(),
+    /** The project of a new host. An existing host stays in its own. */
+    project: projectName.optional(),
   }),
   removeInitiator: plainCommand(removeInitiator, { name: initiatorName }),
   allowVolume: addingCommand(allowVolume, {
@@ -53,6 +55,11 @@ type CommandOf<Type> = CommandIn<typeof accessCommands, Type>;
 function setInitiator(state: ClusterState, command: CommandOf<"setInitiator">): Applied {
   const { name, chap, replace = false } = command;
   const { initiators } = state;
+  const { project } = initiators[name] ?? command;
+  if ((command.project ?? project) !== project) {
+    const message = `cannot add host ${name} to project ${command.project}: it exists outside it; use \`endisk host move\``;
+    return refuse(state, "taken", message);
+  }
   if (initiators[name] !== undefined && !replace) {
     const message = `cannot add host ${name}: it exists already, and would lose its secret; use --replace to confirm`;
     return refuse(state, "taken", message);
@@ -64,7 +71,7 @@ function setInitiator(state: ClusterState, command: CommandOf<"setInitiator">): 
   if (isSealedBefore(state, chap?.secret.sealed)) return refuseOldSeal(state);
   const reused = chap === null ? null : reusedSecret(state, name, chap);
   if (reused !== null) return refuse(state, "bad_value", `cannot add host ${name}: ${reused}`);
-  const record: InitiatorRecord = { name, chap };
+  const record: InitiatorRecord = { name, chap, ...(project && { project }) };
   return done({ ...state, initiators: { ...initiators, [name]: record } });
 }
 
@@ -198,7 +205,7 @@ function fingerprintsOf({ secret, mutual }: ChapRecord): string[] {
   return [secret.fingerprint, ...(mutual === null ? [] : [mutual.secret.fingerprint])];
 }
 
-function unknownInitiator(state: ClusterState, action: string, name: string): Applied {
+export function unknownInitiator(state: ClusterState, action: string, name: string): Applied {
   const message = `cannot ${action} host ${name}: it is not known; add it with \`endisk host add\``;
   return refuse(state, "unknown", message);
 }

@@ -15,7 +15,7 @@ import { restoreObstacle } from "./restore-commands.ts";
 import { snapshotObstacle, snapshotsOf, withoutPendingSnapshots } from "./snapshot-commands.ts";
 import { point } from "./snapshot-schema.ts";
 import { rolledBackUnit } from "./unit-commands.ts";
-import { volumeName } from "./values.ts";
+import { projectName, volumeName } from "./values.ts";
 import { newVolumeFault, nextWwn, withVolume } from "./volume-commands.ts";
 
 /**
@@ -36,6 +36,8 @@ export const cloneCommands = {
     name: volumeName,
     from: point.extend({ uuid: id128 }),
     readOnly: z.boolean(),
+    /** Absent: the project of the source, if it has one. */
+    project: projectName.optional(),
   }),
   /** Reverts the volume to one of its snapshots or recovery points. */
   rollbackVolume: plainCommand(rollbackVolume, {
@@ -68,6 +70,7 @@ function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume">): Ap
   const branch = state.branchNext;
   const { sizeBytes } = past;
   const { pin: _pin, formerName: _former, createdBySite: _site, ...same } = source!;
+  const project = command.project ?? same.project;
   const clone: VolumeRecord = {
     ...same,
     name,
@@ -80,7 +83,8 @@ function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume">): Ap
     readOnly,
     access: {},
     open: false,
-    loopback: true,
+    loopback: project === undefined,
+    ...(project && { project }),
   };
   return done({ ...withVolume(state, clone), branchNext: branch + 1 }, branch);
 }

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { assert } from "../../brick/assert.ts";
-import { noAccounts } from "../../brick/cluster/accounts.ts";
+import { noAccounts, own } from "../../brick/cluster/accounts.ts";
 import { type ClusterState, shardsMax } from "../../brick/cluster/cluster-state.ts";
 import { machineAtStart } from "../../brick/cluster/machines.ts";
 import { accessCommands } from "./access-commands.ts";
@@ -30,6 +30,8 @@ import { mirrorCommands } from "./mirror-commands.ts";
 import { mirrorSessionCommands } from "./mirror-session-commands.ts";
 import { withoutStaleKeys } from "./pending-keys.ts";
 import { pinCommands } from "./pin-commands.ts";
+import { projectCommands, unknownProject } from "./project-commands.ts";
+import { exceededQuota } from "./project-quotas.ts";
 import { restoreCommands } from "./restore-commands.ts";
 import { scheduleCommands } from "./schedule-commands.ts";
 import { secretCommands } from "./secret-commands.ts";
@@ -57,6 +59,7 @@ export const emptyClusterState: ClusterState = {
   shards: [],
   shardSpan: 1,
   shardsPerBrick: 0,
+  projects: {},
   volumes: {},
   deleted: {},
   snapshots: [],
@@ -132,6 +135,7 @@ export const commandTable = {
   ...mirrorCommands,
   ...mirrorSessionCommands,
   ...pinCommands,
+  ...projectCommands,
   ...restoreCommands,
   ...scheduleCommands,
   ...secretCommands,
@@ -161,8 +165,16 @@ export function apply(
     const message = `cannot ${command.type}: the cluster is not initialised; run init first`;
     return refuse(state, "not_initialised", message);
   }
-  const applyRow = rows[command.type].apply as Apply<Command>;
   return finish(state, applyRow(state, command));
+}
+
+/** Applies the command's row, within the rules of projects that hold for all commands. */
+function applyRow(state: ClusterState, command: Command): Applied {
+  const project = "project" in command ? command.project : undefined;
+  if (project && own(state.projects, project) === undefined) return unknownProject(state, project);
+  const applied = (rows[command.type].apply as Apply<Command>)(state, command);
+  const exceeded = applied.result.ok ? exceededQuota(state, applied.state, command) : null;
+  return exceeded === null ? applied : refuse(state, "quota_exceeded", exceeded);
 }
 
 /**

@@ -59,6 +59,7 @@ export const eventKinds = {
     "volume_destroyed",
     "access_changed",
   ],
+  projects: ["project_created", "project_changed", "project_deleted", "owner_changed"],
   snapshots: [
     "snapshot_taken",
     "snapshots_deleted",

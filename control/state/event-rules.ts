@@ -17,6 +17,7 @@ import { backupEvents } from "./event-rules-backups.ts";
 import { brickEvents } from "./event-rules-bricks.ts";
 import { lossEvents } from "./event-rules-losses.ts";
 import { mirrorEvents } from "./event-rules-mirrors.ts";
+import { projectEvents } from "./event-rules-projects.ts";
 import { secretEvents } from "./event-rules-secret.ts";
 import { shardEvents } from "./event-rules-shards.ts";
 import { siteEvents } from "./event-rules-sites.ts";
@@ -45,6 +46,7 @@ export function eventsOf(
     ...siteEvents(before, after, command),
     ...tokenEvents(before, after, command),
     ...accountEvents(before, after, command),
+    ...projectEvents(command),
     ...volumeEvents(before, after, command),
     ...snapshotEvents(before, after, command),
     ...backupEvents(before, after, command),

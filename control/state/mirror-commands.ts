@@ -72,7 +72,7 @@ export const mirrorCommands = {
     mirror: id128,
     session: sessionId,
     member,
-    volume: z.object(volumeCommands.createVolume.fields).omit({ restore: true }),
+    volume: z.object(volumeCommands.createVolume.fields).omit({ restore: true, project: true }),
   }),
   /** Gives the serving brick something to carry out. */
   setMirrorTask: plainCommand(setMirrorTask, {

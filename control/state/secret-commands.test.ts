@@ -100,3 +100,13 @@ test("a second rotation waits until nothing is sealed with the secret before the
   cluster.ok({ type: "drawSecret", id: third, recipients: [1, 2, 3] });
   assert.equal(cluster.refused({ ...switching, id: third }), "not_now");
 });
+
+test("a host stays in its project when its secret is sealed anew", () => {
+  const cluster = drawn();
+  cluster.ok({ type: "createProject", name: "lab" });
+  cluster.ok({ type: "moveHost", name, project: "lab" });
+  cluster.ok(switching);
+  const chap = chapUnder(id, "1");
+  cluster.ok({ type: "reseal", id, credentials: [{ name, chap }], sealedKey: null });
+  assert.deepEqual(cluster.state.initiators[name], { name, chap, project: "lab" });
+});

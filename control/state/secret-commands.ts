@@ -121,7 +121,7 @@ function reseal(state: ClusterState, command: CommandOf<"reseal">): Applied {
     const known = name === null ? discoveryChap : initiators[name]?.chap;
     if (!isSealedBefore(state, known?.secret.sealed)) continue;
     if (name === null) discoveryChap = chap;
-    else initiators[name] = { name, chap };
+    else initiators[name] = { ...initiators[name], name, chap };
   }
   if (command.sealedKey !== null && isSealedBefore(state, certificate?.sealedKey)) {
     certificate = { ...certificate!, sealedKey: command.sealedKey };

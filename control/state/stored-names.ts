@@ -42,7 +42,7 @@ const valueNames = {
 };
 
 /** The keys of these objects are names that users chose, such as a volume called "home". */
-const keyedByUsers: ReadonlySet<string> = new Set(["volumes", "repositories", "users"]);
+const keyedByUsers: ReadonlySet<string> = new Set(["volumes", "repositories", "users", "projects"]);
 
 interface Translation {
   readonly fields: ReadonlyMap<string, string>;

@@ -30,6 +30,8 @@ export const backupPrefix = "archive-";
 export const mirrorPrefix = "mirror-";
 /** Begins the name of the snapshot that a primary keeps when it becomes a secondary. */
 export const demotionPrefix = "before-demotion-";
+/** Begins the name of the snapshot with which a rollback can be undone. */
+export const undoPrefix = "before-rollback-";
 
 export const snapshotName = z
   .string()
@@ -61,13 +63,14 @@ export const recoveryKey = z
       ),
   );
 
-export function shortName(kind: "site" | "mirror") {
+export function shortName(kind: "site" | "mirror" | "project") {
   const rule = "1 to 32 of a-z, 0-9, '-' and '.', beginning and ending with a letter or digit";
   const pattern = /^[a-z0-9](?:[a-z0-9.-]{0,30}[a-z0-9])?$/;
   return z.string().regex(pattern, `is not a ${kind} name: ${rule}`);
 }
 
 export const siteName = shortName("site");
+export const projectName = shortName("project");
 
 export const machineName = z
   .string()

@@ -33,7 +33,7 @@ import { counted } from "./counted-text.ts";
 import { mirrorObstacle, withAttachments, withNewEpoch, withNewSession } from "./mirror-rules.ts";
 import { pendingUnknown, takePending } from "./pending-keys.ts";
 import { firstShards } from "./shard-choice.ts";
-import { clientId, volumeName, wrongCopies, wrongVolumeSize } from "./values.ts";
+import { clientId, projectName, volumeName, wrongCopies, wrongVolumeSize } from "./values.ts";
 
 export const volumesMax = 16_384;
 
@@ -44,6 +44,7 @@ export const volumeCommands = {
     sizeBytes: counter,
     copies: z.number().int(),
     degradedWrites: z.boolean(),
+    project: projectName.optional(),
     /** The encryption key domain reserved for the volume. Absent if it is not encrypted. */
     keyDomain: keyDomain.optional(),
     /** The backup to restore into the volume. Absent for an empty volume. */
@@ -87,7 +88,7 @@ export const volumeCommands = {
 type CommandOf<Type> = CommandIn<typeof volumeCommands, Type>;
 
 function createVolume(state: ClusterState, command: CommandOf<"createVolume">): Applied {
-  const { name, uuid, sizeBytes, copies } = command;
+  const { name, uuid, sizeBytes, copies, project } = command;
   const fault = newVolumeFault(state, name, uuid);
   if (fault !== null) return refuse(state, fault.code, fault.message);
   const wrong = wrongVolumeSize(sizeBytes) ?? wrongCopies(copies);
@@ -122,7 +123,8 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
     readOnly: false,
     access: {},
     open: false,
-    loopback: true,
+    loopback: project === undefined,
+    ...(project && { project }),
     ...encrypted,
   };
   const { branch } = made;

@@ -44,6 +44,7 @@ const subjects = [
   ["volumes", "volumes and snapshots", /^(?:volume|deleted-volume|snapshot|schedule|journal)/],
   ["backups", "backups", /^(?:backup|repositor)/],
   ["mirrors", "sites and mirrors", /^(?:site|mirror)/],
+  ["projects", "projects", /^project/],
   [
     "access",
     "hosts, users and tokens",

@@ -288,6 +288,10 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
   await cluster.callApi("POST /v1/backup-schedules", { ...schedule, repository: "db" });
   await cluster.callApi("POST /v1/volumes/{name}/journal", { name: "db", windowSeconds: 7200 });
   await cluster.callApi("POST /v1/hosts", { name: host, chap: {} });
+  await cluster.endisk("project", "create", "lab", "--provisioned", "1TiB", "--volumes", "0");
+  await cluster.endisk("project", "set", "lab", "--volumes", "none", "--snapshots", "9");
+  await cluster.endisk("volume", "move", "db", "--project", "lab");
+  assert.match(await cluster.endisk("project", "list"), /lab +64MiB of 1TiB +1 +4 of 9/);
   await cluster.callApi("POST /v1/certificate/make");
   const { id } = await cluster.callApi("POST /v1/snapshots/{name}/digests", { name: "noon" });
   const { token } = await cluster.callApi("POST /v1/api-tokens", { name: "reader", role: "admin" });
@@ -315,6 +319,8 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     ["brick show 1", "GET /v1/bricks/{number}", "/v1/bricks/1"],
     ["host list", "GET /v1/hosts"],
     [`host show ${host}`, "GET /v1/hosts/{name}", `/v1/hosts/${host}`],
+    ["project list", "GET /v1/projects"],
+    ["project show lab", "GET /v1/projects/{name}", "/v1/projects/lab"],
     ["user list", "GET /v1/users"],
     ["api-token list", "GET /v1/api-tokens"],
     ["credential list", "GET /v1/credentials"],

@@ -19,6 +19,7 @@ import { addJob } from "./commands/job.ts";
 import { addJoinToken } from "./commands/join-token.ts";
 import { addLogin } from "./commands/login.ts";
 import { addMirror } from "./commands/mirror.ts";
+import { addProject } from "./commands/project.ts";
 import { addRebalance } from "./commands/rebalance.ts";
 import { addRepository } from "./commands/repository.ts";
 import { addRescue } from "./commands/rescue.ts";
@@ -62,6 +63,7 @@ export function endiskCommands(): Command {
   addSnapshot(endisk);
   addHost(endisk);
   addDiscovery(endisk);
+  addProject(endisk);
   endisk.commandsGroup("Back volumes up outside the cluster:");
   addRepository(endisk);
   addBackup(endisk);

@@ -49,6 +49,7 @@ const faultCodes: Record<CommandFault["code"], AdminFaultCode> = {
   no_change: "conflict",
   bad_value: "invalid",
   limit: "conflict",
+  quota_exceeded: "quota_exceeded",
   expired: "unavailable",
   failed: "failed",
   leader_only: "failed",

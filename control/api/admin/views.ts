@@ -79,6 +79,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
     return {
       name,
       formerName,
+      project: volume.project,
       uuid,
       target: targetNameOf(name),
       wwn: `0x${volume.wwn}`,
@@ -132,9 +133,10 @@ export function deletedVolumeViews({ node, stats }: Omit<Reports, "activity">): 
   const mapped = mappedBytes(stats);
   const wallMs = node.host.clock.wallMs();
   const wallOf = (ms: number) => timeOf(Math.max(0, wallMs + ms - clusterTimeMs));
-  const viewOf = ({ name, uuid, sizeBytes, copies, branch, deletedMs, endsMs }: DeletedRecord) => {
+  const viewOf = (record: DeletedRecord) => {
+    const { name, project, uuid, sizeBytes, copies, branch, deletedMs, endsMs } = record;
     const times = { deletedAt: wallOf(deletedMs), restorableUntil: wallOf(endsMs) };
-    return { name, uuid, sizeBytes, usedBytes: mapped.get(branch) ?? 0, copies, ...times };
+    return { name, project, uuid, sizeBytes, usedBytes: mapped.get(branch) ?? 0, copies, ...times };
   };
   return Object.values(deleted)
     .sort((a, b) => b.deletedMs - a.deletedMs)
@@ -188,9 +190,9 @@ export function chunksView(sum: (pick: (stats: BrickStats) => number) => number)
 /** Lists the configured hosts, plus any others logged in to a volume that is open to all. */
 export function hostViews(state: ClusterState, activity: Activity): Host[] {
   const hosts = new Map<string, Host>();
-  for (const { name, chap } of Object.values(state.initiators)) {
+  for (const { name, project, chap } of Object.values(state.initiators)) {
     const proof = { chapUser: chap?.user, weakest: chap?.weakest, mutualUser: chap?.mutual?.user };
-    hosts.set(name, { name, ...proof, volumes: [], connected: [] });
+    hosts.set(name, { name, project, ...proof, volumes: [], connected: [] });
   }
   for (const { name: volume, uuid, access } of Object.values(state.volumes).sort(byName)) {
     for (const [name, { lun }] of Object.entries(access)) {

@@ -31,6 +31,7 @@ export const recordedTexts: ReadonlySet<string> = new Set([
   "id",
   "mode",
   "name",
+  "project",
   "remoteSync",
   "remove",
   "repository",
@@ -104,8 +105,8 @@ function callerOf({ requester: { caller } }: Admin): Pick<AuditDraft, "who" | "r
 /** The numbers of a read, such as its offset, are left out, so that its repeats are gathered. */
 function recordedFields(input: object, isChange: boolean): Record<string, unknown> {
   const isPlain = (value: unknown): boolean =>
-    typeof value === "object" && value !== null
-      ? Object.values(value).every(isPlain)
+    typeof value === "object"
+      ? Object.values(value ?? {}).every(isPlain)
       : typeof value === "number" || typeof value === "boolean";
   const fields = Object.entries(input).flatMap(([field, value]) => {
     if (typeof value?.ms === "number") return isChange ? [[field, timeOf(value.ms)]] : [];

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { backupStatusesOf } from "../../health/backup-status.ts";
 import { backupEveryMs, repositoryName } from "../../state/backup-schema.ts";
 import { keepRule } from "../../state/snapshot-schema.ts";
-import { backupDigits, recoveryKey, volumeName } from "../../state/values.ts";
+import { backupDigits, projectName, recoveryKey, volumeName } from "../../state/values.ts";
 import { newestFirst, pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
@@ -201,7 +201,11 @@ export const backupRoutes = {
     summary: "Make a new volume from a backup; it can be used while it is being restored",
     role: "operator",
     commands: ["backup restore"],
-    input: chosen.extend({ as: about(volumeName, "the name of the new volume"), uuid: uuidField }),
+    input: chosen.extend({
+      as: about(volumeName, "the name of the new volume"),
+      project: about(projectName.optional(), "absent: that of the original, if it still exists"),
+      uuid: uuidField,
+    }),
     reply: volume,
     act: restoreBackup,
   }),

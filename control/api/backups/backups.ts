@@ -4,10 +4,12 @@ import { repositoryById } from "../../../brick/cluster/backups.ts";
 import { backupsInUse } from "../../../brick/cluster/backups-in-use.ts";
 import {
   type ClusterState,
+  keptVolume,
   snapshotById,
   volumeByUuid,
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
+import type { Owned } from "../../../brick/cluster/projects.ts";
 import { pauseFor } from "../../../brick/host/pause.ts";
 import { goneCommand } from "../../backup/missing-backups.ts";
 import { backupStatusesOf } from "../../health/backup-status.ts";
@@ -142,7 +144,7 @@ export async function lockBackup(admin: Admin, choice: BackupChoice, untilMs: nu
 
 export async function restoreBackup(
   admin: Admin,
-  request: BackupChoice & { as: string; uuid?: string | undefined },
+  request: BackupChoice & Owned & { as: string; uuid?: string | undefined },
 ) {
   const { as: name, uuid = admin.newId() } = request;
   const made = await madeBefore(admin, name, uuid, {});
@@ -164,7 +166,8 @@ export async function restoreBackup(
   const encrypt = original ? original.keyDomain !== undefined : repository.isEncrypted;
   const copies = original?.copies ?? copiesUsual;
   const restore = { repository: repository.id, digest, backup };
-  return createVolume(admin, { name, uuid, sizeBytes, copies, restore }, encrypt);
+  const project = request.project ?? keptVolume(admin.state, from)?.project;
+  return createVolume(admin, { name, uuid, sizeBytes, copies, project, restore }, encrypt);
 }
 
 async function chosenBackup(admin: Admin, choice: BackupChoice, purpose: "restore" | "change") {

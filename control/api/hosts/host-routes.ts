@@ -12,6 +12,7 @@ import { hostViews } from "../admin/views.ts";
 import { makeChapSecret, sealedChap, wrongSecret } from "../chap-secret.ts";
 import { type Host, host } from "../resources/cluster-resources.ts";
 import { about, listOf } from "../resources/fields.ts";
+import { projectField } from "../resources/project-resources.ts";
 
 /** Accepts upper case, as the command line does, because iSCSI names are case-insensitive. */
 const name = z.preprocess(
@@ -70,16 +71,29 @@ export const hostRoutes = {
       name,
       chap: about(chap.optional(), "absent: only its name identifies it, which anyone can claim"),
       replace: about(z.boolean().default(false), "replace the credentials of an existing host"),
+      project: projectField,
     }),
     reply: z.object({ host, secret: madeSecret }),
-    act: async (admin, { name, chap, replace }) => {
+    act: async (admin, { name, chap, replace, project }) => {
       const { record = null, secret } = chap === undefined ? {} : sealed(admin, name, chap);
       const known = own((await admin.fresh()).initiators, name);
       // A repeated call with the same credentials succeeds.
-      if (known === undefined || credentialsKey(known.chap) !== credentialsKey(record)) {
-        await admin.submit({ type: "setInitiator", name, chap: record, replace });
+      const isThere = known !== undefined && (project ?? known.project) === known.project;
+      if (!isThere || credentialsKey(known.chap) !== credentialsKey(record)) {
+        await admin.submit({ type: "setInitiator", name, chap: record, replace, project });
       }
       return { host: await showHost(admin, name), secret };
+    },
+  }),
+  "POST /v1/hosts/{name}/move": route({
+    summary: "Give a host to a project or to none",
+    role: "admin",
+    commands: ["host move"],
+    input: z.object({ name, project: projectField }),
+    reply: host,
+    act: async (admin, input) => {
+      await admin.submit({ type: "moveHost", ...input });
+      return showHost(admin, input.name);
     },
   }),
   "POST /v1/hosts/{name}/remove": route({

@@ -58,6 +58,7 @@ const policy: readonly (readonly [RegExp, Role | null])[] = [
   [/^GET \/v1\/(?:audit|credentials)$/, "admin"],
   [/^GET \/v1\/snapshots\/\{name\}\/(?:data|changes)$/, "operator"],
   [/^GET /, "viewer"],
+  [/^POST .*\/move$/, "admin"],
   [
     /^POST \/v1\/(?:volumes|deleted-volumes|snapshots|schedules|hosts|discovery-chap)\b/,
     "operator",

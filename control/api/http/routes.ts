@@ -8,6 +8,7 @@ import { secretRoutes } from "../bricks/secret-routes.ts";
 import { clusterRoutes } from "../cluster/cluster-routes.ts";
 import { hostRoutes } from "../hosts/host-routes.ts";
 import { mirrorRoutes } from "../mirrors/mirror-routes.ts";
+import { projectRoutes } from "../projects/project-routes.ts";
 import { siteRoutes } from "../sites/site-routes.ts";
 import { snapshotDataRoutes } from "../snapshots/snapshot-data-routes.ts";
 import { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
@@ -29,6 +30,7 @@ export const routes = {
   ...brickRoutes,
   ...secretRoutes,
   ...hostRoutes,
+  ...projectRoutes,
   ...accountRoutes,
   ...credentialRoutes,
   ...auditRoutes,

@@ -3,11 +3,11 @@ import { roles } from "../../../brick/cluster/accounts.ts";
 import { chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
 import { rebalanceModes } from "../../../brick/cluster/settings.ts";
 import { severities } from "../../state/events.ts";
-
 import { type AdminFaultCode, statusOfFault } from "../api.ts";
 import { backup } from "./backup-resources.ts";
 import { about, brickNumber, bytes, count, progressFields, rate, time } from "./fields.ts";
 import { mirrorRole } from "./mirror-resources.ts";
+import { projectField } from "./project-resources.ts";
 
 /**
  * The API's replies, one schema for each resource. openapi.ts publishes them, and clients take
@@ -154,6 +154,7 @@ export const volume = z
   .object({
     name: z.string(),
     formerName: about(z.string().optional(), "its name before it was last renamed"),
+    project: projectField,
     uuid: z.string(),
     target: about(z.string(), "iSCSI name of its target"),
     wwn: about(z.string(), "worldwide name: Linux has the disk at /dev/disk/by-id/wwn-…"),
@@ -216,6 +217,7 @@ export type Volume = z.infer<typeof volume>;
 export const deletedVolume = z
   .object({
     name: z.string(),
+    project: projectField,
     uuid: z.string(),
     sizeBytes: bytes,
     usedBytes: bytes,
@@ -270,6 +272,7 @@ export type Brick = z.infer<typeof brick>;
 export const host = z
   .object({
     name: about(z.string(), "its iSCSI name"),
+    project: projectField,
     alias: about(z.string().optional(), "what it calls itself when it logs in"),
     chapUser: about(z.string().optional(), "absent: it is known by its name alone"),
     weakest: about(z.enum(chapAlgorithms).optional(), "the weakest hash that is accepted"),

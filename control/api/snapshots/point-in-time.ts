@@ -3,9 +3,11 @@ import {
   snapshotById,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
+import type { Owned } from "../../../brick/cluster/projects.ts";
 import { rollbackObstacle } from "../../state/mirror-rules.ts";
 import { type PointInTime, pointInTimeAt } from "../../state/points-in-time.ts";
 import { snapshotsOf } from "../../state/snapshot-commands.ts";
+import { undoPrefix } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, replyOf, unwrap } from "../admin/refusal.ts";
 import type { GivenTime } from "../read-time.ts";
@@ -28,20 +30,28 @@ interface PointChoice {
   readonly at?: GivenTime | undefined;
 }
 
-type CloneRequest = PointChoice & { as: string; readOnly: boolean; uuid?: string | undefined };
+type CloneRequest = PointChoice &
+  Owned & { as: string; readOnly: boolean; uuid?: string | undefined };
 
 /** A repeated call, with the same uuid and values, returns the clone that the first one made. */
 export async function cloneVolume(admin: Admin, request: CloneRequest) {
-  const { as: name, readOnly, uuid = admin.newId() } = request;
+  const { as: name, readOnly, project, uuid = admin.newId() } = request;
   const first = await replyOf(async () => {
     const { source, point } = await chosenPoint(admin, request);
     const from = { uuid: source.uuid, branch: point.branch, generation: point.generation };
-    const volume = await admin.changeVolume({ type: "cloneVolume", uuid, name, from, readOnly });
+    const volume = await admin.changeVolume({
+      type: "cloneVolume",
+      uuid,
+      name,
+      from,
+      readOnly,
+      project,
+    });
     return { volume, takenAt: timeOf(point.takenMs) };
   });
   // A repeat finds the name taken, or the source deleted meanwhile.
   if (first.ok || !["exists", "not_found"].includes(first.fault.code)) return unwrap(first);
-  const volume = await madeBefore(admin, name, uuid, { readOnly });
+  const volume = await madeBefore(admin, name, uuid, { readOnly, ...(project && { project }) });
   if (volume === null) return unwrap<never>(first);
   const [origin] = admin.volume(name).origins;
   const wanted = await namedPoint(admin, request);
@@ -122,8 +132,6 @@ function originAfter({ state }: Admin, volume: VolumeRecord, oldBranch: number) 
   const past = snapshotsOf(state, volume.uuid).map(({ volumes }) => volumes[volume.uuid]!);
   return [...past, volume].find(({ branch }) => branch > oldBranch)?.origins[0];
 }
-
-const undoPrefix = "before-rollback-";
 
 /** Names the undo snapshot, like "before-rollback-2026-12-24-130507" (UTC), numbered if taken. */
 function undoName(admin: Admin, uuid: string): string {

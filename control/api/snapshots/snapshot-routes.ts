@@ -6,7 +6,7 @@ import {
   keepRule,
   snapshotVolumesMax,
 } from "../../state/snapshot-schema.ts";
-import { clientId, snapshotName, volumeName } from "../../state/values.ts";
+import { clientId, projectName, snapshotName, volumeName } from "../../state/values.ts";
 import { newestFirst, pageInput, pageOf } from "../admin/lists.ts";
 import { route } from "../admin/route.ts";
 import { jobIdField, startJob } from "../admin/start-job.ts";
@@ -196,6 +196,7 @@ export const snapshotRoutes = {
       ...point,
       as: about(volumeName, "the name of the new volume"),
       readOnly: z.boolean().default(false),
+      project: about(projectName.optional(), "absent: that of the source"),
       uuid: uuidField,
     }),
     reply: z.object({ volume, takenAt }),

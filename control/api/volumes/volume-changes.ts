@@ -2,10 +2,11 @@ import { volumeCalled, volumeNamed } from "../../../brick/cluster/cluster-state.
 import { mirrorOf } from "../../../brick/cluster/mirrors.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import type { CommandOf } from "../../state/commands.ts";
+import { previewCommand } from "../../state/committed-entry.ts";
 import { mirrorObstacle } from "../../state/mirror-rules.ts";
 import { wrongCopies, wrongVolumeSize } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
-import { Refusal, replyOf, unwrap } from "../admin/refusal.ts";
+import { Refusal, refusalOf, replyOf, unwrap } from "../admin/refusal.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
 import { checkUse } from "./volume-use.ts";
 
@@ -22,7 +23,7 @@ export async function createVolume(
   wanted: NewVolume,
   encrypt: boolean,
 ): Promise<Volume> {
-  const { name, uuid, sizeBytes, copies } = wanted;
+  const { name, uuid, sizeBytes, copies, project } = wanted;
   const wrong = wrongVolumeSize(sizeBytes) ?? wrongCopies(copies);
   if (wrong !== null) throw new Refusal("invalid", wrong);
   const made = await replyOf(async () => {
@@ -31,7 +32,8 @@ export async function createVolume(
   });
   if (made.ok || made.fault.code !== "exists") return unwrap(made);
   return (
-    (await madeBefore(admin, name, uuid, { sizeBytes, copies, encrypted: encrypt })) ?? unwrap(made)
+    (await madeBefore(admin, name, uuid, { sizeBytes, copies, project, encrypted: encrypt })) ??
+    unwrap(made)
   );
 }
 
@@ -43,13 +45,13 @@ export async function madeBefore(
   admin: Admin,
   name: string,
   uuid: string,
-  expected: Partial<Pick<Volume, "sizeBytes" | "copies" | "encrypted" | "readOnly">>,
+  expected: Partial<Pick<Volume, "sizeBytes" | "copies" | "project" | "encrypted" | "readOnly">>,
 ): Promise<Volume | null> {
   if (volumeNamed(await admin.fresh(), name)?.uuid !== uuid) return null;
   const volume = await admin.showVolume(name);
   const differences = (Object.keys(expected) as (keyof typeof expected)[])
     .filter((field) => volume[field] !== expected[field])
-    .map((field) => `${field} is ${volume[field]}, not ${expected[field]}`);
+    .map((field) => `${field} is ${volume[field] ?? "none"}, not ${expected[field] ?? "none"}`);
   if (differences.length > 0) throw uuidTaken(volume, differences.join(", and "));
   return volume;
 }
@@ -60,10 +62,18 @@ export function uuidTaken({ name, uuid }: Volume, difference: string): Refusal {
 }
 
 /** Creates an encryption key for the volume on enough bricks, and returns the key's id. */
-async function newKey(admin: Admin, { name, uuid, copies }: NewVolume): Promise<number> {
+async function newKey(admin: Admin, wanted: NewVolume): Promise<number> {
+  const { name, uuid, copies } = wanted;
   if (volumeNamed(await admin.fresh(), name) !== undefined) {
     throw new Refusal("exists", `there is a volume ${name} already`);
   }
+  // Key numbers are never reused, so none is spent on a volume that will be refused.
+  const tried = previewCommand(admin.state, {
+    type: "createVolume",
+    ...wanted,
+    degradedWrites: true,
+  });
+  if (!tried.ok) throw refusalOf(tried.fault);
   const made = await admin.node.keys.make(uuid, copies);
   if (made.ok) return made.domain;
   throw new Refusal("unavailable", `cannot create volume ${name} encrypted: ${made.reason}`);

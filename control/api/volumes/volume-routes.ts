@@ -8,6 +8,7 @@ import { route } from "../admin/route.ts";
 import { deletedVolumeViews, volumeViews } from "../admin/views.ts";
 import { deletedVolume, history, volume } from "../resources/cluster-resources.ts";
 import { about, brickNumber, listOf } from "../resources/fields.ts";
+import { projectField } from "../resources/project-resources.ts";
 import { createVolume, renameVolume, resizeVolume } from "./volume-changes.ts";
 import { deleteVolume, undeleteVolume } from "./volume-deletion.ts";
 
@@ -41,6 +42,7 @@ export const volumeRoutes = {
       sizeBytes,
       copies: copies.default(2),
       encrypt: about(z.boolean().default(false), "this cannot be changed later"),
+      project: projectField,
       uuid: uuidField,
     }),
     reply: volume,
@@ -104,6 +106,14 @@ export const volumeRoutes = {
     input: z.object({ name, brick: about(brickNumber.optional(), "absent: unpin the volume") }),
     reply: volume,
     act: (admin, { name, brick = null }) => admin.changeVolume({ type: "pinVolume", name, brick }),
+  }),
+  "POST /v1/volumes/{name}/move": route({
+    summary: "Give a volume, with its snapshots, to a project or to none",
+    role: "admin",
+    commands: ["volume move"],
+    input: z.object({ name, project: projectField }),
+    reply: volume,
+    act: (admin, input) => admin.changeVolume({ type: "moveVolume", ...input }),
   }),
   "POST /v1/volumes/{name}/delete": route({
     summary: "Delete a volume; it can be restored for a day",

@@ -95,6 +95,13 @@ const examples: Examples = {
   dropMirrorSnapshot: [{ type: "dropMirrorSnapshot", ...served, dropped: uuid(73) }],
   promoteMirror: [{ type: "promoteMirror", ...withSnapshot }],
   demoteMirror: [{ type: "demoteMirror", ...withSnapshot, isHandedOver: true }],
+  createProject: [
+    { type: "createProject", name: "lab", volumesMax: 2 },
+    { type: "createProject", name: "home" },
+  ],
+  changeProject: [{ type: "changeProject", name: "lab", volumesMax: null, snapshotsMax: 100 }],
+  moveVolume: [{ type: "moveVolume", name: exampleVolume.name, project: "lab" }],
+  deleteProject: [{ type: "deleteProject", name: "lab" }],
   advanceTime: [{ type: "advanceTime", toMs: 1000 }],
   addJoinToken: [{ type: "addJoinToken", id: "token", hash: digest, lifeMs: 60_000 }],
   joinBrick: [
@@ -395,6 +402,7 @@ const examples: Examples = {
     change,
   })),
   setInitiator: [{ type: "setInitiator", name: host, chap }],
+  moveHost: [{ type: "moveHost", name: host, project: "lab" }],
   removeInitiator: [{ type: "removeInitiator", name: host }],
   allowVolume: [{ type: "allowVolume", name: exampleVolume.name, initiator: host, lun: 1 }],
   denyVolume: [{ type: "denyVolume", name: exampleVolume.name, initiator: host }],

@@ -32,6 +32,7 @@ const ofMirror =
   async (has) => ({ name: await has.mirror(), ...more });
 const ofSnapshot: Fields = (has) => has.snapshot();
 const ofHost: Fields = async (has) => ({ name: await has.host() });
+const ofProject: Fields = async (has) => ({ name: await has.project() });
 const ofBackup: Fields = (has) => has.backup();
 const newVolume: Fields = async (has) => ({
   name: has.name(),
@@ -179,6 +180,19 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "GET /v1/hosts/{name}": ofHost,
   "POST /v1/hosts": async (has) => ({ name: has.hostName(), chap: { user: "host" } }),
   "POST /v1/hosts/{name}/remove": ofHost,
+  "POST /v1/hosts/{name}/move": async (has) => ({
+    ...(await ofHost(has)),
+    project: await has.project(),
+  }),
+  "POST /v1/volumes/{name}/move": async (has) => ({
+    name: await has.volume(),
+    project: await has.project(),
+  }),
+  "GET /v1/projects": none,
+  "POST /v1/projects": async (has) => ({ name: has.name(), volumesMax: 10 }),
+  "GET /v1/projects/{name}": ofProject,
+  "POST /v1/projects/{name}/set": async (has) => ({ ...(await ofProject(has)), snapshotsMax: 5 }),
+  "POST /v1/projects/{name}/delete": ofProject,
   "POST /v1/discovery-chap": none,
   "POST /v1/discovery-chap/clear": none,
   "GET /v1/session": none,

@@ -117,6 +117,12 @@ export class Operator {
     return { name, volume };
   }
 
+  async project(): Promise<string> {
+    const name = this.name();
+    await this.order("POST /v1/projects", { name });
+    return name;
+  }
+
   async host(): Promise<string> {
     const name = this.hostName();
     await this.order("POST /v1/hosts", { name });

@@ -26,6 +26,11 @@ const changes = [
   "repository forget",
   "volume pin --off",
   "volume rename",
+  "project create",
+  "project set",
+  "project delete",
+  "volume move",
+  "host move",
 ];
 /** Commands with a test of their own below. */
 const delicate = [

@@ -13,6 +13,7 @@ import { sayNote } from "../command-line/output-io.ts";
 import { showProgress } from "../command-line/screen-io.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 import { chosenRepository } from "./chosen-repository.ts";
+import { givenProject } from "./project.ts";
 import { volumesText } from "./status.ts";
 import { openingStore } from "./store-failure.ts";
 import { waitForRestore } from "./wait-for-job.ts";
@@ -22,6 +23,7 @@ const rangesShown = 10;
 
 interface RestoreOptions extends AdminOptions {
   volume?: string;
+  project?: string;
   from?: string;
   to?: string;
   recoveryFile?: string;
@@ -46,6 +48,7 @@ export function addBackupRestore(backup: Command): void {
       .command("restore <BACKUP>")
       .description("Get a backup back, as a new volume or as a file")
       .option("--volume <NAME>", "make a new volume of this name")
+      .option("--project <PROJECT>", "for --volume: its project (default: that of the original)")
       .option("--from <REPOSITORY>", "repository, if there are several; for --to, its address")
       .option("--to <FILE>", "write a file, a disk or - (standard output), without any cluster")
       .option("--recovery-file <FILE>", "for --to: the repository's recovery file")
@@ -71,6 +74,7 @@ async function restoreVolume(backup: string, options: RestoreOptions): Promise<v
     repository,
     backup,
     as: name,
+    project: givenProject(options),
   });
   sayNote(`volume ${name} can be used already; its data follow, also if you stop this command`);
   const value = await waitForRestore(options, made);

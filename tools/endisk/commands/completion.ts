@@ -92,6 +92,10 @@ const siteNames = source(
   (api) => api("GET /v1/sites"),
   ({ name, addresses }) => [name, addresses[0]!],
 );
+const projectNames = source(
+  (api) => api("GET /v1/projects"),
+  ({ name }) => [name, ""],
+);
 const hostNames = source(
   (api) => api("GET /v1/hosts"),
   ({ name, chapUser }) => [name, chapUser === undefined ? "" : `CHAP user ${chapUser}`],
@@ -130,6 +134,9 @@ const sources: Readonly<Record<string, Source | null>> = {
   SITE: siteNames,
   "site NAME": siteNames,
   "site add NAME": null,
+  PROJECT: projectNames,
+  "project NAME": projectNames,
+  "project create NAME": null,
   HOST: hostNames,
   "host NAME": hostNames,
   "host add NAME": null,

@@ -4,8 +4,9 @@ import { initiatorNameSchema, parseOption, UsageError } from "../command-line/op
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 import { type ChapOptions, givenChap, hasChapOptions, withChapOptions } from "./chap-options.ts";
+import { addMove, givenProject, type ProjectOptions } from "./project.ts";
 
-type AddOptions = AdminOptions & ChapOptions & { auth: boolean; replace?: boolean };
+type AddOptions = ProjectOptions & ChapOptions & { auth: boolean; replace?: boolean };
 
 const addHelp = `
 Example; the name is the host's own, on Linux in /etc/iscsi/initiatorname.iscsi:
@@ -22,6 +23,7 @@ export function addHost(endisk: Command): void {
     .option("--no-auth", "know it by its name alone, which anyone can claim")
     .addHelpText("after", addHelp)
     .option("--replace", "change the credentials of a host that exists already")
+    .option("--project <PROJECT>", "its project")
     .action(async (given: string, options: AddOptions) => {
       const name = parseOption("NAME", given, initiatorNameSchema);
       const wantsChap = hasChapOptions(options);
@@ -33,6 +35,7 @@ export function addHost(endisk: Command): void {
       const fields = {
         name,
         replace: options.replace,
+        project: givenProject(options),
         chap: wantsChap ? givenChap(options) : undefined,
       };
       await askAndPrint(
@@ -42,6 +45,8 @@ export function addHost(endisk: Command): void {
         ({ host, secret }) => `${hostsText([host])}${secret ? `\n\n${secretLine(secret)}` : ""}`,
       );
     });
+
+  addMove(host, "host", initiatorNameSchema);
 
   withClusterOptions(
     host.command("remove <NAME>").description("Remove a host that has access to no volume"),
@@ -104,8 +109,10 @@ function secretLine(secret: string): string {
 
 function hostsText(hosts: readonly Host[]): string {
   if (hosts.length === 0) return "no hosts";
-  const rows = hosts.map(({ name, chapUser, weakest, mutualUser, volumes, connected }) => [
+  const hasProjects = hosts.some(({ project }) => project !== undefined);
+  const rows = hosts.map(({ name, project, chapUser, weakest, mutualUser, volumes, connected }) => [
     name,
+    ...(hasProjects ? [project ?? "-"] : []),
     chapUser === undefined ? "none" : `${chapUser} (${weakest} or stronger)`,
     mutualUser ?? "-",
     volumes
@@ -113,5 +120,15 @@ function hostsText(hosts: readonly Host[]): string {
       .join(", ") || "-",
     [...new Set(connected.map(({ volume }) => volume))].join(", ") || "-",
   ]);
-  return table(["host", "CHAP user", "mutual CHAP user", "volumes", "logged in to"], rows);
+  return table(
+    [
+      "host",
+      ...(hasProjects ? ["project"] : []),
+      "CHAP user",
+      "mutual CHAP user",
+      "volumes",
+      "logged in to",
+    ],
+    rows,
+  );
 }

@@ -6,10 +6,11 @@ import { exactTimeText } from "../command-line/health-text.ts";
 import { parseOption, parseOptional, UsageError } from "../command-line/options.ts";
 import { durationSchema, pastTimeSchema } from "../command-line/time-options.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
+import { givenProject, type ProjectOptions } from "./project.ts";
 import { journalsText } from "./snapshot.ts";
 import { volumesText } from "./status.ts";
 
-type CloneOptions = AdminOptions & { from?: string; at?: string; readOnly?: boolean };
+type CloneOptions = ProjectOptions & { from?: string; at?: string; readOnly?: boolean };
 type RollbackOptions = AdminOptions & { to?: string; at?: string; force?: boolean };
 type JournalOptions = AdminOptions & { window?: string; every: string; off?: boolean };
 
@@ -33,12 +34,19 @@ export function addPointInTime(volume: Command): void {
       .description("Make a new volume that begins as another one was; no data is copied")
       .option("--from <SNAPSHOT>", "as in this snapshot")
       .option("--at <TIME>", atHelp)
+      .option("--project <PROJECT>", "its project (default: that of NAME)")
       .option("--read-only", "let nobody write to it"),
   ).action(async (given: string, asked: string, options: CloneOptions) => {
     const name = parseOption("NAME", given, volumeName);
     const as = parseOption("NEW", asked, volumeName);
     const point = choiceOf("--from", options.from, options.at);
-    const fields = { name, as, ...point, readOnly: options.readOnly };
+    const fields = {
+      name,
+      as,
+      ...point,
+      readOnly: options.readOnly,
+      project: givenProject(options),
+    };
     await askAndPrint(options, "POST /v1/volumes/{name}/clone", fields, ({ volume, takenAt }) => {
       const from = `volume ${volume.name} is as ${name} was at ${exactTimeText(takenAt)}`;
       return `${volumesText([volume])}\n\n${from}`;

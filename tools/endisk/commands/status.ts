@@ -212,8 +212,10 @@ export function volumesText(volumes: readonly Volume[]): string {
   // Show the column of pinned copies only if there are any: the table is wide already.
   const hasPins = volumes.some(({ pin }) => pin !== undefined);
   const hasMirrors = volumes.some(({ mirror }) => mirror !== undefined);
+  const hasProjects = volumes.some(({ project }) => project !== undefined);
   const rows = volumes.map((volume) => [
     volume.name,
+    ...(hasProjects ? [volume.project ?? "-"] : []),
     exactSizeText(volume.sizeBytes),
     volume.usedKnown ? sizeText(volume.usedBytes) : "unknown",
     volume.usedKnown ? sizeText(volume.freeBytes) : "unknown",
@@ -226,6 +228,7 @@ export function volumesText(volumes: readonly Volume[]): string {
     volume.target,
   ]);
   const heads = ["volume", "size", "used", "free", "copies", ...(hasPins ? ["pinned"] : [])];
+  if (hasProjects) heads.splice(1, 0, "project");
   if (hasMirrors) heads.push("mirror");
   return table([...heads, "encrypted", "attached", "access", "target"], rows);
 }

@@ -16,11 +16,17 @@ import { sayNote } from "../command-line/output-io.ts";
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "./admin.ts";
 import { addPointInTime } from "./point-in-time.ts";
+import { addMove, givenProject } from "./project.ts";
 import { volumesText } from "./status.ts";
 import { addVolumePin, pinText } from "./volume-pin.ts";
 import { waitForCopies } from "./wait-for-job.ts";
 
-type CreateOptions = AdminOptions & { size: string; copies: string; encrypt?: boolean };
+type CreateOptions = AdminOptions & {
+  size: string;
+  copies: string;
+  encrypt?: boolean;
+  project?: string;
+};
 type ResizeOptions = AdminOptions & { size?: string; shrink?: boolean; force?: boolean };
 
 export function addVolume(endisk: Command): void {
@@ -32,12 +38,14 @@ export function addVolume(endisk: Command): void {
     .option("--size <SIZE>", "size that hosts see", "1TiB")
     .option("--copies <N>", "number of bricks that keep a copy of the data", "2")
     .option("--encrypt", "encrypt the data; this cannot be changed later")
+    .option("--project <PROJECT>", "its project; it is then closed to all hosts at first")
     .action(async (given: string, options: CreateOptions) => {
       const fields = {
         name: parseOption("NAME", given, volumeName),
         sizeBytes: volumeSizeOption("--size", options.size, sayNote),
         copies: parseOption("--copies", options.copies, copiesSchema),
         encrypt: options.encrypt,
+        project: givenProject(options),
       };
       await askAndPrint(options, "POST /v1/volumes", fields, protectionText);
     });
@@ -91,6 +99,7 @@ export function addVolume(endisk: Command): void {
     .action(setCopies);
 
   addRename(volume);
+  addMove(volume, "volume", volumeName);
   addVolumePin(volume);
   addPointInTime(volume);
   addDeletion(volume);

@@ -1,0 +1,128 @@
+import { isDeepStrictEqual } from "node:util";
+import { own } from "../../brick/cluster/accounts.ts";
+import { type ClusterState, keptVolumes, volumeCalled } from "../../brick/cluster/cluster-state.ts";
+import type { Owned, ProjectRecord } from "../../brick/cluster/projects.ts";
+import { unknownInitiator } from "./access-commands.ts";
+import { initiatorName } from "./access-schema.ts";
+import { type Applied, done, refuse } from "./command-result.ts";
+import { addingCommand, type CommandIn, counter, plainCommand } from "./command-row.ts";
+import { counted } from "./counted-text.ts";
+import { projectName, volumeName } from "./values.ts";
+import { unknownVolume, withVolume } from "./volume-commands.ts";
+
+/** Commands for projects and what belongs to them. project-quotas.ts enforces the quotas. */
+
+export const projectsMax = 1024;
+
+/** The settings of a `ProjectRecord`. In a change, an absent one stays, and null removes one. */
+export const projectSettings = {
+  provisionedBytesMax: counter.nullish().describe("quota: the sum of its volumes' sizes"),
+  volumesMax: counter.nullish().describe("quota: its volumes, without deleted ones"),
+  snapshotsMax: counter.nullish().describe("quota: its snapshots, and what its schedules may keep"),
+};
+
+export const projectCommands = {
+  createProject: addingCommand(createProject, { name: projectName, ...projectSettings }),
+  /** A quota may be set below what the project has. */
+  changeProject: plainCommand(changeProject, { name: projectName, ...projectSettings }),
+  deleteProject: plainCommand(deleteProject, { name: projectName }),
+  /** Gives a volume, with its snapshots, to a project. Without `project` it belongs to none. */
+  moveVolume: plainCommand(moveVolume, { name: volumeName, project: projectName.optional() }),
+  moveHost: plainCommand(moveHost, { name: initiatorName, project: projectName.optional() }),
+};
+type CommandOf<Type> = CommandIn<typeof projectCommands, Type>;
+
+function createProject(state: ClusterState, command: CommandOf<"createProject">): Applied {
+  const { name } = command;
+  const [known, project] = [own(state.projects, name), withSettings({ name }, command)];
+  if (known !== undefined) {
+    const code = isDeepStrictEqual(known, project) ? "no_change" : "taken";
+    return refuse(state, code, `cannot create project ${name}: it exists; choose another name`);
+  }
+  if (Object.keys(state.projects).length >= projectsMax) {
+    return refuse(state, "limit", `cannot create project ${name}: the limit is ${projectsMax}`);
+  }
+  return done(withProject(state, project));
+}
+
+function changeProject(state: ClusterState, command: CommandOf<"changeProject">): Applied {
+  const known = own(state.projects, command.name);
+  if (known === undefined) return unknownProject(state, command.name);
+  const project = withSettings(known, command);
+  if (!isDeepStrictEqual(project, known)) return done(withProject(state, project));
+  return refuse(state, "no_change", `project ${command.name} has these settings already`);
+}
+
+function withSettings(project: ProjectRecord, given: object): ProjectRecord {
+  const changes = Object.entries(given).filter(
+    ([field, value]) => field in projectSettings && value !== undefined,
+  );
+  const fields = Object.entries({ ...project, ...Object.fromEntries(changes) });
+  return {
+    ...Object.fromEntries(fields.filter(([, value]) => value !== null)),
+    name: project.name,
+  };
+}
+
+/** A project must be empty, or a later one of the same name would inherit what it left. */
+function deleteProject(state: ClusterState, { name }: CommandOf<"deleteProject">): Applied {
+  if (own(state.projects, name) === undefined) return unknownProject(state, name);
+  const tables: Record<string, Record<string, Owned>> = {
+    volume: state.volumes,
+    "deleted volume": state.deleted,
+    host: state.initiators,
+  };
+  const left = Object.entries(tables).flatMap(([noun, table]) => {
+    const count = Object.values(table).filter(({ project }) => project === name).length;
+    return count === 0 ? [] : counted(count, noun);
+  });
+  if (left.length > 0) {
+    const message = `cannot delete project ${name}: it has ${left.join(", ")}; remove those first`;
+    return refuse(state, "not_now", message);
+  }
+  const { [name]: _deleted, ...projects } = state.projects;
+  return done({ ...state, projects });
+}
+
+function moveVolume(state: ClusterState, { name, project }: CommandOf<"moveVolume">): Applied {
+  const volume = volumeCalled(state, name);
+  if (volume === undefined) return unknownVolume(state, "move", name);
+  if (volume.project === project) return refuse(state, "no_change", `volume ${name} is there`);
+  const stranger = Object.keys(volume.access)
+    .map((host) => state.initiators[host]!)
+    .find((host) => host.project !== undefined && host.project !== project);
+  if (stranger === undefined) return done(withVolume(state, ownedBy(volume, project)));
+  const message = `cannot move volume ${name}: host ${stranger.name} of project ${stranger.project} would keep its access; deny it, or take it out of its project first`;
+  return refuse(state, "not_now", message);
+}
+
+/** A project can replace its hosts' secrets, so it gains every volume that they may use. */
+function moveHost(state: ClusterState, { name, project }: CommandOf<"moveHost">): Applied {
+  const host = state.initiators[name];
+  if (host === undefined) return unknownInitiator(state, "move", name);
+  if (host.project === project) return refuse(state, "no_change", `host ${name} is there`);
+  const exposed = keptVolumes(state).find(
+    (volume) => name in volume.access && project !== undefined && volume.project !== project,
+  );
+  if (exposed === undefined) {
+    return done({ ...state, initiators: { ...state.initiators, [name]: ownedBy(host, project) } });
+  }
+  const message = `cannot move host ${name}: project ${project} would gain its access to volume ${exposed.name}; move that volume, deny the access, or destroy it if it is deleted`;
+  return refuse(state, "not_now", message);
+}
+
+function ownedBy<Kept extends Owned>({ project: _old, ...rest }: Kept, project?: string) {
+  return { ...rest, ...(project !== undefined && { project }) };
+}
+
+function withProject(state: ClusterState, project: ProjectRecord): ClusterState {
+  return { ...state, projects: { ...state.projects, [project.name]: project } };
+}
+
+export function unknownProject(state: ClusterState, name: string): Applied {
+  return refuse(
+    state,
+    "unknown",
+    `there is no project ${name}; \`endisk project list\` names them`,
+  );
+}

@@ -1,0 +1,100 @@
+import { own } from "../../brick/cluster/accounts.ts";
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { exactSizeText } from "../../brick/metrics/size-text.ts";
+import { backupPrefix, mirrorPrefix, undoPrefix } from "./values.ts";
+
+/**
+ * Counters that each command keeps up to date drift, and checks in each command get forgotten. So a
+ * project's usage is counted from the state, and one rule compares it before and after a command.
+ * The rule refuses only what raises a figure, so a project above its quota can still delete.
+ */
+
+/** What the exact quotas count. Deleted volumes count again when they are undeleted. */
+interface ProjectUsage {
+  provisionedBytes: number;
+  volumes: number;
+  snapshots: number;
+}
+
+export const noUsage: Readonly<ProjectUsage> = { provisionedBytes: 0, volumes: 0, snapshots: 0 };
+
+/** Each figure is bounded by the project's setting of the same name with "Max". */
+const quotas = [
+  { figure: "volumes", what: "volumes", text: String },
+  { figure: "provisionedBytes", what: "provisioned size", text: exactSizeText },
+  { figure: "snapshots", what: "snapshots", text: String },
+] as const;
+
+/** The commands that can raise a figure on request. A failover must not depend on a quota. */
+const checkedCommands: ReadonlySet<string> = new Set([
+  "createVolume",
+  "cloneVolume",
+  "resizeVolume",
+  "rollbackVolume",
+  "restoreVolume",
+  "moveVolume",
+  "followMirror",
+  "beginSnapshot",
+  "setSchedule",
+]);
+
+/** Returns why the command may not lead from `before` to `after`, or null if it may. */
+export function exceededQuota(
+  before: ClusterState,
+  after: ClusterState,
+  { type, kind = "named" }: { readonly type: string; readonly kind?: string | undefined },
+): string | null {
+  const hasProjects = Object.keys(after.projects).length > 0;
+  if (!hasProjects || !checkedCommands.has(type) || kind !== "named") return null;
+  const usedBefore = usageByProject(before);
+  for (const [name, used] of usageByProject(after)) {
+    for (const { figure, what, text } of quotas) {
+      const had = (usedBefore.get(name) ?? noUsage)[figure];
+      const most = own(after.projects, name)![`${figure}Max`];
+      if (most === undefined || used[figure] <= Math.max(had, most)) continue;
+      return `project ${name} would exceed its quota of ${what}: it has ${text(had)}, this needs ${text(used[figure] - had)} more, and the quota is ${text(most)}; delete some, or ask an admin to raise it`;
+    }
+  }
+  return null;
+}
+
+/** The usage of each project that has volumes, by name. */
+export function usageByProject(state: ClusterState): Map<string, ProjectUsage> {
+  const snapshots = snapshotCounts(state);
+  const usage = new Map<string, ProjectUsage>();
+  for (const { project, uuid, sizeBytes } of Object.values(state.volumes)) {
+    if (project === undefined) continue;
+    const used = usage.get(project) ?? { ...noUsage };
+    used.volumes += 1;
+    used.provisionedBytes += sizeBytes;
+    used.snapshots += snapshots.get(uuid) ?? 0;
+    usage.set(project, used);
+  }
+  return usage;
+}
+
+/**
+ * Counts the snapshots of each volume, by uuid, including those that are being taken. A schedule
+ * counts as all that it may keep, so it never fails later. One snapshot that undoes a rollback is
+ * free, so a project at its quota can roll back. Those of backups and mirrors are the cluster's.
+ */
+function snapshotCounts({ snapshots, cuts, schedules }: ClusterState): Map<string, number> {
+  const counts = new Map<string, number>();
+  const [prepaid, undone] = [new Map<string, number>(), new Set<string>()];
+  for (const { uuids, keep } of schedules) {
+    const kept = Object.values(keep).reduce((sum: number, count = 0) => sum + count, 0);
+    for (const uuid of uuids) for (const table of [counts, prepaid]) table.set(uuid, kept);
+  }
+  const pending = Object.values(cuts).filter(({ kind }) => kind === "named");
+  for (const snapshot of [...snapshots, ...pending]) {
+    const { name, volumes } = snapshot;
+    if (name.startsWith(backupPrefix) || name.startsWith(mirrorPrefix)) continue;
+    for (const uuid of Object.keys(volumes)) {
+      const left = "scheduled" in snapshot && snapshot.scheduled ? (prepaid.get(uuid) ?? 0) : 0;
+      if (left > 0) prepaid.set(uuid, left - 1);
+      else if (name.startsWith(undoPrefix) && !undone.has(uuid)) undone.add(uuid);
+      else counts.set(uuid, (counts.get(uuid) ?? 0) + 1);
+    }
+  }
+  return counts;
+}

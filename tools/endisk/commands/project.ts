@@ -1,0 +1,123 @@
+import type { Command } from "commander";
+import type { z } from "zod";
+import { sizeText } from "../../../brick/metrics/size-text.ts";
+import type { Project } from "../../../control/api/resources/project-resources.ts";
+import { projectName } from "../../../control/state/values.ts";
+import { withExamples } from "../command-line/help.ts";
+import {
+  parseOption,
+  parseOptional,
+  sizeSchema,
+  UsageError,
+  wholeNumberSchema,
+} from "../command-line/options.ts";
+import { table } from "../command-line/table.ts";
+import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
+
+type SettingOptions = AdminOptions & { provisioned?: string; volumes?: string; snapshots?: string };
+
+const countSchema = wholeNumberSchema(0, 1_000_000);
+
+export function addProject(endisk: Command): void {
+  const project = withExamples(
+    endisk.command("project").description("Manage projects (tenants) and their quotas"),
+    ["endisk project create lab --provisioned 20TiB --volumes 100", ""],
+    ["endisk volume create films --project lab", ""],
+  );
+  const verb = (usage: string, description: string) =>
+    withClusterOptions(project.command(usage).description(description));
+  withSettings(verb("create <NAME>", "Create a project")).action(
+    (given: string, options: SettingOptions) =>
+      askAndPrint(options, "POST /v1/projects", { ...named(given), ...settings(options) }, oneText),
+  );
+  withSettings(verb("set <NAME>", "Change a project's quotas, also to less than it has")).action(
+    (given: string, options: SettingOptions) => {
+      const changes = settings(options);
+      if (Object.values(changes).every((value) => value === undefined)) {
+        throw new UsageError("give a setting to change, such as --volumes 100");
+      }
+      const fields = { ...named(given), ...changes };
+      return askAndPrint(options, "POST /v1/projects/{name}/set", fields, oneText);
+    },
+  );
+  verb("list", "List the projects, with their quotas").action((options: AdminOptions) =>
+    askAndPrint(options, "GET /v1/projects", {}, ({ items }) => projectsText(items)),
+  );
+  verb("show <NAME>", "Show one project").action((given: string, options: AdminOptions) =>
+    askAndPrint(options, "GET /v1/projects/{name}", named(given), oneText),
+  );
+  verb("delete <NAME>", "Delete an empty project").action(
+    (given: string, options: AdminOptions) => {
+      const text = () => `project ${given} is deleted`;
+      return askAndPrint(options, "POST /v1/projects/{name}/delete", named(given), text);
+    },
+  );
+}
+
+function withSettings(command: Command): Command {
+  return command
+    .option("--provisioned <SIZE>", "quota for the sum of its volumes' sizes, or none")
+    .option("--volumes <N>", "quota for the number of its volumes, or none")
+    .option("--snapshots <N>", "quota for its snapshots and what its schedules keep, or none");
+}
+
+function settings(options: SettingOptions) {
+  return {
+    provisionedBytesMax: setting("--provisioned", options.provisioned, sizeSchema),
+    volumesMax: setting("--volumes", options.volumes, countSchema),
+    snapshotsMax: setting("--snapshots", options.snapshots, countSchema),
+  };
+}
+
+/** An option that is not given leaves its setting as it is, and "none" removes it. */
+function setting<Value>(what: string, given: string | undefined, schema: z.ZodType<Value>) {
+  return given === "none" ? null : (parseOptional(what, given, schema) ?? undefined);
+}
+
+function named(given: string): { name: string } {
+  return { name: parseOption("NAME", given, projectName) };
+}
+
+const columns: Record<string, (project: Project) => string> = {
+  project: ({ name }) => name,
+  provisioned: (its) => ofQuota(its.provisionedBytes, its.provisionedBytesMax, sizeText),
+  volumes: (its) => ofQuota(its.volumes, its.volumesMax),
+  snapshots: (its) => ofQuota(its.snapshots, its.snapshotsMax),
+};
+
+function ofQuota(used: number, most: number | undefined, text: (n: number) => string = String) {
+  if (most === undefined) return text(used);
+  return `${text(used)} of ${text(most)}${used > most ? " (over)" : ""}`;
+}
+
+function projectsText(projects: readonly Project[]): string {
+  if (projects.length === 0) return "no projects; `endisk project create` makes one";
+  const rows = projects.map((project) => Object.values(columns).map((cell) => cell(project)));
+  return table(Object.keys(columns), rows);
+}
+
+function oneText(project: Project): string {
+  return projectsText([project]);
+}
+
+/** `project` is false after `--no-project`. */
+export type ProjectOptions = AdminOptions & { project?: string | false };
+
+export function givenProject({ project }: ProjectOptions): string | undefined {
+  return (
+    parseOptional("--project", project === false ? undefined : project, projectName) ?? undefined
+  );
+}
+
+/** Adds the command that moves a volume or a host between projects. */
+export function addMove(group: Command, noun: "volume" | "host", schema: z.ZodType<string>): void {
+  withClusterOptions(group.command("move <NAME>").description(`Give a ${noun} to a project`))
+    .option("--project <PROJECT>", "its new project")
+    .option("--no-project", "take it out of its project")
+    .action((given: string, options: ProjectOptions) => {
+      if (options.project === undefined) throw new UsageError("give --project or --no-project");
+      const [name, project] = [parseOption("NAME", given, schema), givenProject(options)];
+      const text = `${noun} ${name} belongs to ${project ? `project ${project}` : "no project"}`;
+      return askAndPrint(options, `POST /v1/${noun}s/{name}/move`, { name, project }, () => text);
+    });
+}
