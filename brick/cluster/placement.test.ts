@@ -86,3 +86,17 @@ test("a key's placement order lists each brick once, distinct failure domains fi
     { numRuns: 50 },
   );
 });
+
+test("the first bricks of a key are those that its whole order begins with", () => {
+  const prng = new Prng(7);
+  for (const [round, key] of keys(400, 8).entries()) {
+    const list = Array.from({ length: prng.between(1, 60) }, () => 2 ** prng.between(-8, 5));
+    const bricks = bricksOf(list, (index) => (round % 4 === 0 ? `rack ${index % 3}` : "")).map(
+      (brick) => ({ ...brick, last: round % 5 === 0 && prng.chance(0.5) }),
+    );
+    const placement = new Placement(bricks, prng.chance(0.3) ? prng.pick(bricks).number : null);
+    const count = prng.between(0, 6);
+    const found = placement.firstOfOrder(key, count);
+    assert.deepEqual(found, placement.order(key).slice(0, count), `round ${round}`);
+  }
+});

@@ -88,14 +88,35 @@ export class Placement {
     const second = key.readUInt32BE(4);
     const candidates = this.#candidates;
     for (const candidate of candidates) {
-      candidate.score = candidate.first
-        ? Number.POSITIVE_INFINITY
-        : scoreOf(first, second, candidate);
+      candidate.score = scoreOf(unitOf(first, second, candidate), candidate);
     }
     candidates.sort(this.#someLast ? compareLast : compareScores);
     if (this.#domainCount === candidates.length) return candidates.map(numberOf);
     const apart = distinctDomainsFirst(candidates, domainOf);
     return (this.#someLast ? apart.sort(compareLastOnly) : apart).map(numberOf);
+  }
+
+  /** The first `count` bricks of `order`. Among hundreds of bricks this avoids most of the work. */
+  firstOfOrder(key: Buffer, count: number): BrickNumber[] {
+    if (this.#someLast || this.#domainCount < this.size) return this.order(key).slice(0, count);
+    const first = key.readUInt32BE(0);
+    const second = key.readUInt32BE(4);
+    const best: Candidate[] = [];
+    let scoreMin = 0;
+    for (const candidate of this.#candidates) {
+      const unit = unitOf(first, second, candidate);
+      // No score exceeds weight / (1 - u), so most bricks are ruled out without a logarithm.
+      if (candidate.weight < scoreMin * (1 - unit) && !candidate.first) continue;
+      candidate.score = scoreOf(unit, candidate);
+      let at = best.length;
+      for (; at > 0 && compareScores(candidate, best[at - 1]!) < 0; at -= 1) {
+        best[at] = best[at - 1]!;
+      }
+      best[at] = candidate;
+      if (best.length > count) best.pop();
+      scoreMin = best[count - 1]?.score ?? 0;
+    }
+    return best.map(numberOf);
   }
 }
 
@@ -299,11 +320,14 @@ function placementOf(
   );
 }
 
-function scoreOf(first: number, second: number, { seed, weight }: Candidate): number {
+function unitOf(first: number, second: number, { seed }: Candidate): number {
   // Two rounds of the murmur3 finaliser over key and brick: 32 well-mixed bits.
   const mixed = mix32(mix32(first ^ seed) ^ second);
-  const unit = (mixed + 0.5) / 2 ** 32;
-  return -weight / Math.log(unit);
+  return (mixed + 0.5) / 2 ** 32;
+}
+
+function scoreOf(unit: number, { first, weight }: Candidate): number {
+  return first ? Number.POSITIVE_INFINITY : -weight / Math.log(unit);
 }
 
 function mix32(word: number): number {

@@ -5,12 +5,14 @@ import { parseOption, UsageError, wholeNumberSchema } from "../../endisk/command
 import { table } from "../../endisk/command-line/table.ts";
 import { endChunks, fixedChunks, past, probedChunks, type StoreFile, storeAll } from "./stores.ts";
 import {
+  type Code,
   codes,
   drawNodes,
   missingInSmallChunks,
+  narrowedTo,
   placeStripes,
   remadeMb,
-  type Stripes,
+  type Unavailable,
   unavailable,
 } from "./stripes.ts";
 import { makeTrace, paperTrace, type Trace } from "./trace.ts";
@@ -46,19 +48,22 @@ function codeRows(trace: Trace, seed: number): string[][] {
     () => new Set(drawNodes(trace, awayShare, prng)),
   );
   const lost = drawNodes(trace, lostShare, prng);
-  const mean = (of: (away: ReadonlySet<number>) => number) =>
-    groups.reduce((sum, away) => sum + of(away), 0) / groups.length;
-  const filesAway = (stripes: Stripes) => mean((away) => unavailable(stripes, away).filesShare);
-  const uncoded = filesAway(placeStripes(trace, codes.none, seed));
-  const row = (code: (typeof codes)[keyof typeof codes], paper: string, paperMade: string) => {
-    const stripes = placeStripes(trace, code, seed);
-    const files = filesAway(stripes);
-    const chunks = mean((away) => unavailable(stripes, away).chunksShare);
+  const widest = placeStripes(trace, seed);
+  const simulate = (code: Code) => {
+    const stripes = narrowedTo(code, widest);
+    const draws = groups.map((away) => unavailable(stripes, away));
+    const mean = (share: keyof Unavailable) =>
+      draws.reduce((sum, draw) => sum + draw[share], 0) / draws.length;
+    return { stripes, files: mean("filesShare"), chunks: mean("chunksShare") };
+  };
+  const uncoded = simulate(codes.none);
+  const row = (code: Code, paper: string, paperMade: string) => {
     const isUncoded = code === codes.none;
+    const { stripes, files, chunks } = isUncoded ? uncoded : simulate(code);
     return [
       code.name,
       percent(files),
-      isUncoded ? "" : percent(1 - files / uncoded),
+      isUncoded ? "" : percent(1 - files / uncoded.files),
       paper,
       percent(chunks),
       percent(missingInSmallChunks(trace, chunks)),

@@ -2,7 +2,15 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../../brick/host/prng.ts";
 import { endChunks, fixedChunks, past, probedChunks, storeAll } from "./stores.ts";
-import { type Code, codes, drawNodes, placeStripes, remadeMb, unavailable } from "./stripes.ts";
+import {
+  type Code,
+  codes,
+  drawNodes,
+  narrowedTo,
+  placeStripes,
+  remadeMb,
+  unavailable,
+} from "./stripes.ts";
 import { makeTrace, paperTrace } from "./trace.ts";
 
 /** A tenth of the paper's nodes and files. `npm run peerstripe` uses all of them. */
@@ -37,7 +45,7 @@ test("with a tenth of the nodes down, erasure codes match the paper's availabili
   const prng = new Prng(1);
   const away = Array.from({ length: 10 }, () => new Set(drawNodes(trace, 1 / 10, prng)));
   const filesAway = (code: Code) => {
-    const stripes = placeStripes(trace, code, 1);
+    const stripes = narrowedTo(code, placeStripes(trace, 1));
     return sumOf(away.map((nodes) => unavailable(stripes, nodes).filesShare));
   };
   const uncoded = filesAway(codes.none);
@@ -47,7 +55,7 @@ test("with a tenth of the nodes down, erasure codes match the paper's availabili
 });
 
 test("the rebuild after a node's loss writes exactly as much as the node held", () => {
-  const stripes = placeStripes(trace, codes.xor, 1);
+  const stripes = narrowedTo(codes.xor, placeStripes(trace, 1));
   const [node] = drawNodes(trace, 1 / 10, new Prng(1));
   const held = stripes.chunksMb.filter((_, at) =>
     stripes.members.subarray(3 * at, 3 * at + 3).includes(node!),

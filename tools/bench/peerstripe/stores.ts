@@ -150,8 +150,10 @@ export function endChunks(trace: Trace, seed: number): StoreFile {
     const pieces: Piece[] = [];
     for (let left = fileMb; left > 0; left -= probedChunkMb) {
       const mb = Math.min(left, probedChunkMb);
-      const order = writePlacement(state, 1).order(prng.fill(key));
-      const taker = order.find((brick) => free[brick - 1]! >= mb);
+      const placement = writePlacement(state, 1);
+      const fits = (brick: number) => free[brick - 1]! >= mb;
+      prng.fill(key);
+      const taker = placement.firstOfOrder(key, 1).find(fits) ?? placement.order(key).find(fits);
       if (taker === undefined) {
         for (const piece of pieces) free[piece.node]! += piece.mb;
         return null;

@@ -43,7 +43,9 @@ function wideNodes({ nodes }: Trace): number[] {
   return nodes.map((mb) => mb * spaceFactor);
 }
 
-export function placeStripes(trace: Trace, code: Code, seed: number): Stripes {
+/** Places the stripes of the widest code. `narrowedTo` derives those of the others from them. */
+export function placeStripes(trace: Trace, seed: number): Stripes {
+  const code = codes.double;
   const files: number[] = [];
   const chunksMb: number[] = [];
   for (const [file, fileMb] of trace.files.entries()) {
@@ -56,13 +58,23 @@ export function placeStripes(trace: Trace, code: Code, seed: number): Stripes {
   const members = new Uint16Array(files.length * width);
   const placement = lastingPlacement(clusterOf(wideNodes(trace)), width);
   for (const stripe of files.keys()) {
-    const order = placement.order(keyOf(seed, stripe)).slice(0, width);
+    const order = placement.firstOfOrder(keyOf(seed, stripe), width);
     members.set(
       order.map((brick) => brick - 1),
       stripe * width,
     );
   }
   return { code, files, chunksMb, members };
+}
+
+/**
+ * The same chunks on the first nodes of each stripe, which saves ranking all nodes again. Placement
+ * weighs nodes a little differently for each width, but among 500 nodes by less than 1 %.
+ */
+export function narrowedTo(code: Code, wide: Stripes): Stripes {
+  const width = code.data + code.parity;
+  const wideWidth = wide.code.data + wide.code.parity;
+  return { ...wide, code, members: wide.members.filter((_, at) => at % wideWidth < width) };
 }
 
 function keyOf(seed: number, stripe: number): Buffer {
@@ -139,5 +151,7 @@ export function remadeMb(
 }
 
 function substitute(placement: Placement, key: Buffer, holders: Uint16Array): number {
-  return placement.order(key).find((brick) => !holders.includes(brick - 1))! - 1;
+  // One of the holders is lost and in no order, so one of these bricks is not a holder.
+  const bricks = placement.firstOfOrder(key, holders.length);
+  return bricks.find((brick) => !holders.includes(brick - 1))! - 1;
 }
