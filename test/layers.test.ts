@@ -146,6 +146,7 @@ const layers = [
   "tools/bench/backup",
   "tools/bench/mirror",
   "tools/bench/peerstripe",
+  "tools/bench/codes",
   "tools/bench/smoke-and-mirrors",
   "tools/bench/film",
   "tools/bench",

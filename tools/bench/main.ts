@@ -2,6 +2,7 @@ import { Command } from "commander";
 import { exitCode } from "../endisk/command-line/exit-codes.ts";
 import { UsageError } from "../endisk/command-line/options.ts";
 import { addBackup } from "./backup/backup.ts";
+import { addCodes } from "./codes/codes.ts";
 import { addFloor } from "./floor/floor.ts";
 import { addNetwork } from "./floor/network.ts";
 import { addJobs } from "./jobs/jobs-command.ts";
@@ -27,6 +28,7 @@ addSnapshots(bench);
 addBackup(bench);
 addMirror(bench);
 addSmokeAndMirrors(bench);
+addCodes(bench);
 bench.addHelpText("after", "\n`npm run bench -- jobs --help` lists the options of jobs.");
 
 try {
