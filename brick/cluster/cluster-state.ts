@@ -10,6 +10,7 @@ import type {
 } from "./backups.ts";
 import type { GcRecord, SpaceFreedRecord } from "./gc-records.ts";
 import type { ChapRecord, InitiatorRecord } from "./initiator-records.ts";
+import type { IoLimits } from "./io-limits.ts";
 import type { KeepRule } from "./keep-rule.ts";
 import type { AuditRecord } from "./loss-records.ts";
 import type { MachineRecord } from "./machine-record.ts";
@@ -304,6 +305,8 @@ export interface VolumeRecord extends Owned {
   readonly copiesMade?: number;
   /** The brick that holds the volume's pinned copy (pins.ts), if it has one. */
   readonly pin?: BrickNumber;
+  /** Absent if the volume has no limit on IOPS or bandwidth. */
+  readonly limits?: IoLimits;
   /** Whether writes may be acknowledged with fewer copies while fewer bricks are up. */
   readonly degradedWrites: boolean;
   /** The branch of the volume's history that receives its writes. */

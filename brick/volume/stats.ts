@@ -42,6 +42,10 @@ export class VolumeStats {
   mapResends = 0;
   lookups = 0;
   forwarded = 0;
+  /** The commands that waited for a limit, the sum of their waits, and those that got BUSY. */
+  throttled = 0;
+  throttledMs = 0;
+  throttledBusy = 0;
   /** Prefetched bytes: the total requested, those that a read used, and those dropped unused. */
   aheadBytes = 0;
   aheadUsedBytes = 0;

@@ -130,6 +130,13 @@ export interface HostConnection {
 }
 
 /**
+ * A command may take several operations: pieces of a forwarded write, or ranges of an UNMAP.
+ * One is the first. Others are sent beside it, or later, once an earlier one has been answered.
+ */
+export const commandSteps = ["first", "beside", "later"] as const;
+export type CommandStep = (typeof commandSteps)[number];
+
+/**
  * A handle that lets task management abort one command. After `cancel`, the operation soon either
  * commits or becomes certain never to. Its promise tells which: the fault "cancelled" means never.
  */
@@ -142,6 +149,8 @@ export class VolumeTask {
    */
   readonly noticeNext: number;
   cancelled = false;
+  /** Where its latest operation stands in the command. Null before the first. */
+  step: CommandStep | null = null;
   /** The pooled memory of a plain write's data. The volume releases it once it is done with it. */
   memory: LentMemory | null = null;
   /**

@@ -25,6 +25,7 @@ import { growthCommands } from "./growth-commands.ts";
 import { journalCommands } from "./journal-commands.ts";
 import { keyCommands } from "./key-commands.ts";
 import { levelCommands } from "./levels.ts";
+import { limitCommands } from "./limit-commands.ts";
 import { lossCommands } from "./loss-commands.ts";
 import { mirrorCommands } from "./mirror-commands.ts";
 import { mirrorSessionCommands } from "./mirror-session-commands.ts";
@@ -131,6 +132,7 @@ export const commandTable = {
   ...journalCommands,
   ...keyCommands,
   ...levelCommands,
+  ...limitCommands,
   ...lossCommands,
   ...mirrorCommands,
   ...mirrorSessionCommands,

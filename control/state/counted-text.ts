@@ -1,3 +1,6 @@
+import type { IoLimits } from "../../brick/cluster/io-limits.ts";
+import { sizeText } from "../../brick/metrics/size-text.ts";
+
 /** Helpers for plurals and lists in messages. */
 
 export function counted(count: number, noun: string): string {
@@ -21,4 +24,10 @@ export function capital(text: string): string {
 export function listText(names: readonly string[], namedMax = 5): string {
   const more = names.length - namedMax;
   return `${names.slice(0, namedMax).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
+}
+
+/** Describes limits, as in "2000 IOPS and 50 MiB/s". */
+export function limitsText({ iops, bytesPerSecond }: IoLimits): string {
+  const parts = [iops && `${iops} IOPS`, bytesPerSecond && `${sizeText(bytesPerSecond)}/s`];
+  return parts.filter(Boolean).join(" and ");
 }

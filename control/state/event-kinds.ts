@@ -53,6 +53,7 @@ export const eventKinds = {
     "volume_protected",
     "copies_made",
     "pin_changed",
+    "limits_changed",
     "backup_restored",
     "volume_deleted",
     "volume_restored",

@@ -9,7 +9,7 @@ import { mirrorOf } from "../../brick/cluster/mirrors.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { exactSizeText } from "../../brick/metrics/size-text.ts";
 import type { Command, CommandOf } from "./commands.ts";
-import { bricksText, counted } from "./counted-text.ts";
+import { bricksText, counted, limitsText } from "./counted-text.ts";
 import { deletedMax } from "./deletion-commands.ts";
 import type { EventKind } from "./event-kinds.ts";
 import { accountEvents } from "./event-rules-accounts.ts";
@@ -191,6 +191,10 @@ function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
         ? `volume ${name} no longer has a pinned copy on brick ${old.pin}`
         : `volume ${name} is now pinned to brick ${volume.pin}`;
     events.push(onVolume(volume, "pin_changed", text));
+  }
+  if (old.limits !== volume.limits) {
+    const now = volume.limits ? `is limited to ${limitsText(volume.limits)}` : "has no limits now";
+    events.push(onVolume(volume, "limits_changed", `volume ${name} ${now}`));
   }
   if (old.restore !== undefined && volume.restore === undefined) {
     const text = `volume ${name} is fully restored from backup ${old.restore.digest.slice(0, 8)}`;

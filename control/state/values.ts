@@ -1,6 +1,8 @@
 import { z } from "zod";
+import { bytesPerSecondMin, iopsMin } from "../../brick/cluster/io-limits.ts";
 import { isWildcard, readAddress } from "../../brick/rpc/address.ts";
 import { volumeBytesMax, volumeBytesStep } from "../../brick/sizes.ts";
+import { limitsText } from "./counted-text.ts";
 
 /**
  * Schemas for the values that users choose. The command line, the API and the cluster's commands
@@ -106,6 +108,18 @@ export const reachableAddress = address.refine((text) => {
 export const chapUser = z
   .string()
   .regex(/^[\x21-\x7e]{1,223}$/, "is not a CHAP name: 1 to 223 printable characters, no spaces");
+
+function limit(lowest: number, text: string) {
+  const isValid = (value: number) => value === 0 || value >= lowest;
+  return z.int().refine(isValid, `is below the lowest limit, ${text}`);
+}
+
+/** Limits on commands and on bytes a second. 0 stands for no limit. */
+export const iopsLimit = limit(iopsMin, limitsText({ iops: iopsMin }));
+export const bandwidthLimit = limit(
+  bytesPerSecondMin,
+  limitsText({ bytesPerSecond: bytesPerSecondMin }),
+);
 
 /** Returns why a volume size is invalid, or null if it is valid. */
 export function wrongVolumeSize(sizeBytes: number): string | null {

@@ -145,6 +145,22 @@ test("after a volume is renamed, its page shows the new name", async () => {
   assert.match(await cluster.endisk("volume", "list"), /iqn\S+:trial/);
 });
 
+test("a volume's limits are set and lifted from its page", async () => {
+  await page.goto(at(1, "/volumes/trial"));
+  for (const [iops, shown] of [
+    ["2000", "2000 IOPS, 50 MiB/s"],
+    ["", "50 MiB/s"],
+  ] as const) {
+    await button("More for trial").click();
+    await button("Change limits").click();
+    await page.getByLabel("IOPS").fill(iops);
+    await page.getByLabel("Bandwidth in MiB/s").fill("50");
+    await button("Change").click();
+    await page.getByText(shown, { exact: true }).waitFor();
+  }
+  assert.match(await cluster.endisk("volume", "show", "trial"), /is limited to 50 MiB\/s/);
+});
+
 test("a volume is backed up to a folder, and restored from there", async () => {
   const folder = join(cluster.folder, "backups");
   mkdirSync(folder);

@@ -5,6 +5,7 @@ import { commandMutants } from "./command-mutants.ts";
 import { cutMutants } from "./cut-mutants.ts";
 import { deletionMutants } from "./deletion-mutants.ts";
 import { hostileStoreMutants } from "./hostile-store-mutants.ts";
+import { limitMutants } from "./limit-mutants.ts";
 import { machineMutants } from "./machine-mutants.ts";
 import { mirrorLinkMutants } from "./mirror-link-mutants.ts";
 import { mirrorMutants } from "./mirror-mutants.ts";
@@ -54,6 +55,7 @@ export const mutants: readonly Mutant[] = [
   ...pastRecordMutants,
   ...commandMutants,
   ...shardPlaceMutants,
+  ...limitMutants,
   ...pinMutants,
   ...portMutants,
   ...repositoryUseMutants,

@@ -50,6 +50,7 @@ test("every command has help", async () => {
     ["volume", "resize"],
     ["volume", "set"],
     ["volume", "pin"],
+    ["volume", "limit"],
     ["volume", "delete"],
     ["volume", "undelete"],
     ["volume", "allow"],

@@ -113,6 +113,8 @@ const calls: readonly (readonly [
   ["POST /v1/volumes/{name}/set", { name: "a", copies: 3 }],
   ["POST /v1/volumes/{name}/pin", { name: "a", brick: 2 }],
   ["POST /v1/volumes/{name}/pin", { name: "a", brick: 9 }, 404],
+  ["POST /v1/volumes/{name}/limit", { name: "a", iops: 2000, bytesPerSecond: 50 * 2 ** 20 }],
+  ["POST /v1/volumes/{name}/limit", { name: "a", iops: 99 }, 400],
   ["POST /v1/snapshots", { name: "before", volumes: ["a"] }],
   ["GET /v1/snapshots", { volume: "a" }],
   ["GET /v1/snapshots/{name}", { name: "before" }],

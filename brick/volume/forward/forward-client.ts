@@ -7,6 +7,8 @@ import type { BrickNumber } from "../../sizes.ts";
 import { type PortalStamp, unavailable } from "../gateway/operation.ts";
 import { readBytesMax } from "../limits.ts";
 import type {
+  Cancellable,
+  CommandStep,
   VolumeAllocation,
   VolumeDone,
   VolumeFault,
@@ -68,7 +70,7 @@ interface CommandInFlight {
   readonly sinceMs: number;
   readonly uuid: string;
   readonly epoch: number;
-  readonly gone: () => void;
+  readonly cancel: () => void;
 }
 
 /**
@@ -82,10 +84,12 @@ export class ForwardClient {
   /** Whether the attachment with this epoch is still held. */
   readonly #stands: (uuid: string, epoch: number) => boolean;
   #sequenceNext = 1;
-  /** The id for the next read that needs several messages. */
+  /** The id for the next read, by which a gateway knows a request that was resent. */
   #readNext = 1;
   /** The unanswered write commands, keyed by sequence number. */
   readonly #open = new Map<number, ForwardTarget>();
+  /** Their numbers by volume, so that a slow volume holds back no other's low-water mark. */
+  readonly #openByVolume = new Map<string, Set<number>>();
   /** Each gateway's latest clock reading. Writes echo it, so the gateway can bound their age. */
   readonly #gatewayTimes = new Map<BrickNumber, { boot: number; ms: number }>();
   /** Commands in flight, which end early when their gateway is gone. */
@@ -118,10 +122,12 @@ export class ForwardClient {
 
   /** Fails the commands in flight whose gateway is gone and so will never answer. */
   onState(): void {
+    for (const [uuid, open] of this.#openByVolume)
+      if (open.size === 0) this.#openByVolume.delete(uuid);
     for (const asking of [...this.#inFlight]) {
       if (this.#stands(asking.uuid, asking.epoch)) continue;
       this.#inFlight.delete(asking);
-      asking.gone();
+      asking.cancel();
     }
   }
 
@@ -148,7 +154,7 @@ export class ForwardClient {
   }
 
   async #readShort(target: ForwardTarget, range: Range): Promise<Forwarded<VolumeRead>> {
-    const reply = await this.#ask(target, messageType.volumeRead, this.#request(target, range, 0));
+    const reply = await this.#ask(target, messageType.volumeRead, this.#readRequest(target, range));
     if (reply === null) return "elsewhere";
     if (!reply.ok) return faultOf(reply);
     const isWhole = reply.data.length === range.lengthBytes;
@@ -166,8 +172,7 @@ export class ForwardClient {
 
   /** Returns `torn` if the parts came from two different executions of the read. */
   async #fetchParts(target: ForwardTarget, range: Range): Promise<Forwarded<VolumeRead> | "torn"> {
-    const request = this.#request(target, range, this.#readNext);
-    this.#readNext += 1;
+    const request = this.#readRequest(target, range);
     const buffers: Buffer[] = [];
     let attempt: number | null = null;
     let end: Forwarded<VolumeRead> | "torn" | null = null;
@@ -195,7 +200,7 @@ export class ForwardClient {
     const { offsetBytes } = command;
     const lengthBytes = Math.min(command.lengthBytes, forwardAllocationBytesMax);
     const runsMax = Math.min(command.runsMax, forwardRunsMax);
-    const request = { ...this.#request(target, { offsetBytes, lengthBytes }, 0), runsMax };
+    const request = { ...this.#readRequest(target, { offsetBytes, lengthBytes }), runsMax };
     const reply = await this.#ask(target, messageType.volumeAllocation, request);
     if (reply === null) return "elsewhere";
     if (!reply.ok) return faultOf(reply);
@@ -213,9 +218,9 @@ export class ForwardClient {
       task.inFlight = { cancel };
     }
     const type = changeMessages[command.type];
-    const replies = await runBounded(encodeChange(command), (piece) => {
+    const replies = await runBounded(encodeChange(command), (piece, index) => {
       if (task?.isAbandoned()) return Promise.resolve<ForwardReply>(fail({ code: "cancelled" }));
-      return this.#changePiece(target, piece, type, cancels);
+      return this.#changePiece(target, piece, index, type, cancels);
     });
     if (task !== undefined) task.inFlight = null;
     return outcomeOf(replies);
@@ -228,13 +233,16 @@ export class ForwardClient {
   async #changePiece(
     target: ForwardTarget,
     { range, data }: ChangePiece,
+    index: number,
     type: number,
     cancels: Set<() => void>,
   ): Promise<ForwardReply> {
     const sequence = this.#sequenceNext;
     this.#sequenceNext += 1;
     this.#open.set(sequence, target);
-    const request = this.#request(target, range, sequence);
+    const open = this.#openByVolume.get(target.uuid) ?? new Set();
+    this.#openByVolume.set(target.uuid, open.add(sequence));
+    const request = this.#request(target, range, sequence, index);
     const { brick } = target.at;
     const reply = await new Promise<ForwardReply>((resolve) => {
       const cancel = () => {
@@ -257,6 +265,7 @@ export class ForwardClient {
       });
     });
     this.#open.delete(sequence);
+    open.delete(sequence);
     return reply;
   }
 
@@ -278,19 +287,23 @@ export class ForwardClient {
   }
 
   #ask(
-    { at }: ForwardTarget,
+    { at, task }: ForwardTarget,
     type: number,
     request: ForwardRequest,
     data: readonly Buffer[] = [],
   ): Promise<ForwardReply | null> {
     return new Promise((resolve) => {
       const asking = this.#begin(request, () => {
+        this.#inFlight.delete(asking);
         sending.stop();
         resolve(null);
       });
+      // A read may wait for a limit, and an abort need not wait with it.
+      if (task !== undefined) task.inFlight = alsoCancelling(task.inFlight, asking);
       const body = [encodeForward(request), ...data];
       const sending = this.#send(at.brick, type, body, (answer) => {
         this.#inFlight.delete(asking);
+        if (task?.inFlight === asking) task.inFlight = null;
         resolve(answer.ok ? decodeForwardReply(answer.body) : null);
       });
     });
@@ -310,22 +323,24 @@ export class ForwardClient {
     );
   }
 
-  #begin({ uuid, epoch }: ForwardRequest, gone: () => void): CommandInFlight {
-    const asking = { uuid, epoch, gone, sinceMs: this.#host.clock.nowMs() };
+  #begin({ uuid, epoch }: ForwardRequest, cancel: () => void): CommandInFlight {
+    const asking = { uuid, epoch, cancel, sinceMs: this.#host.clock.nowMs() };
     this.#inFlight.add(asking);
     return asking;
+  }
+
+  #readRequest(target: ForwardTarget, range: Range): ForwardRequest {
+    this.#readNext += 1;
+    return this.#request(target, range, this.#readNext - 1);
   }
 
   #request(
     { at, uuid, task, portal: { absences } }: ForwardTarget,
     range: Range,
     sequence: number,
+    piece = 0,
   ): ForwardRequest {
-    let lowWater = this.#sequenceNext;
-    for (const open of this.#open.keys()) {
-      lowWater = open;
-      break;
-    }
+    const lowWater = this.#openByVolume.get(uuid)?.values().next().value ?? this.#sequenceNext;
     const sender = { nexus: task?.nexus ?? null, noticeNext: task?.noticeNext ?? 0, absences };
     const told = this.#gatewayTimes.get(at.brick);
     const gatewayMs = told?.boot === at.boot ? told.ms : 0;
@@ -336,10 +351,27 @@ export class ForwardClient {
       sequence,
       lowWater,
       runsMax: 0,
+      step: stepOf(task, piece),
       ...sender,
       gatewayMs,
     };
   }
+}
+
+function stepOf(task: VolumeTask | undefined, piece: number): CommandStep {
+  if (task?.step === "later" || piece >= piecesMax) return "later";
+  return piece === 0 ? "first" : "beside";
+}
+
+/** Lets one abort end all parts of a long read. */
+function alsoCancelling(earlier: Cancellable | null, part: Cancellable): Cancellable {
+  if (earlier === null) return part;
+  return {
+    cancel() {
+      earlier.cancel();
+      part.cancel();
+    },
+  };
 }
 
 /** Combines the replies to a write that took several messages. It succeeds only if all did. */
@@ -383,7 +415,7 @@ const tooLong = Promise.resolve(fail(unavailable("the range is longer than one c
 /** Runs all pieces, at most `piecesMax` at a time, and returns the results in order. */
 async function runBounded<Piece, T>(
   pieces: readonly Piece[],
-  run: (piece: Piece) => Promise<T>,
+  run: (piece: Piece, index: number) => Promise<T>,
 ): Promise<T[]> {
   const results = new Array<T>(pieces.length);
   let next = 0;
@@ -391,7 +423,7 @@ async function runBounded<Piece, T>(
     while (next < pieces.length) {
       const index = next;
       next += 1;
-      results[index] = await run(pieces[index]!);
+      results[index] = await run(pieces[index]!, index);
     }
   };
   await Promise.all(Array.from({ length: Math.min(piecesMax, pieces.length) }, worker));

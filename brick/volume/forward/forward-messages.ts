@@ -4,7 +4,13 @@ import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../sizes.ts";
 import { initiatorPortBytesMax } from "../limits.ts";
-import type { AllocationRun, CopySource, VolumeFault } from "../volume.ts";
+import {
+  type AllocationRun,
+  type CommandStep,
+  type CopySource,
+  commandSteps,
+  type VolumeFault,
+} from "../volume.ts";
 
 /** The most data in one message. Longer reads and writes are split into several. */
 export const forwardBytesMax = 256 * 1024;
@@ -18,8 +24,8 @@ assert(forwardBytesMax < 1 * MiB, "a forwarded piece fits a message");
  * (UTF-8), then the data:
  *
  *     version[1] = 1, length of the initiator port[1], target port[2], length[4], volume uuid[16],
- *     attachment epoch[8], offset[8], sequence[8], low-water mark[8], runsMax[4], zero[4],
- *     noticeNext[8], absences[8], gateway's time[8]
+ *     attachment epoch[8], offset[8], sequence[8], low-water mark[8], runsMax[4],
+ *     step[4], noticeNext[8], absences[8], gateway's time[8]
  *
  * Sequence numbers are unique per sender and boot, so a duplicated change is executed only once.
  * An initiator port of length 0 marks the cluster's own work; its target port is 0.
@@ -31,9 +37,10 @@ export interface ForwardRequest {
   /** For COMPARE AND WRITE, this is the length of the range, which is half of the data sent. */
   lengthBytes: number;
   sequence: number;
-  /** The sender has received the answers to all sequence numbers below this. */
+  /** The sender has received the answers to all changes of this volume below this number. */
   lowWater: number;
   runsMax: number;
+  step: CommandStep;
   nexus: NexusId | null;
   noticeNext: number;
   /** How often the sending brick had been marked down when the command began there. */
@@ -60,6 +67,7 @@ export function encodeForward(request: ForwardRequest): Buffer {
   writeUint64(head, request.sequence, 40);
   writeUint64(head, request.lowWater, 48);
   head.writeUInt32BE(request.runsMax, 56);
+  head.writeUInt32BE(commandSteps.indexOf(request.step), 60);
   writeUint64(head, request.noticeNext, 64);
   writeUint64(head, request.absences, 72);
   writeUint64(head, request.gatewayMs, 80);
@@ -69,9 +77,10 @@ export function encodeForward(request: ForwardRequest): Buffer {
 
 /** Splits a message into its request and data. Returns null if it is malformed. */
 export function decodeForward(body: Buffer): { request: ForwardRequest; data: Buffer } | null {
-  if (body.length < fixedBytes || body[0] !== version || body.readUInt32BE(60) !== 0) return null;
+  if (body.length < fixedBytes || body[0] !== version) return null;
   const headBytes = fixedBytes + body[1]!;
-  if (body.length < headBytes) return null;
+  const step = commandSteps[body.readUInt32BE(60)];
+  if (body.length < headBytes || step === undefined) return null;
   const initiatorPort = body.toString("utf8", fixedBytes, headBytes);
   const targetPort = body.readUInt16BE(2);
   if (initiatorPort === "" && targetPort !== 0) return null;
@@ -83,6 +92,7 @@ export function decodeForward(body: Buffer): { request: ForwardRequest; data: Bu
     sequence: readUint64(body, 40),
     lowWater: readUint64(body, 48),
     runsMax: body.readUInt32BE(56),
+    step,
     nexus: initiatorPort === "" ? null : { initiatorPort, targetPort },
     noticeNext: readUint64(body, 64),
     absences: readUint64(body, 72),

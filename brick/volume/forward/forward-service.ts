@@ -1,3 +1,4 @@
+import { type ClusterState, keptVolume } from "../../cluster/cluster-state.ts";
 import type { Host } from "../../host/host.ts";
 import { callWithRetries } from "../../rpc/call-with-retries.ts";
 import type { Calls } from "../../rpc/calls.ts";
@@ -20,9 +21,9 @@ import {
   type ForwardRequest,
 } from "./forward-messages.ts";
 import { changeMessages, decodeChange } from "./forwarded-changes.ts";
-import { ForwardedReads } from "./forwarded-reads.ts";
+import { ForwardedReads, readName } from "./forwarded-reads.ts";
 
-/** The most writes per sender that are remembered to detect duplicates. More are refused. */
+/** The most writes per sender and volume remembered to detect duplicates. More are refused. */
 const rememberedMax = 65_536;
 
 /**
@@ -42,9 +43,11 @@ interface Change {
   waiting: Reply[];
 }
 
-/** The write commands that another brick has forwarded since it last booted. */
+/** The write commands for one volume that another brick has forwarded since it last booted. */
 interface Sender {
   boot: number;
+  /** The attachment of the first of them. A state that is older may not know the volume yet. */
+  readonly epoch: number;
   lowWater: number;
   readonly changes: Map<number, Change>;
 }
@@ -54,7 +57,10 @@ export class ForwardService {
   readonly #gateway: (uuid: string, epoch: number) => Gateway | undefined;
   readonly #host: Host;
   readonly #calls: Calls;
-  readonly #senders = new Map<BrickNumber, Sender>();
+  /** The senders by volume, so that a volume whose writes wait fills no other volume's table. */
+  readonly #senders = new Map<string, Map<BrickNumber, Sender>>();
+  /** Whom to answer for each unanswered read of a limited volume, by its sender and id. */
+  readonly #throttledReads = new Map<string, Reply[]>();
   readonly longReads: ForwardedReads;
 
   constructor(
@@ -85,22 +91,48 @@ export class ForwardService {
     );
   }
 
-  #find(body: Buffer, reply: Reply): { request: ForwardRequest; gateway: Gateway } | null {
+  /** Forgets the writes to volumes that have been destroyed. */
+  onState(state: ClusterState): void {
+    for (const [uuid, senders] of this.#senders) {
+      if (keptVolume(state, uuid) !== undefined) continue;
+      const isKnown = ({ epoch }: Sender) => epoch < state.attachmentEpochNext;
+      if ([...senders.values()].every(isKnown)) this.#senders.delete(uuid);
+    }
+  }
+
+  /** Returns null if the request is malformed, is answered, or repeats one that still waits. */
+  #find(asker: Asker, body: Buffer, reply: Reply) {
     const decoded = decodeForward(body);
     if (decoded === null) return null;
     const { request } = decoded;
     const gateway = this.#gateway(request.uuid, request.epoch);
-    if (gateway !== undefined) return { request, gateway };
-    reply(encodeForwardFault({ code: "elsewhere" }));
-    return null;
+    if (gateway === undefined) {
+      reply(encodeForwardFault({ code: "elsewhere" }));
+      return null;
+    }
+    const origin = originOf(asker, request);
+    const isThrottled = gateway.attached.throttle.appliesTo(origin.task);
+    const answer = isThrottled ? this.#answerOnce(readName(asker, request), reply) : reply;
+    return answer && { request, gateway, origin, answer };
+  }
+
+  /** A read that waits is resent. It must not be charged again, so it shares the first answer. */
+  #answerOnce(name: string, reply: Reply): Reply | null {
+    if (this.#throttledReads.get(name)?.push(reply) !== undefined) return null;
+    const replies = [reply];
+    this.#throttledReads.set(name, replies);
+    return (parts) => {
+      this.#throttledReads.delete(name);
+      for (const waiting of replies) waiting(parts);
+    };
   }
 
   #read(asker: Asker, body: Buffer, reply: Reply): void {
-    const found = this.#find(body, reply);
+    const found = this.#find(asker, body, reply);
     if (found === null) return;
-    const { offsetBytes, lengthBytes } = found.request;
-    found.gateway.read(offsetBytes, lengthBytes, originOf(asker, found.request)).then((result) => {
-      reply(result.ok ? encodeForwardReply(result.buffers) : encodeForwardFault(result.fault));
+    const { request, gateway, origin, answer } = found;
+    gateway.read(request.offsetBytes, request.lengthBytes, origin).then((result) => {
+      answer(result.ok ? encodeForwardReply(result.buffers) : encodeForwardFault(result.fault));
     });
   }
 
@@ -113,13 +145,12 @@ export class ForwardService {
   }
 
   #allocation(asker: Asker, body: Buffer, reply: Reply): void {
-    const found = this.#find(body, reply);
+    const found = this.#find(asker, body, reply);
     if (found === null) return;
-    const { request, gateway } = found;
+    const { request, gateway, origin, answer } = found;
     const { offsetBytes, lengthBytes, runsMax } = request;
-    const origin = originOf(asker, request);
     gateway.allocation(offsetBytes, lengthBytes, runsMax, origin).then((result) => {
-      reply(
+      answer(
         result.ok
           ? encodeForwardReply([encodeRuns(result.runs)])
           : encodeForwardFault(result.fault),
@@ -199,23 +230,28 @@ export class ForwardService {
 
   /** The sender's recent writes, or null to drop a request that is stale or over the limit. */
   #sender({ from, boot }: Asker, request: ForwardRequest): Sender | null {
-    let sender = this.#senders.get(from);
+    let senders = this.#senders.get(request.uuid);
+    if (senders === undefined) this.#senders.set(request.uuid, (senders = new Map()));
+    let sender = senders.get(from);
     if (sender === undefined || boot > sender.boot) {
-      sender = { boot, lowWater: 1, changes: new Map() };
-      this.#senders.set(from, sender);
+      sender = { boot, epoch: request.epoch, lowWater: 1, changes: new Map() };
+      senders.set(from, sender);
     }
     if (boot < sender.boot || request.sequence < sender.lowWater) return null;
-    for (; sender.lowWater < request.lowWater && sender.changes.size > 0; sender.lowWater += 1) {
-      sender.changes.delete(sender.lowWater);
-    }
     sender.lowWater = Math.max(sender.lowWater, request.lowWater);
+    for (const sequence of sender.changes.keys()) {
+      if (sequence >= sender.lowWater) break;
+      sender.changes.delete(sequence);
+    }
     return sender.changes.size < rememberedMax ? sender : null;
   }
 }
 
 function originOf({ from, boot }: Asker, request: ForwardRequest) {
   const { nexus, noticeNext, absences } = request;
-  return { task: new VolumeTask(nexus, noticeNext), portal: { brick: from, boot, absences } };
+  const task = new VolumeTask(nexus, noticeNext);
+  task.step = request.step;
+  return { task, portal: { brick: from, boot, absences } };
 }
 
 function answerWhenDone(change: Change, reply: Reply): void {

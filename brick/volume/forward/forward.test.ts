@@ -13,8 +13,8 @@ import {
   orBytesMax,
   readBytesMax,
 } from "../limits.ts";
+import { FakeGateway } from "../testing/fake-gateway.ts";
 import { type VolumeDone, type VolumeFault, type VolumeRead, VolumeTask } from "../volume.ts";
-import { type VolumeCommand, VolumeCommands, type VolumeResult } from "../volume-command.ts";
 import { ForwardClient, type ForwardTarget } from "./forward-client.ts";
 import {
   decodeForward,
@@ -58,19 +58,6 @@ interface Arrived {
   bytes: Buffer;
   task: VolumeTask;
   finish: (result: VolumeDone) => void;
-}
-
-class FakeGateway extends VolumeCommands<Origin> {
-  readonly #run: (command: VolumeCommand, origin: Origin) => Promise<VolumeResult>;
-
-  constructor(run: (command: VolumeCommand, origin: Origin) => Promise<VolumeResult>) {
-    super();
-    this.#run = run;
-  }
-
-  run(command: VolumeCommand, origin: Origin = {}): Promise<VolumeResult> {
-    return this.#run(command, origin);
-  }
 }
 
 /** A portal and a brick whose fake gateway serves the volume at `epoch`. */
@@ -169,7 +156,15 @@ function bytesAt(offsetBytes: number, lengthBytes: number): Buffer {
 function requestOf(sequence: number, more: Partial<ForwardRequest> = {}): ForwardRequest {
   const lengthBytes = 4 * KiB;
   const place = { uuid, epoch, offsetBytes: 0, lengthBytes, sequence, lowWater: 1, runsMax: 0 };
-  return { ...place, nexus: null, noticeNext: 0, absences: 0, gatewayMs: 0, ...more };
+  return {
+    ...place,
+    step: "first",
+    nexus: null,
+    noticeNext: 0,
+    absences: 0,
+    gatewayMs: 0,
+    ...more,
+  };
 }
 
 const data = [Buffer.alloc(4 * KiB, 7)];

@@ -48,6 +48,8 @@ export class ForwardedReads {
   readonly #gateway: FindGateway;
   /** The waiting, running and buffered reads, in order of arrival. */
   readonly #reads = new Map<string, LongRead>();
+  /** The reads that wait for a limit. They use up nothing that other volumes need. */
+  readonly #throttled = new Map<string, LongRead>();
   #bytes = 0;
   #attemptNext = 1;
   #sweep: TimerHandle | null = null;
@@ -62,9 +64,9 @@ export class ForwardedReads {
     return this.#bytes;
   }
 
-  ask({ from, boot }: Asker, request: ForwardRequest, origin: Origin, part: number, reply: Reply) {
-    const name = `${from}/${boot}/${request.sequence}`;
-    const known = this.#reads.get(name);
+  ask(asker: Asker, request: ForwardRequest, origin: Origin, part: number, reply: Reply) {
+    const name = readName(asker, request);
+    const known = this.#reads.get(name) ?? this.#throttled.get(name);
     if (part === noPart) {
       if (known?.state === "held") this.#forget(known);
       return;
@@ -90,10 +92,23 @@ export class ForwardedReads {
       askedAtMs: this.#host.clock.nowMs(),
       asked: [],
     };
-    this.#reads.set(name, read);
+    const throttle = this.#gateway(request.uuid, request.epoch)?.attached.throttle;
+    if (!throttle?.appliesTo(origin.task)) this.#queue(read);
+    else {
+      this.#throttled.set(name, read);
+      throttle.wait(origin.task, request.lengthBytes, (fault) => {
+        this.#throttled.delete(name);
+        if (fault === null) this.#queue(read);
+        else answerAll(read, { ok: false, fault });
+      });
+    }
+    return read;
+  }
+
+  #queue(read: LongRead): void {
+    this.#reads.set(read.name, read);
     this.#startSweep();
     this.#begin();
-    return read;
   }
 
   /** Starts the waiting reads that fit into the buffer limit, in order of arrival. */
@@ -118,16 +133,15 @@ export class ForwardedReads {
       return;
     }
     gateway
-      .read(offsetBytes, lengthBytes, read.origin)
-      .then((result) => this.#finishRead(read, result));
+      .runNow({ type: "read", offsetBytes, lengthBytes }, read.origin)
+      .then((result) => this.#finishRead(read, result as VolumeRead));
   }
 
   /** `result` is null if the volume is no longer served here. */
   #finishRead(read: LongRead, result: VolumeRead | null): void {
     assert(read.state === "reading");
     read.state = "held";
-    read.result = result;
-    for (const { part, reply } of read.asked.splice(0)) answer(read, result, part, reply);
+    answerAll(read, result);
     if (result === null || !result.ok) this.#forget(read);
   }
 
@@ -149,6 +163,16 @@ export class ForwardedReads {
       if (this.#reads.size > 0) this.#startSweep();
     });
   }
+}
+
+/** Identifies a read among those of all portals. */
+export function readName({ from, boot }: Asker, { sequence }: ForwardRequest): string {
+  return `${from}/${boot}/${sequence}`;
+}
+
+function answerAll(read: LongRead, result: VolumeRead | null): void {
+  read.result = result;
+  for (const { part, reply } of read.asked.splice(0)) answer(read, result, part, reply);
 }
 
 function answer(read: LongRead, result: VolumeRead | null, part: number, reply: Reply): void {

@@ -19,7 +19,7 @@ import type { ChunkWriter } from "../chunks/chunk-writer.ts";
 import type { SliceReader } from "../chunks/slice-reader.ts";
 import type { VolumeOptions } from "../options.ts";
 import { type CommandKind, stalledAfterMs, type VolumeStats } from "../stats.ts";
-import type { VolumeDone, VolumeFault } from "../volume.ts";
+import type { VolumeDone, VolumeFault, VolumeTask } from "../volume.ts";
 import { AnswerHold } from "./answer-hold.ts";
 import { MapCache } from "./map-cache.ts";
 import type { MirrorGate } from "./mirror-gate.ts";
@@ -28,6 +28,7 @@ import { RangeLock } from "./range-lock.ts";
 import type { ReadAheadBudget } from "./read-ahead-budget.ts";
 import type { Restoring } from "./restoring.ts";
 import { ShardLink, type ShardLinkDeps } from "./shard-link.ts";
+import { Throttle } from "./throttle.ts";
 import { type Access, isEnded, refusalUnder } from "./unit-check.ts";
 
 /** The most commands in flight for one volume. Further ones are refused. */
@@ -71,6 +72,7 @@ export class AttachedVolume implements ShardLinkDeps {
   readonly stats: VolumeStats;
   readonly ranges = new RangeLock();
   readonly hold: AnswerHold;
+  readonly throttle: Throttle;
   readonly map: MapCache;
   readonly chunks: ChunkCache;
   readonly readAheadBudget: ReadAheadBudget;
@@ -106,6 +108,8 @@ export class AttachedVolume implements ShardLinkDeps {
     this.options = options;
     this.stats = stats;
     this.hold = new AnswerHold(host.clock);
+    this.throttle = new Throttle(host.clock, stats);
+    this.throttle.setLimits(record.limits);
     this.map = new MapCache({
       grainsMax: options.mapCacheGrainsMax,
       cellsMax: options.mapCacheCellsMax,
@@ -147,6 +151,7 @@ export class AttachedVolume implements ShardLinkDeps {
     for (const link of this.#links.values()) link.onState();
     if (record.restore === undefined) this.#endRestoring();
     else this.restoring?.onState(record);
+    this.throttle.setLimits(record.limits);
   }
 
   #endRestoring(): void {
@@ -170,6 +175,8 @@ export class AttachedVolume implements ShardLinkDeps {
   }
 
   #endTasks(unit: UnitRecord): void {
+    const isAborted = ({ nexus, noticeNext }: VolumeTask) => isEnded(unit, nexus!, noticeNext);
+    this.throttle.fail({ code: "cancelled" }, isAborted);
     for (const operation of this.#operations.members()) {
       const nexus = operation.task?.nexus ?? null;
       if (nexus === null || !isEnded(unit, nexus, operation.task!.noticeNext)) continue;
@@ -198,6 +205,7 @@ export class AttachedVolume implements ShardLinkDeps {
   /** Answers every command in flight, and forgets what is cached. */
   endOperations(): void {
     this.hold.letGo();
+    this.throttle.fail(this.endFault(), () => true);
     for (const operation of this.#operations.members()) operation.fail(this.endFault());
     this.#endRestoring();
     this.#leaseWaiters = [];

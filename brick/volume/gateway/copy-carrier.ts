@@ -57,9 +57,8 @@ export class CopyCarrier {
 
   /** Whether these source extents must be copied as data instead of by reference. */
   isNeededFor(found: CopyStep["found"]): boolean {
-    const { cipher, record, mirror } = this.#attached;
-    if (mirror?.isActive === true) return true;
-    if (cipher !== null || this.#source.keyDomain !== undefined) return true;
+    const { record } = this.#attached;
+    if (carriesAll(this.#attached, this.#source)) return true;
     if (record.pin === undefined) return false;
     const state = this.#attached.state();
     const chunks = [...found.values()].flat().filter(hasChunk);
@@ -130,6 +129,11 @@ export class CopyCarrier {
     bytes.copy(into, atBytes - step.fromBytes);
     return null;
   }
+}
+
+/** Whether a copy from `source` moves all its data, wherever the chunks are. */
+export function carriesAll({ cipher, mirror }: AttachedVolume, source?: VolumeRecord): boolean {
+  return mirror?.isActive === true || cipher !== null || source?.keyDomain !== undefined;
 }
 
 function sharesOf({ fromBytes, lengthBytes, found }: CopyStep): Share[] {

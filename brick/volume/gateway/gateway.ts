@@ -1,7 +1,7 @@
 import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
 import { pauseFor } from "../../host/pause.ts";
 import { sectorBytes } from "../../sizes.ts";
-import type { VolumeDone, VolumeFault, VolumeRead } from "../volume.ts";
+import type { VolumeDone, VolumeFault, VolumeRead, VolumeTask } from "../volume.ts";
 import {
   type CopyCommand,
   commandBytes,
@@ -13,6 +13,7 @@ import {
 } from "../volume-command.ts";
 import { AttachedVolume, type GatewayDeps } from "./attached-volume.ts";
 import { atomicWriteOf, type Change, copyOf, unmapOf, writeOf } from "./change.ts";
+import { carriesAll } from "./copy-carrier.ts";
 import { CrossShardWrites } from "./cross-shard-writes.ts";
 import { Allocations } from "./gateway-allocation.ts";
 import { type Abandonable, Reads } from "./gateway-reads.ts";
@@ -51,6 +52,30 @@ export class Gateway extends VolumeCommands<Origin> {
   }
 
   run(command: VolumeCommand, origin: Origin = ours): Promise<VolumeResult> {
+    const { task } = origin;
+    if (this.attached.throttle.appliesTo(task)) return this.#runThrottled(command, origin, task);
+    return this.runNow(command, origin);
+  }
+
+  #runThrottled(command: VolumeCommand, origin: Origin, task: VolumeTask): Promise<VolumeResult> {
+    return new Promise((resolve) => {
+      this.attached.throttle.wait(task, this.#movedBytes(command), (fault) =>
+        resolve(fault === null ? this.runNow(command, origin) : { ok: false, fault }),
+      );
+    });
+  }
+
+  /** The bytes that count towards a limit on bandwidth. A change of the map alone moves none. */
+  #movedBytes(command: VolumeCommand): number {
+    const moves =
+      command.type === "copy"
+        ? carriesAll(this.attached, this.#sourceVolume(command))
+        : command.type !== "unmap" && command.type !== "allocation";
+    return moves ? commandBytes(command) : 0;
+  }
+
+  /** Runs a command that has waited for the volume's limits, or need not. */
+  runNow(command: VolumeCommand, origin: Origin): Promise<VolumeResult> {
     const { offsetBytes } = command;
     const lengthBytes = commandBytes(command);
     if (isTooLong(command, lengthBytes)) return tooLong;
@@ -124,7 +149,8 @@ export class Gateway extends VolumeCommands<Origin> {
 
   /** Whether no command is in flight, and no timed-out write can still commit. */
   isIdle(): boolean {
-    return this.attached.operationCount === 0 && this.attached.ranges.heldCount === 0;
+    const { operationCount, ranges, throttle } = this.attached;
+    return operationCount === 0 && ranges.heldCount === 0 && throttle.waitingCount === 0;
   }
 
   /**

@@ -63,6 +63,7 @@ export class VolumeHandle extends VolumeCommands<VolumeTask> implements Volume {
   run(command: VolumeCommand, task?: VolumeTask): Promise<VolumeResult> {
     const { uuid, sizeBytes } = this.record;
     const { portal } = this.#deps;
+    if (task !== undefined) task.step = task.step === null ? "first" : "later";
     const place = this.#deps.attachments.locateOrAttach(uuid);
     if (place !== null && "gateway" in place) return place.gateway.run(command, { task, portal });
     if (command.offsetBytes + commandBytes(command) > sizeBytes) {
@@ -90,7 +91,7 @@ export class VolumeHandle extends VolumeCommands<VolumeTask> implements Volume {
         const result = await deps.forward.run(target, command);
         if (result !== "elsewhere") return result;
       }
-      await deps.changed(deadlineMs);
+      if (!task?.cancelled) await deps.changed(deadlineMs);
     }
     return failed(unavailable("no gateway serves the volume"));
   }

@@ -107,6 +107,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
   readonly #deps: VolumesDeps;
   readonly #options: VolumeOptions;
   readonly #readAheadBudget: ReadAheadBudget;
+  readonly #forwarded: ForwardService;
   readonly #sanitizer: Sanitizer;
   readonly #mapped: MappedBytes;
   readonly #past: Omit<SnapshotReaderDeps, "share">;
@@ -149,7 +150,9 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
         return held?.epoch === epoch && this.attachments.answers(held);
       },
     });
-    new ForwardService(host, calls, (uuid, epoch) => this.attachments.serving(uuid, epoch));
+    this.#forwarded = new ForwardService(host, calls, (uuid, epoch) =>
+      this.attachments.serving(uuid, epoch),
+    );
     const submitChange = (uuid: string, change: UnitChange) =>
       deps.submit({ type: "changeUnit", uuid, change });
     this.units = new UnitCoordinator({
@@ -227,6 +230,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     this.#sanitizer.onState(state);
     this.#serveUnasked();
     this.forward.onState();
+    this.#forwarded.onState(state);
     this.#changes.changed();
   }
 
@@ -292,7 +296,9 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
   /** The uuids of volumes with stalled commands, at this brick's gateways or its portal. */
   stalledVolumes(nowMs: number): string[] {
     for (const uuid of this.forward.waitingSince(nowMs - stalledAfterMs)) {
-      this.stats.noteStalled(uuid, nowMs);
+      // Only the gateway can tell a stall from a wait for a limit.
+      if (volumeByUuid(this.#deps.state(), uuid)?.limits === undefined)
+        this.stats.noteStalled(uuid, nowMs);
     }
     return this.stats.stalledVolumes(nowMs);
   }

@@ -90,6 +90,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
       copies,
       copiesMade: copiesLeft(state, volume),
       pin: pinnedCopyOf({ state, stats }, volume),
+      limits: volume.limits,
       mirror: mirror && { name: mirror.name, role: mirror.role },
       encrypted: volume.keyDomain !== undefined,
       readOnly,

@@ -180,6 +180,10 @@ export const volume = z
         .optional(),
       "its pinned copy: a full copy on one brick",
     ),
+    limits: about(
+      z.object({ iops: count.optional(), bytesPerSecond: bytes.optional() }).optional(),
+      "its own limits on IOPS and bandwidth, if any",
+    ),
     mirror: about(
       z.object({ name: z.string(), role: mirrorRole }).optional(),
       "its mirror, if any",

@@ -1,7 +1,13 @@
 import { z } from "zod";
 import { volumeBytesMax, volumeBytesStep } from "../../../brick/sizes.ts";
 import { initiatorName, lun } from "../../state/access-schema.ts";
-import { clientId, copiesMax, volumeName as name } from "../../state/values.ts";
+import {
+  bandwidthLimit,
+  clientId,
+  copiesMax,
+  iopsLimit,
+  volumeName as name,
+} from "../../state/values.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
@@ -19,6 +25,11 @@ export const uuidField = about(
   clientId.optional(),
   "the new volume's uuid: it makes the call safe to repeat; 409 if another field differs",
 );
+
+const limitInput = {
+  iops: about(iopsLimit.optional(), "commands a second, at least 100; 0: no limit; absent: as is"),
+  bytesPerSecond: about(bandwidthLimit.optional(), "at least 8 MiB; 0: no limit; absent: as is"),
+};
 
 export const volumeRoutes = {
   "GET /v1/volumes": route({
@@ -114,6 +125,14 @@ export const volumeRoutes = {
     input: z.object({ name, project: projectField }),
     reply: volume,
     act: (admin, input) => admin.changeVolume({ type: "moveVolume", ...input }),
+  }),
+  "POST /v1/volumes/{name}/limit": route({
+    summary: "Limit the IOPS and bandwidth of a volume",
+    role: "operator",
+    commands: ["volume limit"],
+    input: z.object({ name, ...limitInput }),
+    reply: volume,
+    act: (admin, input) => admin.changeVolume({ type: "limitVolume", ...input }),
   }),
   "POST /v1/volumes/{name}/delete": route({
     summary: "Delete a volume; it can be restored for a day",

@@ -228,6 +228,7 @@ const examples: Examples = {
   ],
   protectVolume: [{ type: "protectVolume", name: exampleVolume.name, copies: 3 }],
   copiesMade: [{ type: "copiesMade", uuid: exampleVolume.uuid, copies: 3 }],
+  limitVolume: [{ type: "limitVolume", name: exampleVolume.name, iops: 2000, bytesPerSecond: 0 }],
   pinVolume: [{ type: "pinVolume", name: exampleVolume.name, brick: 1 }],
   deleteVolume: [
     { type: "deleteVolume", uuid: uuid(51), keepMs: 1000, sessions: [nexus.initiatorPort] },

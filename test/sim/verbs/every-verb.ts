@@ -75,6 +75,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/volumes/{name}/rename": rename,
   "POST /v1/volumes/{name}/set": ofVolume({ copies: 1 }),
   "POST /v1/volumes/{name}/pin": pin,
+  "POST /v1/volumes/{name}/limit": ofVolume({ iops: 2000 }),
   "POST /v1/volumes/{name}/delete": [ofVolume(), destroy],
   "GET /v1/deleted-volumes": none,
   "POST /v1/deleted-volumes/{volume}/restore": async (has) => ({

@@ -25,6 +25,7 @@ const changes = [
   "volume journal",
   "repository forget",
   "volume pin --off",
+  "volume limit",
   "volume rename",
   "project create",
   "project set",

@@ -246,6 +246,10 @@ const volumes: readonly Verb[] = [
     ask: (_scene, api) => api("POST /v1/volumes/{name}/pin", { name: volumeName }),
     isDone: ({ volumes }) => volumes[volumeName]!.pin === undefined,
   }),
+  change("volume limit", {
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/limit", { name: volumeName, iops: 100 }),
+    isDone: ({ volumes }) => volumes[volumeName]!.limits?.iops === 100,
+  }),
   deleted("volume delete", false, false),
   deleted("volume delete --now, of an encrypted one", true, true),
   ...afterDeletion,

@@ -18,6 +18,7 @@ import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "
 import { addPointInTime } from "./point-in-time.ts";
 import { addMove, givenProject } from "./project.ts";
 import { volumesText } from "./status.ts";
+import { addVolumeLimit, limitText } from "./volume-limit.ts";
 import { addVolumePin, pinText } from "./volume-pin.ts";
 import { waitForCopies } from "./wait-for-job.ts";
 
@@ -62,7 +63,13 @@ export function addVolume(endisk: Command): void {
     async (given: string, options: AdminOptions) => {
       const name = parseOption("NAME", given, volumeName);
       await askAndPrint(options, "GET /v1/volumes/{name}", { name }, (shown) => {
-        const parts = [volumesText([shown]), sourceText(shown), pinText(shown), accessText(shown)];
+        const parts = [
+          volumesText([shown]),
+          sourceText(shown),
+          pinText(shown),
+          limitText(shown),
+          accessText(shown),
+        ];
         return parts.filter((part) => part !== null).join("\n\n");
       });
     },
@@ -101,6 +108,7 @@ export function addVolume(endisk: Command): void {
   addRename(volume);
   addMove(volume, "volume", volumeName);
   addVolumePin(volume);
+  addVolumeLimit(volume);
   addPointInTime(volume);
   addDeletion(volume);
   addAccess(volume);

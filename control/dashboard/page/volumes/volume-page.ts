@@ -12,6 +12,7 @@ import { spanText } from "../text/date-time.ts";
 import { partText, sizeText } from "../text/size.ts";
 import { counted, sentence } from "../text/words.ts";
 import { DeleteVolume } from "./delete-volume.ts";
+import { LimitVolume, limitWords } from "./limit-volume.ts";
 import { PinVolume, pinWords } from "./pin-volume.ts";
 import { ProtectVolume } from "./protect-volume.ts";
 import { protectionOf } from "./protection.ts";
@@ -23,7 +24,9 @@ import { VolumeTraffic } from "./volume-traffic.ts";
 
 export function VolumePage({ name }: { name: string }) {
   const { live, mayChange } = usePage();
-  const [asked, ask] = useState<"rename" | "resize" | "protect" | "pin" | "delete" | null>(null);
+  const [asked, ask] = useState<
+    "rename" | "resize" | "protect" | "pin" | "limit" | "delete" | null
+  >(null);
   const found = useVolume(name);
   useTitle(name);
   const crumb = html`<a class="crumb" href="/volumes">${icon("left")}Volumes</a>`;
@@ -38,6 +41,7 @@ export function VolumePage({ name }: { name: string }) {
     { text: "Change size", act: () => ask("resize") },
     { text: "Change protection", act: () => ask("protect") },
     { text: "Pin to a brick", act: () => ask("pin") },
+    { text: "Change limits", act: () => ask("limit") },
     { text: "Delete", isDanger: true, act: () => ask("delete") },
   ];
   return html`<div class="page">
@@ -58,6 +62,7 @@ export function VolumePage({ name }: { name: string }) {
     ${asked === "resize" && html`<${ResizeVolume} volume=${volume} onClose=${close} />`}
     ${asked === "protect" && html`<${ProtectVolume} volume=${volume} onClose=${close} />`}
     ${asked === "pin" && html`<${PinVolume} volume=${volume} onClose=${close} />`}
+    ${asked === "limit" && html`<${LimitVolume} volume=${volume} onClose=${close} />`}
     ${asked === "delete" && html`<${DeleteVolume} volume=${volume} onClose=${close} />`}
   </div>`;
 }
@@ -96,6 +101,7 @@ function about(volume: Volume, failuresMax: number) {
     ...(usedKnown ? [["Free space for", `${sizeText(freeBytes)} more`]] : []),
     ["Keeps running if", protectionOf(copiesMade, failuresMax)],
     ...(volume.pin === undefined ? [] : [["Pinned copy", pinWords(volume.pin)]]),
+    ...(volume.limits === undefined ? [] : [["Limits", limitWords(volume.limits)]]),
     ...(volume.source === undefined ? [] : [["Source", sourceText(volume.source)]]),
     ["Served by", servedBy === undefined ? "No brick until a host connects" : `Brick ${servedBy}`],
     ["iSCSI target", target],

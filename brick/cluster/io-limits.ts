@@ -1,0 +1,11 @@
+import { MiB } from "../sizes.ts";
+
+/** The most that hosts may ask for in a second (QoS). An absent member sets no limit. */
+export interface IoLimits {
+  readonly iops?: number | undefined;
+  readonly bytesPerSecond?: number | undefined;
+}
+
+/** The lowest limits. At these, all that one session may have in flight passes within 10 s. */
+export const iopsMin = 100;
+export const bytesPerSecondMin = 8 * MiB;

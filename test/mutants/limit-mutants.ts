@@ -1,0 +1,67 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+/** Each mutant breaks one rule of the limits on IOPS and bandwidth. */
+export const limitMutants: readonly Mutant[] = [
+  ...inFile("test/sim/limits.test.ts", [
+    {
+      name: "a limit holds only for the gateway's own portal",
+      file: "brick/volume/forward/forward-service.ts",
+      text: "task.step = request.step;",
+      instead: 'task.step = "later";',
+      scenario: "two portals together get the volume's IOPS, also while the wall clock jumps",
+    },
+    {
+      name: "a long read waits for its limit inside the shared buffer",
+      file: "brick/volume/forward/forwarded-reads.ts",
+      text: "this.#throttled.set(name, read);",
+      instead: "this.#throttled.set(name, read); this.#bytes += request.lengthBytes;",
+      scenario: "commands that wait for a limit delay neither a snapshot nor another volume",
+    },
+  ]),
+  ...inFile("brick/volume/portal/throttled-volumes.test.ts", [
+    {
+      name: "a write that has waited for a limit is not checked against reservations",
+      file: "brick/volume/gateway/gateway.ts",
+      text: "fault === null ? this.runNow(command, origin)",
+      instead: "fault === null ? this.runNow(command, ours)",
+      scenario: "a waiting write does not land after its host was preempted",
+    },
+    {
+      name: "PREEMPT AND ABORT does not end the wait for a limit",
+      file: "brick/volume/gateway/attached-volume.ts",
+      text: 'this.throttle.fail({ code: "cancelled" }, isAborted);',
+      instead: "",
+      scenario: "a waiting write does not land after its host was preempted",
+    },
+    {
+      name: "a read that is resent is charged again",
+      file: "brick/volume/forward/forward-service.ts",
+      text: "this.#throttledReads.set(name, replies);",
+      instead: "",
+      scenario: "forwarded commands that are resent while they wait are charged once",
+    },
+    {
+      name: "an idle volume saves up tokens without end",
+      file: "brick/volume/gateway/throttle.ts",
+      text: "Math.min(this.#perSecond, this.#tokens + earned)",
+      instead: "Math.min(10 * this.#perSecond, this.#tokens + earned)",
+      scenario: "an idle volume earns a burst of one second, and no more",
+    },
+    {
+      name: "commands go on waiting for a limit after their attachment has ended",
+      file: "brick/volume/gateway/attached-volume.ts",
+      text: "this.throttle.fail(this.endFault(), () => true);",
+      instead: "",
+      scenario: "when the volume moves, waiting commands end and the limit moves with it",
+    },
+  ]),
+  ...inFile("test/sim/limits.test.ts", [
+    {
+      name: "a write that waits holds back the low-water mark of all volumes",
+      file: "brick/volume/forward/forward-client.ts",
+      text: "this.#openByVolume.get(uuid)?.values()",
+      instead: "this.#open.keys()",
+      scenario: "a write that waits does not hold back another volume's low-water mark",
+    },
+  ]),
+];
