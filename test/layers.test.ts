@@ -117,6 +117,7 @@ const layers = [
   "control/dashboard/page/volumes",
   "control/dashboard/page/backups",
   "control/dashboard/page/mirrors",
+  "control/dashboard/page/projects",
   "control/dashboard/page/bricks",
   "control/dashboard/page/events",
   "control/dashboard/page/overview",

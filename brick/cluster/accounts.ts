@@ -1,3 +1,5 @@
+import type { Owned } from "./projects.ts";
+
 /**
  * The accounts for the HTTP API. Secrets are stored only as hashes. Times are in milliseconds since
  * 1970, by the wall clock of the brick that created the record.
@@ -23,7 +25,8 @@ export interface CertificateRecord {
 /**
  * Each role may do all that the roles before it may. A viewer reads everything but secrets and the
  * data in volumes. An operator manages volumes, snapshots, hosts and backups. An admin manages the
- * cluster, and alone can reach its secret and the bricks' files.
+ * cluster, and alone can reach its secret and the bricks' files. An account with a project has its
+ * role inside that project only, and is never an admin.
  */
 export const roles = ["viewer", "operator", "admin"] as const;
 export type Role = (typeof roles)[number];
@@ -48,7 +51,7 @@ export function accountText({ kind, name }: Account): string {
   return `${kind === "user" ? "user" : "API token"} ${name}`;
 }
 
-export interface UserRecord {
+export interface UserRecord extends Owned {
   readonly role: Role;
   readonly password: PasswordHash;
   readonly madeMs: number;
@@ -72,7 +75,7 @@ export interface SessionRecord {
   readonly usedMs: number;
 }
 
-export interface ApiTokenRecord extends Made {
+export interface ApiTokenRecord extends Made, Owned {
   /** A unique name, by which the token is revoked. */
   readonly name: string;
   readonly role: Role;
@@ -81,7 +84,7 @@ export interface ApiTokenRecord extends Made {
   readonly endsMs: number;
 }
 
-export interface LoginLinkRecord extends Made {
+export interface LoginLinkRecord extends Made, Owned {
   /** The role of the user who is created through the link. */
   readonly role: Role;
   /** If set, the link creates no user: it gives this user a new password, and keeps the role. */

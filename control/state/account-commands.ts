@@ -5,6 +5,7 @@ import {
   isSessionLive,
   linkOf,
   own,
+  type Role,
   roles,
   type SessionRecord,
   tokenNamed,
@@ -21,6 +22,7 @@ import { type Applied, done, refuse } from "./command-result.ts";
 import { type CommandIn, plainCommand } from "./command-row.ts";
 import { makerRefusal, withoutOrphanedCredentials } from "./credential-commands.ts";
 import { isSealedBefore, refuseOldSeal } from "./secret-commands.ts";
+import { projectName } from "./values.ts";
 
 /** Commands for users, their sessions, API tokens, and one-time links for setting a password. */
 
@@ -35,6 +37,7 @@ const counter = z.int().min(0);
 const hash = z.string().regex(/^[0-9a-f]{64}$/, "64 lower-case hex digits");
 const password = z.object({ salt: z.string().regex(/^[0-9a-f]{32}$/), hash });
 const role = z.enum(roles);
+const project = projectName.optional();
 /** The address from which a user signs in. */
 const from = z.string().max(64);
 
@@ -43,6 +46,7 @@ export const accountCommands = {
   addLoginLink: plainCommand(addLoginLink, {
     hash,
     role,
+    project,
     user: userName.optional(),
     maker,
     endsMs: counter,
@@ -77,6 +81,7 @@ export const accountCommands = {
     hash,
     name: apiTokenName,
     role,
+    project,
     maker,
     endsMs: counter,
     nowMs: counter,
@@ -91,13 +96,19 @@ export const accountCommands = {
 type CommandOf<Type> = CommandIn<typeof accountCommands, Type>;
 
 function addLoginLink(state: ClusterState, command: CommandOf<"addLoginLink">): Applied {
-  const { hash, role, user, maker, endsMs, nowMs } = command;
-  const refusal = makerRefusal(state, maker);
+  const { hash, role, project, user, maker, endsMs, nowMs } = command;
+  const refusal = makerRefusal(state, maker) ?? roleRefusal(state, role, project);
   if (refusal !== null) return refusal;
   if (user !== undefined && own(state.accounts.users, user) === undefined) {
     return unknownUser(state, user);
   }
-  const link = { role, endsMs, ...(user && { user }), ...(maker && { maker }) };
+  const link = {
+    role,
+    endsMs,
+    ...(project && { project }),
+    ...(user && { user }),
+    ...(maker && { maker }),
+  };
   const live = Object.entries(state.accounts.links).filter(([, link]) => !hasEnded(link, nowMs));
   const links = Object.fromEntries([...live.slice(1 - linksMax), [hash, link]]);
   return done(withAccounts(state, { links }));
@@ -123,7 +134,13 @@ function useLoginLink(state: ClusterState, command: CommandOf<"useLoginLink">): 
     return refuse(state, "limit", `cannot add user ${user}: the limit is ${usersMax}; remove one`);
   }
   const { [hash]: _used, ...links } = accounts.links;
-  const added = { role: link.role, madeMs: nowMs, ...(link.maker && { invitedBy: link.maker }) };
+  const { role, project, maker } = link;
+  const added = {
+    role,
+    madeMs: nowMs,
+    ...(project && { project }),
+    ...(maker && { invitedBy: maker }),
+  };
   const users = { ...accounts.users, [user]: { ...(known ?? added), password } };
   // The old password may be compromised, so the user's existing sessions are revoked.
   const others = Object.entries(accounts.sessions).filter(([, open]) => open.user !== user);
@@ -158,9 +175,9 @@ function removeUser(state: ClusterState, { user }: CommandOf<"removeUser">): App
 
 function setUserRole(state: ClusterState, command: CommandOf<"setUserRole">): Applied {
   const { user, role, maker } = command;
-  const refusal = makerRefusal(state, maker);
-  if (refusal !== null) return refusal;
   const record = own(state.accounts.users, user);
+  const refusal = makerRefusal(state, maker) ?? roleRefusal(state, role, record?.project);
+  if (refusal !== null) return refusal;
   if (record === undefined) return unknownUser(state, user);
   if (record.role === role) return refuse(state, "no_change", `user ${user} has that role`);
   const users = { ...state.accounts.users, [user]: { ...record, role } };
@@ -205,9 +222,9 @@ function endSession(state: ClusterState, { hash }: CommandOf<"endSession">): App
 }
 
 function addApiToken(state: ClusterState, command: CommandOf<"addApiToken">): Applied {
-  const { hash, name, role, maker, endsMs, nowMs } = command;
+  const { hash, name, role, project, maker, endsMs, nowMs } = command;
   const { tokens } = state.accounts;
-  const refusal = makerRefusal(state, maker);
+  const refusal = makerRefusal(state, maker) ?? roleRefusal(state, role, project);
   if (refusal !== null) return refusal;
   if (tokenNamed(state.accounts, name) !== undefined) {
     const message = `cannot add API token ${name}: there is one of that name; remove it first`;
@@ -217,7 +234,14 @@ function addApiToken(state: ClusterState, command: CommandOf<"addApiToken">): Ap
     const message = `cannot add API token ${name}: the limit is ${apiTokensMax} tokens; remove one`;
     return refuse(state, "limit", message);
   }
-  const token = { name, role, madeMs: nowMs, endsMs, ...(maker && { maker }) };
+  const token = {
+    name,
+    role,
+    madeMs: nowMs,
+    endsMs,
+    ...(project && { project }),
+    ...(maker && { maker }),
+  };
   return done(withAccounts(state, { tokens: { ...tokens, [hash]: token } }));
 }
 
@@ -237,6 +261,12 @@ function setCertificate(
 ): Applied {
   if (isSealedBefore(state, sealedKey)) return refuseOldSeal(state);
   return done({ ...state, certificate: { chain, sealedKey } });
+}
+
+function roleRefusal(state: ClusterState, role: Role, project?: string): Applied | null {
+  if (project === undefined || role !== "admin") return null;
+  const message = `project ${project} cannot have the role admin; choose viewer or operator`;
+  return refuse(state, "bad_value", message);
 }
 
 function withAccounts(state: ClusterState, changed: Partial<Accounts>): ClusterState {

@@ -10,7 +10,14 @@ import { backupCommands } from "./backup-commands.ts";
 import { brickCommands, brickFacts, newBrick } from "./brick-commands.ts";
 import { cloneCommands } from "./clone-commands.ts";
 import { type Applied, type CommandResult, done, refuse } from "./command-result.ts";
-import { addingCommand, type CommandIn, counter, id128, leaderCommand } from "./command-row.ts";
+import {
+  addingCommand,
+  type CommandIn,
+  counter,
+  type InScope,
+  id128,
+  leaderCommand,
+} from "./command-row.ts";
 import {
   credentialCommands,
   makerRefusal,
@@ -33,6 +40,7 @@ import { withoutStaleKeys } from "./pending-keys.ts";
 import { pinCommands } from "./pin-commands.ts";
 import { projectCommands, unknownProject } from "./project-commands.ts";
 import { exceededQuota } from "./project-quotas.ts";
+import { applyScoped } from "./project-scope.ts";
 import { restoreCommands } from "./restore-commands.ts";
 import { scheduleCommands } from "./schedule-commands.ts";
 import { secretCommands } from "./secret-commands.ts";
@@ -161,22 +169,24 @@ const rows: { [Given in Command as Given["type"]]: { apply: Apply<Given> } } = c
  */
 export function apply(
   state: ClusterState,
-  command: Command,
+  command: Command & InScope,
 ): { state: ClusterState; result: CommandResult } {
   if (state.version === 0 && command.type !== "initCluster") {
     const message = `cannot ${command.type}: the cluster is not initialised; run init first`;
     return refuse(state, "not_initialised", message);
   }
-  return finish(state, applyRow(state, command));
+  const { scope } = command;
+  const applied =
+    scope === undefined ? applyRow(state, command) : applyScoped(state, command, scope, applyRow);
+  const exceeded = applied.result.ok ? exceededQuota(state, applied.state, command) : null;
+  return exceeded === null ? finish(state, applied) : refuse(state, "quota_exceeded", exceeded);
 }
 
-/** Applies the command's row, within the rules of projects that hold for all commands. */
+/** Applies the command's row, unless the command names a project that does not exist. */
 function applyRow(state: ClusterState, command: Command): Applied {
   const project = "project" in command ? command.project : undefined;
   if (project && own(state.projects, project) === undefined) return unknownProject(state, project);
-  const applied = (rows[command.type].apply as Apply<Command>)(state, command);
-  const exceeded = applied.result.ok ? exceededQuota(state, applied.state, command) : null;
-  return exceeded === null ? applied : refuse(state, "quota_exceeded", exceeded);
+  return (rows[command.type].apply as Apply<Command>)(state, command);
 }
 
 /**

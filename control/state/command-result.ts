@@ -25,6 +25,8 @@ export interface CommandFault {
     | "limit"
     /** The command would take a project beyond one of its quotas. */
     | "quota_exceeded"
+    /** The users of a project may not give this command. */
+    | "forbidden"
     /** The command's id is so old that the cluster can no longer tell whether it was applied. */
     | "expired"
     /** Applying the command threw, which is a bug in END. Every brick has skipped it. */

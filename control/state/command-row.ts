@@ -27,6 +27,11 @@ export const addingCommand: typeof plainCommand = (apply, fields) => ({
   isAdding: true,
 });
 
+/** A field that any command may have: the project to which it is confined (project-scope.ts). */
+export interface InScope {
+  readonly scope?: string | undefined;
+}
+
 type CommandTable = Readonly<Record<string, { readonly fields: z.ZodRawShape }>>;
 
 type CommandsByType<Table extends CommandTable> = {

@@ -1,7 +1,8 @@
 import { z } from "zod";
 import { commandTable } from "./cluster-machine.ts";
-import { brickNumber, type CommandIn, counter } from "./command-row.ts";
+import { brickNumber, type CommandIn, counter, type InScope } from "./command-row.ts";
 import { fromStoredJson, toStoredJson } from "./stored-names.ts";
+import { projectName } from "./values.ts";
 import { wrongValuesText } from "./wrong-values.ts";
 
 /**
@@ -18,11 +19,11 @@ const envelopeVersion = 1;
 const byCharactersMax = 200;
 export const commandBytesMax = 256 * 1024;
 
-export type Command = CommandIn<typeof commandTable>;
+export type Command = CommandIn<typeof commandTable> & InScope;
 export type CommandOf<Type extends Command["type"]> = Extract<Command, { type: Type }>;
 
 const [first, ...others] = Object.entries(commandTable).map(([type, { fields }]) =>
-  z.object({ type: z.literal(type), ...fields }),
+  z.object({ type: z.literal(type), ...fields, scope: projectName.optional() }),
 );
 const command = z.discriminatedUnion("type", [
   first!,

@@ -124,7 +124,8 @@ function withCredentials(
   return { ...state, accounts: { ...old, tokens, links, sessions }, joinTokens, siteTokens };
 }
 
-function kept<Value>(
+/** The records that pass the test, or the same table if all of them do. */
+export function kept<Value>(
   table: Table<Value>,
   isKept: (record: NoInfer<Value>, key: string) => boolean,
 ): Table<Value> {

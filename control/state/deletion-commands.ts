@@ -204,9 +204,12 @@ function withoutUnit(state: ClusterState, uuid: string): ClusterState {
   return { ...state, units };
 }
 
+/** The project with the most deleted volumes loses its oldest, so it cannot push out others'. */
 function withoutSurplus(state: ClusterState): ClusterState {
-  const surplus = oldestFirst(state).slice(0, -deletedMax);
-  return surplus.reduce((after, { uuid }) => destroyed(after, uuid), state);
+  if (Object.keys(state.deleted).length <= deletedMax) return state;
+  const groups = [...Map.groupBy(oldestFirst(state), ({ project }) => project).values()];
+  const [oldest] = groups.reduce((most, group) => (group.length > most.length ? group : most));
+  return destroyed(state, oldest!.uuid);
 }
 
 function oldestFirst({ deleted }: ClusterState): DeletedVolume[] {

@@ -1,5 +1,6 @@
 import { own } from "../../brick/cluster/accounts.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import type { Owned } from "../../brick/cluster/projects.ts";
 import type { Command } from "./commands.ts";
 import { revokedBetween } from "./credential-commands.ts";
 import type { EventKind } from "./event-kinds.ts";
@@ -42,8 +43,8 @@ function revocationEvents(before: ClusterState, after: ClusterState, command: Co
 function eventOf({ accounts }: ClusterState, command: Command): EventDraft | null {
   switch (command.type) {
     case "addLoginLink": {
-      const { user, role } = command;
-      const purpose = user === undefined ? `with role ${role}` : `for user ${user}`;
+      const { user } = command;
+      const purpose = user === undefined ? withRole(command) : `for user ${user}`;
       const text = `a one-time login link was created, ${purpose}`;
       return { severity: "info", kind: "login_link_made", subject: "cluster", text };
     }
@@ -51,7 +52,7 @@ function eventOf({ accounts }: ClusterState, command: Command): EventDraft | nul
       const { user } = command;
       const link = own(accounts.links, command.hash)!;
       return link.user === undefined
-        ? onUser(user, "user_added", `user ${user} was added, with role ${link.role}`)
+        ? onUser(user, "user_added", `user ${user} was added, ${withRole(link)}`)
         : onUser(user, "password_changed", `user ${user} has a new password`);
     }
     case "setUserRole": {
@@ -61,14 +62,18 @@ function eventOf({ accounts }: ClusterState, command: Command): EventDraft | nul
     case "removeUser":
       return onUser(command.user, "user_removed", `user ${command.user} was removed`);
     case "addApiToken": {
-      const { name, role } = command;
-      return onToken(name, "api_token_added", `API token ${name} created, with role ${role}`);
+      const { name } = command;
+      return onToken(name, "api_token_added", `API token ${name} created, ${withRole(command)}`);
     }
     case "removeApiToken":
       return onToken(command.name, "api_token_removed", `API token ${command.name} was removed`);
     default:
       return null;
   }
+}
+
+function withRole({ role, project }: Owned & { role: string }): string {
+  return `with role ${role}${project === undefined ? "" : ` in project ${project}`}`;
 }
 
 function onUser(user: string, kind: EventKind, text: string): EventDraft {

@@ -23,6 +23,25 @@ export function snapshotEvents(
   after: ClusterState,
   command: Command,
 ): EventDraft[] {
+  const events = draftsOf(before, after, command);
+  if (events.length === 0) return events;
+  const owners = new Set(uuidsIn(before, command).map((uuid) => keptVolume(before, uuid)?.project));
+  // An event that names volumes of several projects is for none of them.
+  return events.map((event) => ({
+    ...event,
+    project: owners.size === 1 ? [...owners][0] : undefined,
+  }));
+}
+
+/** The volumes that the command concerns. */
+function uuidsIn(before: ClusterState, command: Command): readonly string[] {
+  if (command.type === "setSchedule") return command.uuids;
+  if (command.type === "rollbackVolume" || command.type === "setJournal") return [command.uuid];
+  const ids = "ids" in command ? command.ids : "id" in command ? [command.id] : [];
+  return ids.flatMap((id) => Object.keys((snapshotById(before, id) ?? before.cuts[id]!).volumes));
+}
+
+function draftsOf(before: ClusterState, after: ClusterState, command: Command): EventDraft[] {
   switch (command.type) {
     case "endSnapshot": {
       const snapshot = snapshotById(after, command.id);

@@ -5,6 +5,7 @@ import {
   volumeByUuid,
   volumeNamed,
 } from "../../brick/cluster/cluster-state.ts";
+import type { InitiatorRecord } from "../../brick/cluster/initiator-records.ts";
 import { mirrorOf } from "../../brick/cluster/mirrors.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { exactSizeText } from "../../brick/metrics/size-text.ts";
@@ -126,7 +127,7 @@ function volumeEvents(before: ClusterState, after: ClusterState, command: Comman
       const size = `${exactSizeText(volume.sizeBytes)} in ${volume.copies} copies`;
       const from = command.type === "cloneVolume" && volumeByUuid(after, command.from.uuid);
       const how = from
-        ? `created as a clone of volume ${from.name}`
+        ? `created as a clone of ${from.project === volume.project ? `volume ${from.name}` : "a volume outside its project"}`
         : volume.restore === undefined
           ? "created"
           : `created from backup ${volume.restore.digest.slice(0, 8)}`;
@@ -254,10 +255,10 @@ function accessEvents(before: ClusterState, after: ClusterState, command: Comman
       const { name, chap } = command;
       const done = before.initiators[name] === undefined ? "added" : "replaced";
       const how = chap === null ? "without CHAP" : "with CHAP";
-      return [onInitiator(name, `host ${name} ${done}, ${how}`)];
+      return [onInitiator(after.initiators[name]!, `host ${name} ${done}, ${how}`)];
     }
     case "removeInitiator":
-      return [onInitiator(command.name, `host ${command.name} removed`)];
+      return [onInitiator(before.initiators[command.name]!, `host ${command.name} removed`)];
     case "setDiscoveryChap": {
       const done = command.chap === null ? "no" : "new";
       const text = `discovery has ${done} credentials of its own`;
@@ -337,14 +338,14 @@ function hostOf({ initiatorPort }: { readonly initiatorPort: string }): string {
 }
 
 function onVolume(
-  { name }: VolumeRecord,
+  { name, project }: VolumeRecord,
   kind: EventKind,
   text: string,
   severity: Severity = "info",
 ): EventDraft {
-  return { severity, kind, subject: `volume ${name}`, text };
+  return { severity, kind, subject: `volume ${name}`, text, project };
 }
 
-function onInitiator(name: string, text: string): EventDraft {
-  return { severity: "info", kind: "access_changed", subject: `host ${name}`, text };
+function onInitiator({ name, project }: InitiatorRecord, text: string): EventDraft {
+  return { severity: "info", kind: "access_changed", subject: `host ${name}`, text, project };
 }

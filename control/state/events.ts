@@ -28,6 +28,8 @@ export interface EventRecord {
   readonly subject: string;
   /** The message. For merged events it follows a count and noun, such as "17 map shards". */
   readonly text: string;
+  /** The project whose users may see the event. */
+  readonly project?: string | undefined;
   /** Who caused the event, and from where. Absent if END itself or a host did. */
   readonly by?: string;
   /** Set if similar events were merged: how many, of what ("map shard"), and when the first was. */
@@ -35,7 +37,7 @@ export interface EventRecord {
 }
 
 /** An event that is to be recorded. */
-export interface EventDraft extends Pick<EventRecord, "severity" | "subject" | "text"> {
+export interface EventDraft extends Pick<EventRecord, "severity" | "subject" | "text" | "project"> {
   readonly kind: EventKind;
   readonly gathered?: { readonly count: number; readonly noun: string };
 }
@@ -67,19 +69,28 @@ export function withEvents(
   const records = [...log.records];
   let { next } = log;
   for (const draft of drafts) {
-    const { severity, kind, subject, text, gathered } = draft;
-    const record = { sequence: next, ...stamp, severity, kind, subject, text: clipped(text) };
+    const { severity, kind, subject, text, project, gathered } = draft;
+    const record = {
+      sequence: next,
+      ...stamp,
+      severity,
+      kind,
+      subject,
+      text: clipped(text),
+      ...(project && { project }),
+    };
     next += 1;
     if (gathered === undefined) records.push(record);
     else records.push({ ...record, gathered: gather(records, record, gathered) });
   }
-  // Another site can cause events at will, so these are evicted first if they fill half the log.
-  const foreign = records.length > eventsMax ? records.filter(mayComeFromSite) : [];
+  // Sites and projects can cause events at will, so theirs go first if they fill half the log.
+  const foreign = records.length > eventsMax ? records.filter(mayComeFromGuest) : [];
   const evicted = new Set(foreign.slice(0, -eventsMax / 2).slice(0, records.length - eventsMax));
   return { next, records: records.filter((record) => !evicted.has(record)).slice(-eventsMax) };
 }
 
-function mayComeFromSite({ kind, by = "" }: EventRecord): boolean {
+function mayComeFromGuest({ kind, project, by = "" }: EventRecord): boolean {
+  if (project !== undefined) return true;
   return kind.startsWith("mirror_") || kind === "volume_attached" || by.startsWith("paired site ");
 }
 

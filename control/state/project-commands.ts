@@ -7,6 +7,7 @@ import { initiatorName } from "./access-schema.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { addingCommand, type CommandIn, counter, plainCommand } from "./command-row.ts";
 import { counted } from "./counted-text.ts";
+import { kept } from "./credential-commands.ts";
 import { projectName, volumeName } from "./values.ts";
 import { unknownVolume, withVolume } from "./volume-commands.ts";
 
@@ -71,6 +72,8 @@ function deleteProject(state: ClusterState, { name }: CommandOf<"deleteProject">
     volume: state.volumes,
     "deleted volume": state.deleted,
     host: state.initiators,
+    user: state.accounts.users,
+    "API token": state.accounts.tokens,
   };
   const left = Object.entries(tables).flatMap(([noun, table]) => {
     const count = Object.values(table).filter(({ project }) => project === name).length;
@@ -81,7 +84,8 @@ function deleteProject(state: ClusterState, { name }: CommandOf<"deleteProject">
     return refuse(state, "not_now", message);
   }
   const { [name]: _deleted, ...projects } = state.projects;
-  return done({ ...state, projects });
+  const links = kept(state.accounts.links, ({ project }) => project !== name);
+  return done({ ...state, projects, accounts: { ...state.accounts, links } });
 }
 
 function moveVolume(state: ClusterState, { name, project }: CommandOf<"moveVolume">): Applied {

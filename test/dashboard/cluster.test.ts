@@ -101,6 +101,50 @@ test("under a proxy's path, the page loads, links, streams and calls the API the
   assert.deepEqual(faults.texts, []);
 });
 
+test("an admin makes a project and its user, who manages that project and sees no other volume", async () => {
+  await page.goto(at(1, "/projects"));
+  await button("Create project").click();
+  await page.getByLabel("Name", { exact: true }).fill("lab");
+  await page.getByLabel("Volumes", { exact: true }).fill("1");
+  await button("Create").click();
+  await page.getByRole("cell", { name: "0 of 1" }).waitFor();
+  await page.goto(at(1, "/access"));
+  await button("Add user").click();
+  await page.getByLabel("Operator").check();
+  await page.getByLabel("Project").selectOption("lab");
+  await button("Create link").click();
+  const link = new URL(await copied(page.getByRole("button", { name: /^Copy: Link/ })));
+  const { page: own, context, faults } = await visit(browser, desk);
+  await own.goto(at(1, `/login?as=tenant${link.hash}`));
+  await own.getByRole("cell", { name: "0 of 1" }).waitFor();
+  const create = async (name: string) => {
+    await own.goto(at(1, "/create-volume"));
+    await own.getByLabel("Name", { exact: true }).fill(name);
+    await own.getByRole("button", { name: "Create volume" }).click();
+  };
+  await create("films");
+  await own.getByText("No host may use films yet").waitFor();
+  for (const place of ["/", "/volumes", "/volumes/films", "/hosts", "/events", "/bricks"]) {
+    await own.goto(at(1, place));
+    await own.locator("h1").waitFor();
+    await own
+      .getByText(/films|No hosts yet|no such page/)
+      .first()
+      .waitFor();
+    assert.doesNotMatch(await own.content(), /disk0|owner|Backups/, place);
+  }
+  assert.deepEqual(faults.texts, []);
+  await create("more");
+  await own.getByText("would exceed its quota of volumes").waitFor();
+  // A project's session must not get in the way of signing in as somebody else.
+  const [other] = (await cluster.callApi("POST /v1/login-links")).links;
+  await own.goto(at(1, `/login?as=visitor${new URL(other!).hash}`));
+  await own.getByRole("link", { name: "disk0" }).waitFor();
+  await context.close();
+  await cluster.callApi("POST /v1/volumes/{name}/delete", { name: "films" });
+  await cluster.callApi("POST /v1/volumes/{name}/delete", { name: "films", now: true });
+});
+
 test("a volume is created, attached with the copied commands, and shown as connected", async () => {
   await page.goto(at(1, "/create-volume"));
   await page.getByLabel("Name", { exact: true }).fill("projects");

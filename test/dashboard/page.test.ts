@@ -36,6 +36,7 @@ const places = [
   "/backups",
   "/mirrors",
   "/events",
+  "/projects",
   "/access",
   "/audit",
   "/nowhere",

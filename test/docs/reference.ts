@@ -90,7 +90,8 @@ function commandPages(): Record<string, string> {
   return { "commands.md": index, ...Object.fromEntries(pages) };
 }
 
-function routeSection([name, { summary, role, input, commands }]: [string, Route]): string {
+function routeSection([name, route]: [string, Route]): string {
+  const { summary, role, forProjects, input, commands } = route;
   const { properties = {}, required = [] } = z.toJSONSchema(input, {
     io: "input",
     unrepresentable: "any",
@@ -107,7 +108,7 @@ function routeSection([name, { summary, role, input, commands }]: [string, Route
   return [
     `## ${name}`,
     `${summary}.`,
-    `Role: ${role === null ? "none" : code(role)}.${callers ? ` Called by ${callers}.` : ""}`,
+    `Role: ${role === null ? "none" : code(role)}${forProjects ? ", also in a project" : ""}.${callers ? ` Called by ${callers}.` : ""}`,
     ...(rows.length > 0 ? [table(["field", "type", "default", "meaning"], rows)] : []),
   ].join("\n\n");
 }

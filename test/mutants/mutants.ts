@@ -16,6 +16,7 @@ import { operatorMutants } from "./operator-mutants.ts";
 import { pastRecordMutants } from "./past-record-mutants.ts";
 import { pinMutants } from "./pin-mutants.ts";
 import { portMutants } from "./port-mutants.ts";
+import { projectMutants } from "./project-mutants.ts";
 import { protectionMutants } from "./protection-mutants.ts";
 import { raftMutants } from "./raft-mutants.ts";
 import { repositoryUseMutants } from "./repository-use-mutants.ts";
@@ -75,6 +76,7 @@ export const mutants: readonly Mutant[] = [
   ...statusMutants,
   ...operatorMutants,
   ...accessMutants,
+  ...projectMutants,
   ...scaleMutants,
   ...walkMutants,
   ...secretMutants,

@@ -52,6 +52,8 @@ export interface SnapshotRequest {
   readonly name: string;
   readonly kind: SnapshotKind;
   readonly uuids: readonly string[];
+  /** The project whose user asks for it. */
+  readonly scope?: string | undefined;
 }
 
 /** `fault` is the control plane's refusal, or `unavailable` if a retry may succeed. */

@@ -5,12 +5,13 @@ import { parseAddress } from "../../../brick/rpc/address.ts";
 import { isLoopback } from "../../state/access.ts";
 import { apiTokenName, userName } from "../../state/account-schema.ts";
 import type { Command } from "../../state/commands.ts";
+import { projectName } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { apiToken, revocation, session, user } from "../resources/cluster-resources.ts";
-import { knownTime, listOf, timeOf } from "../resources/fields.ts";
+import { about, knownTime, listOf, timeOf } from "../resources/fields.ts";
 import { brickHosts, currentCertificate, makeCertificate } from "./certificates.ts";
 import { isCommonPassword } from "./common-passwords.ts";
 import { makerText, revoke } from "./credential-routes.ts";
@@ -33,6 +34,7 @@ const role = z.enum(roles).meta({
   description:
     "viewer: reads; operator: manages volumes, snapshots, hosts and backups; admin: manages the cluster",
 });
+const project = about(projectName.optional(), "the role holds inside this project only");
 const newPassword = z
   .string()
   .min(passwordCharactersMin, `is too short: use ${passwordCharactersMin} characters at least`)
@@ -48,9 +50,14 @@ const sessionRoutes = {
   "GET /v1/session": route({
     summary: "Show who you are, and your role",
     role: "viewer",
+    forProjects: true,
     input: z.object({}),
     reply: session,
-    act: async ({ requester: { caller } }) => ({ user: caller!.session?.user, role: caller!.role }),
+    act: async ({ requester: { caller }, project }) => ({
+      user: caller!.session?.user,
+      role: caller!.role,
+      project,
+    }),
   }),
   "POST /v1/session": route({
     summary: "Sign in; later calls send back the reply's cookie and its header endisk-session-key",
@@ -98,6 +105,7 @@ const sessionRoutes = {
   "POST /v1/session/password": route({
     summary: "Change your password; your other sessions end",
     role: "viewer",
+    forProjects: true,
     input: z.object({ password, newPassword }),
     reply: z.object({}),
     act: async (admin, input) => {
@@ -110,6 +118,7 @@ const sessionRoutes = {
   "POST /v1/session/end": route({
     summary: "Sign out, at every brick",
     role: "viewer",
+    forProjects: true,
     input: z.object({}),
     reply: z.object({}),
     act: (admin) => {
@@ -128,9 +137,10 @@ const userRoutes = {
     input: z.object(pageInput),
     reply: listOf(user),
     act: async ({ accounts }, input) => {
-      const users = Object.entries(accounts.users).map(([name, { role, madeMs, invitedBy }]) => {
+      const users = Object.entries(accounts.users).map(([name, record]) => {
+        const { role, project, madeMs, invitedBy } = record;
         const invited = invitedBy && { invitedBy: accountText(invitedBy) };
-        return { name, role, createdAt: timeOf(madeMs), ...invited };
+        return { name, role, project, createdAt: timeOf(madeMs), ...invited };
       });
       return pageOf(users, ({ name }) => name, input);
     },
@@ -160,6 +170,7 @@ const userRoutes = {
     commands: ["login"],
     input: z.object({
       role: role.default("admin"),
+      project,
       minutes: z.int().min(1).max(linkMinutesMax).default(linkMinutesDefault),
       user: userName
         .optional()
@@ -174,10 +185,13 @@ const userRoutes = {
         description: "the fingerprint of a self-signed certificate, to compare with the browser's",
       }),
     }),
-    act: async (admin, { role, user, minutes }) => {
+    act: async (admin, { role, project, user, minutes }) => {
+      if (user !== undefined && project !== undefined) {
+        throw new Refusal("invalid", `user ${user} exists, and keeps its project: leave that out`);
+      }
       const code = makeSecretText(admin.deps.random);
       const nowMs = admin.wallMs();
-      const link = { role, user, ...admin.madeByCaller(nowMs + minutes * 60_000) };
+      const link = { role, project, user, ...admin.madeByCaller(nowMs + minutes * 60_000) };
       await admin.change({ type: "addLoginLink", hash: secretHash(code), ...link, nowMs });
       const links = Object.values(admin.state.bricks)
         .filter(isReachable)
@@ -205,7 +219,8 @@ const apiTokenRoutes = {
     act: async ({ accounts }, input) => {
       const tokens = Object.values(accounts.tokens).map((token) => {
         const times = { createdAt: timeOf(token.madeMs), validUntil: knownTime(token.endsMs) };
-        return { name: token.name, role: token.role, madeBy: makerText(token), ...times };
+        const { name, role, project } = token;
+        return { name, role, project, madeBy: makerText(token), ...times };
       });
       return pageOf(tokens, ({ name }) => name, input);
     },
@@ -217,6 +232,7 @@ const apiTokenRoutes = {
     input: z.object({
       name: apiTokenName,
       role: role.default("viewer"),
+      project,
       days: z
         .int()
         .min(1, "must be at least 1")
@@ -227,14 +243,14 @@ const apiTokenRoutes = {
     reply: apiToken.extend({
       token: z.string().meta({ description: "it is shown only here" }),
     }),
-    act: async (admin, { name, role, days }) => {
+    act: async (admin, { name, role, project, days }) => {
       const token = makeSecretText(admin.deps.random);
       const nowMs = admin.wallMs();
       const made = admin.madeByCaller(days === undefined ? 0 : nowMs + days * dayMs);
       const hash = secretHash(token);
-      await admin.change({ type: "addApiToken", hash, name, role, ...made, nowMs });
+      await admin.change({ type: "addApiToken", hash, name, role, project, ...made, nowMs });
       const times = { createdAt: timeOf(nowMs), validUntil: knownTime(made.endsMs) };
-      return { name, role, madeBy: makerText(made), ...times, token };
+      return { name, role, project, madeBy: makerText(made), ...times, token };
     },
   }),
   "POST /v1/api-tokens/{name}/remove": route({
@@ -265,7 +281,8 @@ async function beginSession(
   const secret = makeSecretText(admin.deps.random);
   await admin.change(commandOf(secretHash(secret), admin.wallMs()), `${user} from ${from}`);
   cookie.set(secret);
-  return { user, role: own(admin.accounts.users, user)?.role ?? "viewer" };
+  const { role = "viewer", project } = own(admin.accounts.users, user) ?? {};
+  return { user, role, project };
 }
 
 function hashInTurn(admin: Admin, password: string) {

@@ -54,21 +54,27 @@ function credentialsOf(admin: Admin): Credential[] {
   const { accounts, joinTokens, siteTokens, clusterTimeMs, wallTimeMs } = admin.state;
   const nowMs = admin.wallMs();
   const wallMsAt = (timeMs: number) => (wallTimeMs || nowMs) + timeMs - clusterTimeMs;
-  const roleOf = (user: string | undefined) => own(accounts.users, user ?? "")?.role;
+  const userOf = (user = "") => own(accounts.users, user);
   const view = (key: string, made: Made, endsMs: number) => {
     return { id: credentialIdOf(key), madeBy: makerText(made), validUntil: knownTime(endsMs) };
   };
   const tokens = Object.entries(accounts.tokens)
     .filter(([, token]) => !hasEnded(token, nowMs))
     .map(([key, token]): Credential => {
-      const { name, role, endsMs } = token;
-      return { ...view(key, token, endsMs), kind: "API token", name, role };
+      const { name, role, project, endsMs } = token;
+      return { ...view(key, token, endsMs), kind: "API token", name, role, project };
     });
   const links = Object.entries(accounts.links)
     .filter(([, link]) => !hasEnded(link, nowMs))
     .map(([key, link]): Credential => {
-      const role = roleOf(link.user) ?? link.role;
-      return { ...view(key, link, link.endsMs), kind: "login link", name: link.user, role };
+      const { role, project } = userOf(link.user) ?? link;
+      return {
+        ...view(key, link, link.endsMs),
+        kind: "login link",
+        name: link.user,
+        role,
+        project,
+      };
     });
   // A join token leads to the cluster secret, so it is worth as much as the role admin.
   const joins = Object.entries(joinTokens).map(([key, token]): Credential => {
@@ -83,7 +89,8 @@ function credentialsOf(admin: Admin): Credential[] {
     .filter(([, session]) => isSessionLive(session, nowMs))
     .map(([key, session]): Credential => {
       const { user: name, from } = session;
-      const shown = { name, role: roleOf(name)!, from, validUntil: timeOf(sessionEndMs(session)) };
+      const { role, project } = userOf(name)!;
+      const shown = { name, role, project, from, validUntil: timeOf(sessionEndMs(session)) };
       return { id: credentialIdOf(key), kind: "session", madeBy: `user ${name}`, ...shown };
     });
   return [...tokens, ...links, ...joins, ...sites, ...sessions];

@@ -16,6 +16,7 @@ import type { Volume } from "../resources/cluster-resources.ts";
 import { secretInForce } from "../secret-seal.ts";
 import type { Attempts } from "./attempts.ts";
 import type { ClusterWatch } from "./cluster-watch.ts";
+import { stateAt } from "./project-view.ts";
 import { Refusal, refresh, refusalOf } from "./refusal.ts";
 import { type AllStats, type Reports, volumeViews } from "./views.ts";
 
@@ -32,6 +33,8 @@ export interface AdminDeps {
 
 export interface Caller {
   readonly role: Role;
+  /** The project to which the role is confined. */
+  readonly project?: string;
   /** The caller's name for the event log, for example "ada from 10.0.0.5". */
   readonly by: string;
   /** The user or API token; null for a holder of the cluster secret. */
@@ -57,16 +60,19 @@ export class Admin {
   readonly node: BrickNode;
   readonly deps: AdminDeps;
   readonly requester: Requester;
+  /** The caller's project. It confines `state`, the reports and all commands. */
+  readonly project: string | undefined;
 
   constructor(deps: AdminDeps, requester: Requester) {
     this.node = deps.node;
     this.deps = deps;
     this.requester = requester;
+    this.project = requester.caller?.project;
   }
 
   /** This brick's copy of the cluster state. It may be stale; `fresh` returns a current one. */
   get state(): ClusterState {
-    return this.node.control.state();
+    return stateAt(this);
   }
 
   /** The accounts, including uncommitted log entries, so that sign-in works without a quorum. */
@@ -106,9 +112,13 @@ export class Admin {
     return this.state;
   }
 
+  scoped<Request extends object>(request: Request): Request {
+    return this.project === undefined ? request : { ...request, scope: this.project };
+  }
+
   /** Commits a change. A change with no effect also succeeds, so that requests are idempotent. */
   async submit(command: Command, by = this.requester.caller?.by): Promise<void> {
-    const result = await this.node.control.submit(command, by);
+    const result = await this.node.control.submit(this.scoped(command), by);
     if (!result.ok && result.fault.code !== "no_change") throw refusalOf(result.fault);
   }
 
@@ -127,7 +137,7 @@ export class Admin {
   /** The bricks' reports, plus the hosts' sessions and traffic. */
   async reports(): Promise<Reports> {
     const [stats, activity] = await Promise.all([this.stats(), this.deps.watch.activity()]);
-    return { node: this.node, stats, activity };
+    return { node: this.node, project: this.project, stats, activity };
   }
 
   /** Finds a volume by its name or uuid in `state`. */

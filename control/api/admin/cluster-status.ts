@@ -13,8 +13,17 @@ import { type BrickStats, writableBytesBy } from "../../node/brick-stats.ts";
 import { commonName } from "../../state/access.ts";
 import { usualCopies } from "../../state/free-space.ts";
 import { replicasNow } from "../../state/shard-commands.ts";
-import type { Brick, Job, Problem, Status, Traffic } from "../resources/cluster-resources.ts";
+import {
+  type Brick,
+  type Job,
+  type Overview,
+  type Problem,
+  portal,
+  type Status,
+  type Traffic,
+} from "../resources/cluster-resources.ts";
 import { healthOf } from "./health-view.ts";
+import { eventsAt, jobsAt, problemsAt, stateAt } from "./project-view.ts";
 import {
   brickView,
   byName,
@@ -40,7 +49,6 @@ export function clusterStatus(reports: Reports, noLeader?: Problem): Status {
   const bricks = brickViews(reports, jobs);
   const volumes = volumeViews(reports, Object.values(state.volumes).sort(byName));
   const shards = shardCounts(state);
-  const events = eventViews(node.control.events()).filter(({ internal }) => !internal);
   const hostCount = hostViews(state, activity).length;
   return {
     clusterId: state.clusterId,
@@ -55,7 +63,7 @@ export function clusterStatus(reports: Reports, noLeader?: Problem): Status {
     rebalance: state.rebalance,
     discoveryUser: state.discoveryChap?.user,
     jobs,
-    events: events.slice(-newestEventsMax).reverse(),
+    events: newestEvents(reports),
     version: state.version,
     leader: node.control.leader() || undefined,
     level: state.level,
@@ -67,6 +75,33 @@ export function clusterStatus(reports: Reports, noLeader?: Problem): Status {
     volumes,
     deletedVolumes: deletedVolumeViews(reports),
   };
+}
+
+/** Reduces the cluster's status to what `reports.project` may see. Space stays the cluster's. */
+export function projectOverview(
+  status: Status,
+  reports: Reports,
+): Overview & Pick<Status, "volumes" | "bricks"> {
+  const { clusterId, brick, build, space, failuresMax, rebalance, bricks, health } = status;
+  const state = stateAt(reports);
+  const volumes = volumeViews(reports, Object.values(state.volumes).sort(byName));
+  const problems = problemsAt(reports, health.problems);
+  const hosts = hostViews(state, reports.activity).length;
+  return {
+    ...{ clusterId, brick, build, space, failuresMax, rebalance, volumes },
+    health: healthOf({ problems, dataIsSafe: health.dataIsSafe }, { ...status, volumes }),
+    traffic: totalTraffic(volumes.map(({ traffic }) => traffic)),
+    counts: { volumes: volumes.length, bricks: bricks.length, hosts },
+    jobs: jobsAt(reports, status.jobs),
+    events: newestEvents(reports),
+    portals: bricks.map((brick) => portal.parse(brick)),
+    bricks: [],
+  };
+}
+
+function newestEvents(reports: Reports): Status["events"] {
+  const events = eventViews(eventsAt(reports)).filter(({ internal }) => !internal);
+  return events.slice(-newestEventsMax).reverse();
 }
 
 export function healthInput({ node, stats }: Omit<Reports, "activity">): HealthInput {

@@ -19,7 +19,7 @@ import {
   type Volume,
 } from "../resources/cluster-resources.ts";
 import { timeOf } from "../resources/fields.ts";
-import { clusterStatus } from "./cluster-status.ts";
+import { clusterStatus, projectOverview } from "./cluster-status.ts";
 import type { Activity } from "./views.ts";
 
 /** The bricks are polled at most this often, however many dashboards are open. */
@@ -47,9 +47,19 @@ export class ClusterWatch {
     return { node, stats, activity, noLeader: await noLeaderProblem(node) };
   });
 
-  async live(): Promise<Live> {
+  /** The status that projects' views are made from. It is built once for all of them. */
+  readonly #shared = this.#cached(async () => {
     const reports = await this.#reports();
-    const status = clusterStatus(reports, reports.noLeader);
+    return clusterStatus(reports, reports.noLeader);
+  });
+
+  /** The whole cluster, or what a project may see of it. */
+  async live(project?: string): Promise<Live> {
+    const reports = await this.#reports();
+    const status =
+      project === undefined
+        ? clusterStatus(reports, reports.noLeader)
+        : projectOverview(await this.#shared(), { ...reports, project });
     const fields = Object.entries(status).filter(([field]) => field in overview.shape);
     return {
       at: timeOf(this.#node.host.clock.wallMs()),

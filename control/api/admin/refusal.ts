@@ -50,6 +50,7 @@ const faultCodes: Record<CommandFault["code"], AdminFaultCode> = {
   bad_value: "invalid",
   limit: "conflict",
   quota_exceeded: "quota_exceeded",
+  forbidden: "forbidden",
   expired: "unavailable",
   failed: "failed",
   leader_only: "failed",

@@ -14,6 +14,8 @@ export interface Route<
   readonly summary: string;
   /** The role that a caller needs, or null if anonymous callers are allowed. */
   readonly role: Role | null;
+  /** Set if accounts of a project may call it. Its `act` must then read only what `Admin` shows. */
+  readonly forProjects?: true;
   /** The `endisk` commands that call it. */
   readonly commands?: readonly string[];
   readonly input: Input;

@@ -30,6 +30,7 @@ import type {
   Volume,
 } from "../resources/cluster-resources.ts";
 import { knownTime, timeOf } from "../resources/fields.ts";
+import { stateAt, type Viewpoint } from "./project-view.ts";
 
 /** Builds the API's resources from the cluster state and the bricks' reports. */
 
@@ -42,9 +43,7 @@ export interface Activity {
   readonly connected: ReadonlyMap<string, Volume["connected"]>;
 }
 
-export interface Reports {
-  /** The brick that collected these reports. */
-  readonly node: BrickNode;
+export interface Reports extends Viewpoint {
   readonly stats: AllStats;
   readonly activity: Activity;
 }
@@ -66,7 +65,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
   const state = node.control.state();
   const mapped = mappedBytes(stats);
   const writableByCopies: number[] = [];
-  const sourceOf = sourceFinder(state);
+  const sourceOf = sourceFinder(stateAt(reports));
   return volumes.map((volume) => {
     const { name, formerName, uuid, sizeBytes, copies, readOnly } = volume;
     const usedBytes = mapped.get(volume.branch) ?? 0;
@@ -129,8 +128,9 @@ function sourceFinder(state: ClusterState): (volume: VolumeRecord) => Volume["so
 }
 
 /** Lists the deleted volumes, newest first. */
-export function deletedVolumeViews({ node, stats }: Omit<Reports, "activity">): DeletedVolume[] {
-  const { deleted, clusterTimeMs } = node.control.state();
+export function deletedVolumeViews(reports: Omit<Reports, "activity">): DeletedVolume[] {
+  const { node, stats } = reports;
+  const { deleted, clusterTimeMs } = stateAt(reports);
   const mapped = mappedBytes(stats);
   const wallMs = node.host.clock.wallMs();
   const wallOf = (ms: number) => timeOf(Math.max(0, wallMs + ms - clusterTimeMs));

@@ -14,7 +14,7 @@ import { timeOf } from "../resources/fields.ts";
 
 export interface Call {
   readonly name: string;
-  readonly route: Pick<Route, "role" | "isBytes">;
+  readonly route: Pick<Route, "role" | "forProjects" | "isBytes">;
 }
 
 interface Answer {

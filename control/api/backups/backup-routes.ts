@@ -203,7 +203,7 @@ export const backupRoutes = {
     commands: ["backup restore"],
     input: chosen.extend({
       as: about(volumeName, "the name of the new volume"),
-      project: about(projectName.optional(), "absent: that of the original, if it still exists"),
+      project: about(projectName.optional(), "absent: none, not that of the original"),
       uuid: uuidField,
     }),
     reply: volume,

@@ -4,7 +4,6 @@ import { repositoryById } from "../../../brick/cluster/backups.ts";
 import { backupsInUse } from "../../../brick/cluster/backups-in-use.ts";
 import {
   type ClusterState,
-  keptVolume,
   snapshotById,
   volumeByUuid,
   volumeCalled,
@@ -166,7 +165,8 @@ export async function restoreBackup(
   const encrypt = original ? original.keyDomain !== undefined : repository.isEncrypted;
   const copies = original?.copies ?? copiesUsual;
   const restore = { repository: repository.id, digest, backup };
-  const project = request.project ?? keptVolume(admin.state, from)?.project;
+  // The project is not the original's: a tenant can choose the uuid of a destroyed volume.
+  const { project } = request;
   return createVolume(admin, { name, uuid, sizeBytes, copies, project, restore }, encrypt);
 }
 

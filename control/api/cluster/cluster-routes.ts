@@ -8,6 +8,7 @@ import { clientId } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { clusterStatus, healthInput } from "../admin/cluster-status.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
+import { eventsAt, jobsAt } from "../admin/project-view.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { eventViews } from "../admin/views.ts";
@@ -47,17 +48,19 @@ export const clusterRoutes = {
   "GET /v1/overview": route({
     summary: "Show health, space, traffic and jobs; up to a second old, and even without a quorum",
     role: "viewer",
+    forProjects: true,
     input: z.object({}),
     reply: overview,
-    act: async ({ deps }) => (await deps.watch.live()).overview,
+    act: async ({ deps, project }) => (await deps.watch.live(project)).overview,
   }),
   "GET /v1/live": route({
     summary: "Stream the cluster as it is, then every 2 s a JSON merge patch (RFC 7396) of it",
     role: "viewer",
+    forProjects: true,
     input: z.object({}),
     reply: live,
     isStream: true,
-    act: ({ deps }) => deps.watch.live(),
+    act: ({ deps, project }) => deps.watch.live(project),
   }),
   "GET /v1/history": route({
     summary: "Show the traffic of all volumes in the last 15 minutes",
@@ -69,6 +72,7 @@ export const clusterRoutes = {
   "GET /v1/events": route({
     summary: "List what has happened in the cluster, oldest first; `after` is a sequence number",
     role: "viewer",
+    forProjects: true,
     commands: ["events"],
     input: z.object({
       ...pageInput,
@@ -84,7 +88,7 @@ export const clusterRoutes = {
     reply: listOf(event),
     act: async (admin, input) => {
       await admin.fresh();
-      const events = eventViews(admin.node.control.events());
+      const events = eventViews(eventsAt(admin));
       const shown = events.filter(({ internal }) => input.internal || !internal);
       return pageOf(shown, ({ sequence }) => sequence, input);
     },
@@ -92,6 +96,7 @@ export const clusterRoutes = {
   "GET /v1/jobs": route({
     summary: "List the running jobs, and those with an id that ended in the last hour",
     role: "viewer",
+    forProjects: true,
     commands: ["job list"],
     input: z.object({}),
     reply: listOf(job),
@@ -99,7 +104,7 @@ export const clusterRoutes = {
       await admin.fresh();
       const input = healthInput({ node: admin.node, stats: await admin.stats() });
       const ended = startedJobs(input.stats).filter(({ state }) => state !== "running");
-      return { items: [...jobsOf(input), ...ended] };
+      return { items: jobsAt(admin, [...jobsOf(input), ...ended]) };
     },
   }),
   "GET /v1/jobs/{id}": route({

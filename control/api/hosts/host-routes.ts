@@ -50,6 +50,7 @@ export const hostRoutes = {
   "GET /v1/hosts": route({
     summary: "List the hosts, with the volumes that each may use and uses now",
     role: "viewer",
+    forProjects: true,
     commands: ["host list"],
     input: z.object(pageInput),
     reply: listOf(host),
@@ -58,6 +59,7 @@ export const hostRoutes = {
   "GET /v1/hosts/{name}": route({
     summary: "Show a host",
     role: "viewer",
+    forProjects: true,
     commands: ["host show"],
     input: z.object({ name }),
     reply: host,
@@ -66,6 +68,7 @@ export const hostRoutes = {
   "POST /v1/hosts": route({
     summary: "Add a host by its iSCSI name, with its CHAP credentials",
     role: "operator",
+    forProjects: true,
     commands: ["host add"],
     input: z.object({
       name,
@@ -99,6 +102,7 @@ export const hostRoutes = {
   "POST /v1/hosts/{name}/remove": route({
     summary: "Remove a host that has access to no volume",
     role: "operator",
+    forProjects: true,
     commands: ["host remove"],
     input: z.object({ name }),
     reply: z.object({}),

@@ -58,7 +58,9 @@ export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | Caller
     const record = tokenOf(accounts, secretHash(token), nowMs);
     if (record !== null) {
       const account = { kind: "token", name: record.name } as const;
-      return { role: record.role, by: `API token ${record.name} ${from}`, account, session: null };
+      const { role, project } = record;
+      const by = `API token ${record.name} ${from}`;
+      return { role, ...(project && { project }), by, account, session: null };
     }
     return { code: "sign_in", message: "this API token is wrong, was removed, or has expired" };
   }
@@ -69,9 +71,15 @@ export function callerOf(facts: RequestFacts, deps: CallerDeps): Caller | Caller
     const hash = secretHash(cookie + textOf(facts.headers[sessionKeyHeader]));
     const user = userOfSession(accounts, hash, nowMs);
     if (user !== null) {
-      const { role } = accounts.users[user]!;
+      const { role, project } = accounts.users[user]!;
       const account = { kind: "user", name: user } as const;
-      return { role, by: `${user} ${from}`, account, session: { user, hash } };
+      return {
+        role,
+        ...(project && { project }),
+        by: `${user} ${from}`,
+        account,
+        session: { user, hash },
+      };
     }
   }
   return null;

@@ -23,6 +23,8 @@ export interface HttpRequest {
 
 type CallerOrFault = Caller | CallerFault | null;
 
+type Gate = Pick<Route, "role" | "forProjects">;
+
 export interface HttpAnswer {
   readonly status: number;
   readonly body: object;
@@ -42,12 +44,12 @@ function answerOf(fault: AdminFault): HttpAnswer {
 }
 
 /** Returns the refusal if the caller may not use the route, otherwise null. */
-export function mayCall(route: Pick<Route, "role">, caller: CallerOrFault): HttpAnswer | null {
+export function mayCall(route: Gate, caller: CallerOrFault): HttpAnswer | null {
   const fault = callerFault(route, caller);
   return fault && answerOf(fault);
 }
 
-function callerFault({ role }: Pick<Route, "role">, caller: CallerOrFault): CallerFault | null {
+function callerFault({ role, forProjects }: Gate, caller: CallerOrFault): CallerFault | null {
   if (caller !== null && !("role" in caller)) {
     // An expired token must not keep its caller from signing in.
     return role === null && caller.code === "sign_in" ? null : caller;
@@ -57,6 +59,12 @@ function callerFault({ role }: Pick<Route, "role">, caller: CallerOrFault): Call
     const message =
       "sign in first; `endisk login`, run beside a brick, prints a link for those who have no password";
     return { code: "sign_in", message };
+  }
+  if (caller.project !== undefined && forProjects !== true) {
+    return {
+      code: "forbidden",
+      message: `accounts of project ${caller.project} may not call this`,
+    };
   }
   if (includesRole(caller.role, role)) return null;
   return { code: "forbidden", message: `this needs the role ${role}, and yours is ${caller.role}` };

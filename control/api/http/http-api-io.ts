@@ -82,7 +82,8 @@ interface Exchange {
 class HttpApi {
   readonly #options: HttpApiOptions;
   readonly #deps: AdminDeps;
-  readonly #live: LiveStream;
+  /** One stream for each project whose users have watched, and one for all other users. */
+  readonly #live = new Map<string | undefined, LiveStream>();
   readonly #shares = new CallShares();
   #openApi: Promise<PageFile> | null = null;
   readonly #noting = new Set<string>();
@@ -91,7 +92,6 @@ class HttpApi {
     this.#options = options;
     const watch = new ClusterWatch(options.node);
     this.#deps = { ...options, watch, attempts: new Attempts() };
-    this.#live = new LiveStream(() => watch.live(), options.node.host.log);
   }
 
   async serve(request: IncomingMessage, reply: ServerResponse, client: Client): Promise<void> {
@@ -135,7 +135,9 @@ class HttpApi {
     }
     return this.#inShare(exchange, found, async (current) => {
       if (found.route.isStream) return this.#watch(exchange, current!);
-      const acting = new Admin(this.#deps, this.#requesterOf(facts, reply, current));
+      // Signing in does not depend on who is signed in now, nor on that user's project.
+      const actor = found.route.role === null ? null : current;
+      const acting = new Admin(this.#deps, this.#requesterOf(facts, reply, actor));
       const callerNow = () => this.#callerOf(facts);
       const asked = { method, path, query: queryOf(request), body, callerNow };
       const answer = await audited(acting, found, (onInput) =>
@@ -208,7 +210,11 @@ class HttpApi {
       const caller = this.#callerOf(facts);
       return provenCaller(caller) !== null;
     };
-    this.#live.add(reply, {
+    const [{ project }, { watch, node }] = [watcher, this.#deps];
+    const live =
+      this.#live.get(project) ?? new LiveStream(() => watch.live(project), node.host.log);
+    this.#live.set(project, live);
+    live.add(reply, {
       account: accountOf(watcher),
       takesGzip: takesGzip(request),
       isAllowed,

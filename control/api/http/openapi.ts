@@ -38,6 +38,7 @@ export async function openApi(routes: RouteTable, pause: () => Promise<void>): P
       },
       security: role === null ? [] : [{ token: [] }, { cookie: [], key: [] }],
       ...(role !== null && { "x-role": role }),
+      ...(route.forProjects && { "x-for-projects": true }),
     };
   }
   return {

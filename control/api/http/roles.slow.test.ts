@@ -89,6 +89,26 @@ test("every route admits exactly the roles that the policy names, and audits the
   assert.deepEqual(stub.submitted, []);
 });
 
+/** The routes that are open to projects, stated apart from the table of routes. */
+const forProjects = [
+  /^GET \/v1\/(?:overview|live|events|jobs|projects|projects\/\{name\})$/,
+  /^\w+ \/v1\/(?:volumes|deleted-volumes|snapshots|schedules|journals|hosts|session)\b(?!.*\/(?:pin|move|digests|limits?)$)/,
+];
+
+test("a project's token is admitted to exactly the routes that the policy names", async (t) => {
+  const { stub, send } = await serve(t);
+  stub.cluster.ok({ type: "createProject", name: "lab" });
+  const token = { hash: secretHash("lab"), name: "lab", endsMs: 0, nowMs: 1, project: "lab" };
+  assert.equal(stub.cluster.refused({ type: "addApiToken", ...token, role: "admin" }), "bad_value");
+  stub.cluster.ok({ type: "addApiToken", ...token, role: "operator" });
+  for (const name of [...Object.keys(routes), "GET /metrics"]) {
+    if (name === "GET /v1/live") continue;
+    const [method, path] = name.split(" ") as [string, string];
+    const { status } = await send("lab", method, `${path}?unknown=1`, "{}");
+    assert.equal(status, forProjects.some((pattern) => pattern.test(name)) ? 400 : 403, name);
+  }
+});
+
 test("opening the dashboard before signing in is not audited", async (t) => {
   const { stub, url } = await serve(t);
   assert.equal((await fetch(`${url}/v1/session`)).status, 401);

@@ -16,11 +16,11 @@ export const projectRoutes = {
   "GET /v1/projects": route({
     summary: "List the projects, with their quotas and what they use",
     role: "viewer",
+    forProjects: true,
     commands: ["project list"],
     input: z.object(pageInput),
     reply: listOf(project),
-    act: async (admin, input) =>
-      pageOf(projectViews(await admin.fresh()), ({ name }) => name, input),
+    act: async (admin, input) => pageOf(await visibleProjects(admin), ({ name }) => name, input),
   }),
   "POST /v1/projects": route({
     summary: "Create a project: a tenant with its own volumes, hosts and quotas",
@@ -36,6 +36,7 @@ export const projectRoutes = {
   "GET /v1/projects/{name}": route({
     summary: "Show a project",
     role: "viewer",
+    forProjects: true,
     commands: ["project show"],
     input: z.object({ name }),
     reply: project,
@@ -62,15 +63,21 @@ export const projectRoutes = {
   }),
 };
 
-function projectViews(state: ClusterState): Project[] {
+export function projectViews(state: ClusterState): Project[] {
   const usage = usageByProject(state);
   return Object.values(state.projects).map((record) => {
     return { ...record, ...(usage.get(record.name) ?? noUsage) };
   });
 }
 
+/** Usage comes from the whole state, since shared snapshots count but are hidden. */
+async function visibleProjects(admin: Admin): Promise<Project[]> {
+  const { projects } = await admin.fresh();
+  return projectViews({ ...admin.node.control.state(), projects });
+}
+
 async function showProject(admin: Admin, { name }: { name: string }): Promise<Project> {
-  const found = projectViews(await admin.fresh()).find((project) => project.name === name);
+  const found = (await visibleProjects(admin)).find((project) => project.name === name);
   if (found === undefined) throw new Refusal("not_found", `there is no project ${name}`);
   return found;
 }

@@ -116,6 +116,20 @@ export const event = z
   .meta({ id: "Event" });
 export type Event = z.infer<typeof event>;
 
+const brickStatus = about(
+  z.enum(["joining", "up", "down", "draining", "failed", "removed"]),
+  "failed: it counts as lost for good",
+);
+
+/** What the users of a project learn of a brick. */
+export const portal = z.object({
+  number: brickNumber,
+  status: brickStatus,
+  reachable: z.boolean(),
+  portalAddress: about(z.string(), "where hosts log in"),
+  apiAddress: about(z.string(), "where it serves this API and the dashboard"),
+});
+
 export const overview = z
   .object({
     clusterId: z.string(),
@@ -144,6 +158,7 @@ export const overview = z
     counts: z.object({ volumes: count, bricks: count, hosts: count }),
     rebalance: about(z.enum(rebalanceModes), "when data moves to new bricks"),
     discoveryUser: about(z.string().optional(), "CHAP user of every discovery session, if set"),
+    portals: about(z.array(portal).optional(), "for a project, in place of the bricks"),
     jobs: z.array(job),
     events: about(z.array(event), "the newest ones that are not internal, newest first"),
   })
@@ -244,10 +259,7 @@ export const brick = z
   .object({
     number: brickNumber,
     uuid: z.string(),
-    status: about(
-      z.enum(["joining", "up", "down", "draining", "failed", "removed"]),
-      "failed: it counts as lost for good",
-    ),
+    status: brickStatus,
     reachable: z.boolean(),
     voter: about(z.boolean(), "it counts for the quorum"),
     leader: z.boolean(),
@@ -327,6 +339,7 @@ export const user = z
   .object({
     name: z.string(),
     role: z.enum(roles),
+    project: projectField,
     createdAt: time,
     invitedBy: about(z.string().optional(), "who made the login link; absent: the command line"),
   })
@@ -337,6 +350,7 @@ export const session = z
   .object({
     user: about(z.string().optional(), "absent for an API token and for the command line"),
     role: z.enum(roles),
+    project: projectField,
   })
   .meta({ id: "Session" });
 export type Session = z.infer<typeof session>;
@@ -349,6 +363,7 @@ export const credential = z
     kind: z.enum(["API token", "login link", "join token", "site token", "session"]),
     name: about(z.string().optional(), "the API token's name, or the user that it is for"),
     role: about(z.enum(roles), "what its holder can do"),
+    project: projectField,
     madeBy,
     from: about(z.string().optional(), "the address from which a session's user signed in"),
     validUntil: time.optional(),
@@ -364,6 +379,7 @@ export const apiToken = z
   .object({
     name: z.string(),
     role: z.enum(roles),
+    project: projectField,
     createdAt: time,
     madeBy,
     validUntil: time.optional(),

@@ -35,6 +35,7 @@ export const snapshotDataRoutes = {
   "GET /v1/snapshots/{name}/changes": route({
     summary: "List the parts of a volume that have changed between two of its snapshots",
     role: "operator",
+    forProjects: true,
     input: choice.extend({
       since: about(snapshotName.optional(), "an older snapshot; absent: everything that has data"),
       from: about(offset.default(0), "the byte to begin with"),
@@ -49,6 +50,7 @@ export const snapshotDataRoutes = {
     summary: "Read a part of a volume as it was in a snapshot",
     // This gives operators no new power: they could already let a host read the volume.
     role: "operator",
+    forProjects: true,
     input: choice.extend({ offset, length: z.int().min(1).max(readBytesMax) }),
     isBytes: true,
     reply: z.custom<Buffer>(),

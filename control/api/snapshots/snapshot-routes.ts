@@ -63,6 +63,7 @@ export const snapshotRoutes = {
   "GET /v1/snapshots": route({
     summary: "List snapshots, newest first",
     role: "viewer",
+    forProjects: true,
     commands: ["snapshot list"],
     input: filter.extend(pageInput),
     reply: listOf(snapshot),
@@ -75,6 +76,7 @@ export const snapshotRoutes = {
   "POST /v1/snapshots": route({
     summary: "Take a crash-consistent snapshot of one or more volumes",
     role: "operator",
+    forProjects: true,
     commands: ["snapshot create"],
     input: z.object({ name: snapshotName, volumes: volumesField, id: idField }),
     reply: snapshot,
@@ -86,6 +88,7 @@ export const snapshotRoutes = {
   "GET /v1/snapshots/{name}": route({
     summary: "Show a snapshot",
     role: "viewer",
+    forProjects: true,
     commands: ["snapshot show"],
     input: choice,
     reply: snapshot,
@@ -107,6 +110,7 @@ export const snapshotRoutes = {
   "POST /v1/snapshots/{name}/delete": route({
     summary: "Delete a snapshot; clones of it stay as they are",
     role: "operator",
+    forProjects: true,
     commands: ["snapshot delete"],
     input: choice,
     reply: snapshot,
@@ -120,6 +124,7 @@ export const snapshotRoutes = {
   "POST /v1/snapshots/{name}/lock": route({
     summary: "Protect a snapshot from deletion until a given time; a lock is never shortened",
     role: "operator",
+    forProjects: true,
     commands: ["snapshot lock"],
     input: choice.extend({ until: timeField }),
     reply: snapshot,
@@ -133,6 +138,7 @@ export const snapshotRoutes = {
   "GET /v1/schedules": route({
     summary: "List the snapshot schedules",
     role: "viewer",
+    forProjects: true,
     commands: ["snapshot list"],
     input: filter,
     reply: listOf(schedule),
@@ -143,6 +149,7 @@ export const snapshotRoutes = {
   "POST /v1/schedules": route({
     summary: "Take snapshots of volumes on a schedule, and expire old ones",
     role: "operator",
+    forProjects: true,
     commands: ["snapshot schedule"],
     input: z.object({
       volumes: volumesField,
@@ -157,6 +164,7 @@ export const snapshotRoutes = {
   "GET /v1/journals": route({
     summary: "List the journals, which keep recovery points",
     role: "viewer",
+    forProjects: true,
     commands: ["snapshot list"],
     input: filter,
     reply: listOf(journal),
@@ -167,6 +175,7 @@ export const snapshotRoutes = {
   "POST /v1/volumes/{name}/journal": route({
     summary: "Keep recovery points of a volume, for point-in-time recovery",
     role: "operator",
+    forProjects: true,
     commands: ["volume journal"],
     input: z.object({
       name: volumeName,
@@ -191,6 +200,7 @@ export const snapshotRoutes = {
   "POST /v1/volumes/{name}/clone": route({
     summary: "Clone a volume from a snapshot or recovery point; no data is copied",
     role: "operator",
+    forProjects: true,
     commands: ["volume clone"],
     input: z.object({
       ...point,
@@ -205,6 +215,7 @@ export const snapshotRoutes = {
   "POST /v1/volumes/{name}/rollback": route({
     summary: "Roll a volume back to an earlier state; this can be undone",
     role: "operator",
+    forProjects: true,
     commands: ["volume rollback"],
     input: z.object({ ...point, force: forceField, id: idField }),
     reply: z.object({

@@ -30,7 +30,8 @@ export interface SnapshotChoice {
 }
 
 export async function takeSnapshot(admin: Admin, id: string, name: string, uuids: string[]) {
-  const taken = await admin.node.volumes.snapshots.take({ id, name, kind: "named", uuids });
+  const request = admin.scoped({ id, name, kind: "named", uuids } as const);
+  const taken = await admin.node.volumes.snapshots.take(request);
   if (!taken.ok) throw refusalOf(taken.fault as CommandFault);
 }
 

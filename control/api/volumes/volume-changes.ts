@@ -68,11 +68,14 @@ async function newKey(admin: Admin, wanted: NewVolume): Promise<number> {
     throw new Refusal("exists", `there is a volume ${name} already`);
   }
   // Key numbers are never reused, so none is spent on a volume that will be refused.
-  const tried = previewCommand(admin.state, {
-    type: "createVolume",
-    ...wanted,
-    degradedWrites: true,
-  });
+  const tried = previewCommand(
+    admin.node.control.state(),
+    admin.scoped({
+      type: "createVolume",
+      ...wanted,
+      degradedWrites: true,
+    }),
+  );
   if (!tried.ok) throw refusalOf(tried.fault);
   const made = await admin.node.keys.make(uuid, copies);
   if (made.ok) return made.domain;
@@ -114,6 +117,8 @@ export async function resizeVolume(
     throw new Refusal("conflict", message);
   }
   for (let endBytes = volume.info.sizeBytes; endBytes > sizeBytes; ) {
+    // The volume may have left the caller's project since the request began.
+    admin.volume(uuid);
     const fromBytes = Math.max(sizeBytes, endBytes - stepBytesMax);
     const unmapped = await volume.unmap(fromBytes, endBytes - fromBytes);
     if (!unmapped.ok) {

@@ -35,6 +35,7 @@ export const volumeRoutes = {
   "GET /v1/volumes": route({
     summary: "List the volumes",
     role: "viewer",
+    forProjects: true,
     commands: ["volume list"],
     input: z.object(pageInput),
     reply: listOf(volume),
@@ -47,6 +48,7 @@ export const volumeRoutes = {
   "POST /v1/volumes": route({
     summary: "Create a thin volume",
     role: "operator",
+    forProjects: true,
     commands: ["volume create"],
     input: z.object({
       name,
@@ -57,12 +59,13 @@ export const volumeRoutes = {
       uuid: uuidField,
     }),
     reply: volume,
-    act: (admin, { encrypt, uuid = admin.newId(), ...wanted }) =>
-      createVolume(admin, { ...wanted, uuid }, encrypt),
+    act: (admin, { encrypt, uuid = admin.newId(), project = admin.project, ...wanted }) =>
+      createVolume(admin, { ...wanted, uuid, project }, encrypt),
   }),
   "GET /v1/volumes/{name}": route({
     summary: "Show a volume",
     role: "viewer",
+    forProjects: true,
     commands: ["volume show"],
     input: z.object({ name }),
     reply: volume,
@@ -71,6 +74,7 @@ export const volumeRoutes = {
   "GET /v1/volumes/{name}/history": route({
     summary: "Show the traffic of a volume in the last 15 minutes",
     role: "viewer",
+    forProjects: true,
     input: z.object({ name }),
     reply: history,
     act: async (admin, { name }) => admin.deps.watch.history((await admin.freshVolume(name)).uuid),
@@ -78,6 +82,7 @@ export const volumeRoutes = {
   "POST /v1/volumes/{name}/resize": route({
     summary: "Change the size of a volume",
     role: "operator",
+    forProjects: true,
     commands: ["volume resize"],
     input: z.object({
       name,
@@ -94,6 +99,7 @@ export const volumeRoutes = {
   "POST /v1/volumes/{name}/rename": route({
     summary: "Give a volume and its iSCSI target another name; its WWN and all else stay",
     role: "operator",
+    forProjects: true,
     commands: ["volume rename"],
     input: z.object({ name, to: about(name, "the new name"), force: forceField }),
     reply: volume,
@@ -102,6 +108,7 @@ export const volumeRoutes = {
   "POST /v1/volumes/{name}/set": route({
     summary: "Change how many bricks keep a copy of a volume's data",
     role: "operator",
+    forProjects: true,
     commands: ["volume set"],
     input: z.object({ name, copies }),
     reply: volume,
@@ -137,6 +144,7 @@ export const volumeRoutes = {
   "POST /v1/volumes/{name}/delete": route({
     summary: "Delete a volume; it can be restored for a day",
     role: "operator",
+    forProjects: true,
     commands: ["volume delete"],
     input: z.object({
       name,
@@ -150,24 +158,26 @@ export const volumeRoutes = {
     act: async (admin, input) => {
       const uuid = await deleteVolume(admin, input);
       await admin.fresh();
-      const all = deletedVolumeViews({ node: admin.node, stats: await admin.stats() });
+      const all = deletedVolumeViews({ ...admin, stats: await admin.stats() });
       return { deleted: all.find((deleted) => deleted.uuid === uuid) };
     },
   }),
   "GET /v1/deleted-volumes": route({
     summary: "List deleted volumes that can still be restored, newest first",
     role: "viewer",
+    forProjects: true,
     commands: ["volume list"],
     input: z.object({}),
     reply: listOf(deletedVolume),
     act: async (admin) => {
       await admin.fresh();
-      return { items: deletedVolumeViews({ node: admin.node, stats: await admin.stats() }) };
+      return { items: deletedVolumeViews({ ...admin, stats: await admin.stats() }) };
     },
   }),
   "POST /v1/deleted-volumes/{volume}/restore": route({
     summary: "Restore a deleted volume by its name or UUID",
     role: "operator",
+    forProjects: true,
     commands: ["volume undelete"],
     input: z.object({
       volume: name,
@@ -179,6 +189,7 @@ export const volumeRoutes = {
   "POST /v1/volumes/{name}/allow": route({
     summary: "Allow a host, or everyone, to use a volume",
     role: "operator",
+    forProjects: true,
     commands: ["volume allow"],
     input: z.object({
       name,
@@ -201,6 +212,7 @@ export const volumeRoutes = {
   "POST /v1/volumes/{name}/deny": route({
     summary: "Revoke the access of a host, or of everyone, to a volume",
     role: "operator",
+    forProjects: true,
     commands: ["volume deny"],
     input: z.object({
       name,

@@ -12,13 +12,14 @@ import { EventsPage } from "./events/events-page.ts";
 import { Frame } from "./frame/frame.ts";
 import { lostBanner } from "./frame/lost-banner.ts";
 import { type Carried, Page, type PageContext } from "./frame/page-context.ts";
-import { type Place, placeOf } from "./frame/places.ts";
+import { isOpenTo, type Place, placeOf } from "./frame/places.ts";
 import { HostsPage } from "./hosts/hosts-page.ts";
 import { LoginPage } from "./login/login-page.ts";
 import { MirrorsPage } from "./mirrors/mirrors-page.ts";
 import { OverviewPage } from "./overview/overview-page.ts";
 import { emptyPanel, loadingRows } from "./parts/empty.ts";
 import { html } from "./parts/html.ts";
+import { ProjectsPage } from "./projects/projects-page.ts";
 import { sentence } from "./text/words.ts";
 import { AttachPage } from "./volumes/attach-page.ts";
 import { CreateVolumePage } from "./volumes/create-volume-page.ts";
@@ -75,7 +76,7 @@ function Dashboard({ session, onRefused, onSignOut }: DashboardProps) {
   return html`<${Page.Provider} value=${page}>
     <${Frame} live=${live} session=${session} place=${place} go=${go} onSignOut=${onSignOut} say=${say}>
       ${lostBanner(live, isFresh)}
-      ${shown(place, carried)}
+      ${shown(isOpenTo(session, place.at) ? place : { at: "unknown" }, carried)}
     <//>
     <div class="said" role="status">${said !== "" && html`<p>${said}</p>`}</div>
   <//>`;
@@ -103,6 +104,8 @@ function shown(place: Place, { newHost }: Carried) {
       return html`<${MirrorsPage} />`;
     case "events":
       return html`<${EventsPage} />`;
+    case "projects":
+      return html`<${ProjectsPage} />`;
     case "access":
       return html`<${AccessPage} />`;
     case "audit":

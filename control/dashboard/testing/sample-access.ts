@@ -1,5 +1,6 @@
 import type { AuditEntry } from "../../api/resources/audit-resources.ts";
 import type { Credential } from "../../api/resources/cluster-resources.ts";
+import type { Project } from "../../api/resources/project-resources.ts";
 import { timeBefore } from "./sample-cluster.ts";
 
 export const sampleCredentials: readonly Credential[] = [
@@ -36,3 +37,9 @@ export const sampleAuditEntries: readonly AuditEntry[] = [
     outcome: "sign_in",
   },
 ];
+
+export const sampleProject: Project = {
+  name: "lab",
+  ...{ provisionedBytes: 6 * 2 ** 40, provisionedBytesMax: 20 * 2 ** 40 },
+  ...{ volumes: 12, volumesMax: 100, snapshots: 744 },
+};

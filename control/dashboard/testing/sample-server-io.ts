@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { pageFile } from "../page-files-io.ts";
-import { sampleAuditEntries, sampleCredentials } from "./sample-access.ts";
+import { sampleAuditEntries, sampleCredentials, sampleProject } from "./sample-access.ts";
 import {
   sampleBackupSchedules,
   sampleBackupStatuses,
@@ -84,6 +84,7 @@ async function answer(
     "/v1/backups": () => ({ items: sampleBackups }),
     "/v1/mirrors": () => ({ items: live.volumes.media ? sampleMirrors : [] }),
     "/v1/sites": () => ({ items: live.volumes.media ? [{ name: "oslo" }] : [] }),
+    "/v1/projects": () => ({ items: live.volumes.media ? [sampleProject] : [] }),
     "/v1/users": () => ({ items: sampleUsers }),
     "/v1/api-tokens": () => ({ items: sampleTokens }),
     "/v1/credentials": () => ({ items: sampleCredentials }),

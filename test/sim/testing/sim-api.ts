@@ -5,7 +5,7 @@ import { Attempts } from "../../../control/api/admin/attempts.ts";
 import { ClusterWatch } from "../../../control/api/admin/cluster-watch.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import { type Api, apiOver, replyIn } from "../../../control/api/client/api-call.ts";
-import { carryOut, findRoute } from "../../../control/api/http/dispatch.ts";
+import { carryOut, findRoute, mayCall } from "../../../control/api/http/dispatch.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import type { Job } from "../../../control/api/resources/cluster-resources.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
@@ -42,7 +42,10 @@ export function apiAt(node: BrickNode, options: SimApiOptions = {}): Api {
     const request = { method, path, query: new URLSearchParams(query), body: Buffer.from(body) };
     const found = findRoute(routes, request);
     const answer =
-      "status" in found ? found : await carryOut(found, request, new Admin(deps, requester));
+      "status" in found
+        ? found
+        : (mayCall(found.route, requester.caller) ??
+          (await carryOut(found, request, new Admin(deps, requester))));
     if (Buffer.isBuffer(answer.body)) return { ok: true, value: answer.body };
     return replyIn(answer.status, JSON.stringify(answer.body));
   });

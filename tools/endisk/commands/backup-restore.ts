@@ -48,7 +48,7 @@ export function addBackupRestore(backup: Command): void {
       .command("restore <BACKUP>")
       .description("Get a backup back, as a new volume or as a file")
       .option("--volume <NAME>", "make a new volume of this name")
-      .option("--project <PROJECT>", "for --volume: its project (default: that of the original)")
+      .option("--project <PROJECT>", "for --volume: its project (default: none)")
       .option("--from <REPOSITORY>", "repository, if there are several; for --to, its address")
       .option("--to <FILE>", "write a file, a disk or - (standard output), without any cluster")
       .option("--recovery-file <FILE>", "for --to: the repository's recovery file")

@@ -4,6 +4,7 @@ import { timeText } from "../command-line/health-text.ts";
 import { parseOption } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
+import { roleText } from "./project.ts";
 
 export function addCredential(endisk: Command): void {
   const credential = endisk
@@ -15,11 +16,11 @@ export function addCredential(endisk: Command): void {
   ).action((options: AdminOptions) =>
     askAndPrint(options, "GET /v1/credentials", {}, ({ items }) => {
       if (items.length === 0) return "no API tokens, login links, join tokens or sessions";
-      const rows = items.map(({ id, kind, name = "", role, madeBy, from, validUntil }) => [
+      const rows = items.map(({ id, kind, name = "", madeBy, from, validUntil, ...rights }) => [
         id,
         kind,
         name,
-        role,
+        roleText(rights),
         from === undefined ? (madeBy ?? commandLine) : `${madeBy} from ${from}`,
         timeText(validUntil),
       ]);

@@ -4,7 +4,8 @@ import { roles } from "../../../brick/cluster/accounts.ts";
 import type { ReplyOf } from "../../../control/api/client/api-call.ts";
 import { userName } from "../../../control/state/account-schema.ts";
 import { parseOption, parseOptional } from "../command-line/options.ts";
-import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
+import { askAndPrint, withClusterOptions } from "./admin.ts";
+import { givenProject, type ProjectOptions } from "./project.ts";
 
 export function addLogin(endisk: Command): void {
   withClusterOptions(
@@ -13,13 +14,19 @@ export function addLogin(endisk: Command): void {
       .description("Print a link to the dashboard with which one person can choose a password"),
   )
     .option("--role <ROLE>", "the new user's role: viewer, operator or admin", "admin")
+    .option("--project <PROJECT>", "confine the role, viewer or operator, to this project")
     .addOption(
       new Option("--user <NAME>", "let this existing user choose a new password").conflicts("role"),
     )
-    .action(async (options: AdminOptions & { role: string; user?: string }) => {
+    .action(async (options: ProjectOptions & { role: string; user?: string }) => {
       const role = parseOption("--role", options.role, z.enum(roles));
       const user = parseOptional("--user", options.user, userName) ?? undefined;
-      await askAndPrint(options, "POST /v1/login-links", { role, user }, linkText);
+      await askAndPrint(
+        options,
+        "POST /v1/login-links",
+        { role, user, project: givenProject(options) },
+        linkText,
+      );
     });
 }
 

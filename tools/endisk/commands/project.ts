@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { z } from "zod";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import type { Session } from "../../../control/api/resources/cluster-resources.ts";
 import type { Project } from "../../../control/api/resources/project-resources.ts";
 import { projectName } from "../../../control/state/values.ts";
 import { withExamples } from "../command-line/help.ts";
@@ -107,6 +108,10 @@ export function givenProject({ project }: ProjectOptions): string | undefined {
   return (
     parseOptional("--project", project === false ? undefined : project, projectName) ?? undefined
   );
+}
+
+export function roleText({ role, project }: Pick<Session, "role" | "project">): string {
+  return project === undefined ? role : `${role} in ${project}`;
 }
 
 /** Adds the command that moves a volume or a host between projects. */

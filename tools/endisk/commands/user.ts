@@ -7,6 +7,7 @@ import { parseOption, parseOptional, wholeNumberSchema } from "../command-line/o
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 import { commandLine, withRevoked } from "./credential.ts";
+import { givenProject, type ProjectOptions, roleText } from "./project.ts";
 
 /** Commands that manage the users and tokens of the dashboard and the HTTP API. */
 
@@ -20,9 +21,9 @@ export function addUser(endisk: Command): void {
   ).action((options: AdminOptions) =>
     askAndPrint(options, "GET /v1/users", {}, ({ items }) => {
       if (items.length === 0) return "no users: `endisk login` prints a link for the first one";
-      const rows = items.map(({ name, role, createdAt, invitedBy = commandLine }) => [
+      const rows = items.map(({ name, createdAt, invitedBy = commandLine, ...rights }) => [
         name,
-        role,
+        roleText(rights),
         timeText(createdAt),
         invitedBy,
       ]);
@@ -60,25 +61,29 @@ export function addApiToken(endisk: Command): void {
 
   withClusterOptions(token.command("add <NAME>").description("Make a token and print it once"))
     .option("--role <ROLE>", "what the program may do: viewer, operator or admin", "viewer")
+    .option("--project <PROJECT>", "confine the role to this project")
     .option("--days <N>", "days until the token expires (default: never)")
-    .action(async (given: string, options: AdminOptions & { role: string; days?: string }) => {
+    .action(async (given: string, options: ProjectOptions & { role: string; days?: string }) => {
       const name = parseOption("NAME", given, apiTokenName);
       const role = parseOption("--role", options.role, z.enum(roles));
       const days = parseOptional("--days", options.days, daysSchema) ?? undefined;
-      await askAndPrint(options, "POST /v1/api-tokens", { name, role, days }, (made) => made.token);
+      const fields = { name, role, days, project: givenProject(options) };
+      await askAndPrint(options, "POST /v1/api-tokens", fields, (made) => made.token);
     });
 
   withClusterOptions(token.command("list").description("List the tokens")).action(
     (options: AdminOptions) =>
       askAndPrint(options, "GET /v1/api-tokens", {}, ({ items }) => {
         if (items.length === 0) return "no API tokens";
-        const rows = items.map(({ name, role, createdAt, madeBy = commandLine, validUntil }) => [
-          name,
-          role,
-          timeText(createdAt),
-          madeBy,
-          timeText(validUntil),
-        ]);
+        const rows = items.map(
+          ({ name, createdAt, madeBy = commandLine, validUntil, ...rights }) => [
+            name,
+            roleText(rights),
+            timeText(createdAt),
+            madeBy,
+            timeText(validUntil),
+          ],
+        );
         return table(["token", "role", "made", "by", "expires"], rows);
       }),
   );

@@ -1,5 +1,7 @@
 import { useId, useState } from "preact/hooks";
 import { api } from "../cluster/api.ts";
+import { useList } from "../cluster/list.ts";
+import { ProjectChoice } from "../frame/project-choice.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -17,11 +19,13 @@ export function AddApiToken({ onClose }: { onClose: () => void }) {
   const [role, setRole] = useState<Role>("viewer");
   const [days, setDays] = useState("365");
   const [token, setToken] = useState<string | null>(null);
+  const [project, setProject] = useState<string>();
+  const projects = useList("GET /v1/projects", {}, "");
   const { isBusy, refusal, carryOut } = useChange();
   const id = useId();
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    const input = { name, role, ...(days !== "" && { days: Number(days) }) };
+    const input = { name, role, project, ...(days !== "" && { days: Number(days) }) };
     const made = await carryOut(api("POST /v1/api-tokens", input));
     if (made !== null) setToken(made.token);
   };
@@ -46,6 +50,7 @@ export function AddApiToken({ onClose }: { onClose: () => void }) {
           </select></div>
       </div>
       ${roleChoice(role, setRole)}
+      <${ProjectChoice} projects=${projects} chosen=${project} choose=${setProject} />
       ${refusalNotice(refusal)}
       <div class="actions">
         <button type="button" class="button" onClick=${onClose}>Cancel</button>

@@ -1,6 +1,8 @@
 import { useState } from "preact/hooks";
 import type { ReplyOf } from "../../../api/client/api-call.ts";
 import { api } from "../cluster/api.ts";
+import { useList } from "../cluster/list.ts";
+import { ProjectChoice } from "../frame/project-choice.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -17,10 +19,12 @@ interface AddUserProps {
 export function AddUser({ user, onClose }: AddUserProps) {
   const [role, setRole] = useState<Role>("viewer");
   const [made, setMade] = useState<ReplyOf<"POST /v1/login-links"> | null>(null);
+  const [project, setProject] = useState<string>();
+  const projects = useList("GET /v1/projects", {}, "");
   const { isBusy, refusal, carryOut } = useChange();
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    setMade(await carryOut(api("POST /v1/login-links", { role, user })));
+    setMade(await carryOut(api("POST /v1/login-links", { role, project, user })));
   };
   if (made !== null) {
     // There is one login link per brick. Prefer the one for the brick that serves this page.
@@ -41,6 +45,7 @@ export function AddUser({ user, onClose }: AddUserProps) {
   return html`<${Dialog} title=${user === undefined ? "Add a user" : `Reset the password of ${user}`} onClose=${onClose}>
     <form class="stack" onSubmit=${onSubmit}>
       ${user === undefined && roleChoice(role, setRole)}
+      ${user === undefined && html`<${ProjectChoice} projects=${projects} chosen=${project} choose=${setProject} />`}
       <p class="soft">You get a link. With it, ${user === undefined ? "the new user chooses a name and a" : `${user} chooses a new`} password.</p>
       ${refusalNotice(refusal)}
       <div class="actions">

@@ -30,10 +30,10 @@ export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
     remove(null);
     onChange();
   };
-  const row = ({ name, role, validUntil }: ApiToken) => {
+  const row = ({ name, role, project, validUntil }: ApiToken) => {
     const items = [{ text: "Remove", isDanger: true, act: () => remove(name) }];
     const end = validUntil === undefined ? "Never" : dayText(new Date(validUntil), now);
-    return html`<tr key=${name}><th scope="row">${name}</th><td>${roleText(role)}</td><td>${end}</td>
+    return html`<tr key=${name}><th scope="row">${name}</th><td>${roleText(role, project)}</td><td>${end}</td>
       <td>${isAdmin && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td></tr>`;
   };
   return html`<section class="panel">

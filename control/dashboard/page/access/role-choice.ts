@@ -9,7 +9,8 @@ const roles: readonly (readonly [Role, string, string])[] = [
   ["admin", "Admin", "Also manages bricks, repositories and users."],
 ];
 
-export const roleText = (role: Role) => roles.find(([name]) => name === role)![1];
+export const roleText = (role: Role, project?: string) =>
+  `${roles.find(([name]) => name === role)![1]}${project ? ` in ${project}` : ""}`;
 
 export function roleChoice(chosen: Role, choose: (role: Role) => void) {
   return html`<fieldset><legend>Role</legend><div class="options">

@@ -32,13 +32,13 @@ export function Users({ users, onChange }: UsersProps) {
     remove(null);
     onChange();
   };
-  const row = ({ name, role, createdAt }: User) => {
+  const row = ({ name, role, project, createdAt }: User) => {
     const items = [
       { text: "Change role", act: () => change({ name, role }) },
       { text: "Reset password", act: () => setForgetful(name) },
       { text: "Remove", isDanger: true, act: () => remove(name) },
     ];
-    return html`<tr key=${name}><th scope="row">${name}</th><td>${roleText(role)}</td>
+    return html`<tr key=${name}><th scope="row">${name}</th><td>${roleText(role, project)}</td>
       <td>${dateTimeText(new Date(createdAt), now)}</td>
       <td>${isAdmin && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td></tr>`;
   };

@@ -6,7 +6,7 @@ import { icon } from "../parts/icon.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
 import { ChangePassword } from "./change-password.ts";
 import { Jump } from "./jump.ts";
-import { type NavigationItem, navigation, type Place } from "./places.ts";
+import { isOpenTo, type NavigationItem, navigation, type Place } from "./places.ts";
 import { ShortcutHelp } from "./shortcut-help.ts";
 import { useShortcuts } from "./shortcuts.ts";
 import { switchTheme } from "./theme.ts";
@@ -27,15 +27,19 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
   const close = () => show(null);
   const onJump = () => show("jump");
   useShortcuts({ onJump, onHelp: () => show("help"), go });
-  const { user } = session;
+  const { user, project } = session;
+  const links = navigation.filter(({ places }) => isOpenTo(session, places[0]!));
   const items: MenuItem[] = [
     { text: "Light or dark", act: switchTheme },
     { text: "Keyboard shortcuts", act: () => show("help") },
-    { text: "Users and tokens", act: () => go("/access") },
     { text: "Change password", act: () => show("password") },
     { text: "Sign out", act: onSignOut },
   ];
-  if (session.role === "admin") items.splice(3, 0, { text: "Audit log", act: () => go("/audit") });
+  if (session.role === "admin") items.splice(2, 0, { text: "Audit log", act: () => go("/audit") });
+  if (project === undefined) {
+    const projects = { text: "Projects", act: () => go("/projects") };
+    items.splice(2, 0, projects, { text: "Users and tokens", act: () => go("/access") });
+  }
   const onPassword = () => {
     say("Your password is changed");
     close();
@@ -50,9 +54,9 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
       <header class="side">
         ${brand}
         <button class="jump-button" onClick=${onJump}>${icon("search")}Jump to<kbd>/</kbd></button>
-        <nav aria-label="Main">${navigation.map((item) => sideLink(item, place, live))}</nav>
+        <nav aria-label="Main">${links.map((item) => sideLink(item, place, live))}</nav>
         <div class="me"><span><b>${user}</b>
-          <small>at brick ${live.overview.brick}</small></span>${menu}</div>
+          <small>${project && `${project}, `}at brick ${live.overview.brick}</small></span>${menu}</div>
       </header>
       <header class="top">
         ${brand}
@@ -61,13 +65,13 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
       </header>
       <main id="main" tabindex="-1">${children}</main>
       <nav class="tabs" aria-label="Main">
-        ${navigation.map(
+        ${links.map(
           (item) => html`<a href=${item.path} aria-current=${isCurrent(item, place)}>
             ${icon(item.picture)}${item.text}</a>`,
         )}
       </nav>
     </div>
-    ${shown === "jump" && html`<${Jump} live=${live} mayChange=${mayChange} go=${go} onClose=${close} />`}
+    ${shown === "jump" && html`<${Jump} live=${live} mayChange=${mayChange} pages=${links} go=${go} onClose=${close} />`}
     ${shown === "password" && html`<${ChangePassword} user=${user} onDone=${onPassword} onClose=${close} />`}
     ${shown === "help" && html`<${ShortcutHelp} onClose=${close} />`}`;
 }

@@ -13,10 +13,15 @@ interface Target {
 
 const shownMax = 12;
 
-export function targetsFor(wanted: string, live: Live, mayChange: boolean): Target[] {
+export function targetsFor(
+  wanted: string,
+  live: Live,
+  mayChange: boolean,
+  pages = navigation,
+): Target[] {
   const words = wanted.toLowerCase().split(/\s+/);
   const all: Target[] = [
-    ...navigation.map(({ text, path }) => ({ text, kind: "Page", path })),
+    ...pages.map(({ text, path }) => ({ text, kind: "Page", path })),
     ...(mayChange ? [{ text: "Create volume", kind: "Action", path: "/create-volume" }] : []),
     ...Object.keys(live.volumes).map((name) => ({
       text: name,
@@ -40,11 +45,12 @@ export function targetsFor(wanted: string, live: Live, mayChange: boolean): Targ
 interface JumpProps {
   readonly live: Live;
   readonly mayChange: boolean;
+  readonly pages: typeof navigation;
   readonly go: (path: string) => void;
   readonly onClose: () => void;
 }
 
-export function Jump({ live, mayChange, go, onClose }: JumpProps) {
+export function Jump({ live, mayChange, pages, go, onClose }: JumpProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [wanted, setWanted] = useState("");
   const [at, setAt] = useState(0);
@@ -54,7 +60,7 @@ export function Jump({ live, mayChange, go, onClose }: JumpProps) {
     shown.showModal();
     return () => shown.close();
   }, []);
-  const targets = targetsFor(wanted, live, mayChange);
+  const targets = targetsFor(wanted, live, mayChange, pages);
   const chosen = Math.min(at, targets.length - 1);
   const follow = (target: Target | undefined) => {
     if (target === undefined) return;

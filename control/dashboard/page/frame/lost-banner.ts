@@ -1,4 +1,5 @@
 import type { Live } from "../../../api/resources/cluster-resources.ts";
+import { portalsOf } from "../cluster/portals.ts";
 import { withoutRoot } from "../cluster/root.ts";
 import { sessionKeyHash } from "../cluster/session-key.ts";
 import { html } from "../parts/html.ts";
@@ -6,9 +7,10 @@ import { icon } from "../parts/icon.ts";
 import { secondText } from "../text/date-time.ts";
 
 /** Warns while the brick that serves the page does not answer, and links to another brick. */
-export function lostBanner({ at, overview, bricks }: Live, isFresh: boolean) {
+export function lostBanner(live: Live, isFresh: boolean) {
+  const { at, overview } = live;
   if (isFresh) return null;
-  const others = Object.values(bricks).filter(
+  const others = portalsOf(live).filter(
     ({ number, reachable }) => number !== overview.brick && reachable,
   );
   const next = others.find(({ number }) => number > overview.brick) ?? others[0];

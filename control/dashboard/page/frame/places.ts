@@ -1,3 +1,4 @@
+import type { Session } from "../../../api/resources/cluster-resources.ts";
 import type { IconName } from "../parts/icon.ts";
 
 /** The pages of the dashboard and their URL paths. */
@@ -13,6 +14,7 @@ export type Place =
         | "backups"
         | "mirrors"
         | "events"
+        | "projects"
         | "access"
         | "audit";
     }
@@ -37,11 +39,17 @@ export function placeOf(path: string): Place {
     "backups",
     "mirrors",
     "events",
+    "projects",
     "access",
     "audit",
   ] as const;
   const found = known.find((name) => name === first);
   return found === undefined ? { at: "unknown" } : { at: found };
+}
+
+/** Whether the user has the page. Those of the whole cluster are closed to a project's users. */
+export function isOpenTo({ project }: Pick<Session, "project">, at: Place["at"]): boolean {
+  return project === undefined || !["bricks", "backups", "mirrors", "access", "audit"].includes(at);
 }
 
 export const volumePath = (name: string) => `/volumes/${encodeURIComponent(name)}`;

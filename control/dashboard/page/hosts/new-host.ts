@@ -10,6 +10,7 @@ export interface HostInput {
   readonly user: string;
   readonly name: string;
   readonly system: HostSystem;
+  readonly project?: string | undefined;
 }
 
 export const emptyHost: HostInput = { user: "", name: "", system: "Linux" };
@@ -36,6 +37,7 @@ export async function addHost(input: HostInput, replace: boolean): Promise<Admin
       weakest: knowsOnlyMd5(input.system) ? "md5" : "sha256",
     },
     replace,
+    project: input.project,
   });
   if (!answer.ok) return answer;
   const { host, secret } = answer.value;

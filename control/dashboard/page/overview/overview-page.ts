@@ -2,6 +2,7 @@ import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
+import { ProjectsPanel } from "../projects/projects-page.ts";
 import { volumeTable } from "../volumes/volume-table.ts";
 import { brickCards } from "./brick-cards.ts";
 import { healthLine } from "./health-line.ts";
@@ -13,7 +14,7 @@ import { useIncidents } from "./use-incidents.ts";
 const volumesShown = 10;
 
 export function OverviewPage() {
-  const { live, now, mayChange, isAdmin } = usePage();
+  const { live, session, now, mayChange, isAdmin } = usePage();
   const { overview, bricks } = live;
   const volumes = Object.values(live.volumes);
   useTitle("Overview");
@@ -21,8 +22,12 @@ export function OverviewPage() {
   return html`<div class="page">
     ${healthLine(overview.health, action)}
     ${incidents.map((incident) => incidentPanel(incident, now, isOver))}
-    <${Numbers} overview=${overview} at=${live.at} />
-    ${brickCards(Object.values(bricks), volumes, isAdmin)}
+    ${
+      session.project === undefined
+        ? html`<${Numbers} overview=${overview} at=${live.at} />
+            ${brickCards(Object.values(bricks), volumes, isAdmin)}`
+        : html`<${ProjectsPanel} />`
+    }
     <div class="columns">
       <section class="panel">
         <header><h2>${volumes.length > volumesShown ? "Largest volumes" : "Volumes"}</h2>

@@ -1,6 +1,7 @@
 import { useState } from "preact/hooks";
-import type { Brick, Volume } from "../../../api/resources/cluster-resources.ts";
+import type { Live, Volume } from "../../../api/resources/cluster-resources.ts";
 import { useList } from "../cluster/list.ts";
+import { portalsOf } from "../cluster/portals.ts";
 import { type HostSystem, type NewHost, usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { useTitle } from "../frame/title.ts";
@@ -44,7 +45,7 @@ export function AttachPage({ name, newHost }: AttachPageProps) {
     volume: name,
     target: volume.target,
     wwn: volume.wwn,
-    portal: portalOf(Object.values(live.bricks)),
+    portal: portalOf(live),
     proof,
     host: newHost?.name ?? allowed?.name,
   };
@@ -66,7 +67,8 @@ export function AttachPage({ name, newHost }: AttachPageProps) {
 }
 
 /** Every portal serves every volume, so any brick that is up will do. */
-function portalOf(bricks: readonly Brick[]): string {
+function portalOf(live: Live): string {
+  const bricks = portalsOf(live);
   const up = bricks.find(({ reachable, status }) => reachable && status === "up");
   return (up ?? bricks[0]!).portalAddress;
 }

@@ -2,8 +2,10 @@ import { useId, useState } from "preact/hooks";
 import type { Host } from "../../../api/resources/cluster-resources.ts";
 import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
+import { portalsOf } from "../cluster/portals.ts";
 import { type NewHost, usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
+import { ProjectChoice } from "../frame/project-choice.ts";
 import { useTitle } from "../frame/title.ts";
 import { hostTitle, sortedHosts } from "../hosts/host-name.ts";
 import { addHost, emptyHost, HostFields } from "../hosts/new-host.ts";
@@ -26,8 +28,8 @@ interface Done {
 }
 
 export function CreateVolumePage() {
-  const { live, mayChange, go } = usePage();
-  const bricks = Object.values(live.bricks).filter(({ status }) => status === "up").length;
+  const { live, session, mayChange, go } = usePage();
+  const bricks = portalsOf(live).filter(({ status }) => status === "up").length;
   const [input, setInput] = useState<VolumeInput>({
     name: "",
     size: { text: "1", unit: "TiB" },
@@ -40,17 +42,20 @@ export function CreateVolumePage() {
   const [done, setDone] = useState<Done>({});
   const { isBusy, refusal, carryOut } = useChange();
   const known = useList("GET /v1/hosts", {}, "");
+  const projects = useList("GET /v1/projects", {}, "");
   const id = useId();
   useTitle("Create volume");
-  const { name } = input;
-  if (known === null) return loadingRows();
+  const { name, project } = input;
+  if (known === null || projects === null) return loadingRows();
 
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
     const sizeBytes = sizeBytesOf(input.size) ?? 0;
     if (done.volume !== name) {
       const { copies, encrypt } = input;
-      const made = await carryOut(api("POST /v1/volumes", { name, sizeBytes, copies, encrypt }));
+      const made = await carryOut(
+        api("POST /v1/volumes", { name, sizeBytes, copies, encrypt, project }),
+      );
       if (made === null) return;
       setDone({ ...done, volume: name });
     }
@@ -60,7 +65,7 @@ export function CreateVolumePage() {
     }
     let added = done.host;
     if (hosts.includes(newHostChoice) && added === undefined) {
-      added = (await carryOut(addHost(newHost, false))) ?? undefined;
+      added = (await carryOut(addHost({ ...newHost, project }, false))) ?? undefined;
       if (added === undefined) return;
       setDone({ volume: name, host: added });
     }
@@ -91,6 +96,8 @@ export function CreateVolumePage() {
           <${SizeField} input=${input.size} onInput=${(size: VolumeInput["size"]) => setInput({ ...input, size })}
             hint="Takes space only as it is written. You can grow it later." />
         </div>
+        <${ProjectChoice} projects=${projects} chosen=${project}
+          choose=${(project?: string) => setInput({ ...input, project })} />
         ${protectionChoice(input.copies, bricks, (copies) => setInput({ ...input, copies }))}
         <fieldset><legend>Who may use it</legend><div class="checks">
           ${known?.ok && sortedHosts(known.value.filter(isNamed)).map((host) => hostBox(host.name, hostTitle(host)))}
@@ -100,7 +107,7 @@ export function CreateVolumePage() {
             hosts.includes(newHostChoice)
               ? html`<div class="inset"><${HostFields} input=${newHost} onInput=${setNewHost} /></div>`
               : hosts.length === 0 &&
-                html`<p class="hint">Without a host, only the bricks' own machines may use it.</p>`
+                html`<p class="hint">Without a host, ${(project ?? session.project) ? "nobody" : "only the bricks' own machines"} may use it.</p>`
           }
         </fieldset>
         <label class="check"><input type="checkbox" checked=${input.snapshots}

@@ -1,6 +1,7 @@
 import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
 import { api } from "../cluster/api.ts";
+import { portalsOf } from "../cluster/portals.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -16,7 +17,7 @@ export function ProtectVolume({ volume, onClose }: VolumeDialogProps) {
   const { live, say } = usePage();
   const { name } = volume;
   const [copies, setCopies] = useState(volume.copies);
-  const bricks = Object.values(live.bricks).filter(({ status }) => status === "up").length;
+  const bricks = portalsOf(live).filter(({ status }) => status === "up").length;
   const act = () => api("POST /v1/volumes/{name}/set", { name, copies });
   const onDone = () => {
     say(

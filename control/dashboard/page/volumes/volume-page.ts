@@ -13,6 +13,7 @@ import { partText, sizeText } from "../text/size.ts";
 import { counted, sentence } from "../text/words.ts";
 import { DeleteVolume } from "./delete-volume.ts";
 import { LimitVolume, limitWords } from "./limit-volume.ts";
+import { MoveVolume } from "./move-volume.ts";
 import { PinVolume, pinWords } from "./pin-volume.ts";
 import { ProtectVolume } from "./protect-volume.ts";
 import { protectionOf } from "./protection.ts";
@@ -23,9 +24,9 @@ import { VolumeHosts } from "./volume-hosts.ts";
 import { VolumeTraffic } from "./volume-traffic.ts";
 
 export function VolumePage({ name }: { name: string }) {
-  const { live, mayChange } = usePage();
+  const { live, session, mayChange, isAdmin } = usePage();
   const [asked, ask] = useState<
-    "rename" | "resize" | "protect" | "pin" | "limit" | "delete" | null
+    "rename" | "resize" | "protect" | "pin" | "limit" | "move" | "delete" | null
   >(null);
   const found = useVolume(name);
   useTitle(name);
@@ -40,8 +41,13 @@ export function VolumePage({ name }: { name: string }) {
     { text: "Rename", act: () => ask("rename") },
     { text: "Change size", act: () => ask("resize") },
     { text: "Change protection", act: () => ask("protect") },
-    { text: "Pin to a brick", act: () => ask("pin") },
-    { text: "Change limits", act: () => ask("limit") },
+    ...(session.project === undefined
+      ? [
+          { text: "Pin to a brick", act: () => ask("pin") },
+          { text: "Change limits", act: () => ask("limit") },
+        ]
+      : []),
+    ...(isAdmin ? [{ text: "Move to a project", act: () => ask("move") }] : []),
     { text: "Delete", isDanger: true, act: () => ask("delete") },
   ];
   return html`<div class="page">
@@ -63,6 +69,7 @@ export function VolumePage({ name }: { name: string }) {
     ${asked === "protect" && html`<${ProtectVolume} volume=${volume} onClose=${close} />`}
     ${asked === "pin" && html`<${PinVolume} volume=${volume} onClose=${close} />`}
     ${asked === "limit" && html`<${LimitVolume} volume=${volume} onClose=${close} />`}
+    ${asked === "move" && html`<${MoveVolume} volume=${volume} onClose=${close} />`}
     ${asked === "delete" && html`<${DeleteVolume} volume=${volume} onClose=${close} />`}
   </div>`;
 }
@@ -97,6 +104,7 @@ function restoring(job: Job | undefined) {
 function about(volume: Volume, failuresMax: number) {
   const { usedBytes, usedKnown, sizeBytes, freeBytes, copiesMade, servedBy, target } = volume;
   const facts = [
+    ...(volume.project === undefined ? [] : [["Project", volume.project]]),
     ["Written", usedKnown ? partText(usedBytes, sizeBytes) : "Being counted"],
     ...(usedKnown ? [["Free space for", `${sizeText(freeBytes)} more`]] : []),
     ["Keeps running if", protectionOf(copiesMade, failuresMax)],

@@ -9,6 +9,7 @@ import { protectionOf } from "./protection.ts";
 
 export interface VolumeInput {
   readonly name: string;
+  readonly project?: string | undefined;
   readonly size: SizeInput;
   readonly copies: number;
   readonly encrypt: boolean;
@@ -36,10 +37,10 @@ export function whatYouGet(input: VolumeInput, { space, failuresMax }: Overview)
   </div>`;
 }
 
-function commandOf({ name, size, copies, encrypt, snapshots }: VolumeInput): string {
+function commandOf({ name, project, size, copies, encrypt, snapshots }: VolumeInput): string {
   const options = [copies !== 2 && `--copies ${copies}`, encrypt && "--encrypt"].filter(Boolean);
   const words = ["endisk volume create", name || "NAME", `--size ${size.text}${size.unit}`];
-  const create = [...words, ...options].join(" ");
+  const create = [...words, ...options, ...(project ? ["--project", project] : [])].join(" ");
   if (!snapshots) return create;
   const keep = Object.entries(usualKeep).map(([period, count]) => `${period}=${count}`);
   return `${create}\nendisk snapshot schedule --volume ${name || "NAME"} --keep ${keep.join()}`;

@@ -3,6 +3,7 @@ import { shardLosses } from "../../../../brick/cluster/losses.ts";
 import { memoryBytesFor } from "../../../../brick/memory/memory-budget.ts";
 import type { LatencyHistogram } from "../../../../brick/metrics/latency-histogram.ts";
 import type { RealNetwork } from "../../../../brick/rpc/network-io.ts";
+import { projectViews } from "../../../../control/api/projects/project-routes.ts";
 import { backupStatusesOf, oldBackups } from "../../../../control/health/backup-status.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
 import { liveMembers, replicasNow } from "../../../../control/state/shard-commands.ts";
@@ -151,6 +152,7 @@ export function brickMetrics(parts: {
     },
     backupStatuses: () => backupFigures(node),
     mirrors: () => mirrorFigures(node),
+    projects: () => projectViews(control.state()),
     commands: () => commands,
     latencies: new Map([...latencies, ["flush", store.flushLatency]]),
     stages: store.stages,

@@ -1,6 +1,7 @@
 import { collectDefaultMetrics, type Metric, Registry } from "@prometheus-io/client";
 import type { LatencyHistogram } from "../../../../brick/metrics/latency-histogram.ts";
 import { type StageTimes, stageTable } from "../../../../brick/metrics/stage-times.ts";
+import type { Project } from "../../../../control/api/resources/project-resources.ts";
 import { type MirrorFigures, mirrorMetricTable } from "./mirror-metrics.ts";
 
 /**
@@ -144,7 +145,18 @@ export interface MetricSources {
   /** If omitted, no backup metrics are exported. */
   backupStatuses?(): BackupFigures[];
   mirrors?(): MirrorFigures[];
+  projects?(): Project[];
 }
+
+/** Each is a field of a project. A setting that is absent has no sample. */
+const projectMetricTable = {
+  provisioned_bytes: ["provisionedBytes", "Sum of the sizes of a project's volumes"],
+  provisioned_quota_bytes: ["provisionedBytesMax", "Quota for the sizes of a project's volumes"],
+  volumes: ["volumes", "Volumes of a project"],
+  volumes_quota: ["volumesMax", "Quota for the volumes of a project"],
+  snapshots: ["snapshots", "Snapshots that count towards a project's quota"],
+  snapshots_quota: ["snapshotsMax", "Quota for the snapshots of a project"],
+} as const satisfies Record<string, readonly [keyof Project, string]>;
 
 interface Sample {
   metricName?: string;
@@ -195,6 +207,14 @@ export function metricsText(brick: number, sources: MetricSources): MetricsText 
         .map((mirror) => ({ labels: { mirror: mirror.name }, value: Number(pick(mirror)) })),
     );
   }
+  let projects: Project[] = [];
+  for (const [name, [field, help]] of Object.entries(projectMetricTable)) {
+    register(named, `endisk_project_${name}`, "gauge", help, () =>
+      projects
+        .filter((project) => project[field] !== undefined)
+        .map((project) => ({ labels: { project: project.name }, value: project[field]! })),
+    );
+  }
   const latencyName = "endisk_latency_seconds";
   register(registry, latencyName, "histogram", "Latency of operations, by kind", () =>
     [...sources.latencies].flatMap(([kind, histogram]) =>
@@ -210,6 +230,7 @@ export function metricsText(brick: number, sources: MetricSources): MetricsText 
   return async (shown) => {
     values = sources.values();
     mirrors = sources.mirrors?.() ?? [];
+    projects = shown?.withNames ? (sources.projects?.() ?? []) : [];
     const text = await registry.metrics();
     return shown?.withNames ? `${text}\n${await named.metrics()}` : text;
   };
