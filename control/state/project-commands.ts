@@ -13,7 +13,7 @@ import { unknownVolume, withVolume } from "./volume-commands.ts";
 
 /** Commands for projects and what belongs to them. project-quotas.ts enforces the quotas. */
 
-export const projectsMax = 1024;
+const projectsMax = 1024;
 
 /** The settings of a `ProjectRecord`. In a change, an absent one stays, and null removes one. */
 export const projectSettings = {
