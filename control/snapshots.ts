@@ -7,7 +7,12 @@ import {
   backupSnapshotsGivenUp,
   backupsDue,
 } from "./planning/backup-planner.ts";
-import { isTrimDue, journalsShortened, recoveryPointsDue } from "./planning/journal-planner.ts";
+import {
+  isTrimDue,
+  journalsShortened,
+  journalsShortenedForQuotas,
+  recoveryPointsDue,
+} from "./planning/journal-planner.ts";
 import { snapshotsDue, snapshotsExpired } from "./planning/schedule-planner.ts";
 import { backupFaultMax } from "./state/backup-schema.ts";
 import type { Command } from "./state/commands.ts";
@@ -49,6 +54,8 @@ const takesMax = 16;
 const takesAloneMax = takesMax / 2;
 /** Interval between scans for expired snapshots. */
 const tidyEveryMs = 60_000;
+/** The pause before journals give way to a quota again. The count of the past lags by minutes. */
+const quotaTrimEveryMs = 5 * 60_000;
 /** The most journals scanned per `review` call, so that large journals do not stall the leader. */
 const journalsAtOnce = 8;
 
@@ -70,6 +77,7 @@ export class SnapshotKeeper {
   /** Since when the bricks' garbage figures have been complete; null while they are incomplete. */
   #countedSinceMs: number | null = null;
   #tidiedMs = Number.NEGATIVE_INFINITY;
+  #quotaTrimMs: number | null = null;
   /** The uuid of the journal that was scanned last. */
   #lastScanned = "";
 
@@ -88,6 +96,10 @@ export class SnapshotKeeper {
     this.#makeSpace(state);
     this.#trimJournals(state);
     const nowMs = host.clock.nowMs();
+    if (nowMs - (this.#quotaTrimMs ??= nowMs) >= quotaTrimEveryMs) {
+      this.#quotaTrimMs = nowMs;
+      for (const command of journalsShortenedForQuotas(state, timeMs())) decide(command);
+    }
     if (nowMs - this.#tidiedMs < tidyEveryMs) return;
     this.#tidiedMs = nowMs;
     const ids = snapshotsExpired(state).slice(0, snapshotIdsMax);

@@ -235,6 +235,23 @@ groups:
         annotations:
           summary: "{{ $value }} mirrors lag by more than their RPO"
           action: "check the link and the other site; `endisk mirror status` shows which mirrors"
+      - alert: EndiskQuotaNear
+        expr: max(endisk_projects_near_quota) > 0
+        for: 5m
+        labels:
+          severity: warning
+          problem: quota_near
+        annotations:
+          summary: "{{ $value }} projects use 80 % of their quota or more"
+          action: "`endisk project list` shows which; free some space, or raise the quota"
+      - alert: EndiskQuotaReached
+        expr: max(endisk_projects_at_quota) > 0
+        labels:
+          severity: critical
+          problem: quota_reached
+        annotations:
+          summary: "the writes of {{ $value }} projects are refused because of their quota"
+          action: "`endisk project list` shows which; free some space, or raise the quota"
       - alert: EndiskFlushSlow
         expr: >-
           histogram_quantile(0.99, sum by (brick, le)

@@ -95,7 +95,7 @@ export interface VolumeSpace {
   readonly usedBytes: number;
   /** Bytes that can still be written, given free space and each copy on a different brick. */
   readonly freeBytes: number;
-  /** Used and total bytes of all bricks, each copy counted. */
+  /** Used and total bytes of all bricks, each copy counted; or of a quota, if that is tighter. */
   readonly poolUsedBytes: number;
   readonly poolBytes: number;
 }
@@ -190,7 +190,7 @@ export class VolumeTask {
 export type VolumeFault =
   /** A brick with the chunk, a shard or the quorum is unreachable. No data is lost, so retry. */
   | { code: "unavailable"; reason: string }
-  /** The bricks are full: SCSI 27/07. The write did not commit. */
+  /** The bricks are full, or a quota is used up: SCSI 27/07. The write did not commit. */
   | { code: "no_space" }
   /** The range passes the end of the volume. */
   | { code: "out_of_range"; sizeBytes: number }

@@ -48,6 +48,8 @@ export const problemTable = {
   space_exhausted: ["critical", "Too few bricks have space, so new data are refused or wait."],
   writes_throttled: ["info", "Hosts overwrite faster than garbage is collected."],
   volume_nearly_full: ["info", "90 % of a volume's size is written."],
+  quota_near: ["warning", "A project uses 80 % of its quota of space or more."],
+  quota_reached: ["warning", "A project has used up its quota, so its writes are refused."],
   snapshot_late: ["warning", "A schedule could not take its snapshot for ten minutes."],
   journals_short: ["warning", "Journals lost retention, because the bricks are nearly full."],
   journals_regrowing: ["info", "Journals lost retention, but there is space again."],

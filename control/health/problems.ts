@@ -14,6 +14,7 @@ import { mapProblems } from "./map-problems.ts";
 import { memoryProblems } from "./memory-problems.ts";
 import { mirrorProblems } from "./mirror-problems.ts";
 import { problemSeverity } from "./problem-codes.ts";
+import { projectProblems } from "./project-problems.ts";
 import { unreachableProblems } from "./safety.ts";
 import { secretProblems } from "./secret-problems.ts";
 import { serviceProblems } from "./service-problems.ts";
@@ -47,6 +48,7 @@ export function problemsOf(facts: HealthInput): Problem[] {
     ...mapProblems(facts),
     ...unreachableProblems(facts),
     ...serviceProblems(facts),
+    ...projectProblems(facts),
     ...snapshotProblems(facts),
     ...backupProblems(facts),
     ...mirrorProblems(facts),

@@ -50,6 +50,7 @@ import type { Command } from "../state/commands.ts";
 import type { applyEntry } from "../state/committed-entry.ts";
 import { askAllStats, askStats, mappedBytes, serveStats } from "./brick-stats.ts";
 import { serveForceQuorum } from "./force-quorum.ts";
+import { ProjectMeter } from "./project-meter.ts";
 import { SecretRotation } from "./secret-rotation.ts";
 import { StartedJobs } from "./started-jobs.ts";
 import { serveVolumeUsers } from "./volume-users.ts";
@@ -364,6 +365,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     jobs,
     auditLog,
     rotation,
+    projectMeter: new ProjectMeter({ ...deps, control }),
   };
   return { gc, heal, pins, services: services satisfies Record<string, Service> };
 }

@@ -19,6 +19,7 @@ import type { Heal } from "../../brick/upkeep/repair/heal.ts";
 import type { Repair } from "../../brick/upkeep/repair/repair.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
+import { projectBytes } from "./project-space.ts";
 import { type StartedJobs, startedJobsMax } from "./started-jobs.ts";
 
 /** The most volumes that a report lists as missing their encryption keys. */
@@ -122,6 +123,8 @@ const statsSchema = z.object({
   /** How many shards `mapped` covers. `mappedGuesses` lists its entries that are only estimates. */
   mappedShards: count,
   mappedGuesses: z.array(count),
+  /** Pairs of a project and the space that it uses in the shards led here. */
+  projectBytes: z.array(z.tuple([z.string(), count])),
   /** Jobs that were started through this brick's API. The API layer validates their schema. */
   jobs: z.array(z.unknown()).max(8 * startedJobsMax),
   /** What is wrong with the stores of the repositories (by id) that this brick serves. */
@@ -201,7 +204,9 @@ export function brickStats(node: StatsSources): BrickStats {
   const repair = node.repair.progress();
   const self = node.number;
   const nowMs = node.host.clock.nowMs();
-  const { shards } = node.control.state();
+  const state = node.control.state();
+  const { shards, projects } = state;
+  const past = node.gc.pastSpace();
   const { oldest, newest } = node.levels;
   return {
     ...space,
@@ -245,12 +250,16 @@ export function brickStats(node: StatsSources): BrickStats {
     mapped: [...node.gc.dataBytes()],
     mappedShards: [...node.map.replicas()].filter(({ role }) => role.is === "primary").length,
     mappedGuesses: node.gc.guessedBranches(),
+    projectBytes:
+      Object.keys(projects).length === 0
+        ? []
+        : projectBytes(state, node.map.mappedBytes(), past.branches),
     jobs: node.jobs.list(),
     storeTroubles: node.backups.troubles,
     backups: [...node.backups.reports],
     mirrors: node.mirrors.reports(),
     siteBufferBytes: node.sites.network.receiveBufferBytes,
-    past: pastStats(node.gc.pastSpace()),
+    past: pastStats(past),
   };
 }
 

@@ -1,8 +1,10 @@
 import {
   type ClusterState,
   type JournalRecord,
+  keptVolumes,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
+import { quotaPercents, reachedPercent } from "../../brick/cluster/projects.ts";
 import { decodeRecoveryPoints, newestRecoveryPoint } from "../../brick/cluster/recovery-points.ts";
 import { isSpaceComing } from "../../brick/cluster/space-freed.ts";
 import type { CommandOf } from "../state/commands.ts";
@@ -54,8 +56,34 @@ export function journalsShortened(
   if (!isShortOfSpace(state, earlyFreeShareMin)) return null;
   const isUrgent = isShortOfSpace(state);
   if (!isUrgent && isSpaceComing(state.journalSpaceFreed, nowMs)) return null;
+  return shortened(Object.entries(state.journals), nowMs, isUrgent ? 1 : shortenedShare);
+}
+
+/**
+ * One step for each project that has nearly used up its quota. A full project is no more urgent:
+ * its writes are refused, and its history may be needed to undo what has filled it.
+ */
+export function journalsShortenedForQuotas(
+  state: ClusterState,
+  nowMs: number,
+): CommandOf<"trimJournals">[] {
+  return Object.values(state.projects).flatMap((project) => {
+    if (reachedPercent(project) < quotaPercents.journals) return [];
+    const own = keptVolumes(state).filter((volume) => volume.project === project.name);
+    const uuids = new Set(own.map(({ uuid }) => uuid));
+    const journals = Object.entries(state.journals).filter(([uuid]) => uuids.has(uuid));
+    const trim = shortened(journals, nowMs, shortenedShare);
+    return trim === null ? [] : [{ ...trim, forQuota: true as const }];
+  });
+}
+
+function shortened(
+  journals: readonly [string, JournalRecord][],
+  nowMs: number,
+  share: number,
+): CommandOf<"trimJournals"> | null {
   // The cutoff must reach a journal's second-oldest recovery point before the oldest is dropped.
-  const seconds = Object.entries(state.journals).flatMap(([uuid, { lines }]) => {
+  const seconds = journals.flatMap(([uuid, { lines }]) => {
     const [, second] = lines
       .slice(0, 2)
       .flatMap(({ recoveryPoints }) => decodeRecoveryPoints(recoveryPoints));
@@ -63,7 +91,6 @@ export function journalsShortened(
   });
   if (seconds.length === 0) return null;
   const oldestMs = Math.min(...seconds.map(({ atMs }) => atMs));
-  const share = isUrgent ? 1 : shortenedShare;
   const beforeMs = Math.floor(oldestMs + share * Math.max(0, nowMs - oldestMs));
   const uuids = seconds.filter(({ atMs }) => atMs <= beforeMs).map(({ uuid }) => uuid);
   return { type: "trimJournals", uuids, beforeMs };

@@ -41,6 +41,7 @@ import { pinCommands } from "./pin-commands.ts";
 import { projectCommands, unknownProject } from "./project-commands.ts";
 import { exceededQuota } from "./project-quotas.ts";
 import { applyScoped } from "./project-scope.ts";
+import { shareCommands } from "./project-shares.ts";
 import { restoreCommands } from "./restore-commands.ts";
 import { scheduleCommands } from "./schedule-commands.ts";
 import { secretCommands } from "./secret-commands.ts";
@@ -151,6 +152,7 @@ export const commandTable = {
   ...secretCommands,
   ...settingsCommands,
   ...shardCommands,
+  ...shareCommands,
   ...siteCommands,
   ...snapshotCommands,
   ...unitCommands,

@@ -26,7 +26,7 @@ export function listText(names: readonly string[], namedMax = 5): string {
   return `${names.slice(0, namedMax).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
 }
 
-/** Describes limits, as in "2000 IOPS and 50 MiB/s". */
+/** Describes limits, as in "2000 IOPS and 50MiB/s". */
 export function limitsText({ iops, bytesPerSecond }: IoLimits): string {
   const parts = [iops && `${iops} IOPS`, bytesPerSecond && `${sizeText(bytesPerSecond)}/s`];
   return parts.filter(Boolean).join(" and ");

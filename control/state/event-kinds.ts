@@ -60,7 +60,13 @@ export const eventKinds = {
     "volume_destroyed",
     "access_changed",
   ],
-  projects: ["project_created", "project_changed", "project_deleted", "owner_changed"],
+  projects: [
+    "project_created",
+    "project_changed",
+    "project_deleted",
+    "owner_changed",
+    "quota_threshold",
+  ],
   snapshots: [
     "snapshot_taken",
     "snapshots_deleted",

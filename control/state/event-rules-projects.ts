@@ -1,6 +1,23 @@
+import { own } from "../../brick/cluster/accounts.ts";
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { reachedPercent } from "../../brick/cluster/projects.ts";
 import type { Command } from "./commands.ts";
 import type { EventKind } from "./event-kinds.ts";
 import type { EventDraft } from "./events.ts";
+import { quotaEffects, quotaText } from "./project-quotas.ts";
+
+/** Tells of each project that has crossed a threshold of its quota, up or down. */
+export function quotaEvents(before: ClusterState, after: ClusterState): EventDraft[] {
+  if (before.projects === after.projects) return [];
+  return Object.values(after.projects).flatMap((project): EventDraft[] => {
+    const { name } = project;
+    const [old, percent] = [reachedPercent(own(before.projects, name)), reachedPercent(project)];
+    if (old === percent) return [];
+    const text = `${quotaText(project)}: ${quotaEffects[percent]}`;
+    const severity = percent > old ? "warning" : "info";
+    return [{ severity, kind: "quota_threshold", subject: `project ${name}`, text, project: name }];
+  });
+}
 
 /** Events about projects, and about what moves between them. */
 export function projectEvents(command: Command): EventDraft[] {

@@ -18,7 +18,7 @@ import { backupEvents } from "./event-rules-backups.ts";
 import { brickEvents } from "./event-rules-bricks.ts";
 import { lossEvents } from "./event-rules-losses.ts";
 import { mirrorEvents } from "./event-rules-mirrors.ts";
-import { projectEvents } from "./event-rules-projects.ts";
+import { projectEvents, quotaEvents } from "./event-rules-projects.ts";
 import { secretEvents } from "./event-rules-secret.ts";
 import { shardEvents } from "./event-rules-shards.ts";
 import { siteEvents } from "./event-rules-sites.ts";
@@ -48,6 +48,7 @@ export function eventsOf(
     ...tokenEvents(before, after, command),
     ...accountEvents(before, after, command),
     ...projectEvents(command),
+    ...quotaEvents(before, after),
     ...volumeEvents(before, after, command),
     ...snapshotEvents(before, after, command),
     ...backupEvents(before, after, command),

@@ -45,6 +45,8 @@ export const journalCommands = {
   trimJournals: leaderCommand(trimJournals, {
     uuids: z.array(id128).min(1).max(journalsMax).readonly(),
     beforeMs: counter,
+    /** A project is short of quota, but the cluster is not short of space. */
+    forQuota: z.literal(true).optional(),
   }),
 };
 type CommandOf<Type> = CommandIn<typeof journalCommands, Type>;
@@ -83,6 +85,7 @@ function trimJournals(state: ClusterState, command: CommandOf<"trimJournals">): 
     return refuse(state, "no_change", "the journals have no expired recovery points");
   }
   const after = { ...state, journals: { ...state.journals, ...Object.fromEntries(changed) } };
+  if (command.forQuota) return done(after);
   // If an earlier trim is still waiting for garbage collection, do not restart that wait.
   if (beforeMs === 0 || isSpaceComing(state.journalSpaceFreed, nowMs)) return done(after);
   const epoch = state.gcEpoch + epochsToWait;

@@ -1,25 +1,52 @@
 import { isDeepStrictEqual } from "node:util";
+import { z } from "zod";
 import { own } from "../../brick/cluster/accounts.ts";
 import { type ClusterState, keptVolumes, volumeCalled } from "../../brick/cluster/cluster-state.ts";
 import type { Owned, ProjectRecord } from "../../brick/cluster/projects.ts";
+import { TiB } from "../../brick/sizes.ts";
 import { unknownInitiator } from "./access-commands.ts";
 import { initiatorName } from "./access-schema.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import { addingCommand, type CommandIn, counter, plainCommand } from "./command-row.ts";
+import {
+  addingCommand,
+  brickNumber,
+  type CommandIn,
+  counter,
+  plainCommand,
+} from "./command-row.ts";
 import { counted } from "./counted-text.ts";
 import { kept } from "./credential-commands.ts";
-import { projectName, volumeName } from "./values.ts";
+import { withContributions } from "./project-shares.ts";
+import { bandwidthLimit, credit, iopsLimit, projectName, volumeName } from "./values.ts";
 import { unknownVolume, withVolume } from "./volume-commands.ts";
 
 /** Commands for projects and what belongs to them. project-quotas.ts enforces the quotas. */
 
 const projectsMax = 1024;
+/** The most bricks that one project can contribute. */
+const bricksMax = 1024;
 
 /** The settings of a `ProjectRecord`. In a change, an absent one stays, and null removes one. */
 export const projectSettings = {
   provisionedBytesMax: counter.nullish().describe("quota: the sum of its volumes' sizes"),
   volumesMax: counter.nullish().describe("quota: its volumes, without deleted ones"),
   snapshotsMax: counter.nullish().describe("quota: its snapshots, and what its schedules may keep"),
+  usedBytesMax: counter.nullish().describe("quota: the space that it uses, all copies counted"),
+  iopsMax: iopsLimit.positive().nullish().describe("limit: commands a second, at least 100"),
+  bytesPerSecondMax: bandwidthLimit.positive().nullish().describe("limit: at least 8 MiB a second"),
+  bricks: z
+    .array(brickNumber)
+    .max(bricksMax)
+    .readonly()
+    .nullish()
+    .describe("the bricks that it contributes"),
+  credit: credit.nullish().describe("the share of its contribution that is added to usedBytesMax"),
+  bytesPerSecondPerTiB: z
+    .int()
+    .min(0)
+    .max(TiB)
+    .nullish()
+    .describe("bandwidth that each contributed TiB earns"),
 };
 
 export const projectCommands = {
@@ -37,20 +64,21 @@ function createProject(state: ClusterState, command: CommandOf<"createProject">)
   const { name } = command;
   const [known, project] = [own(state.projects, name), withSettings({ name }, command)];
   if (known !== undefined) {
-    const code = isDeepStrictEqual(known, project) ? "no_change" : "taken";
+    const { usedBytes: _used, contributions: _given, averagedMs: _averaged, ...settings } = known;
+    const code = isDeepStrictEqual(settings, project) ? "no_change" : "taken";
     return refuse(state, code, `cannot create project ${name}: it exists; choose another name`);
   }
   if (Object.keys(state.projects).length >= projectsMax) {
     return refuse(state, "limit", `cannot create project ${name}: the limit is ${projectsMax}`);
   }
-  return done(withProject(state, project));
+  return withContributions(state, project);
 }
 
 function changeProject(state: ClusterState, command: CommandOf<"changeProject">): Applied {
   const known = own(state.projects, command.name);
   if (known === undefined) return unknownProject(state, command.name);
   const project = withSettings(known, command);
-  if (!isDeepStrictEqual(project, known)) return done(withProject(state, project));
+  if (!isDeepStrictEqual(project, known)) return withContributions(state, project);
   return refuse(state, "no_change", `project ${command.name} has these settings already`);
 }
 
@@ -117,10 +145,6 @@ function moveHost(state: ClusterState, { name, project }: CommandOf<"moveHost">)
 
 function ownedBy<Kept extends Owned>({ project: _old, ...rest }: Kept, project?: string) {
   return { ...rest, ...(project !== undefined && { project }) };
-}
-
-function withProject(state: ClusterState, project: ProjectRecord): ClusterState {
-  return { ...state, projects: { ...state.projects, [project.name]: project } };
 }
 
 export function unknownProject(state: ClusterState, name: string): Applied {

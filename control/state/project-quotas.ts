@@ -1,6 +1,12 @@
 import { own } from "../../brick/cluster/accounts.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import { exactSizeText } from "../../brick/metrics/size-text.ts";
+import {
+  type ProjectRecord,
+  quotaOf,
+  quotaPercents,
+  reachedPercent,
+} from "../../brick/cluster/projects.ts";
+import { exactSizeText, sizeText } from "../../brick/metrics/size-text.ts";
 import { backupPrefix, mirrorPrefix, undoPrefix } from "./values.ts";
 
 /**
@@ -38,19 +44,57 @@ const checkedCommands: ReadonlySet<string> = new Set([
   "setSchedule",
 ]);
 
+/** The commands among them that are refused while the quota of used space is reached. */
+const spaceCommands: ReadonlySet<string> = new Set([
+  "createVolume",
+  "cloneVolume",
+  "moveVolume",
+  "beginSnapshot",
+]);
+
+/** What END does once a project has reached each of `quotaPercents`. */
+export const quotaEffects: Readonly<Record<number, string>> = {
+  0: "its hosts can write",
+  80: "its hosts are warned, and at 100 % their writes are refused",
+  90: "its journals are being shortened, and at 100 % writes are refused",
+  100: "writes, new volumes and named snapshots are refused, and its journals are being shortened",
+};
+
+export function quotaText(project: ProjectRecord): string {
+  const [name, quotaBytes] = [project.name, quotaOf(project)];
+  const quota =
+    quotaBytes === undefined ? "and has no quota" : `of its quota of ${sizeText(quotaBytes)}`;
+  return `project ${name} uses ${sizeText(project.usedBytes ?? 0)} ${quota}`;
+}
+
 /** Returns why the command may not lead from `before` to `after`, or null if it may. */
 export function exceededQuota(
   before: ClusterState,
   after: ClusterState,
-  { type, kind = "named" }: { readonly type: string; readonly kind?: string | undefined },
+  {
+    type,
+    kind = "named",
+    name: made = "",
+  }: {
+    readonly type: string;
+    readonly name?: string | undefined;
+    readonly kind?: string | undefined;
+  },
 ): string | null {
   const hasProjects = Object.keys(after.projects).length > 0;
   if (!hasProjects || !checkedCommands.has(type) || kind !== "named") return null;
   const usedBefore = usageByProject(before);
+  const needsSpace =
+    spaceCommands.has(type) && !(type === "beginSnapshot" && made.startsWith(undoPrefix));
   for (const [name, used] of usageByProject(after)) {
+    const [project, old] = [own(after.projects, name)!, usedBefore.get(name) ?? noUsage];
+    const isAdded = used.volumes > old.volumes || used.snapshots > old.snapshots;
+    if (needsSpace && isAdded && reachedPercent(project) === quotaPercents.full) {
+      return `${quotaText(project)}; trim or delete some data, or ask an admin to raise the quota`;
+    }
     for (const { figure, what, text } of quotas) {
-      const had = (usedBefore.get(name) ?? noUsage)[figure];
-      const most = own(after.projects, name)![`${figure}Max`];
+      const had = old[figure];
+      const most = project[`${figure}Max`];
       if (most === undefined || used[figure] <= Math.max(had, most)) continue;
       return `project ${name} would exceed its quota of ${what}: it has ${text(had)}, this needs ${text(used[figure] - had)} more, and the quota is ${text(most)}; delete some, or ask an admin to raise it`;
     }

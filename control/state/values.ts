@@ -121,6 +121,11 @@ export const bandwidthLimit = limit(
   limitsText({ bytesPerSecond: bytesPerSecondMin }),
 );
 
+/** The share of its bricks' capacity that a project may use. */
+export const credit = z
+  .number()
+  .refine((share) => share > 0 && share <= 1, "must be above 0 and at most 1, as in 0.9");
+
 /** Returns why a volume size is invalid, or null if it is valid. */
 export function wrongVolumeSize(sizeBytes: number): string | null {
   const isWhole = sizeBytes % volumeBytesStep === 0;

@@ -108,6 +108,14 @@ test("an admin makes a project and its user, who manages that project and sees n
   await page.getByLabel("Volumes", { exact: true }).fill("1");
   await button("Create").click();
   await page.getByRole("cell", { name: "0 of 1" }).waitFor();
+  await button("More for lab").click();
+  await button("Change limits and shares").click();
+  await page.getByLabel("IOPS").fill("20000");
+  await page.getByLabel("Quota earned by each byte").fill("0.9");
+  await page.getByLabel("Contributed bricks").fill("2, 3");
+  await button("Save").click();
+  await page.getByRole("cell", { name: "20000 IOPS" }).waitFor();
+  assert.match(await cluster.endisk("project", "list"), /lab +0\S* of \d.*\(bricks 2, 3\)/);
   await page.goto(at(1, "/access"));
   await button("Add user").click();
   await page.getByLabel("Operator").check();
@@ -202,7 +210,7 @@ test("a volume's limits are set and lifted from its page", async () => {
     await button("Change").click();
     await page.getByText(shown, { exact: true }).waitFor();
   }
-  assert.match(await cluster.endisk("volume", "show", "trial"), /is limited to 50 MiB\/s/);
+  assert.match(await cluster.endisk("volume", "show", "trial"), /is limited to 50MiB\/s/);
 });
 
 test("a volume is backed up to a folder, and restored from there", async () => {

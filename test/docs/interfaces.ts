@@ -38,13 +38,16 @@ export function helpOf(command: Command): string {
 /** END's own metrics in a scrape of `/metrics`, by name. */
 export async function scrapedMetrics() {
   const quotas = { provisionedBytesMax: 1, volumesMax: 1, snapshotsMax: 1 };
+  const space = { usedBytes: 1, quotaBytes: 1, contributedBytes: 1 };
   const text = await metricsText(1, {
     values: () => ({}),
     commands: () => [{ opcode: "READ(10)", status: "GOOD", count: 1 }],
     latencies: new Map([["read", new LatencyHistogram()]]),
     stages: new StageTimes({ nowMs: () => 0 }),
     backupStatuses: () => [{ volume: "disk0", repository: "usb", lastGoodMs: 1, sentBytes: 1 }],
-    projects: () => [{ name: "lab", provisionedBytes: 1, volumes: 1, snapshots: 1, ...quotas }],
+    projects: () => [
+      { name: "lab", provisionedBytes: 1, volumes: 1, snapshots: 1, ...quotas, ...space },
+    ],
     mirrors: () => [{ ...sampleMirrors[1]!, counts: newLinkCounts() }],
   })({ withNames: true });
   return [...text.matchAll(/^# HELP (endisk_\w+) (.*)\n# TYPE \w+ (\w+)\n(.*)/gm)]

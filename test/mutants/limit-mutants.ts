@@ -1,6 +1,6 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Each mutant breaks one rule of the limits on IOPS and bandwidth. */
+/** Each mutant breaks one rule of limits, quotas of used space, or fair shares. */
 export const limitMutants: readonly Mutant[] = [
   ...inFile("test/sim/limits.test.ts", [
     {
@@ -62,6 +62,61 @@ export const limitMutants: readonly Mutant[] = [
       text: "this.#openByVolume.get(uuid)?.values()",
       instead: "this.#open.keys()",
       scenario: "a write that waits does not hold back another volume's low-water mark",
+    },
+  ]),
+  ...inFile("test/sim/project-shares.test.ts", [
+    {
+      name: "each brick gives a project its whole limit",
+      file: "brick/volume/gateway/project-throttles.ts",
+      text: "share * iops",
+      instead: "iops",
+      scenario: "a project's limit is divided among bricks, and its volumes take turns",
+    },
+    {
+      name: "a project's deepest queue gets all turns",
+      file: "brick/volume/gateway/throttle.ts",
+      text: "else if (this.waiting.delete(throttle)) this.waiting.add(throttle);",
+      instead: "else nextMs = 1;",
+      scenario: "a project's limit is divided among bricks, and its volumes take turns",
+    },
+    {
+      name: "snapshots do not count as used space",
+      file: "control/node/project-space.ts",
+      text: "(past.get(branch)?.bytes ?? 0)",
+      instead: "0",
+      scenario: "at rest, used space equals what was written and is still kept, to the byte",
+    },
+    {
+      name: "a clone pays for its origin",
+      file: "control/node/project-space.ts",
+      text: "if (!payers.has(origin.branch))",
+      instead: "",
+      scenario: "at rest, used space equals what was written and is still kept, to the byte",
+    },
+    {
+      name: "UNMAP is refused at the quota",
+      file: "brick/volume/gateway/gateway.ts",
+      text: 'isAtQuota && command.type !== "unmap"',
+      instead: "isAtQuota",
+      scenario: "at its quota a project cannot write, also after a power cut, until it trims",
+    },
+  ]),
+  ...inFile("control/node/project-meter.test.ts", [
+    {
+      name: "a restart resets used space",
+      file: "control/node/project-meter.ts",
+      text: "shards.every((shard) => counted.has(shard))",
+      instead: "shards.length > 0",
+      scenario: "while a shard is not counted, used space may rise but not fall",
+    },
+  ]),
+  ...inFile("control/state/project-shares.test.ts", [
+    {
+      name: "a brick that is away still earns",
+      file: "control/state/project-shares.ts",
+      text: 'brick?.status === "up"',
+      instead: "brick",
+      scenario: "a brick that runs half the time earns half, and a dead one fades slowly",
     },
   ]),
 ];

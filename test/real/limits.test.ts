@@ -32,9 +32,46 @@ test("a real initiator gets no more than its limit, and no errors", async (conte
   assert.equal(await total("endisk_throttled_total"), 0);
   const both = [iopsOf(2, "films", 15_000), iopsOf(1, "beside", 15_000)] as const;
   const [limited, beside] = await Promise.all(both);
+  const again = await iopsOf(1, "beside", 15_000);
   // How fast a machine is cannot be asserted, so the other figures are only reported.
-  context.diagnostic(`IOPS: ${limited} limited; ${beside} beside it, and ${alone} alone`);
+  context.diagnostic(`IOPS: ${limited} limited; ${beside} beside it, and ${alone}, ${again} alone`);
   assert.ok(limited <= 1100, `${limited} IOPS`);
   assert.equal(await total("endisk_throttled_busy_total"), 0);
   assert.match(await cluster.endisk("volume", "limit", "films", "--iops", "none"), /has no limits/);
+});
+
+test("a real initiator is refused at its project's quota, and can trim its way out", async () => {
+  const set = (...options: string[]) => cluster.endisk("project", "set", "lab", ...options);
+  const io = (command: string) =>
+    runTool("qemu-io", ["-f", "raw", "-d", "unmap", "-c", command, cluster.url(2, "films")]);
+  const isAtQuota = async () => (await total("endisk_projects_at_quota")) === 3;
+  await cluster.endisk("project", "create", "lab", "--quota", "8MiB");
+  await cluster.endisk("volume", "move", "films", "--project", "lab");
+  assert.equal((await io("write -P 7 0 4M")).code, 0);
+  await cluster.waitFor("the quota", 60_000, isAtQuota);
+  assert.match(await cluster.endisk("project", "list"), /lab +8MiB of 8MiB/);
+  assert.match((await io("write -P 8 0 4k")).output, /No space left on device/);
+  assert.equal((await io("discard 0 2M")).code, 0);
+  await cluster.waitFor(
+    "space",
+    60_000,
+    async () => (await total("endisk_projects_at_quota")) === 0,
+  );
+  assert.equal((await io("write -P 8 0 4k")).code, 0);
+  const earning = [
+    "--brick",
+    "2",
+    "--brick",
+    "3",
+    "--credit",
+    "0.9",
+    "--bandwidth-per-tib",
+    "1MiB",
+  ];
+  assert.match(await set(...earning, "--iops", "500"), /500 IOPS and 8MiB\/s .*\(bricks 2, 3\)/);
+  const nothing = ["--brick", "--credit", "--bandwidth-per-tib", "--iops"].flatMap((option) => [
+    option,
+    "none",
+  ]);
+  assert.match(await set(...nothing), /of 8MiB .* - +-$/m);
 });

@@ -1,15 +1,16 @@
 import { type ClusterState, isReachable, type VolumeRecord } from "../../cluster/cluster-state.ts";
 import { writableBytesOn } from "../../cluster/fill-weights.ts";
+import { costOf, projectOf, quotaOf } from "../../cluster/projects.ts";
 import { freeBytesOf } from "../../cluster/space-pressure.ts";
 import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { VolumeSpace } from "../volume.ts";
 
-/** Computes the space available to a volume from the bricks' usage in the cluster state. */
+/** Computes the space available to a volume from the bricks' usage and its project's quota. */
 export function spaceOf(
   state: ClusterState,
-  { copies }: Pick<VolumeRecord, "copies">,
+  volume: Pick<VolumeRecord, "copies" | "project">,
   usedBytes: number,
 ): VolumeSpace {
   let poolBytes = 0;
@@ -23,7 +24,23 @@ export function spaceOf(
     if (brick.status !== "up" || !isReachable(brick) || brick.full) continue;
     free.set(brick.number, freeBytesOf(brick));
   }
-  return { usedBytes, freeBytes: writableBytesOn(state, free, copies), poolUsedBytes, poolBytes };
+  const freeBytes = writableBytesOn(state, free, volume.copies);
+  const quota = quotaPoolOf(state, volume);
+  if (quota === null) return { usedBytes, freeBytes, poolUsedBytes, poolBytes };
+  // Hosts are warned at a share of the pool, so the one with the smaller free share is reported.
+  const isTighter = quota.freeBytes * poolBytes <= freeBytes * quota.poolBytes;
+  const pool = isTighter ? quota : { poolUsedBytes, poolBytes };
+  return { usedBytes, ...pool, freeBytes: Math.min(freeBytes, quota.freeBytes) };
+}
+
+/** The quota of the volume's project, in bytes that hosts write to the volume. Null if none. */
+export function quotaPoolOf(state: ClusterState, volume: Pick<VolumeRecord, "copies" | "project">) {
+  const project = projectOf(state, volume);
+  const quotaBytes = project && quotaOf(project);
+  if (quotaBytes === undefined) return null;
+  const poolBytes = Math.floor(quotaBytes / costOf(volume));
+  const poolUsedBytes = Math.ceil((project!.usedBytes ?? 0) / costOf(volume));
+  return { poolBytes, poolUsedBytes, freeBytes: Math.max(0, poolBytes - poolUsedBytes) };
 }
 
 /** How often the totals of mapped bytes are refreshed while callers keep reading them. */

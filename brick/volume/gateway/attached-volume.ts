@@ -8,6 +8,7 @@ import {
 } from "../../cluster/cluster-state.ts";
 import { isShardLost } from "../../cluster/losses.ts";
 import { isClosedToHosts } from "../../cluster/mirrors.ts";
+import { projectOf, quotaPercents, reachedPercent } from "../../cluster/projects.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import type { Host, TimerHandle } from "../../host/host.ts";
 import type { UnitRecord } from "../../logical-unit/unit-record.ts";
@@ -24,6 +25,7 @@ import { AnswerHold } from "./answer-hold.ts";
 import { MapCache } from "./map-cache.ts";
 import type { MirrorGate } from "./mirror-gate.ts";
 import { type EndReason, type Operation, unavailable } from "./operation.ts";
+import type { ProjectThrottles } from "./project-throttles.ts";
 import { RangeLock } from "./range-lock.ts";
 import type { ReadAheadBudget } from "./read-ahead-budget.ts";
 import type { Restoring } from "./restoring.ts";
@@ -44,6 +46,7 @@ export interface GatewayDeps {
   readonly reader: ChunkReader;
   readonly slices: SliceReader;
   readonly writer: ChunkWriter;
+  readonly projectThrottles: ProjectThrottles;
   /** Whether this brick's lease is valid, so that it may still answer commands for its volumes. */
   leaseValid(nowMs: number): boolean;
   /** The cipher for the volume's data, or null if it is not encrypted. */
@@ -89,6 +92,8 @@ export class AttachedVolume implements ShardLinkDeps {
   unit: UnitRecord | null;
   /** Null if the volume is in no mirror. */
   mirror: MirrorGate | null;
+  /** Whether the volume's project has used up its quota of space. */
+  isAtQuota = false;
   readonly #deps: GatewayDeps;
   readonly #links = new Map<number, ShardLink>();
   readonly #operations = new LinkedSet<Operation>();
@@ -109,7 +114,6 @@ export class AttachedVolume implements ShardLinkDeps {
     this.stats = stats;
     this.hold = new AnswerHold(host.clock);
     this.throttle = new Throttle(host.clock, stats);
-    this.throttle.setLimits(record.limits);
     this.map = new MapCache({
       grainsMax: options.mapCacheGrainsMax,
       cellsMax: options.mapCacheCellsMax,
@@ -123,6 +127,7 @@ export class AttachedVolume implements ShardLinkDeps {
     this.cipher = deps.cipherOf(record);
     this.unit = this.#unitNow();
     this.mirror = deps.mirrorGateOf(record.uuid);
+    this.#followLimits();
     this.restoring = record.restore === undefined ? null : deps.restore(this);
   }
 
@@ -151,7 +156,13 @@ export class AttachedVolume implements ShardLinkDeps {
     for (const link of this.#links.values()) link.onState();
     if (record.restore === undefined) this.#endRestoring();
     else this.restoring?.onState(record);
-    this.throttle.setLimits(record.limits);
+    this.#followLimits();
+  }
+
+  #followLimits(): void {
+    const { record } = this;
+    this.isAtQuota = reachedPercent(projectOf(this.state(), record)) === quotaPercents.full;
+    this.throttle.setLimits(record.limits, this.#deps.projectThrottles.groupOf(record));
   }
 
   #endRestoring(): void {

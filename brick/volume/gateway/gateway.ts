@@ -90,6 +90,12 @@ export class Gateway extends VolumeCommands<Origin> {
       return this.#reads.run(offsetBytes, lengthBytes, origin);
     }
     if (lengthBytes === 0) return Promise.resolve({ ok: true });
+    if (this.attached.isAtQuota && command.type !== "unmap" && origin.task?.nexus) {
+      // Overwrites are refused too, because they take space under a snapshot.
+      const { task, portal = null } = origin;
+      const refusal = this.attached.refusalNow({ task, portal }, "write");
+      return Promise.resolve({ ok: false, fault: refusal ?? { code: "no_space" } });
+    }
     return this.#writes.run(this.#changeOf(command, lengthBytes, origin), origin);
   }
 

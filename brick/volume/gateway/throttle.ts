@@ -70,7 +70,33 @@ interface Waiter {
   readonly done: (refusal: VolumeFault | null) => void;
 }
 
-/** Makes the commands of one attached volume wait for its limits. */
+/** The volumes of a project at one brick, which take turns. Any other volume is alone in one. */
+export class ThrottleGroup {
+  readonly allowance = new Allowance();
+  /** The volumes with commands that wait, in the order of their turns. */
+  readonly waiting = new Set<Throttle>();
+  readonly #clock: Clock;
+  #timer: TimerHandle | null = null;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  startDue(): void {
+    let nextMs = Number.POSITIVE_INFINITY;
+    // A volume that has had its turn goes to the end of the set, where this loop meets it again.
+    for (const throttle of this.waiting) {
+      const waitMs = throttle.step(this.#clock.nowMs());
+      if (waitMs > 0) nextMs = Math.min(nextMs, waitMs);
+      else if (this.waiting.delete(throttle)) this.waiting.add(throttle);
+    }
+    this.#timer?.cancel();
+    if (this.waiting.size > 0)
+      this.#timer = this.#clock.after(Math.ceil(nextMs), () => this.startDue());
+  }
+}
+
+/** Makes the commands of one attached volume wait for its limits and those of its project. */
 export class Throttle {
   #isOn = false;
   readonly #clock: Clock;
@@ -79,10 +105,12 @@ export class Throttle {
   readonly #waiters = new Set<Waiter>();
   /** Later steps go first, or an UNMAP of 256 ranges would wait for the whole queue 256 times. */
   readonly #laterSteps = new Set<Waiter>();
-  #timer: TimerHandle | null = null;
+  readonly #alone: ThrottleGroup;
+  #group: ThrottleGroup;
 
   constructor(clock: Clock, stats: VolumeStats) {
     this.#clock = clock;
+    this.#group = this.#alone = new ThrottleGroup(clock);
     this.#stats = stats;
   }
 
@@ -96,10 +124,12 @@ export class Throttle {
   }
 
   /** The new limits also hold for the commands that wait. If there are none, all start now. */
-  setLimits(limits: IoLimits | undefined): void {
-    this.#isOn = limits !== undefined;
+  setLimits(limits: IoLimits | undefined, group = this.#alone): void {
+    this.#isOn = limits !== undefined || group !== this.#alone;
     this.#own.set(limits);
-    this.#startDue();
+    if (group !== this.#group) this.#group.waiting.delete(this);
+    this.#group = group;
+    if (this.waitingCount > 0) this.#startDue();
   }
 
   /**
@@ -114,7 +144,7 @@ export class Throttle {
       const queue = task.step === "later" ? this.#laterSteps : this.#waiters;
       queue.add(waiter);
       task.inFlight = { cancel: () => this.#end(waiter, { code: "cancelled" }) };
-      if (this.#timer === null) this.#startDue();
+      if (this.waitingCount === 1) this.#startDue();
       if (queue.has(waiter)) this.#stats.throttled += 1;
     }
   }
@@ -127,27 +157,23 @@ export class Throttle {
   }
 
   #startDue(): void {
-    this.#timer?.cancel();
-    this.#timer = null;
-    while (this.waitingCount > 0) {
-      const waitMs = this.#step(this.#clock.nowMs());
-      if (waitMs === 0) continue;
-      this.#timer = this.#clock.after(Math.ceil(waitMs), () => this.#startDue());
-      return;
-    }
+    this.#group.waiting.add(this);
+    this.#group.startDue();
   }
 
   /** Starts or refuses one command and returns 0, or returns the time until that may be due. */
-  #step(nowMs: number): number {
+  step(nowMs: number): number {
     const [later] = this.#laterSteps;
     const [first = later!] = this.#waiters;
     const next = later ?? first;
     const oldest = next.sinceMs < first.sinceMs ? next : first;
-    const waitMs = this.#own.waitMs(nowMs);
+    const { allowance } = this.#group;
+    const waitMs = Math.max(this.#own.waitMs(nowMs), allowance.waitMs(nowMs));
     const leftMs = Math.max(0, oldest.sinceMs + throttledMsMax - nowMs);
     if (leftMs === 0) this.#refuse(oldest);
     else if (waitMs === 0) {
       this.#own.take(next);
+      allowance.take(next);
       this.#end(next, null);
     }
     return Math.min(waitMs, leftMs);
@@ -161,6 +187,7 @@ export class Throttle {
   #end(waiter: Waiter, refusal: VolumeFault | null): void {
     this.#waiters.delete(waiter);
     this.#laterSteps.delete(waiter);
+    if (this.waitingCount === 0) this.#group.waiting.delete(this);
     this.#stats.throttledMs += this.#clock.nowMs() - waiter.sinceMs;
     waiter.task.inFlight = null;
     waiter.done(refusal);

@@ -35,6 +35,7 @@ import type { GatewayDeps } from "../gateway/attached-volume.ts";
 import { Gateway } from "../gateway/gateway.ts";
 import type { MirrorGate } from "../gateway/mirror-gate.ts";
 import type { PortalStamp } from "../gateway/operation.ts";
+import { ProjectThrottles } from "../gateway/project-throttles.ts";
 import { ReadAheadBudget } from "../gateway/read-ahead-budget.ts";
 import { type VolumeOptions, volumeOptionsDefault } from "../options.ts";
 import {
@@ -107,6 +108,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
   readonly #deps: VolumesDeps;
   readonly #options: VolumeOptions;
   readonly #readAheadBudget: ReadAheadBudget;
+  readonly #projectThrottles: ProjectThrottles;
   readonly #forwarded: ForwardService;
   readonly #sanitizer: Sanitizer;
   readonly #mapped: MappedBytes;
@@ -126,6 +128,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     this.#portal = portalOf(deps);
     this.#options = { ...volumeOptionsDefault, ...deps.options };
     this.#readAheadBudget = new ReadAheadBudget(this.#options.readAheadBytes);
+    this.#projectThrottles = new ProjectThrottles(host.clock, self);
     const gatewayDeps = this.#gatewayDeps();
     this.#past = { ...gatewayDeps, keys, refresh: () => deps.refresh() };
     this.attachments = new Attachments({
@@ -216,6 +219,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
 
   onState(state: ClusterState): void {
     this.#portal = portalOf(this.#deps);
+    this.#projectThrottles.onState(state);
     this.attachments.onState(state);
     // Notify the watchers of SCSI state first, before any command is checked against the new state.
     this.units.onState(state);
@@ -297,7 +301,8 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
   stalledVolumes(nowMs: number): string[] {
     for (const uuid of this.forward.waitingSince(nowMs - stalledAfterMs)) {
       // Only the gateway can tell a stall from a wait for a limit.
-      if (volumeByUuid(this.#deps.state(), uuid)?.limits === undefined)
+      const volume = volumeByUuid(this.#deps.state(), uuid);
+      if (!volume?.limits && !this.#projectThrottles.groupOf(volume ?? {}))
         this.stats.noteStalled(uuid, nowMs);
     }
     return this.stats.stalledVolumes(nowMs);
@@ -343,6 +348,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       reader: new ChunkReader(context),
       slices: new SliceReader(context, chunks, deps.own),
       writer: new ChunkWriter(context),
+      projectThrottles: this.#projectThrottles,
       leaseValid: () => deps.leaseValid(),
       cipherOf: (volume) => keys.cipherOf(volume),
       fenced: (epoch) => this.attachments.onFenced(epoch),

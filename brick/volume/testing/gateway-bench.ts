@@ -13,6 +13,7 @@ import { ChunkWriter } from "../chunks/chunk-writer.ts";
 import { SliceReader } from "../chunks/slice-reader.ts";
 import type { GatewayDeps } from "../gateway/attached-volume.ts";
 import { Gateway } from "../gateway/gateway.ts";
+import { ProjectThrottles } from "../gateway/project-throttles.ts";
 import { ReadAheadBudget } from "../gateway/read-ahead-budget.ts";
 import { type VolumeOptions, volumeOptionsDefault } from "../options.ts";
 import { VolumeStats } from "../stats.ts";
@@ -67,6 +68,7 @@ export function makeBench(
     reader: new ChunkReader(context),
     slices: new SliceReader(context, chunks, cluster.brick(self)),
     writer,
+    projectThrottles: new ProjectThrottles(host.clock, self),
     leaseValid: () => lease.valid,
     cipherOf,
     fenced: (fencedEpoch) => fencedEpochs.push(fencedEpoch),

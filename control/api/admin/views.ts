@@ -10,6 +10,7 @@ import { machineName } from "../../../brick/cluster/machines.ts";
 import { mirrorOf } from "../../../brick/cluster/mirrors.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
+import { quotaPoolOf } from "../../../brick/volume/attach/space.ts";
 import { pinnedCopyOf } from "../../health/pinned-copy.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import {
@@ -73,6 +74,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
     const allowed = Object.entries(volume.access)
       .map(([host, { lun }]) => ({ host, lun: lun ?? undefined }))
       .sort((a, b) => (a.host < b.host ? -1 : 1));
+    const quotaFreeBytes = quotaPoolOf(state, volume)?.freeBytes ?? sizeBytes;
     const mirror = mirrorOf(state, uuid);
     const named = allowed.length === 0 ? "nobody" : "named";
     return {
@@ -85,7 +87,10 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
       sizeBytes,
       usedBytes,
       usedKnown: isMappedKnown(state, stats, volume.branch),
-      freeBytes: Math.max(0, Math.min(sizeBytes - usedBytes, writableByCopies[copies])),
+      freeBytes: Math.max(
+        0,
+        Math.min(sizeBytes - usedBytes, writableByCopies[copies], quotaFreeBytes),
+      ),
       copies,
       copiesMade: copiesLeft(state, volume),
       pin: pinnedCopyOf({ state, stats }, volume),

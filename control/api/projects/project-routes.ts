@@ -1,5 +1,6 @@
 import { z } from "zod";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { contributedBytes, limitsOf, quotaOf } from "../../../brick/cluster/projects.ts";
 import { projectSettings } from "../../state/project-commands.ts";
 import { noUsage, usageByProject } from "../../state/project-quotas.ts";
 import { projectName as name } from "../../state/values.ts";
@@ -66,7 +67,15 @@ export const projectRoutes = {
 export function projectViews(state: ClusterState): Project[] {
   const usage = usageByProject(state);
   return Object.values(state.projects).map((record) => {
-    return { ...record, ...(usage.get(record.name) ?? noUsage) };
+    const { contributions: _given, averagedMs: _averaged, usedBytes = 0, ...settings } = record;
+    return {
+      ...settings,
+      ...(usage.get(record.name) ?? noUsage),
+      usedBytes,
+      quotaBytes: quotaOf(record),
+      bandwidthBytesPerSecond: limitsOf(record)?.bytesPerSecond,
+      contributedBytes: contributedBytes(record),
+    };
   });
 }
 

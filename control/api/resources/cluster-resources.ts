@@ -179,7 +179,7 @@ export const volume = z
       z.boolean(),
       "false while its data is being counted, as after a start: usedBytes is then an estimate",
     ),
-    freeBytes: about(bytes, "what can still be written, by its size and the bricks' free space"),
+    freeBytes: about(bytes, "what can still be written, by its size, free space and quota"),
     copies: about(count, "how many copies of its data are configured"),
     copiesMade: about(
       count,

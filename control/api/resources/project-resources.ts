@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { projectName } from "../../state/values.ts";
-import { about, bytes, count } from "./fields.ts";
+import { about, brickNumber, bytes, count } from "./fields.ts";
 
 export const projectField = about(projectName.optional(), "the project that it belongs to");
 
@@ -15,6 +15,16 @@ export const project = z
     volumesMax: quota,
     snapshots: about(count, "its snapshots; a schedule counts as all that it may keep"),
     snapshotsMax: quota,
+    usedBytes: about(bytes, "its data and their past, all copies counted; it lags by minutes"),
+    usedBytesMax: about(bytes.optional(), "the part of quotaBytes that is not earned"),
+    quotaBytes: about(bytes.optional(), "the quota of usedBytes; absent: there is none"),
+    iopsMax: about(count.optional(), "its limit on IOPS"),
+    bytesPerSecondMax: about(bytes.optional(), "the part of its bandwidth that is not earned"),
+    bandwidthBytesPerSecond: about(bytes.optional(), "its limit on bandwidth"),
+    bricks: about(z.array(brickNumber).readonly().optional(), "the bricks that it contributes"),
+    contributedBytes: about(bytes, "their capacity while they are up, as an average over 30 days"),
+    credit: about(z.number().optional(), "the share of contributedBytes that it earns as quota"),
+    bytesPerSecondPerTiB: about(bytes.optional(), "the bandwidth that each contributed TiB earns"),
   })
   .meta({ id: "Project" });
 export type Project = z.infer<typeof project>;

@@ -42,4 +42,6 @@ export const sampleProject: Project = {
   name: "lab",
   ...{ provisionedBytes: 6 * 2 ** 40, provisionedBytesMax: 20 * 2 ** 40 },
   ...{ volumes: 12, volumesMax: 100, snapshots: 744 },
+  ...{ usedBytes: 3 * 2 ** 40, quotaBytes: 6 * 2 ** 40, iopsMax: 20_000 },
+  ...{ bricks: [3], credit: 0.75, contributedBytes: 8 * 2 ** 40 },
 };

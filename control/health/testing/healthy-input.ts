@@ -67,6 +67,7 @@ export const stats: BrickStats = {
   backups: [],
   mirrors: [],
   siteBufferBytes: 0,
+  projectBytes: [],
   storeTroubles: [],
   past: { shards: [], branches: [] },
 };

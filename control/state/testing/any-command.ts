@@ -228,6 +228,8 @@ const examples: Examples = {
   ],
   protectVolume: [{ type: "protectVolume", name: exampleVolume.name, copies: 3 }],
   copiesMade: [{ type: "copiesMade", uuid: exampleVolume.uuid, copies: 3 }],
+  noteUsedSpace: [{ type: "noteUsedSpace", used: [{ name: "lab", usedBytes: 4096 }] }],
+  averageContributions: [{ type: "averageContributions" }],
   limitVolume: [{ type: "limitVolume", name: exampleVolume.name, iops: 2000, bytesPerSecond: 0 }],
   pinVolume: [{ type: "pinVolume", name: exampleVolume.name, brick: 1 }],
   deleteVolume: [

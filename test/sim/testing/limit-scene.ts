@@ -17,6 +17,8 @@ interface Load {
 /** A cluster whose hosts ask for as much as they can get. Brick 1 serves the first volume. */
 export class LimitScene {
   readonly cluster: SimCluster;
+  /** Set it before a limit is lifted: local reads of zeros take no time, and would never end. */
+  isStopped = false;
 
   constructor(options: Partial<SimClusterOptions> = {}) {
     const sizes = { bricks: 3, shardCount: 2, volumeBytes: 256 * MiB, copies: 2 };
@@ -71,7 +73,7 @@ export class LimitScene {
     // Zeros are not stored, which keeps the simulation short.
     const data = [Buffer.alloc(bytes)];
     const work = async (slot: number) => {
-      for (let turn = slot; counters.faults.length === 0; turn += 1) {
+      for (let turn = slot; counters.faults.length === 0 && !this.isStopped; turn += 1) {
         const task = new VolumeTask(nexus, volume.unit().noticeNext);
         const startMs = clock.nowMs;
         const isRead = only === undefined ? turn % 2 === 0 : only === "read";

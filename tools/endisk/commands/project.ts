@@ -1,23 +1,41 @@
 import type { Command } from "commander";
-import type { z } from "zod";
+import { z } from "zod";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { Session } from "../../../control/api/resources/cluster-resources.ts";
 import type { Project } from "../../../control/api/resources/project-resources.ts";
-import { projectName } from "../../../control/state/values.ts";
+import { bricksText, limitsText } from "../../../control/state/counted-text.ts";
+import { credit, projectName } from "../../../control/state/values.ts";
 import { withExamples } from "../command-line/help.ts";
 import {
+  brickNumberSchema,
   parseOption,
   parseOptional,
+  rateSchema,
   sizeSchema,
   UsageError,
   wholeNumberSchema,
 } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
+import { type LimitOptions, limitsIn, withLimitOptions } from "./volume-limit.ts";
 
-type SettingOptions = AdminOptions & { provisioned?: string; volumes?: string; snapshots?: string };
+type SettingOptions = AdminOptions &
+  LimitOptions & {
+    provisioned?: string;
+    volumes?: string;
+    snapshots?: string;
+    quota?: string;
+    brick?: string[];
+    credit?: string;
+    bandwidthPerTib?: string;
+  };
 
 const countSchema = wholeNumberSchema(0, 1_000_000);
+const creditSchema = z
+  .string()
+  .transform(Number)
+  .pipe(z.number("is not a number, as in 0.9"))
+  .pipe(credit);
 
 export function addProject(endisk: Command): void {
   const project = withExamples(
@@ -31,7 +49,7 @@ export function addProject(endisk: Command): void {
     (given: string, options: SettingOptions) =>
       askAndPrint(options, "POST /v1/projects", { ...named(given), ...settings(options) }, oneText),
   );
-  withSettings(verb("set <NAME>", "Change a project's quotas, also to less than it has")).action(
+  withSettings(verb("set <NAME>", "Change a project's quotas, limits and bricks")).action(
     (given: string, options: SettingOptions) => {
       const changes = settings(options);
       if (Object.values(changes).every((value) => value === undefined)) {
@@ -56,14 +74,27 @@ export function addProject(endisk: Command): void {
 }
 
 function withSettings(command: Command): Command {
-  return command
+  const added = (brick: string, others: string[] = []) => [...others, brick];
+  return withLimitOptions(command)
+    .option("--quota <SIZE>", "quota for the space that it uses, all copies counted, or none")
     .option("--provisioned <SIZE>", "quota for the sum of its volumes' sizes, or none")
     .option("--volumes <N>", "quota for the number of its volumes, or none")
-    .option("--snapshots <N>", "quota for its snapshots and what its schedules keep, or none");
+    .option("--snapshots <N>", "quota for its snapshots and what its schedules keep, or none")
+    .option("--brick <N>", "a brick that it contributes; name each of them, or none", added)
+    .option("--credit <SHARE>", "share of its bricks' capacity that it earns as quota, or none")
+    .option("--bandwidth-per-tib <SIZE>", "bandwidth that each TiB of its bricks earns, or none");
 }
 
 function settings(options: SettingOptions) {
+  const { iops, bytesPerSecond } = limitsIn(options);
+  const number = (given: string) => parseOption("--brick", given, brickNumberSchema);
   return {
+    usedBytesMax: setting("--quota", options.quota, sizeSchema),
+    iopsMax: iops === 0 ? null : iops,
+    bytesPerSecondMax: bytesPerSecond === 0 ? null : bytesPerSecond,
+    bricks: options.brick?.join() === "none" ? null : options.brick?.map(number),
+    credit: setting("--credit", options.credit, creditSchema),
+    bytesPerSecondPerTiB: setting("--bandwidth-per-tib", options.bandwidthPerTib, rateSchema),
     provisionedBytesMax: setting("--provisioned", options.provisioned, sizeSchema),
     volumesMax: setting("--volumes", options.volumes, countSchema),
     snapshotsMax: setting("--snapshots", options.snapshots, countSchema),
@@ -81,9 +112,14 @@ function named(given: string): { name: string } {
 
 const columns: Record<string, (project: Project) => string> = {
   project: ({ name }) => name,
+  used: (its) => ofQuota(its.usedBytes, its.quotaBytes, sizeText),
   provisioned: (its) => ofQuota(its.provisionedBytes, its.provisionedBytesMax, sizeText),
   volumes: (its) => ofQuota(its.volumes, its.volumesMax),
   snapshots: (its) => ofQuota(its.snapshots, its.snapshotsMax),
+  limits: (its) =>
+    limitsText({ iops: its.iopsMax, bytesPerSecond: its.bandwidthBytesPerSecond }) || "-",
+  contributed: ({ bricks, contributedBytes }) =>
+    bricks?.length ? `${sizeText(contributedBytes)} (${bricksText(bricks)})` : "-",
 };
 
 function ofQuota(used: number, most: number | undefined, text: (n: number) => string = String) {

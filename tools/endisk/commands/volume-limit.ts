@@ -7,7 +7,7 @@ import { bandwidthLimit, iopsLimit, volumeName } from "../../../control/state/va
 import { parseOption, rateSchema, UsageError } from "../command-line/options.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 
-type LimitOptions = { iops?: string; bandwidth?: string };
+export type LimitOptions = { iops?: string; bandwidth?: string };
 
 const limitHelp = `
 The limits hold for all hosts and portals together, with a burst of one second. Commands above them
@@ -29,13 +29,13 @@ export function addVolumeLimit(volume: Command): void {
     });
 }
 
-function withLimitOptions(command: Command): Command {
+export function withLimitOptions(command: Command): Command {
   return command
     .option("--iops <NUMBER>", "the most commands a second, at least 100; or none")
     .option("--bandwidth <SIZE>", "the most bytes a second, at least 8MiB; or none");
 }
 
-function limitsIn({ iops, bandwidth }: LimitOptions): IoLimits {
+export function limitsIn({ iops, bandwidth }: LimitOptions): IoLimits {
   const parse = (what: string, given: string | undefined, schema: z.ZodType<number>) => {
     if (given === undefined) return undefined;
     return given === "none" ? 0 : parseOption(what, given, schema);

@@ -10,29 +10,58 @@ const counted = { unit: 1, label: "", text: String };
 
 /** Each row is a column of the list, and a field of the form. */
 export const quotas = [
+  { head: "Used", used: "usedBytes", most: "usedBytesMax", ...inGiB },
   { head: "Provisioned", used: "provisionedBytes", most: "provisionedBytesMax", ...inGiB },
   { head: "Volumes", used: "volumes", most: "volumesMax", ...counted },
   { head: "Snapshots", used: "snapshots", most: "snapshotsMax", ...counted },
 ] as const;
 
+const inMiB = { unit: bytesOf("MiB"), label: ", in MiB/s" };
+
+/** The fields of the second form. All but the credit are whole numbers. */
+const shares = [
+  { head: "IOPS", most: "iopsMax", ...counted },
+  { head: "Bandwidth", most: "bytesPerSecondMax", ...inMiB },
+  { head: "Quota earned by each byte of its bricks", most: "credit", ...counted },
+  { head: "Bandwidth earned by each TiB", most: "bytesPerSecondPerTiB", ...inMiB },
+] as const;
+
+interface ProjectFormProps {
+  readonly project?: Project;
+  /** Shows the limits and contributed bricks instead of the quotas. */
+  readonly isShares: boolean;
+  readonly onClose: () => void;
+}
+
 /** Creates a project, or changes the settings whose fields were edited. */
-export function ProjectForm({ project, onClose }: { project?: Project; onClose: () => void }) {
+export function ProjectForm({ project, isShares, onClose }: ProjectFormProps) {
   const [name, setName] = useState(project?.name ?? "");
-  const [edited, setEdited] = useState<Record<string, number | null>>({});
+  const [edited, setEdited] = useState<Record<string, number | number[] | null>>({});
   const id = useId();
   const act = () =>
     api(project ? "POST /v1/projects/{name}/set" : "POST /v1/projects", { name, ...edited });
-  const fields = quotas.map(({ head, most, unit, label }) => {
+  const fields = (isShares ? shares : quotas).map(({ head, most, unit, label }) => {
+    const round = most === "credit" ? Number : Math.round;
     const onInput = (event: Event) =>
       setEdited({
         ...edited,
-        [most]: typed(event) === "" ? null : Math.round(+typed(event) * unit),
+        [most]: typed(event) === "" ? null : round(+typed(event) * unit),
       });
     return html`<div><label for=${id + most}>${head}${label}</label>
-      <input id=${id + most} class="field" type="number" min="0" step="any" placeholder="No quota"
+      <input id=${id + most} class="field" type="number" min="0" step="any" placeholder="None"
         defaultValue=${project?.[most] === undefined ? "" : project[most] / unit} onInput=${onInput} /></div>`;
   });
-  return html`<${Confirm} title=${project ? `Quotas of ${name}` : "Create a project"} isDanger=${false}
+  const onBricks = (event: Event) => {
+    const numbers = typed(event)
+      .split(/[\s,]+/)
+      .filter(Boolean)
+      .map(Number);
+    setEdited({ ...edited, bricks: numbers.length === 0 ? null : numbers });
+  };
+  const bricks = html`<div><label for=${`${id}bricks`}>Contributed bricks, as in 3, 4</label>
+    <input id=${`${id}bricks`} class="field" pattern="[0-9, ]*" placeholder="None"
+      defaultValue=${project?.bricks?.join(", ")} onInput=${onBricks} /></div>`;
+  return html`<${Confirm} title=${project ? `${isShares ? "Limits and shares" : "Quotas"} of ${name}` : "Create a project"} isDanger=${false}
     verb=${project ? "Save" : "Create"} act=${act} onDone=${onClose} onClose=${onClose}>
     ${
       !project &&
@@ -40,6 +69,6 @@ export function ProjectForm({ project, onClose }: { project?: Project; onClose: 
         <input id=${id} class="field" autocomplete="off" spellcheck=${false} required value=${name}
           onInput=${(event: Event) => setName(typed(event))} /></div>`
     }
-    ${fields}
+    ${fields}${isShares && bricks}
   <//>`;
 }

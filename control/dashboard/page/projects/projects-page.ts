@@ -10,6 +10,8 @@ import { gauge } from "../parts/gauge.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
+import { sizeText } from "../text/size.ts";
+import { limitWords } from "../volumes/limit-volume.ts";
 import { ProjectForm, quotas } from "./project-form.ts";
 
 export function ProjectsPage() {
@@ -25,7 +27,9 @@ export function ProjectsPage() {
 export function ProjectsPanel() {
   const { live, isAdmin } = usePage();
   const [changes, setChanges] = useState(0);
-  const [asked, ask] = useState<{ verb: "form" | "delete"; project?: Project } | null>(null);
+  const [asked, ask] = useState<{ verb: "form" | "shares" | "delete"; project?: Project } | null>(
+    null,
+  );
   const projects = useList(
     "GET /v1/projects",
     {},
@@ -38,13 +42,17 @@ export function ProjectsPanel() {
   const row = (project: Project) => {
     const items = [
       { text: "Change quotas", act: () => ask({ verb: "form", project }) },
+      { text: "Change limits and shares", act: () => ask({ verb: "shares", project }) },
       { text: "Delete", isDanger: true, act: () => ask({ verb: "delete", project }) },
     ];
     const cells = quotas.map(({ used, most, text }) => {
-      const [has, quota] = [project[used], project[most]];
+      const [has, quota] = [project[used], project[used === "usedBytes" ? "quotaBytes" : most]];
       return html`<td>${text(has)}${quota !== undefined && html` of ${text(quota)}${gauge(has, quota)}`}</td>`;
     });
+    const { iopsMax: iops, bandwidthBytesPerSecond: bytesPerSecond, bricks } = project;
     return html`<tr key=${project.name}><th scope="row">${project.name}</th>${cells}
+      <td>${limitWords({ iops, bytesPerSecond }) || "None"}</td>
+      <td>${bricks === undefined ? "None" : sizeText(project.contributedBytes)}</td>
       <td>${isAdmin && html`<${Menu} isSmall label=${`More for ${project.name}`} items=${items} />`}</td></tr>`;
   };
   const name = asked?.project?.name ?? "";
@@ -56,10 +64,11 @@ export function ProjectsPanel() {
       list.length === 0
         ? html`<p class="soft pad">There are no projects yet.</p>`
         : html`<table class="table access"><thead><tr><th scope="col">Project</th>
-            ${quotas.map(({ head }) => html`<th scope="col">${head}</th>`)}<td></td></tr></thead>
+            ${quotas.map(({ head }) => html`<th scope="col">${head}</th>`)}
+            <th scope="col">Limits</th><th scope="col">Contributed</th><td></td></tr></thead>
             <tbody>${list.map(row)}</tbody></table>`,
     )}
-    ${asked?.verb === "form" && html`<${ProjectForm} project=${asked.project} onClose=${onClose} />`}
+    ${asked && asked.verb !== "delete" && html`<${ProjectForm} project=${asked.project} isShares=${asked.verb === "shares"} onClose=${onClose} />`}
     ${
       asked?.verb === "delete" &&
       html`<${Confirm} title=${`Delete ${name}?`} verb="Delete" onDone=${onClose} onClose=${onClose}

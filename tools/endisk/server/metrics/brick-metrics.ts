@@ -1,5 +1,6 @@
 import { type ClusterState, isLed } from "../../../../brick/cluster/cluster-state.ts";
 import { shardLosses } from "../../../../brick/cluster/losses.ts";
+import { quotaPercents, reachedPercent } from "../../../../brick/cluster/projects.ts";
 import { memoryBytesFor } from "../../../../brick/memory/memory-budget.ts";
 import type { LatencyHistogram } from "../../../../brick/metrics/latency-histogram.ts";
 import type { RealNetwork } from "../../../../brick/rpc/network-io.ts";
@@ -142,6 +143,8 @@ export function brickMetrics(parts: {
         endisk_full: space.full ? 1 : 0,
         endisk_lease_valid: control.leaseValid(node.host.clock.nowMs()) ? 1 : 0,
         ...clusterGauges(control.state()),
+        endisk_projects_near_quota: projectsAt(control.state(), quotaPercents.warning),
+        endisk_projects_at_quota: projectsAt(control.state(), quotaPercents.full),
         ...mirrorGauges(mirrorFigures(node)),
         endisk_sessions: commands.sessionCount,
         endisk_backups_old: oldBackups(control.state(), node.host.clock.wallMs()).length,
@@ -157,4 +160,8 @@ export function brickMetrics(parts: {
     latencies: new Map([...latencies, ["flush", store.flushLatency]]),
     stages: store.stages,
   };
+}
+
+function projectsAt({ projects }: ClusterState, percent: number): number {
+  return Object.values(projects).filter((project) => reachedPercent(project) >= percent).length;
 }

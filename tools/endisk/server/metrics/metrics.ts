@@ -103,6 +103,8 @@ export const metricTable = {
   endisk_shards_short: ["gauge", "Map shards that are under-replicated"],
   endisk_replicas_damaged: ["gauge", "Damaged replicas of map shards"],
   endisk_backups_old: ["gauge", "Scheduled backups with no success for two intervals"],
+  endisk_projects_near_quota: ["gauge", "Projects that use 80 % of their quota of space or more"],
+  endisk_projects_at_quota: ["gauge", "Projects whose writes are refused because of their quota"],
   endisk_mirrors_split_brain: ["gauge", "Mirrors with a split brain"],
   endisk_mirrors_stopped: ["gauge", "Mirrors that lack a primary, or change roles, or are deleted"],
   endisk_mirrors_failing: ["gauge", "Mirrors whose last session failed"],
@@ -150,6 +152,9 @@ export interface MetricSources {
 
 /** Each is a field of a project. A setting that is absent has no sample. */
 const projectMetricTable = {
+  used_bytes: ["usedBytes", "Space that a project uses, all copies counted"],
+  quota_bytes: ["quotaBytes", "Quota for the used space of a project, with what it earns"],
+  contributed_bytes: ["contributedBytes", "Average capacity of a project's bricks that are up"],
   provisioned_bytes: ["provisionedBytes", "Sum of the sizes of a project's volumes"],
   provisioned_quota_bytes: ["provisionedBytesMax", "Quota for the sizes of a project's volumes"],
   volumes: ["volumes", "Volumes of a project"],

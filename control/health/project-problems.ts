@@ -1,0 +1,21 @@
+import { quotaPercents, reachedPercent } from "../../brick/cluster/projects.ts";
+import { quotaEffects, quotaText } from "../state/project-quotas.ts";
+import { type Finding, type HealthInput, notedAt } from "./health-input.ts";
+
+/** Reports the projects that have used up their quota of space, or nearly. */
+export function projectProblems(facts: HealthInput): Finding[] {
+  return Object.values(facts.state.projects).flatMap((project): Finding[] => {
+    const [percent, subject] = [reachedPercent(project), `project ${project.name}`];
+    if (percent === 0) return [];
+    return [
+      {
+        code: percent === quotaPercents.full ? "quota_reached" : "quota_near",
+        subject,
+        what: quotaText(project),
+        sinceMs: notedAt(facts, "quota_threshold", subject),
+        doing: quotaEffects[percent]!,
+        advice: `trim data, delete snapshots, destroy deleted volumes, or have an admin run \`endisk project set ${project.name} --quota SIZE\``,
+      },
+    ];
+  });
+}

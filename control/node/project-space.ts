@@ -1,0 +1,56 @@
+import {
+  type ClusterState,
+  keptVolumes,
+  type Point,
+  type VolumeRecord,
+} from "../../brick/cluster/cluster-state.ts";
+import { costOf } from "../../brick/cluster/projects.ts";
+import type { PastCount } from "../../brick/upkeep/gc/snapshot-space-walk.ts";
+
+/**
+ * The space that each project uses in one brick's shards, as pairs of its name and the bytes:
+ *
+ *     (mapped bytes + bytes that only the past holds) x cost
+ *
+ * @param mapped The bytes of each branch's own records, without what a clone sees in its origins.
+ */
+export function projectBytes(
+  state: ClusterState,
+  mapped: ReadonlyMap<number, number>,
+  past: PastCount["branches"],
+): [string, number][] {
+  const used = new Map<string, number>();
+  for (const [branch, volume] of payers(state)) {
+    const { project, restore } = volume;
+    if (project === undefined) continue;
+    // If a branch is no longer written, the count of the past has all that is still read.
+    const isWritten = branch === volume.branch || branch === restore?.branch;
+    const bytes = (isWritten ? (mapped.get(branch) ?? 0) : 0) + (past.get(branch)?.bytes ?? 0);
+    used.set(project, (used.get(project) ?? 0) + Math.ceil(Math.max(0, bytes) * costOf(volume)));
+  }
+  return [...used];
+}
+
+/**
+ * Each branch is paid for once: by the volume that wrote it, while that volume or its past is on
+ * the branch, and then by the oldest volume that has it as an origin.
+ */
+function payers(state: ClusterState): Map<number, VolumeRecord> {
+  type Reader = { readonly branch: number; readonly origins: readonly Point[] };
+  const snapshots = state.snapshots.flatMap(({ volumes }) => Object.entries(volumes));
+  const snapshotsOf = Map.groupBy(snapshots, ([uuid]) => uuid);
+  const payers = new Map<number, VolumeRecord>();
+  for (const volume of keptVolumes(state).sort((a, b) => a.branch - b.branch)) {
+    const readers: Reader[] = [
+      volume,
+      ...(snapshotsOf.get(volume.uuid) ?? []).map(([, snapshot]) => snapshot),
+      ...(state.journals[volume.uuid]?.lines ?? []),
+    ];
+    for (const { branch, origins } of readers) {
+      payers.set(branch, volume);
+      for (const origin of origins)
+        if (!payers.has(origin.branch)) payers.set(origin.branch, volume);
+    }
+  }
+  return payers;
+}
