@@ -24,8 +24,12 @@ export interface PinnedCopy {
   readonly brick: BrickNumber;
 }
 
+/** How cold data should be stored. The fields are those of a volume. */
+export type ColdForm = Pick<VolumeRecord, "dataFragments" | "compress" | "coldAtMs">;
+
 /** A user of address map data: a volume, a snapshot, or a series of recovery points. */
 export interface Reader {
+  readonly form: ColdForm;
   readonly copies: number;
   /** Absent if the volume has no pinned copy. */
   readonly pin?: PinnedCopy;
@@ -47,6 +51,7 @@ interface BranchReaders {
   readonly asOrigin: readonly number[];
   /** The highest number of copies that any reader needs. */
   readonly copies: number;
+  readonly form: ColdForm;
   /** For each pinned copy, the versions (generations) that it must hold, in ascending lists. */
   readonly pins: readonly {
     readonly pin: PinnedCopy;
@@ -81,6 +86,12 @@ export class Branches {
     const found = this.#find(state, branch);
     if (found.length > 0) return Math.max(...found.map(({ copies }) => copies));
     return isUnknown(state, branch) ? unknown : null;
+  }
+
+  /** The form that the branch's cold data should have. Null if `state` knows of no reader. */
+  coldFormOf(state: ClusterState, mapBranch: number): ColdForm | null {
+    const found = this.#find(state, ownBranch(mapBranch));
+    return found.length === 0 ? null : found.map(({ form }) => form).reduce(sharedForm);
   }
 
   /** The pinned copies that need any version (generation) of the branch in (`after`, `upTo`]. */
@@ -236,11 +247,23 @@ function asReader(volume: VolumeRecord): Reader {
   return { ...redundancyOf(volume), points: [{ branch, generation: liveGeneration }, ...origins] };
 }
 
-/** The volume's redundancy settings: its number of copies and its pinned copy. */
-function redundancyOf(volume: VolumeRecord | undefined): Pick<Reader, "copies" | "pin"> {
-  if (volume === undefined) return { copies: 0 };
+/** The volume's redundancy settings: its number of copies, its cold form and its pinned copy. */
+function redundancyOf(volume: VolumeRecord | undefined): Pick<Reader, "copies" | "form" | "pin"> {
+  if (volume === undefined) return { copies: 0, form: {} };
   const { uuid, copies, pin } = volume;
-  return { copies, ...(pin !== undefined && { pin: { uuid, brick: pin } }) };
+  const form = sharedForm(volume, volume);
+  return { copies, form, ...(pin !== undefined && { pin: { uuid, brick: pin } }) };
+}
+
+/** Data that two readers share get the smaller k, and are compressed only if both want that. */
+function sharedForm(a: ColdForm, b: ColdForm): ColdForm {
+  const { dataFragments } = (a.dataFragments ?? 1) < (b.dataFragments ?? 1) ? a : b;
+  const coldAtMs = Math.max(a.coldAtMs ?? 0, b.coldAtMs ?? 0);
+  return {
+    ...(dataFragments && { dataFragments }),
+    ...(a.compress && b.compress && { compress: true }),
+    ...(coldAtMs > 0 && { coldAtMs }),
+  };
 }
 
 function snapshotReaders(
@@ -377,6 +400,7 @@ function summary(branch: number, readers: readonly Reader[]): BranchReaders {
   return {
     readers,
     copies,
+    form: readers.map(({ form }) => form).reduce(sharedForm),
     direct,
     asOrigin: ascending(asOrigin),
     pins: pinsIn(branch, readers),

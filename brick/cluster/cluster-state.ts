@@ -303,6 +303,12 @@ export interface VolumeRecord extends Owned {
   readonly copies: number;
   /** Set only while `copies` is being raised: the number of copies that all data has so far. */
   readonly copiesMade?: number;
+  /** The k of the erasure code for cold data (volume-codes.ts). Absent if they stay in copies. */
+  readonly dataFragments?: 2 | 4;
+  /** Set if cold data are compressed. */
+  readonly compress?: true;
+  /** The cluster time at which an operator last asked that all data so far count as cold. */
+  readonly coldAtMs?: number;
   /** The brick that holds the volume's pinned copy (pins.ts), if it has one. */
   readonly pin?: BrickNumber;
   /** Absent if the volume has no limit on IOPS or bandwidth. */

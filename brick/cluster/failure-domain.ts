@@ -69,23 +69,25 @@ export function failureDomain(number: BrickNumber, domain: string): string {
 }
 
 /**
- * Moves one item from each failure domain to the front, and otherwise keeps the order. Domains that
- * already have an item in `kept` are not moved up.
+ * Goes round the failure domains: the first item of each, then the second of each, and so on. It
+ * otherwise keeps the order. The items in `kept` count as taken already.
  */
 export function distinctDomainsFirst<T>(
   order: readonly T[],
   domainOf: (item: T) => string,
   kept: readonly T[] = [],
 ): T[] {
-  const met = new Set(kept.map(domainOf));
-  const first: T[] = [];
-  const repeated: T[] = [];
+  const counts = new Map<string, number>();
+  const rounds: T[][] = [];
+  for (const domain of kept.map(domainOf)) counts.set(domain, (counts.get(domain) ?? 0) + 1);
   for (const item of order) {
     const domain = domainOf(item);
-    (met.has(domain) ? repeated : first).push(item);
-    met.add(domain);
+    const round = counts.get(domain) ?? 0;
+    counts.set(domain, round + 1);
+    while (rounds.length <= round) rounds.push([]);
+    rounds[round]!.push(item);
   }
-  return [...first, ...repeated];
+  return ([] as T[]).concat(...rounds);
 }
 
 /** Stably reorders the bricks so that those in failure domains without a copy come first. */

@@ -81,7 +81,7 @@ export class Placement {
 
   /**
    * All bricks in the order in which they should hold this key: one of each failure domain first,
-   * then the others. The same bricks give the same order on every machine.
+   * then a second of each. The same bricks give the same order on every machine.
    */
   order(key: Buffer): BrickNumber[] {
     const first = key.readUInt32BE(0);

@@ -13,6 +13,7 @@ import {
   usedShareOf,
 } from "../../brick/cluster/cluster-state.ts";
 import { machineAtStart } from "../../brick/cluster/machines.ts";
+import { codeObstacle, uncarriedVolumes } from "../../brick/cluster/volume-codes.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import {
@@ -403,7 +404,11 @@ function drainBrick(state: ClusterState, { number, drain }: CommandOf<"drainBric
     const message = `cannot drain brick ${number}: no other brick is up to take its data; add one first`;
     return refuse(state, "not_now", message);
   }
-  return done(withBrick(state, { ...brick, status: "draining", moving: !brick.spare }));
+  const after = withBrick(state, { ...brick, status: "draining", moving: !brick.spare });
+  const [uncarried] = brick.spare ? [] : uncarriedVolumes(after);
+  if (uncarried === undefined) return done(after);
+  const message = `cannot drain brick ${number}: volume ${uncarried.name} could not keep its fragments, as ${codeObstacle(after, uncarried)}; add a brick first, or change the code`;
+  return refuse(state, "not_now", message);
 }
 
 /** The brick accepts data again, and is rebalanced if much of its data has already moved. */

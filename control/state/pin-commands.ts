@@ -52,9 +52,10 @@ function isThere(state: ClusterState, number: BrickNumber): boolean {
 /** Returns why the volume cannot be pinned to the brick, or null if it can. */
 function wrongPin(
   state: ClusterState,
-  { shards }: VolumeRecord,
+  { shards, dataFragments }: VolumeRecord,
   number: BrickNumber,
 ): string | null {
+  if (dataFragments !== undefined) return "it has an erasure code; turn the code off first";
   const brick = brickOf(state, number);
   const fits = Object.values(state.bricks)
     .filter(({ status, spare }) => (status === "up" || status === "down") && !spare)

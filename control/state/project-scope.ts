@@ -68,7 +68,7 @@ const scopedCommands: ReadonlySet<string> = new Set([
 interface Scoped extends Owned {
   readonly type: string;
   readonly name?: string | null | undefined;
-  readonly copies?: number;
+  readonly copies?: number | undefined;
   readonly open?: boolean;
   readonly chap?: object | null;
   readonly restore?: object | undefined;

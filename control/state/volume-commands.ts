@@ -1,4 +1,5 @@
 import { z } from "zod";
+import type { ColdForm } from "../../brick/cluster/branches.ts";
 import {
   type AttachmentRecord,
   brickOf,
@@ -13,6 +14,7 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { mirrorOf, uuidsOf } from "../../brick/cluster/mirrors.ts";
 import { backedUpPoint } from "../../brick/cluster/restore.ts";
+import { codeName, codeNames, codeObstacle } from "../../brick/cluster/volume-codes.ts";
 import { newWwn } from "../../brick/cluster/wwn.ts";
 import { commonName } from "./access.ts";
 import { backupDigest } from "./backup-schema.ts";
@@ -37,12 +39,19 @@ import { clientId, projectName, volumeName, wrongCopies, wrongVolumeSize } from 
 
 export const volumesMax = 16_384;
 
+const coldFormFields = {
+  /** The k of the erasure code for cold data, or 1 for copies. */
+  dataFragments: z.literal([1, 2, 4]).optional(),
+  compress: z.boolean().optional(),
+};
+
 export const volumeCommands = {
   createVolume: addingCommand(createVolume, {
     name: volumeName,
     uuid: id128,
     sizeBytes: counter,
     copies: z.number().int(),
+    ...coldFormFields,
     degradedWrites: z.boolean(),
     project: projectName.optional(),
     /** The encryption key domain reserved for the volume. Absent if it is not encrypted. */
@@ -60,10 +69,13 @@ export const volumeCommands = {
     /** Guards a shrink against hitting another volume that has taken the name meanwhile. */
     uuid: id128.optional(),
   }),
-  /** Changes how many bricks keep a copy of the volume's data. */
+  /** Changes the volume's copies, code or compression. What is absent stays as it is. */
   protectVolume: plainCommand(protectVolume, {
     name: volumeName,
-    copies: z.number().int(),
+    copies: z.number().int().optional(),
+    ...coldFormFields,
+    /** Lets all data that the volume has now count as cold. */
+    now: z.boolean().optional(),
     /** Allows fewer copies even if a snapshot of the volume is locked. Only admins may set it. */
     despiteLocks: z.boolean().optional(),
   }),
@@ -114,6 +126,7 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
     wwn: nextWwn(state, uuid),
     sizeBytes,
     copies,
+    ...coldFormOf(command),
     degradedWrites: command.degradedWrites,
     ...made,
     family,
@@ -127,6 +140,10 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
     ...(project && { project }),
     ...encrypted,
   };
+  const wrongForm = wrongColdForm(volume) ?? codeObstacle(state, volume);
+  if (wrongForm !== null) {
+    return refuse(state, "bad_value", `cannot create volume ${name}: ${wrongForm}`);
+  }
   const { branch } = made;
   return done({ ...withVolume(choice.state, volume), branchNext: branch + 1 }, branch);
 }
@@ -164,17 +181,27 @@ function resizeVolume(state: ClusterState, command: CommandOf<"resizeVolume">): 
 }
 
 function protectVolume(state: ClusterState, command: CommandOf<"protectVolume">): Applied {
-  const { name, copies, despiteLocks = false } = command;
+  const { name, now = false, despiteLocks = false } = command;
   const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, "change", name);
-  const wrong = wrongCopies(copies);
+  const { copiesMade: made = volume.copies, dataFragments: k, compress: was, ...rest } = volume;
+  const { copies = volume.copies, dataFragments = k, compress = was } = command;
+  const changed: VolumeRecord = {
+    ...rest,
+    copies,
+    ...(made < copies && { copiesMade: made }),
+    ...coldFormOf({ dataFragments, compress }),
+    ...(now && { coldAtMs: Math.max(state.clusterTimeMs, (volume.coldAtMs ?? 0) + 1) }),
+  };
+  const isSameCode = codeName(changed) === codeName(volume);
+  const wrong =
+    wrongCopies(copies) ??
+    wrongColdForm(changed) ??
+    (isSameCode ? null : codeObstacle(state, changed));
   if (wrong !== null) return refuse(state, "bad_value", `cannot change volume ${name}: ${wrong}`);
-  if (copies === volume.copies) {
-    return refuse(
-      state,
-      "no_change",
-      `volume ${name} has copies on ${counted(copies, "brick")} already`,
-    );
+  if (isSameCode && changed.compress === was && !now) {
+    const has = k ? `code ${codeName(volume)}` : `copies on ${counted(copies, "brick")}`;
+    return refuse(state, "no_change", `volume ${name} has ${has} already`);
   }
   // Snapshots have as many copies as their volume, so fewer would weaken what a lock protects.
   const locked = state.snapshots.find(
@@ -184,13 +211,29 @@ function protectVolume(state: ClusterState, command: CommandOf<"protectVolume">)
     const message = `cannot lower the copies of volume ${name} from ${volume.copies} to ${copies}: its snapshot ${locked.name} is locked, so only an admin may`;
     return refuse(state, "not_now", message);
   }
-  const { copiesMade: made = volume.copies, ...rest } = volume;
-  const changed = { ...rest, copies, ...(made < copies && { copiesMade: made }) };
   return done(withNewPlacement(state, changed));
 }
 
+function coldFormOf(asked: Pick<CommandOf<"createVolume">, keyof typeof coldFormFields>): ColdForm {
+  const { dataFragments = 1, compress } = asked;
+  return { ...(dataFragments !== 1 && { dataFragments }), ...(compress && { compress }) };
+}
+
+/** Returns why no volume can have these settings together, or null if it can. */
+function wrongColdForm(volume: VolumeRecord): string | null {
+  if (volume.compress && volume.keyDomain !== undefined) {
+    return "encrypted data cannot be compressed";
+  }
+  if (volume.dataFragments === undefined) return null;
+  if (!codeNames.some((name) => name === codeName(volume))) {
+    return `with ${volume.copies} copies its code would be ${codeName(volume)}; the codes are ${codeNames.join(", ")}`;
+  }
+  if (volume.pin === undefined) return null;
+  return `a volume with a pinned copy cannot have a code; unpin it from brick ${volume.pin} first`;
+}
+
 /**
- * Stores a live or deleted volume whose number of copies or pinned brick has changed. The records
+ * Stores a live or deleted volume whose copies, cold form or pinned brick have changed. The records
  * of its history are cloned, which invalidates the placement cached for them in branches.ts.
  */
 export function withNewPlacement(state: ClusterState, volume: VolumeRecord): ClusterState {

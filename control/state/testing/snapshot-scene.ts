@@ -9,12 +9,12 @@ export const red = uuid(101);
 export const green = uuid(102);
 export const by = { brick: 1, boot: 1 };
 
-/** A cluster of three bricks with the volumes "red" and "green". */
+/** A cluster, of three bricks unless told otherwise, with the volumes "red" and "green". */
 export class SnapshotScene extends TestCluster {
   #next = 1000;
 
-  constructor() {
-    super(3);
+  constructor(brickCount = 3) {
+    super(brickCount);
     this.wait(1000);
     this.create("red", red);
     this.create("green", green);

@@ -1,0 +1,90 @@
+import type { BrickNumber } from "../sizes.ts";
+import { brickOf, type ClusterState, keptVolumes, type VolumeRecord } from "./cluster-state.ts";
+import { domainsOf, isLasting } from "./failure-domain.ts";
+import { lastingPlacement, takesNew } from "./placement.ts";
+import { stays } from "./redundancy.ts";
+
+/**
+ * An erasure code k+m cuts each cold chunk into k data and m parity fragments, of which any k give
+ * it back. New data and the address map stay in copies and must survive as much, so m is always
+ * one less than the number of copies. Plain copies are the case k = 1.
+ *
+ * No brick has two fragments of a chunk, and no failure domain has more than m.
+ */
+
+export interface Code {
+  readonly copies: number;
+  /** The k of the code. Absent, or 1, for plain copies. */
+  readonly dataFragments?: number;
+}
+
+/** Wider codes do not fit the eight holders of an extent. */
+export const codeNames = ["2+1", "2+2", "4+1", "4+2", "4+3"] as const;
+
+/** Such as "4+2". */
+export function codeName({ copies, dataFragments }: Code): string {
+  return `${dataFragments ?? 1}+${copies - 1}`;
+}
+
+/** k + m: the number of bricks that each cold chunk needs. */
+export function widthOf({ copies, dataFragments }: Code): number {
+  return (dataFragments ?? 1) + copies - 1;
+}
+
+/** Whether `brick` may have a fragment of a chunk whose other fragments are on `others`. */
+export function mayTakeFragment(
+  state: ClusterState,
+  { copies }: Code,
+  others: readonly BrickNumber[],
+  brick: BrickNumber,
+): boolean {
+  if (others.includes(brick)) return false;
+  const { of } = domainsOf(state);
+  const beside = others.filter((other) => stays(state, other) && of(other) === of(brick));
+  return beside.length < Math.max(1, copies - 1);
+}
+
+/**
+ * The brick for each of a chunk's k+m fragments, or 0 where none can take it. Those of the present
+ * `holders` that stay keep their fragments. Any other fragment i goes to the i-th brick for the
+ * key, so that equal chunks share their fragments, or else to the next brick that `canTake` it.
+ */
+export function fragmentBricks(
+  state: ClusterState,
+  code: Code,
+  key: Buffer,
+  holders: readonly BrickNumber[] = [],
+  canTake = (brick: BrickNumber) => takesNew(brickOf(state, brick)!),
+): BrickNumber[] {
+  const width = widthOf(code);
+  const order = lastingPlacement(state, width).order(key);
+  const chosen = Array.from({ length: width }, (_, at) =>
+    stays(state, holders[at] ?? 0) ? holders[at]! : 0,
+  );
+  const fits = (brick: BrickNumber) =>
+    !holders.includes(brick) && canTake(brick) && mayTakeFragment(state, code, chosen, brick);
+  for (const at of chosen.keys()) chosen[at] ||= order.slice(at, at + 1).find(fits) ?? 0;
+  for (const at of chosen.keys()) chosen[at] ||= order.find(fits) ?? 0;
+  return chosen;
+}
+
+/** Returns why the cluster's bricks and failure domains cannot carry the code, or null. */
+export function codeObstacle(state: ClusterState, code: Code): string | null {
+  if ((code.dataFragments ?? 1) === 1) return null;
+  const bricks = Object.values(state.bricks).filter(isLasting);
+  const width = widthOf(code);
+  const needs = `code ${codeName(code)} needs ${width} bricks`;
+  if (bricks.length < width) return `${needs}, not ${bricks.length}`;
+  const taken: BrickNumber[] = [];
+  for (const { number } of bricks) {
+    if (taken.length < width && mayTakeFragment(state, code, taken, number)) taken.push(number);
+  }
+  if (taken.length === width) return null;
+  return `${needs} with at most ${code.copies - 1} in any failure domain, and the ${domainsOf(state).count} failure domains offer ${taken.length}`;
+}
+
+/** The volumes, deleted ones too, whose codes the cluster cannot carry. */
+export function uncarriedVolumes(state: ClusterState): VolumeRecord[] {
+  const byCode = Map.groupBy(keptVolumes(state), codeName);
+  return [...byCode.values()].filter(([first]) => codeObstacle(state, first!) !== null).flat();
+}
