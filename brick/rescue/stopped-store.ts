@@ -1,4 +1,4 @@
-import { chunkKey, keyEquals } from "../chunk/key.ts";
+import { isIntact } from "../chunk/fragment.ts";
 import { type Disk, DiskError, type Host, type Kv, type KvChange } from "../host/host.ts";
 import { type RecordChunk, recordType } from "../log/batch-format.ts";
 import type { RecordLocation } from "../log/log.ts";
@@ -139,7 +139,7 @@ export class StoppedStore {
     const { segment, offsetBytes, lengthBytes } = location;
     try {
       const bytes = await this.#log.files.readChunk(segment, offsetBytes, lengthBytes);
-      return keyEquals(chunkKey(bytes), key) ? bytes : null;
+      return isIntact(key, bytes) ? bytes : null;
     } catch (error) {
       if (error instanceof DiskError) return null;
       throw error;

@@ -13,7 +13,7 @@ import {
   type PutStatus,
   putStatus,
 } from "../chunk/chunk-messages.ts";
-import { chunkKey, keyEquals } from "../chunk/key.ts";
+import { isIntact } from "../chunk/fragment.ts";
 import { decodeChunkPuts, encodeChunkPutsReply } from "../chunk/puts-messages.ts";
 import {
   decodeSliceRequest,
@@ -112,7 +112,7 @@ function putChecked(
   isOwn: boolean,
   done: (status: PutStatus) => void,
 ): void {
-  if (!isOwn && !keyEquals(chunkKey(put.data), put.key)) {
+  if (!isOwn && !isIntact(put.key, put.data)) {
     done(putStatus.bad);
     return;
   }

@@ -4,6 +4,7 @@ import {
   type Extent,
   extentBytes,
   hasChunk,
+  isAsWritten,
   nothingKey,
   readExtents,
   writeExtent,
@@ -87,6 +88,7 @@ export function readGroupParts(bytes: Buffer, at: number, count: number): GroupP
     const extents = readExtents(bytes, from + 8, 1);
     const isHandoff = bytes[from + 6]!;
     if (extents === null || isHandoff > 1 || bytes[from + 7] !== 0) return null;
+    if (!isAsWritten(extents[0]!)) return null;
     parts.push(groupPart(bytes.readUIntBE(from, 6), extents[0]!, isHandoff === 1));
   }
   return isGroup(parts) ? parts : null;

@@ -3,6 +3,7 @@ import {
   beginRecord,
   type Extent,
   extentBytes,
+  formCoded,
   isChunkExtent,
   type LastChange,
   recordGeneration,
@@ -101,7 +102,7 @@ function endAt(record: Buffer, at: number): number {
 }
 
 function hasChunkAt(record: Buffer, at: number): boolean {
-  return record[at + 5] === 0;
+  return record[at + 5] === 0 || record[at + 5]! >= formCoded;
 }
 
 /** Copies sectors [first, end) of the extent at offset `from` to offset `at` of `into`. */

@@ -19,6 +19,7 @@ import {
   unmapSectors,
   zeroKey,
 } from "./grain.ts";
+import { mappedInRecord, overwriteRecord } from "./grain-splice.ts";
 
 /** A sector in the model: a chunk and a sector in it, "zeros", "nothing" or undefined. */
 type Cell = string | undefined;
@@ -308,6 +309,27 @@ test("an extent has an encryption key domain only if its chunk is encrypted", ()
   assert.equal(cut.extents[0]!.keyDomain, 0xfedc);
 });
 
+test("a coded extent keeps the place of each holder, its k and its codec", () => {
+  for (const [dataFragments, form] of [
+    [2, "04"],
+    [4, "05"],
+  ] as const) {
+    const coded = extent({ dataFragments, isCompressed: true, holders: [7, 0, 0x203, 0, 9] });
+    const grain = { op: 1, generation: 1, extents: [coded] };
+    const fields = `02 03 04 08 01 ${form} 0000 0007 0000 0203 0000 0009 0000 0000 0000`;
+    const bytes = encodeGrain(grain);
+    assert.equal(bytes.toString("hex", 16, 40), fields.replaceAll(" ", ""));
+    assert.deepEqual(decodeGrain(bytes), grain);
+    assert.equal(mappedInRecord(bytes), 3);
+    const write = extent({ firstSector: 3, sectorCount: 1, key: keyOf(1) });
+    assert.deepEqual(decodeGrain(overwriteRecord(bytes, grain, write))!.extents, [
+      { ...coded, sectorCount: 1 },
+      write,
+      { ...coded, firstSector: 4, sectorCount: 1, chunkSector: 6 },
+    ]);
+  }
+});
+
 test("a malformed record is refused", () => {
   const wrong: [string, number, number][] = [
     ["version", 0, 2],
@@ -318,8 +340,9 @@ test("a malformed record is refused", () => {
     ["overlap", 17, 4],
     ["past the chunk's end", 18, 6],
     ["chunk too long", 19, 129],
-    ["codec", 20, 1],
-    ["form", 21, 4],
+    ["codec", 20, 2],
+    ["zeros with a codec", 76, 1],
+    ["form", 21, 6],
     ["a moved chunk that lies somewhere", 21, 2],
     ["zeros with a key", 21, 1],
     ["nothing with a key", 21, 3],

@@ -1,4 +1,5 @@
 import { assert } from "../../assert.ts";
+import { dataFragmentCounts, fragmentsMax } from "../../chunk/fragment.ts";
 import { SmallBufferPool } from "../../memory/small-buffers.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import { type BrickNumber, KiB, sectorsPerGrain } from "../../sizes.ts";
@@ -14,8 +15,16 @@ export const zeroKey = Buffer.alloc(keyBytes);
  */
 export const nothingKey = Buffer.alloc(keyBytes);
 
+/** How a chunk is stored. Only a primary's own rewrite sets these fields; no write does. */
+export interface ChunkForm {
+  /** The k of its erasure code, 2 or 4 (chunk/fragment.ts). Absent if it is kept in copies. */
+  readonly dataFragments?: number | undefined;
+  /** Set if the stored bytes are compressed. The extent still counts plain sectors. */
+  readonly isCompressed?: true | undefined;
+}
+
 /** A range of sectors in a grain, and the part of a chunk that holds their data. */
-export interface Extent {
+export interface Extent extends ChunkForm {
   readonly firstSector: number;
   readonly sectorCount: number;
   /** The extent's first sector within the chunk; 0 if there is no chunk. */
@@ -24,7 +33,10 @@ export interface Extent {
   readonly chunkSectors: number;
   /** The chunk's key, `zeroKey` (an unmap in an overlay) or `nothingKey` (hides the origin). */
   readonly key: Buffer;
-  /** The bricks that are known to have stored the chunk, at most `holdersMax`. */
+  /**
+   * The bricks that are known to have stored the chunk, at most `holdersMax`. Of a coded chunk,
+   * holder i has fragment i, and 0 stands for a missing fragment. Decoding drops zeros at the end.
+   */
   readonly holders: readonly BrickNumber[];
   /** The domain of the chunk's encryption key (crypt/). Absent if the chunk is not encrypted. */
   readonly keyDomain?: number | undefined;
@@ -162,8 +174,18 @@ export function isChunkExtent(extent: Extent): boolean {
     isRange(extent.firstSector, extent.sectorCount) &&
     isPart(extent, extent.sectorCount) &&
     extent.holders.length <= holdersMax &&
+    (extent.dataFragments === undefined || isCodedExtent(extent, extent.dataFragments)) &&
     !isZeroKey(extent.key)
   );
+}
+
+function isCodedExtent({ holders }: Extent, dataFragments: number): boolean {
+  return codedForms.includes(dataFragments) && holders.length <= fragmentsMax(dataFragments);
+}
+
+/** Whether the chunk is kept as it was written: in copies, and not compressed. */
+export function isAsWritten({ dataFragments, isCompressed }: ChunkForm): boolean {
+  return dataFragments === undefined && isCompressed === undefined;
 }
 
 /** The position of a range of sectors within a chunk. */
@@ -259,8 +281,8 @@ function append(extents: Extent[], extent: Extent): void {
  *     version[1] = 1, zero[1], part count[2], generation[4], op[8],
  *     then the parts: moved chunks first, then extents
  *     in order of sectors. Each: firstSector[1] sectorCount[1] chunkSector[1] chunkSectors[1]
- *     codec[1] = 0 form[1] (0 replicated chunk, 1 explicit zeros, 2 moved chunk, 3 nothing)
- *     key domain[2] holders[8 x 2] key[32]
+ *     codec[1] (0 plain, 1 zstd) form[1] (0 replicated chunk, 1 explicit zeros, 2 moved chunk,
+ *     3 nothing, 4 and 5 coded with k = 2 and k = 4) key domain[2] holders[8 x 2] key[32]
  *
  * Holders after the last are 0. Explicit zeros and "nothing" have chunkSector 0, chunkSectors =
  * sectorCount, no holders, key domain 0 and a key of zeros. Key domain 0: the chunk is not
@@ -275,6 +297,9 @@ const formChunk = 0;
 const formZeros = 1;
 const formMoved = 2;
 const formNothing = 3;
+/** The first form of a coded chunk. The forms follow `dataFragmentCounts`. */
+export const formCoded = 4;
+const codedForms: readonly number[] = dataFragmentCounts;
 /** The size of an encoded extent, in records and in messages. */
 export const extentBytes = 56;
 const partCountMax = sectorsPerGrain + movedMax;
@@ -353,15 +378,17 @@ function readMoved(bytes: Buffer, count: number): MovedChunk[] | null {
 }
 
 export function writeExtent(out: Buffer, extent: Extent, at: number): number {
-  const { holders } = extent;
+  const { holders, dataFragments } = extent;
   const isNamed = hasChunk(extent);
   assert(isNamed ? isChunkExtent(extent) : isEmptyExtent(extent), "an extent is malformed");
   out[at] = extent.firstSector;
   out[at + 1] = extent.sectorCount;
   out[at + 2] = extent.chunkSector;
   out[at + 3] = extent.chunkSectors;
-  out[at + 4] = 0;
-  out[at + 5] = isNamed ? formChunk : isZeros(extent) ? formZeros : formNothing;
+  out[at + 4] = extent.isCompressed ? 1 : 0;
+  const form =
+    dataFragments === undefined ? formChunk : formCoded + codedForms.indexOf(dataFragments);
+  out[at + 5] = isNamed ? form : isZeros(extent) ? formZeros : formNothing;
   out.writeUInt16BE(extent.keyDomain ?? 0, at + 6);
   writeHolders(out, holders, at + 8);
   assert(extent.key.copy(out, at + 24) === keyBytes);
@@ -383,8 +410,10 @@ export function readExtents(bytes: Buffer, at: number, count: number): Extent[] 
 
 function readExtent(bytes: Buffer, at: number): Extent | null {
   const form = bytes[at + 5]!;
-  if (bytes[at + 4] !== 0 || form === formMoved || form > formNothing) return null;
-  const holders = readHolders(bytes, at + 8);
+  const codec = bytes[at + 4]!;
+  if (codec > 1 || form === formMoved || form >= formCoded + codedForms.length) return null;
+  const isCoded = form >= formCoded;
+  const holders = readHolders(bytes, at + 8, isCoded);
   if (holders === null) return null;
   const key = bytes.subarray(at + 24, at + extentBytes);
   const extent = {
@@ -396,8 +425,11 @@ function readExtent(bytes: Buffer, at: number): Extent | null {
     holders,
   };
   const keyDomain = bytes.readUInt16BE(at + 6);
-  if (form === formChunk) return isChunkExtent(extent) ? withKeyDomain(extent, keyDomain) : null;
-  if (keyDomain !== 0 || !isEmptyExtent(extent)) return null;
+  if (form === formChunk || isCoded) {
+    const stored = withForm(extent, isCoded ? codedForms[form - formCoded] : 0, codec === 1);
+    return isChunkExtent(stored) ? withKeyDomain(stored, keyDomain) : null;
+  }
+  if (keyDomain !== 0 || codec !== 0 || !isEmptyExtent(extent)) return null;
   return { ...extent, key: form === formZeros ? zeroKey : nothingKey };
 }
 
@@ -409,6 +441,16 @@ export function withKeyDomain<T extends object>(
   return keyDomain ? { ...of, keyDomain } : of;
 }
 
+/** Adds only those fields of a `ChunkForm` that are set. A k of 0 or 1 means copies. */
+export function withForm<T extends object>(
+  of: T,
+  dataFragments: number | undefined,
+  isCompressed: boolean | undefined,
+): T & ChunkForm {
+  const coded = dataFragments !== undefined && dataFragments > 1 ? { ...of, dataFragments } : of;
+  return isCompressed ? { ...coded, isCompressed } : coded;
+}
+
 function isEmptyExtent(extent: Extent): boolean {
   return (
     isRange(extent.firstSector, extent.sectorCount) &&
@@ -416,6 +458,7 @@ function isEmptyExtent(extent: Extent): boolean {
     extent.chunkSectors === extent.sectorCount &&
     extent.holders.length === 0 &&
     extent.keyDomain === undefined &&
+    isAsWritten(extent) &&
     isZeroKey(extent.key)
   );
 }
@@ -435,13 +478,14 @@ export function writeHolders(out: Buffer, holders: readonly BrickNumber[], at: n
   return at + holdersMax * 2;
 }
 
-/** Decodes the bricks that hold a chunk. Null if a brick number follows an empty slot. */
-export function readHolders(bytes: Buffer, at: number): BrickNumber[] | null {
+/** Decodes the bricks that hold a chunk. Null if one follows an empty slot, unless `isCoded`. */
+export function readHolders(bytes: Buffer, at: number, isCoded = false): BrickNumber[] | null {
   const holders: BrickNumber[] = [];
   for (let index = 0; index < holdersMax; index += 1) {
     const holder = (bytes[at + index * 2]! << 8) | bytes[at + index * 2 + 1]!;
     if (holder === 0) continue;
-    if (holders.length !== index) return null;
+    if (holders.length !== index && !isCoded) return null;
+    while (holders.length < index) holders.push(0);
     holders.push(holder);
   }
   return holders;

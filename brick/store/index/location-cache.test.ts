@@ -69,9 +69,18 @@ test("each set of the two-way associative cache keeps its two newest entries", (
   assert.deepEqual(kept(), [true, true, false]);
 });
 
+test("a fragment's location keeps its exact length, beside its epoch", () => {
+  const cache = new LocationCache(4);
+  for (const lengthBytes of [513, 1023, 16_968, 33_352]) {
+    const entry = { ...location, lengthBytes, gcEpoch: 0xffff, shared: true };
+    cache.put(nameOf(1), entry);
+    assert.deepEqual(cache.get(nameOf(1)), entry);
+  }
+});
+
 test("a location whose length or segment does not fit into a slot is not cached", () => {
   const cache = new LocationCache(4);
-  for (const odd of [{ lengthBytes: 513 }, { lengthBytes: 2 ** 17 }, { segment: 2 ** 24 }]) {
+  for (const odd of [{ lengthBytes: 511 }, { lengthBytes: 2 ** 17 }, { segment: 2 ** 24 }]) {
     cache.put(nameOf(1), location);
     cache.put(nameOf(1), { ...location, ...odd });
     assert.equal(cache.get(nameOf(1)), undefined);

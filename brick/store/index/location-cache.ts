@@ -5,7 +5,10 @@ import type { ChunkEntry } from "./store-keys.ts";
 
 /** Initial size. The cache doubles when a quarter is in use. */
 const slotsMin = 4096;
-/** A slot's layout in bytes: tag[20], segment and length[4], epoch[4], offset[4], GC[4]. */
+/**
+ * A slot's layout in bytes: tag[20], segment and whole sectors[4], epoch[4], offset[4], GC[4]. The
+ * last word also has the bytes beyond whole sectors, which only a fragment has.
+ */
 const wordsPerSlot = locationSlotBytes / 4;
 const tagWords = 5;
 /** The tag is the last 20 bytes of a key, because the names of fragments differ only at the end. */
@@ -13,6 +16,7 @@ const bytesBeforeTag = 12;
 /** The cache is two-way associative: a set has two slots. */
 const wordsPerSet = 2 * wordsPerSlot;
 const segmentBits = 24;
+const gcBits = 17;
 /** Marks a key that the index lacks. No chunk has this many sectors. */
 const absentSectors = 255;
 const absent = { segment: 0, epoch: 0, offsetBytes: 0 };
@@ -47,22 +51,23 @@ export class LocationCache {
     const words = this.#words;
     const segmentAndLength = words[at + tagWords]!;
     if (segmentAndLength >>> segmentBits === absentSectors) return null;
+    const gcAndRest = words[at + tagWords + 3]!;
     return {
       damaged: false,
-      shared: (words[at + tagWords + 3]! & 1) !== 0,
-      gcEpoch: words[at + tagWords + 3]! >>> 1,
+      shared: (gcAndRest & 1) !== 0,
+      gcEpoch: (gcAndRest & (2 ** gcBits - 1)) >>> 1,
       segment: segmentAndLength & (2 ** segmentBits - 1),
       epoch: words[at + tagWords + 1]!,
       offsetBytes: words[at + tagWords + 2]!,
-      lengthBytes: (segmentAndLength >>> segmentBits) * sectorBytes,
+      lengthBytes: (segmentAndLength >>> segmentBits) * sectorBytes + (gcAndRest >>> gcBits),
     };
   }
 
   put(name: string, entry: ChunkEntry | null): void {
     const { segment, epoch, offsetBytes } = entry ?? absent;
-    const sectors = entry === null ? absentSectors : entry.lengthBytes / sectorBytes;
+    const sectors = entry === null ? absentSectors : Math.floor(entry.lengthBytes / sectorBytes);
     // Larger numbers do not fit into a slot; such chunks are looked up each time.
-    const fits = segment < 2 ** segmentBits && sectors < absentSectors && Number.isInteger(sectors);
+    const fits = segment < 2 ** segmentBits && sectors < absentSectors && sectors > 0;
     if (entry !== null && (entry.damaged || !fits)) {
       this.drop(name);
       return;
@@ -79,7 +84,8 @@ export class LocationCache {
     words[first + tagWords] = segment | (sectors << segmentBits);
     words[first + tagWords + 1] = epoch;
     words[first + tagWords + 2] = offsetBytes;
-    words[first + tagWords + 3] = entry === null ? 0 : (entry.gcEpoch << 1) | Number(entry.shared);
+    const gc = entry === null ? 0 : (entry.gcEpoch << 1) | Number(entry.shared);
+    words[first + tagWords + 3] = gc | (((entry?.lengthBytes ?? 0) % sectorBytes) << gcBits);
   }
 
   drop(name: string): void {

@@ -1,5 +1,5 @@
 import { assert } from "../../assert.ts";
-import { chunkKey, keyEquals } from "../../chunk/key.ts";
+import { isIntact } from "../../chunk/fragment.ts";
 import { DiskError } from "../../host/host.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
@@ -124,7 +124,7 @@ export class ChunkReads {
         if (isLoss(error)) break;
         return { ok: false, fault: { code: "io" } };
       }
-      if (bytes.length === lengthBytes && keyEquals(chunkKey(bytes), key)) {
+      if (bytes.length === lengthBytes && isIntact(key, bytes)) {
         return { ok: true, bytes };
       }
       // The segment may have been recycled meanwhile, after the chunk was copied elsewhere.
@@ -155,7 +155,7 @@ export class ChunkReads {
     try {
       const { segment, offsetBytes, lengthBytes } = entry;
       const bytes = await this.#files.readChunk(segment, offsetBytes, lengthBytes);
-      if (bytes.length !== lengthBytes || !keyEquals(chunkKey(bytes), key)) return false;
+      if (bytes.length !== lengthBytes || !isIntact(key, bytes)) return false;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       return false;

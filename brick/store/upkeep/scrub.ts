@@ -1,4 +1,4 @@
-import { chunkKey, keyEquals } from "../../chunk/key.ts";
+import { isIntact } from "../../chunk/fragment.ts";
 import { type Clock, DiskError, type DiskFile, type Kv, type KvChange } from "../../host/host.ts";
 import { visitPairs } from "../../host/kv-batch.ts";
 import { ShortTurns } from "../../host/short-turns.ts";
@@ -210,7 +210,7 @@ export class Scrub {
       return;
     }
     step.chunksVerified += 1;
-    if (keyEquals(chunkKey(bytes), key)) return;
+    if (isIntact(key, bytes)) return;
     this.#reads.noteCorrupt(key, entry);
     step.damagedKeys.push(key);
   }

@@ -1,5 +1,5 @@
 import { assert } from "../../assert.ts";
-import { chunkKey, keyEquals } from "../../chunk/key.ts";
+import { isIntact } from "../../chunk/fragment.ts";
 import { type Clock, DiskError, type DiskFile } from "../../host/host.ts";
 import { ShortTurns } from "../../host/short-turns.ts";
 import { decodeBatch } from "../../log/batch.ts";
@@ -208,7 +208,7 @@ export class SegmentCleaner {
     const whole: LiveChunk[] = [];
     for (const found of live) {
       const { chunk, body } = found;
-      if (keyEquals(chunkKey(body), chunk.key)) whole.push(found);
+      if (isIntact(chunk.key, body)) whole.push(found);
       else {
         const entry = this.#entryNow(segment, found);
         if (entry !== null) this.#deps.reads.noteCorrupt(Buffer.from(chunk.key), entry);

@@ -1,5 +1,5 @@
 import { decodeChunkGetReply, encodeChunkGet, getStatus } from "../../chunk/chunk-messages.ts";
-import { chunkKey, keyEquals } from "../../chunk/key.ts";
+import { isIntact } from "../../chunk/fragment.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -21,7 +21,7 @@ export function fetchChunks(
       const chunks = keys.map((key, at): Fetched => {
         const result = results?.[at];
         if (result === undefined) return "away";
-        const isGood = result.status === getStatus.found && keyEquals(chunkKey(result.bytes), key);
+        const isGood = result.status === getStatus.found && isIntact(key, result.bytes);
         return isGood ? result.bytes : "without";
       });
       resolve({ chunks, release: () => reply.ok && reply.release?.() });

@@ -5,7 +5,7 @@ import {
   getKeysMax,
   getStatus,
 } from "../../chunk/chunk-messages.ts";
-import { chunkKey, keyEquals } from "../../chunk/key.ts";
+import { isIntact } from "../../chunk/fragment.ts";
 import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { mayHoldChunks, readPlacement } from "../../cluster/placement.ts";
 import type { TimerHandle } from "../../host/host.ts";
@@ -237,7 +237,7 @@ export class ChunkReader {
     if (result !== null && result.status === getStatus.found) {
       const { stages } = this.#context.stats;
       const sinceMs = stages.since(stage.readVerify);
-      const isGood = keyEquals(chunkKey(result.bytes), search.key);
+      const isGood = isIntact(search.key, result.bytes);
       stages.took(stage.readVerify, sinceMs);
       if (isGood) {
         this.#end(search, { ok: true, bytes: result.bytes, memory });

@@ -1,6 +1,7 @@
 import { type ChunkCache, outboardPart } from "../../chunk/chunk-cache.ts";
 import { getStatus } from "../../chunk/chunk-messages.ts";
-import { chunkKey, keyEquals } from "../../chunk/key.ts";
+import { isIntact } from "../../chunk/fragment.ts";
+import { chunkKey } from "../../chunk/key.ts";
 import {
   areSlicesOf,
   hashSliceBytes,
@@ -141,7 +142,7 @@ export class SliceReader {
     if (bytes === null) return null;
     const { stages } = this.#context.stats;
     const sinceMs = stages.since(stage.readVerify);
-    const isGood = keyEquals(chunkKey(bytes), key);
+    const isGood = isIntact(key, bytes);
     stages.took(stage.readVerify, sinceMs);
     return isGood ? bytes : null;
   }

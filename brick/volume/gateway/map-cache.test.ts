@@ -152,6 +152,15 @@ test("a range known to be empty stays known until it is written", () => {
   assert.equal(cache.emptyUntil(100), 10_200);
 });
 
+test("the cache keeps an extent's code, codec and missing holders when a write splits it", () => {
+  const cache = new MapCache({ grainsMax: 4, cellsMax: 256 });
+  const form = { dataFragments: 4, isCompressed: true, holders: [3, 0, 5] } as const;
+  cache.commit(0, 0, 128, { ...extentOf(0, 128, 1), ...form });
+  cache.commit(0, 8, 8, extentOf(8, 8, 2));
+  const rest = { ...extentOf(0, 128, 1), ...form, firstSector: 16, sectorCount: 112 };
+  assert.deepEqual(cache.lookup(0, 8, 128), [extentOf(8, 8, 2), { ...rest, chunkSector: 16 }]);
+});
+
 test("a cache look-up returns only the extents that overlap the range", () => {
   const cache = new MapCache({ grainsMax: 4, cellsMax: 300 });
   const extents = [extentOf(0, 8, 1), extentOf(8, 8, 2), extentOf(32, 8, 3)];

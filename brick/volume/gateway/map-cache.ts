@@ -1,5 +1,5 @@
 import { assert } from "../../assert.ts";
-import { type Extent, holdersMax, withKeyDomain } from "../../map/table/grain.ts";
+import { type Extent, holdersMax, withForm, withKeyDomain } from "../../map/table/grain.ts";
 import { type BrickNumber, sectorsPerGrain } from "../../sizes.ts";
 import { EmptyRanges } from "./empty-ranges.ts";
 
@@ -24,7 +24,7 @@ const noExtents: readonly Extent[] = [];
  * cells, in order of sectors:
  *
  *     next[4] firstSector[1] sectorCount[1] chunkSector[1] holderCount[1] holders[8 x 2]
- *     chunkSectors[1] zero[1] keyDomain[2] zero[4] key[32]
+ *     chunkSectors[1] k[1] keyDomain[2] isCompressed[1] zero[3] key[32]
  *
  * `next` is the index of the next cell plus one. A known grain without cells reads as zeros. A full
  * cache evicts grains by the clock algorithm.
@@ -302,6 +302,8 @@ export class MapCache {
       page.writeUInt16BE(holders[index]!, at + 8 + 2 * index);
     }
     page[at + 24] = extent.chunkSectors;
+    page[at + 25] = extent.dataFragments ?? 0;
+    page[at + 28] = extent.isCompressed ? 1 : 0;
     if (extent.keyDomain !== undefined) page.writeUInt16BE(extent.keyDomain, at + 26);
     extent.key.copy(page, at + 32);
     return cell;
@@ -449,5 +451,6 @@ function readCell(page: Buffer, at: number): Extent {
     chunkSectors: page[at + 24]!,
     holders,
   };
-  return withKeyDomain(extent, page.readUInt16BE(at + 26));
+  const stored = withForm(extent, page[at + 25], page[at + 28] === 1);
+  return withKeyDomain(stored, page.readUInt16BE(at + 26));
 }

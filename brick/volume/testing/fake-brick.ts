@@ -9,7 +9,7 @@ import {
   type PutStatus,
   putStatus,
 } from "../../chunk/chunk-messages.ts";
-import { chunkKey } from "../../chunk/key.ts";
+import { isIntact } from "../../chunk/fragment.ts";
 import { decodeChunkMark } from "../../chunk/mark-messages.ts";
 import { hashSliceBytes, isSliced, outboardOf } from "../../chunk/outboard.ts";
 import { decodeChunkPuts, encodeChunkPutsReply } from "../../chunk/puts-messages.ts";
@@ -118,7 +118,7 @@ export class FakeBrick {
 
   #put({ key, data }: ChunkPut): PutStatus {
     const bytes = Buffer.concat(data);
-    if (!chunkKey(bytes).equals(key)) return putStatus.bad;
+    if (!isIntact(key, bytes)) return putStatus.bad;
     const name = key.toString("hex");
     if (this.chunks.has(name)) return putStatus.deduplicated;
     if (this.full) return putStatus.noSpace;
