@@ -16,7 +16,9 @@ test("two portals together get the volume's IOPS, also while the wall clock jump
   const scene = await LimitScene.begin();
   await scene.cluster.submit({ type: "limitVolume", name: volumeName, iops: 200 });
   const loads = [1, 2].map((portal) => scene.load({ portal, depth: 32 }));
-  await scene.run(20_000);
+  await scene.run(500);
+  assert.ok(loads[0]!.done + loads[1]!.done <= 301, "more than the burst and half a second");
+  await scene.run(19_500);
   scene.stepWallClocks(3_600_000);
   await scene.run(20_000);
   scene.stepWallClocks(-7_200_000);
