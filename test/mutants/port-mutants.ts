@@ -150,8 +150,8 @@ export const portMutants: readonly Mutant[] = [
     {
       name: "port: strangers get the names of volumes",
       file: "tools/endisk/server/metrics/metrics.ts",
-      text: "shown?.withNames ?",
-      instead: "true ?",
+      text: "return shown?.withNames ?",
+      instead: "return true ?",
       scenario: "the time of the last good backup is exported by name, but not to strangers",
     },
   ]),

@@ -292,7 +292,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
   await cluster.endisk("project", "create", "lab", "--provisioned", "1TiB", "--volumes", "0");
   await cluster.endisk("project", "set", "lab", "--volumes", "none", "--snapshots", "9");
   await cluster.endisk("volume", "move", "db", "--project", "lab");
-  assert.match(await cluster.endisk("project", "list"), /lab +64MiB of 1TiB +1 +4 of 9/);
+  assert.match(await cluster.endisk("project", "list"), /lab +\S+ +64MiB of 1TiB +1 +4 of 9/);
   await cluster.callApi("POST /v1/certificate/make");
   const { id } = await cluster.callApi("POST /v1/snapshots/{name}/digests", { name: "noon" });
   const { token } = await cluster.callApi("POST /v1/api-tokens", { name: "reader", role: "admin" });
