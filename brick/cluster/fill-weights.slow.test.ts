@@ -59,7 +59,7 @@ function fill({ sizes, copies, gateway = null, domains, usedShares }: Filling): 
   for (let written = 0; ; written += 1) {
     const placement =
       gateway === null ? writePlacement(state, copies) : localCopyPlacement(state, copies, gateway);
-    const order = placement.order(prng.fill(key)).map((number) => bricks[number - 1]!);
+    const order = placement.orderNear(prng.fill(key)).map((number) => bricks[number - 1]!);
     const takers = order.filter((brick) => brick.usedBytes < brick.capacityBytes).slice(0, copies);
     if (takers.length < copies) {
       return { filled: written / possible, together: together / written };
@@ -123,4 +123,12 @@ test("unequal failure domains fill up together, so copies stay apart to the end"
 test("a gateway's local copies leave no space unusable on a machine with several bricks", () => {
   const { filled } = fill({ sizes: [1, 1, 1], copies: 2, gateway: 1, domains: ["a", "a", "b"] });
   assert.ok(filled > 0.95, `${filled}`);
+});
+
+test("windows leave no space unusable among 40 bricks of unequal size", () => {
+  const sizes = Array.from({ length: 40 }, (_, at) => (at % 5 === 0 ? 1 : 1 / 4));
+  for (const gateway of [null, 2]) {
+    const { filled } = fill({ sizes, copies: 2, gateway });
+    assert.ok(filled >= 0.98, `gateway ${gateway}: ${filled}`);
+  }
 });

@@ -100,3 +100,38 @@ test("the first bricks of a key are those that its whole order begins with", () 
     assert.deepEqual(found, placement.order(key).slice(0, count), `round ${round}`);
   }
 });
+
+test("two lost bricks of 300 rarely lose data, and then those of few volumes", () => {
+  const bricks = bricksOf(Array(300).fill(1), (index) => `machine ${index >> 2}`);
+  /** For each pair of bricks that has both copies of a chunk, the volumes that it would hit. */
+  const hit = new Map<string, Set<number>>();
+  for (const { number: gateway } of bricks) {
+    const placement = new Placement(bricks, gateway);
+    for (const key of keys(40, gateway)) {
+      const written = placement.orderNear(key).slice(0, 2);
+      assert.equal(written[0], gateway);
+      const pair = `${written.sort((a, b) => a - b)}`;
+      hit.set(pair, (hit.get(pair) ?? new Set()).add(gateway));
+    }
+  }
+  // Without windows, these 12,000 chunks alone lie on 10,400 of the 44,850 pairs.
+  assert.ok(hit.size <= 300 * 15, `${hit.size} pairs`);
+  assert.ok([...hit.values()].every((volumes) => volumes.size === 1));
+});
+
+test("chunks that are placed by key, and then repaired, stay on neighbouring bricks", () => {
+  const bricks = bricksOf(Array(300).fill(1));
+  const all = new Placement(bricks);
+  const without = new Placement(bricks.slice(1));
+  const [partners, takers] = [new Set<number>(), new Set<number>()];
+  for (const key of keys(6000, 1)) {
+    const order = all.orderNear(key);
+    assert.equal(new Set(order).size, 300);
+    const holders = order.slice(0, 6);
+    if (!holders.includes(1)) continue;
+    for (const brick of holders) partners.add(brick);
+    takers.add(without.orderNear(key, holders).find((brick) => !holders.includes(brick))!);
+  }
+  assert.ok(partners.size > 16 && partners.size <= 31, `${partners.size} partners`);
+  assert.ok(takers.size > 16 && new Set([...partners, ...takers]).size <= 32, `${takers.size}`);
+});

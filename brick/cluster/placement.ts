@@ -31,6 +31,9 @@ const crowdedInDomain: Crowd = { least: 0, above: 1 / 32 };
 /** The number of copies assumed when a chunk's volume is unknown. */
 const copiesUsual = 2;
 
+/** The bricks of one chunk are among this many neighbours on the ring; see `orderNear`. */
+const windowBricks = 16;
+
 interface Candidate {
   readonly number: BrickNumber;
   readonly weight: number;
@@ -51,6 +54,7 @@ interface Candidate {
  */
 export class Placement {
   readonly #candidates: Candidate[];
+  readonly #ring: readonly Candidate[];
   readonly #domainCount: number;
   readonly #someLast: boolean;
 
@@ -64,6 +68,7 @@ export class Placement {
       const known = { number, weight, domain: failureDomain(number, domain), seed };
       return { ...known, last, first: number === first, score: 0 };
     });
+    this.#ring = this.#candidates.toSorted((a, b) => ringPlaceOf(a.number) - ringPlaceOf(b.number));
     this.#domainCount = new Set(this.#candidates.map(domainOf)).size;
     this.#someLast = this.#candidates.some(({ last }) => last);
   }
@@ -84,13 +89,38 @@ export class Placement {
    * then a second of each. The same bricks give the same order on every machine.
    */
   order(key: Buffer): BrickNumber[] {
+    this.#score(key);
+    return this.#spread(this.#candidates.sort(this.#someLast ? compareLast : compareScores));
+  }
+
+  /**
+   * The order for storing a chunk. If any two bricks could share chunks, the loss of any two would
+   * hit every large volume (Cidon et al., "Copysets", USENIX ATC 2013). So the bricks form a ring,
+   * and a *window* of neighbours goes first. It begins at the earliest of the chunk's `holders`, or
+   * else at the key's first brick. The others follow in the order of the ring.
+   */
+  orderNear(key: Buffer, holders: readonly BrickNumber[] = []): BrickNumber[] {
+    if (this.size <= windowBricks) return this.order(key);
+    this.#score(key);
+    const best = this.#ring.reduce((a, b) => (compareLast(a, b) < 0 ? a : b));
+    const place = earliestPlace(holders) ?? ringPlaceOf(best.number);
+    const start = this.#ring.findIndex(({ number }) => ringPlaceOf(number) >= place);
+    const ring =
+      start < 0 ? this.#ring : [...this.#ring.slice(start), ...this.#ring.slice(0, start)];
+    const window = ring.filter(({ first }, at) => first || at < windowBricks).sort(compareScores);
+    const beyond = ring.filter(({ first }, at) => !first && at >= windowBricks);
+    return this.#spread([...window, ...beyond].sort(compareLastOnly));
+  }
+
+  #score(key: Buffer): void {
     const first = key.readUInt32BE(0);
     const second = key.readUInt32BE(4);
-    const candidates = this.#candidates;
-    for (const candidate of candidates) {
+    for (const candidate of this.#candidates) {
       candidate.score = scoreOf(unitOf(first, second, candidate), candidate);
     }
-    candidates.sort(this.#someLast ? compareLast : compareScores);
+  }
+
+  #spread(candidates: readonly Candidate[]): BrickNumber[] {
     if (this.#domainCount === candidates.length) return candidates.map(numberOf);
     const apart = distinctDomainsFirst(candidates, domainOf);
     return (this.#someLast ? apart.sort(compareLastOnly) : apart).map(numberOf);
@@ -227,7 +257,7 @@ export function replacingOrder(
 ): BrickNumber[] {
   const rankOf = (brick: BrickNumber) =>
     brickOf(state, brick)!.full ? (holders.includes(brick) ? 1 : 2) : 0;
-  const all = reservePlacement(state, copies).order(key);
+  const all = reservePlacement(state, copies).orderNear(key, holders);
   const others = all.filter((brick) => !pins.includes(brick));
   others.sort((a, b) => rankOf(a) - rankOf(b));
   return [...pins, ...spreadOverDomains(state, pins, others)];
@@ -318,6 +348,18 @@ function placementOf(
     bricks.map((brick) => ({ ...brick, weight: weights.get(brick.number)! })),
     first,
   );
+}
+
+/** A hash, so that neighbours on the ring are not the bricks of one machine or rack. */
+function ringPlaceOf(number: BrickNumber): number {
+  return mix32(number);
+}
+
+/** The place on the ring at which the shortest arc with all these bricks begins. */
+function earliestPlace(bricks: readonly BrickNumber[]): number | undefined {
+  const places = bricks.filter((number) => number !== 0).map(ringPlaceOf);
+  const arcFrom = (start: number) => Math.max(...places.map((place) => (place - start) >>> 0));
+  return places.toSorted((a, b) => arcFrom(a) - arcFrom(b))[0];
 }
 
 function unitOf(first: number, second: number, { seed }: Candidate): number {

@@ -48,6 +48,7 @@ export function mayTakeFragment(
  * The brick for each of a chunk's k+m fragments, or 0 where none can take it. Those of the present
  * `holders` that stay keep their fragments. Any other fragment i goes to the i-th brick for the
  * key, so that equal chunks share their fragments, or else to the next brick that `canTake` it.
+ * In a large cluster, all lie in the window of the bricks `near` (placement.ts).
  */
 export function fragmentBricks(
   state: ClusterState,
@@ -55,9 +56,10 @@ export function fragmentBricks(
   key: Buffer,
   holders: readonly BrickNumber[] = [],
   canTake = (brick: BrickNumber) => takesNew(brickOf(state, brick)!),
+  near = holders,
 ): BrickNumber[] {
   const width = widthOf(code);
-  const order = lastingPlacement(state, width).order(key);
+  const order = lastingPlacement(state, width).orderNear(key, near);
   const chosen = Array.from({ length: width }, (_, at) =>
     stays(state, holders[at] ?? 0) ? holders[at]! : 0,
   );

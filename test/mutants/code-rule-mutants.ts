@@ -1,27 +1,38 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant breaks one rule of which code a volume may have, or of where its fragments go. */
-export const codeRuleMutants: readonly Mutant[] = inFile("control/state/volume-codes.test.ts", [
-  {
-    name: "one failure domain gets m + 1 fragments",
-    file: "brick/cluster/volume-codes.ts",
-    text: "beside.length < Math.max(1, copies - 1)",
-    instead: "beside.length < copies",
-    scenario:
-      "fragments lie on different bricks, at most m in a failure domain, and stay where they are",
-  },
-  {
-    name: "a drain leaves too few bricks for a code",
-    file: "control/state/brick-commands.ts",
-    text: "uncarriedVolumes(after);",
-    instead: "uncarriedVolumes(state);",
-    scenario: "a drain that would leave too few bricks for a code is refused",
-  },
-  {
-    name: "shared data get the largest k of their readers",
-    file: "brick/cluster/branches.ts",
-    text: "(a.dataFragments ?? 1) < (b.dataFragments ?? 1)",
-    instead: "(a.dataFragments ?? 1) > (b.dataFragments ?? 1)",
-    scenario: "shared data get the smallest k of their readers, and clones inherit the code",
-  },
-]);
+export const codeRuleMutants: readonly Mutant[] = [
+  ...inFile("brick/cluster/placement.test.ts", [
+    {
+      name: "repair leaves the window of a chunk's holders",
+      file: "brick/cluster/placement.ts",
+      text: "earliestPlace(holders) ?? ringPlaceOf(best.number)",
+      instead: "ringPlaceOf(best.number)",
+      scenario: "chunks that are placed by key, and then repaired, stay on neighbouring bricks",
+    },
+  ]),
+  ...inFile("control/state/volume-codes.test.ts", [
+    {
+      name: "one failure domain gets m + 1 fragments",
+      file: "brick/cluster/volume-codes.ts",
+      text: "beside.length < Math.max(1, copies - 1)",
+      instead: "beside.length < copies",
+      scenario:
+        "fragments lie on different bricks, at most m in a failure domain, and stay where they are",
+    },
+    {
+      name: "a drain leaves too few bricks for a code",
+      file: "control/state/brick-commands.ts",
+      text: "uncarriedVolumes(after);",
+      instead: "uncarriedVolumes(state);",
+      scenario: "a drain that would leave too few bricks for a code is refused",
+    },
+    {
+      name: "shared data get the largest k of their readers",
+      file: "brick/cluster/branches.ts",
+      text: "(a.dataFragments ?? 1) < (b.dataFragments ?? 1)",
+      instead: "(a.dataFragments ?? 1) > (b.dataFragments ?? 1)",
+      scenario: "shared data get the smallest k of their readers, and clones inherit the code",
+    },
+  ]),
+];

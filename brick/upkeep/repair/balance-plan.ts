@@ -27,8 +27,8 @@ function isRebalancing(state: ClusterState, number: BrickNumber): boolean {
 /**
  * Plans to move one copy of a chunk to a brick that rebalancing is filling, if the chunk's key
  * places it there. Returns null if the chunk stays. The lasting placement depends only on
- * capacities, so no chunk moves twice for the same set of bricks. A move never reduces the number
- * of failure domains or takes a copy from a pinned brick. Repair sees to under-replicated chunks.
+ * capacities, so no copy ever moves back. A move never reduces the number of failure domains or
+ * takes a copy from a pinned brick. Repair sees to under-replicated chunks.
  */
 export function planMove(
   state: ClusterState,
@@ -42,7 +42,8 @@ export function planMove(
     const brick = brickOf(state, holder);
     if (brick?.status !== "up" || !isReachable(brick)) return null;
   }
-  const ideal = compare(state, wanted, [], lastingPlacement(state, copies).order(key)).missing;
+  const order = lastingPlacement(state, copies).orderNear(key, holders);
+  const ideal = compare(state, wanted, [], order).missing;
   const misplaced = holders.filter((holder) => !ideal.includes(holder) && !pins.includes(holder));
   // The fullest brick gives its copy away first.
   const usedShare = (number: BrickNumber) => usedShareOf([brickOf(state, number)!]);

@@ -104,7 +104,7 @@ function planChunk(
   const chunk = { key, grain, chunkBytes: chunkSectors * sectorBytes, living: sources.length };
   const task = { ...chunk, sources, kept: staying, targets: [], full: true, lost: false, from: 0 };
   if (!isShort(state, { copies }, holders)) return task;
-  const open = repairPlacement(state, copies, pins[0] ?? null).order(key);
+  const open = repairPlacement(state, copies, pins[0] ?? null).orderNear(key, holders);
   // The key decides which brick gives up its copy, so that the freed space is spread evenly.
   const ranked = [...new Set([...open, ...sources, ...staying])].filter((brick) =>
     staying.includes(brick),

@@ -291,7 +291,7 @@ export class ChunkWriter {
 
   /** The bricks that may take the chunk, the best first. */
   #orderOf(storing: Storing): readonly BrickNumber[] {
-    const order = this.#placementOf(storing).order(storing.key);
+    const order = this.#placementOf(storing).orderNear(storing.key);
     const preferred = storing.preferred?.filter((brick) => order.includes(brick));
     return preferred === undefined ? order : [...new Set([...preferred, ...order])];
   }
