@@ -87,6 +87,20 @@ export function carriedOutboardBytes(chunkBytes: number, dataFragments: number):
   return isCarried ? outboardBytes(chunkBytes) : 0;
 }
 
+/**
+ * Where slices [first, first + count) of a stored fragment's piece begin, and the length of the
+ * outboard at its end. Null if it has no such slices.
+ */
+export function slicesInFragment(name: Buffer, lengthBytes: number, first: number, count: number) {
+  const place = placeOfName(name);
+  if (place === null || place.index >= place.dataFragments) return null;
+  const tailBytesPerSlice = outboardBytes(place.dataFragments * hashSliceBytes);
+  const slices = (lengthBytes - fragmentHeaderBytes) / (hashSliceBytes + tailBytesPerSlice);
+  if (!Number.isInteger(slices) || first + count > slices) return null;
+  const fromBytes = fragmentHeaderBytes + first * hashSliceBytes;
+  return { fromBytes, tailBytes: slices * tailBytesPerSlice };
+}
+
 /** The length of a fragment as it is stored. */
 export function fragmentBytes(chunkBytes: number, { dataFragments, index }: FragmentPlace): number {
   const tailBytes = index < dataFragments ? carriedOutboardBytes(chunkBytes, dataFragments) : 0;

@@ -1,3 +1,9 @@
+import {
+  dataFragmentCounts,
+  fragmentName,
+  fragmentsMax,
+  joinFragments,
+} from "../chunk/fragment.ts";
 import { liveGeneration } from "../cluster/branches.ts";
 import {
   grainsPerShardRun,
@@ -18,7 +24,7 @@ import type { StoppedStore } from "./stopped-store.ts";
 export type Loss =
   /** No brick folder has the map records of these sectors, so their contents are unknown. */
   | "unmapped"
-  /** The map references a chunk of which no brick folder has an intact copy. */
+  /** The map references a chunk of which no brick folder has an intact copy or enough fragments. */
   | "chunk";
 
 /** A contiguous range of sectors in a grain. */
@@ -34,7 +40,7 @@ export interface SectorRun extends Sectors {
 
 export interface StoppedVolumeDeps {
   readonly shards: VolumeShards;
-  readonly stores: readonly StoppedStore[];
+  readonly stores: readonly Pick<StoppedStore, "mayHave" | "read">[];
   /** Returns null if none of the bricks' data folders has a replica of the shard. */
   shard(number: number): MergedShard | null;
 }
@@ -115,11 +121,12 @@ export class StoppedVolume {
    * Predicts from the indexes which nonzero parts of the grain are lost, without reading chunks.
    */
   look({ extents, isWhole }: StoppedGrain): (Sectors & { readonly loss: Loss | null })[] {
-    const { stores } = this.#deps;
+    const has = (name: Buffer) => this.#deps.stores.some((store) => store.mayHave(name));
     return partsOf(extents, isWhole).map((part) => {
       if (!("key" in part)) return { ...part, loss: "unmapped" };
       const { firstSector, sectorCount, key } = part;
-      const isThere = stores.some((store) => store.mayHave(key));
+      const hasEnough = (k: number) => fragmentNames(key, k).filter(has).length >= k;
+      const isThere = has(key) || dataFragmentCounts.some(hasEnough);
       return { firstSector, sectorCount, loss: isThere ? null : "chunk" };
     });
   }
@@ -144,7 +151,21 @@ export class StoppedVolume {
     return runs;
   }
 
+  /** Ignores the extent's storage form, because a folder's map may be older than a rewrite. */
   async #readChunk(key: Buffer): Promise<Buffer | null> {
+    let chunk = await this.#readStored(key);
+    for (const dataFragments of dataFragmentCounts) {
+      const fragments: Buffer[] = [];
+      for (const name of chunk === null ? fragmentNames(key, dataFragments) : []) {
+        const bytes = fragments.length < dataFragments ? await this.#readStored(name) : null;
+        if (bytes !== null) fragments.push(bytes);
+      }
+      chunk ??= joinFragments(key, fragments);
+    }
+    return chunk;
+  }
+
+  async #readStored(key: Buffer): Promise<Buffer | null> {
     for (const store of this.#deps.stores) {
       const bytes = await store.read(key);
       if (bytes !== null) return bytes;
@@ -168,6 +189,10 @@ export class StoppedVolume {
 export function grainsToRunEnd(firstGrain: number, endGrain: number): number {
   const runEnd = firstGrain + grainsPerShardRun - (firstGrain % grainsPerShardRun);
   return Math.min(runEnd, endGrain) - firstGrain;
+}
+
+function fragmentNames(key: Buffer, k: number): Buffer[] {
+  return Array.from({ length: fragmentsMax(k) }, (_, index) => fragmentName(key, k, index));
 }
 
 function unknownGrains(firstGrain: number, count: number): StoppedGrain[] {

@@ -220,7 +220,7 @@ test("a snapshot read retries a missing chunk before it reports the data as lost
   t.mock.method(ChunkReader.prototype, "fetch", function (this: ChunkReader, ...asked) {
     const fault = isGone ? "lost" : faults.shift();
     if (fault === undefined) fetch.apply(this, asked);
-    else asked[2]({ ok: false, fault });
+    else asked[1]({ ok: false, fault });
   } satisfies typeof fetch);
   for (const some of [["lost"], ["away", "away", "away"], ["lost", "away"]] as const) {
     faults.push(...some);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { cutChunk, fragmentName } from "../../chunk/fragment.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import {
   areSlicesOf,
@@ -180,4 +181,24 @@ test("slice hashes are not stored on a full file system", async () => {
   host.fail = null;
   assert.equal(await readSlice(host, store, chunk!, 2), chunkBytes);
   assert.equal(await readSlice(host, store, chunk!, 3), partBytes);
+});
+
+test("a data fragment gives its slices with the chunk's outboard, and parity gives none", async () => {
+  const store = await openStore(new TraceHost());
+  const chunk = new Prng(6).fill(Buffer.alloc(chunkBytes));
+  const key = chunkKey(chunk);
+  const nameOf = (index: number) => fragmentName(key, 4, index);
+  for (const [index, bytes] of cutChunk(key, chunk, 4, 5).entries()) {
+    await new Promise((resolve) => store.chunks.put(nameOf(index), bytes, origin, resolve));
+  }
+  const bytes = chunk.subarray(9 * hashSliceBytes, 11 * hashSliceBytes);
+  const { slices } = store.chunks;
+  assert.deepEqual(await slices.read(nameOf(2), 1, 2), {
+    ok: true,
+    outboard: outboardOf(chunk),
+    bytes,
+  });
+  assert.equal((await slices.read(nameOf(2), 3, 2)).ok, false);
+  assert.equal((await slices.read(nameOf(4), 0, 1)).ok, false);
+  await store.close();
 });

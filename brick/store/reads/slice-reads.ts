@@ -1,4 +1,5 @@
 import { ChunkCache, outboardPart } from "../../chunk/chunk-cache.ts";
+import { isFragmentLength, slicesInFragment } from "../../chunk/fragment.ts";
 import { hashSliceBytes, isOutboardOf, isSliced, outboardOf } from "../../chunk/outboard.ts";
 import { DiskError } from "../../host/host.ts";
 import type { RecordLocation } from "../../log/log.ts";
@@ -66,10 +67,25 @@ export class SliceReads {
     first: number,
     count: number,
   ): SliceRead | Promise<SliceRead> {
+    if (entry !== null && isFragmentLength(entry.lengthBytes)) {
+      return this.#readOfFragment({ key, entry, first, count });
+    }
     if (entry === null || !isWithin(entry, first, count)) return absent;
     const wanted = { key, entry, first, count };
     const outboard = this.#findOutboard(wanted);
     return this.#readSlicesNow(wanted, outboard) ?? this.#readSlicesLater(wanted, outboard);
+  }
+
+  /** One read gets the slices and the fragment's outboard. The caller must verify both. */
+  async #readOfFragment({ key, entry, first, count }: Wanted): Promise<SliceRead> {
+    const place = slicesInFragment(key, entry.lengthBytes, first, count);
+    if (place === null || entry.damaged) return absent;
+    const rest = await this.#readPart(entry, place.fromBytes, entry.lengthBytes - place.fromBytes);
+    if (rest === null) return unread;
+    const bytes = Buffer.from(rest.subarray(0, count * hashSliceBytes));
+    const outboard = Buffer.from(rest.subarray(-place.tailBytes));
+    if (isLent(rest)) giveBack(rest);
+    return { ok: true, outboard, bytes };
   }
 
   /** Keeps the slice hashes of a chunk that is about to be stored here. */

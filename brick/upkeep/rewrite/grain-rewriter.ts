@@ -167,11 +167,11 @@ export class GrainRewriter {
   /** Reads and verifies the chunks into `memory`, by key. Null if any cannot be read now. */
   async #read(sources: readonly Source[], memory: LentMemory): Promise<Map<string, Buffer> | null> {
     const found = new Map<string, Buffer>();
-    const reads = sources.map(({ key, holders }) => {
+    const reads = sources.map((source) => {
       return new Promise<boolean>((resolve) => {
-        this.#reader.fetch(key, holders, (outcome) => {
+        this.#reader.fetch(source, (outcome) => {
           if (outcome.ok) {
-            found.set(keyName(key), outcome.bytes);
+            found.set(keyName(source.key), outcome.bytes);
             outcome.memory?.hold();
             memory.add(() => outcome.memory?.release());
           }

@@ -17,22 +17,22 @@ import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { ByBrick } from "./by-brick.ts";
 import type { ChunkContext } from "./chunk-context.ts";
+import { CodedSearch, type FetchFragment } from "./coded-search.ts";
+import { type FetchOutcome, searchName, type WantedChunk } from "./wanted-chunk.ts";
 
 const sweepEveryMs = 10;
+/** The name of a search for a fragment. Readers share the search for its chunk instead. */
+const unshared = "";
 
-export type FetchOutcome =
-  /** If set, `memory` is the pooled memory of `bytes`. Hold it to keep them past the callback. */
-  | { ok: true; bytes: Buffer; memory: LentMemory | null }
-  /** Every brick that may hold the chunk has reported it absent or damaged. */
-  | { ok: false; fault: "lost" }
-  /** The chunk was not found, but some bricks have not answered. */
-  | { ok: false; fault: "away" };
+type Done = (outcome: FetchOutcome) => void;
 
 /** The search for one chunk, shared by all its concurrent readers. */
 interface Search extends Keyed<Search> {
   readonly key: Buffer;
   readonly holders: readonly BrickNumber[];
-  readonly waiting: ((outcome: FetchOutcome) => void)[];
+  /** If set, only `holders` are asked, and this is called in place of a hedge. */
+  slow: (() => void) | null;
+  readonly waiting: Done[];
   /** All bricks in the key's placement order. Computed only if the map's locations fail. */
   order: readonly BrickNumber[] | null;
   readonly asked: Set<BrickNumber>;
@@ -77,32 +77,33 @@ export class ChunkReader {
   }
 
   /** Starts or joins a search for the chunk. Requests are batched until `flush`. */
-  fetch(key: Buffer, holders: readonly BrickNumber[], done: (outcome: FetchOutcome) => void): void {
-    const name = key.toString("latin1");
+  fetch(chunk: WantedChunk, done: Done): void {
+    const name = searchName(chunk);
     const running = this.#searches.get(name);
     if (running !== undefined) {
       running.waiting.push(done);
       return;
     }
-    const search: Search = {
-      key,
-      name,
-      next: null,
-      holders: this.#sortHints(key, holders),
-      waiting: [done],
-      order: null,
-      asked: new Set(),
-      without: new Set(),
-      inFlight: 0,
-      alone: false,
-      ended: false,
-    };
+    const { key, holders, dataFragments } = chunk;
+    const search = newSearch(key, name, dataFragments ? [] : this.#sortHints(key, holders), done);
     this.#searches.add(search);
-    this.#askNext(search);
+    if (dataFragments === undefined) this.#askNext(search);
+    else {
+      const end = (outcome: FetchOutcome) => this.#end(search, outcome);
+      const coded = { key, holders, dataFragments };
+      new CodedSearch(this.#context, coded, this.#fetchFragment, end).advance();
+    }
   }
 
-  isSearching(key: Buffer): boolean {
-    return this.#searches.get(key.toString("latin1")) !== undefined;
+  readonly #fetchFragment: FetchFragment = (name, from, done) => {
+    const search = newSearch(name, unshared, from === null ? [] : [from.holder], done);
+    search.slow = from?.slow ?? null;
+    this.#askNext(search);
+    return search;
+  };
+
+  isSearching(chunk: WantedChunk): boolean {
+    return this.#searches.get(searchName(chunk)) !== undefined;
   }
 
   /** The brick to read the chunk from first, or null if no brick with a copy is reachable. */
@@ -136,6 +137,7 @@ export class ChunkReader {
     this.#sweep?.cancel();
     this.#sweep = null;
     for (const search of this.#searches.clear()) search.ended = true;
+    for (const search of this.#frames.flatMap((frame) => frame.searches)) search.ended = true;
     this.#frames.length = 0;
     this.#outgoing.takeAll();
   }
@@ -180,6 +182,7 @@ export class ChunkReader {
     for (const brick of search.holders) {
       if (!search.asked.has(brick) && isReachable(state.bricks[String(brick)])) return brick;
     }
+    if (search.slow !== null) return null;
     search.order ??= readPlacement(state).order(search.key);
     for (const brick of search.order) {
       if (!search.asked.has(brick) && isReachable(state.bricks[String(brick)])) return brick;
@@ -266,7 +269,7 @@ export class ChunkReader {
 
   #end(search: Search, outcome: FetchOutcome): void {
     search.ended = true;
-    this.#searches.remove(search);
+    if (search.name !== unshared) this.#searches.remove(search);
     for (const done of search.waiting) done(outcome);
   }
 
@@ -290,7 +293,8 @@ export class ChunkReader {
       for (const search of frame.searches) {
         if (search.ended) continue;
         stats.readHedges += 1;
-        this.#askNext(search);
+        if (search.slow === null) this.#askNext(search);
+        else search.slow();
       }
     }
     this.flush();
@@ -302,4 +306,21 @@ function allAnswered(state: ClusterState, without: ReadonlySet<BrickNumber>): bo
   return Object.values(state.bricks).every(
     (brick) => !mayHoldChunks(brick) || without.has(brick.number),
   );
+}
+
+function newSearch(key: Buffer, name: string, holders: readonly BrickNumber[], done: Done): Search {
+  return {
+    key,
+    name,
+    next: null,
+    holders,
+    slow: null,
+    waiting: [done],
+    order: null,
+    asked: new Set(),
+    without: new Set(),
+    inFlight: 0,
+    alone: false,
+    ended: false,
+  };
 }

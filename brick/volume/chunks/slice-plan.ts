@@ -1,3 +1,4 @@
+import { carriedOutboardBytes, fragmentName } from "../../chunk/fragment.ts";
 import { hashSliceBytes, isSliced } from "../../chunk/outboard.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { sectorBytes } from "../../sizes.ts";
@@ -8,6 +9,15 @@ export interface SlicesWanted {
   readonly chunkBytes: number;
   readonly first: number;
   readonly count: number;
+  /** Set if the chunk is erasure-coded. */
+  readonly fragment?: FragmentSlices | undefined;
+}
+
+/** The fragment that has the slices, and where they begin in its piece. */
+interface FragmentSlices {
+  readonly key: Buffer;
+  readonly index: number;
+  readonly first: number;
 }
 
 /** When more than this share of a chunk is wanted, the whole chunk is read. */
@@ -55,5 +65,12 @@ export function slicesFor(
   // The extent overruns its chunk. Leave it to the whole-chunk read to report the error.
   if ((first + count) * hashSliceBytes > chunkBytes) return null;
   if (Math.max(count, costs) * hashSliceBytes > chunkBytes * shareMax) return null;
-  return { key: extent.key, chunkBytes, first, count };
+  const { key, dataFragments } = extent;
+  if (dataFragments === undefined) return { key, chunkBytes, first, count };
+  if (carriedOutboardBytes(chunkBytes, dataFragments) === 0) return null;
+  const pieceSlices = chunkBytes / dataFragments / hashSliceBytes;
+  const [index, inPiece] = [Math.floor(first / pieceSlices), first % pieceSlices];
+  if (inPiece + count > pieceSlices) return null;
+  const fragment = { key: fragmentName(key, dataFragments, index), index, first: inPiece };
+  return { key, chunkBytes, first, count, fragment };
 }

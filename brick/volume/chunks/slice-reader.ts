@@ -85,13 +85,14 @@ export class SliceReader {
       done(null);
       return;
     }
-    if (brick === this.#context.self) {
+    // The store cannot verify a fragment's outboard, so an own fragment is fetched like any other.
+    if (brick === this.#context.self && wanted.fragment === undefined) {
       this.#fetchOwn(wanted, done);
       return;
     }
-    const { key, chunkBytes, first, count } = wanted;
+    const { key, chunkBytes, first, count, fragment } = wanted;
     const outboard = this.#cache.get(key, outboardPart) ?? null;
-    this.#outgoing.add(brick, { key, chunkBytes, first, count, done, outboard });
+    this.#outgoing.add(brick, { key, chunkBytes, first, count, fragment, done, outboard });
   }
 
   #fetchOwn({ key, first, count }: SlicesWanted, done: Wish["done"]): void {
@@ -160,8 +161,9 @@ export class SliceReader {
     const { calls, options } = this.#context;
     const frame = this.#beginFrame(brick, wishes);
     const body = encodeSliceRequest(
-      wishes.map(({ key, first, count, outboard }) => {
-        return { key, first, count, withOutboard: outboard === null };
+      wishes.map((wish) => {
+        const { key, first } = wish.fragment ?? wish;
+        return { key, first, count: wish.count, withOutboard: wish.outboard === null };
       }),
     );
     calls.call(brick, messageType.chunkSlices, body, options.chunkTimeoutMs, (reply) => {

@@ -1,8 +1,9 @@
 import { slicesPart, wholePart } from "../../chunk/chunk-cache.ts";
 import { hashSliceBytes } from "../../chunk/outboard.ts";
+import { isAsWritten } from "../../map/table/grain.ts";
 import { giveBack, isLent, LentMemory } from "../../memory/lent-memory.ts";
-import type { FetchOutcome } from "../chunks/chunk-reader.ts";
 import type { SlicesWanted } from "../chunks/slice-plan.ts";
+import type { FetchOutcome } from "../chunks/wanted-chunk.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import type { ReadAhead } from "./read-ahead.ts";
 import { type Awaited, isAwaited, isSameChunk, type Part, slicesOf } from "./read-parts.ts";
@@ -98,9 +99,10 @@ export class ChunkSources {
 
   /** Fetches only the needed slices, unless the whole chunk is needed or already in flight. */
   #fetchSlices(part: Part, index: number, round: number, wanted: SlicesWanted | null): boolean {
-    const { key, holders } = part.extents[index]!;
+    const extent = part.extents[index]!;
+    const { key, holders } = extent;
     const { chunks, reader, slices } = this.#attached;
-    if (wanted === null || reader.isSearching(key)) return false;
+    if (wanted === null || reader.isSearching(extent)) return false;
     const fromBytes = wanted.first * hashSliceBytes;
     const cachePart = slicesPart(wanted.first, wanted.count);
     const cached = chunks.get(key, cachePart);
@@ -108,7 +110,9 @@ export class ChunkSources {
       this.#receiver.chunkFound(part, index, cached, fromBytes);
       return true;
     }
-    slices.fetch(wanted, reader.preferredHolder(key, holders), (bytes) => {
+    const { fragment } = wanted;
+    const able = fragment ? holders.slice(fragment.index, fragment.index + 1) : holders;
+    slices.fetch(wanted, reader.preferredHolder(key, able), (bytes) => {
       if (bytes !== null) chunks.put(key, bytes, cachePart);
       if (part.round !== round) return;
       if (bytes !== null) {
@@ -122,16 +126,18 @@ export class ChunkSources {
   }
 
   #queueForOwnDisk(part: Part, index: number, round: number): boolean {
-    const { key, holders } = part.extents[index]!;
+    const extent = part.extents[index]!;
     const { reader, slices } = this.#attached;
-    if (!slices.isOwn(holders) || reader.isSearching(key)) return false;
+    if (!isAsWritten(extent) || !slices.isOwn(extent.holders) || reader.isSearching(extent))
+      return false;
     this.#own.push({ part, index, round });
     return true;
   }
 
   #askHolders(part: Part, index: number, round: number): true {
-    const { key, holders } = part.extents[index]!;
-    this.#attached.reader.fetch(key, holders, (outcome) => {
+    this.#attached.reader.fetch(part.extents[index]!, (outcome) => {
+      // Repair may have moved the fragment. With the cached holders, every read would decode.
+      if (outcome.ok && outcome.isDegraded) this.#attached.map.forget(part.grain);
       if (part.round === round) this.#fetched(part, index, outcome);
     });
     return true;

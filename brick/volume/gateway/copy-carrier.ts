@@ -1,9 +1,9 @@
 import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
 import { missingPin } from "../../cluster/redundancy.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
-import { type Extent, hasChunk } from "../../map/table/grain.ts";
+import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
-import type { FetchOutcome } from "../chunks/chunk-reader.ts";
+import { type FetchOutcome, searchName } from "../chunks/wanted-chunk.ts";
 import type { Piece } from "../piece.ts";
 import type { VolumeFault } from "../volume.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
@@ -40,6 +40,7 @@ const retryEveryMs = 100;
  * Copies by reading and writing, where the target can't refer to the source's chunks:
  *
  * - from or to an encrypted volume, because ciphertext is bound to its address;
+ * - from erasure-coded chunks, because only a primary's own rewrite may name fragments;
  * - where the target's pinned brick lacks a chunk, because it needs all acknowledged data;
  * - where a mirror streams the target's writes, because the other site has none of these chunks.
  */
@@ -59,9 +60,10 @@ export class CopyCarrier {
   isNeededFor(found: CopyStep["found"]): boolean {
     const { record } = this.#attached;
     if (carriesAll(this.#attached, this.#source)) return true;
+    const chunks = [...found.values()].flat().filter(hasChunk);
+    if (!chunks.every(isAsWritten)) return true;
     if (record.pin === undefined) return false;
     const state = this.#attached.state();
-    const chunks = [...found.values()].flat().filter(hasChunk);
     return chunks.some(({ holders }) => missingPin(state, record, holders) !== null);
   }
 
@@ -95,10 +97,7 @@ export class CopyCarrier {
     };
     const { reader } = this.#attached;
     for (const share of shares) {
-      const { key, holders } = share.extent;
-      reader.fetch(key, holders, (outcome) => {
-        end(this.#take(step, share, cipher, outcome, plain));
-      });
+      reader.fetch(share.extent, (outcome) => end(this.#take(step, share, cipher, outcome, plain)));
     }
     reader.flush();
     end(null);
@@ -116,7 +115,7 @@ export class CopyCarrier {
     const atBytes = grain * grainBytes + firstSector * sectorBytes;
     if (!outcome.ok) {
       // The chunk may have been rewritten. It is lost only if a second look-up still returns it.
-      const name = extent.key.toString("latin1");
+      const name = searchName(extent);
       if (outcome.fault !== "lost") return "again";
       if (this.#lost.has(name)) return { code: "lost", offsetBytes: atBytes };
       this.#lost.add(name);
@@ -131,8 +130,13 @@ export class CopyCarrier {
   }
 }
 
+/** Whether a copy from `source` is likely to move data, so that it counts towards limits. */
+export function mayCarry(attached: AttachedVolume, source?: VolumeRecord): boolean {
+  return carriesAll(attached, source) || source?.dataFragments !== undefined;
+}
+
 /** Whether a copy from `source` moves all its data, wherever the chunks are. */
-export function carriesAll({ cipher, mirror }: AttachedVolume, source?: VolumeRecord): boolean {
+function carriesAll({ cipher, mirror }: AttachedVolume, source?: VolumeRecord): boolean {
   return mirror?.isActive === true || cipher !== null || source?.keyDomain !== undefined;
 }
 

@@ -4,6 +4,7 @@ import type { Extent } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { stage } from "../../metrics/stage-times.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
+import { searchName } from "../chunks/wanted-chunk.ts";
 import type { VolumeFault, VolumeRead } from "../volume.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import { type ChunkReceiver, ChunkSources } from "./chunk-sources.ts";
@@ -397,12 +398,12 @@ export class Reads implements ChunkReceiver {
 
   /**
    * Looks the grain up again, since the chunk may have been rewritten. The data is lost only if the
-   * current map record still references the same chunk and no brick has it.
+   * current map record still references the same chunk in the same form, and no brick has it.
    */
   chunkMissing(part: Part, index: number, fault: "lost" | "away"): void {
     if (part.read.answered) return;
     const extent = part.extents[index]!;
-    const name = extent.key.toString("latin1");
+    const name = searchName(extent);
     if (fault === "lost" && part.lostKeys?.has(name)) {
       const offsetBytes = part.grain * grainBytes + extent.firstSector * sectorBytes;
       const lostAt = Math.max(part.read.offsetBytes, offsetBytes);

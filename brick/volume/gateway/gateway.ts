@@ -13,7 +13,7 @@ import {
 } from "../volume-command.ts";
 import { AttachedVolume, type GatewayDeps } from "./attached-volume.ts";
 import { atomicWriteOf, type Change, copyOf, unmapOf, writeOf } from "./change.ts";
-import { carriesAll } from "./copy-carrier.ts";
+import { mayCarry } from "./copy-carrier.ts";
 import { CrossShardWrites } from "./cross-shard-writes.ts";
 import { Allocations } from "./gateway-allocation.ts";
 import { type Abandonable, Reads } from "./gateway-reads.ts";
@@ -69,7 +69,7 @@ export class Gateway extends VolumeCommands<Origin> {
   #movedBytes(command: VolumeCommand): number {
     const moves =
       command.type === "copy"
-        ? carriesAll(this.attached, this.#sourceVolume(command))
+        ? mayCarry(this.attached, this.#sourceVolume(command))
         : command.type !== "unmap" && command.type !== "allocation";
     return moves ? commandBytes(command) : 0;
   }

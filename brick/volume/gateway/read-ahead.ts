@@ -5,7 +5,8 @@ import type { LentMemory } from "../../memory/lent-memory.ts";
 import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 import { grainBytes, MiB, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
-import type { ChunkReader, FetchOutcome } from "../chunks/chunk-reader.ts";
+import type { ChunkReader } from "../chunks/chunk-reader.ts";
+import type { FetchOutcome } from "../chunks/wanted-chunk.ts";
 import type { VolumeStats } from "../stats.ts";
 import type { MapCache } from "./map-cache.ts";
 import type { PrefetchedChunk, ReadAheadBudget } from "./read-ahead-budget.ts";
@@ -105,10 +106,11 @@ export class ReadAhead {
   }
 
   /** Prefetches a chunk. Returns false if the budget is full. */
-  #prefetch({ key, holders, chunkSectors }: Extent): boolean {
+  #prefetch(extent: Extent): boolean {
+    const { key, chunkSectors } = extent;
     const { reader, readAheadBudget, stats } = this.#attached;
     const name = keyName(key);
-    if (this.#chunks.get(name) !== undefined || reader.isSearching(key)) return true;
+    if (this.#chunks.get(name) !== undefined || reader.isSearching(extent)) return true;
     const lengthBytes = chunkSectors * sectorBytes;
     // Evict the oldest unused chunks: their stream has ended or moved elsewhere.
     while (this.#bytes + lengthBytes > aheadBytesMax) this.#drop(this.#order.first!);
@@ -120,7 +122,7 @@ export class ReadAhead {
     this.#chunks.add(ahead);
     this.#bytes += lengthBytes;
     stats.aheadBytes += lengthBytes;
-    reader.fetch(key, holders, (outcome) => this.#fetched(ahead, outcome));
+    reader.fetch(extent, (outcome) => this.#fetched(ahead, outcome));
     return true;
   }
 

@@ -4,6 +4,7 @@ import type { Extent } from "../../map/table/grain.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
 import { grainBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
+import { searchName } from "../chunks/wanted-chunk.ts";
 import { assemble } from "../gateway/read-parts.ts";
 
 /** A chunk's data in pooled memory, which is reused after `release`. */
@@ -17,7 +18,8 @@ interface BorrowedChunk {
 interface MissingChunk {
   readonly ok: false;
   readonly fault: "lost" | "away";
-  readonly key: Buffer;
+  /** The chunk and its storage form (`searchName`). */
+  readonly name: string;
 }
 
 export type GrainRead =
@@ -63,8 +65,8 @@ export class GrainChunks {
     }
   }
 
-  #borrow({ key, holders }: Extent): Promise<BorrowedChunk | MissingChunk> {
-    const cached = this.#chunks.get(key);
+  #borrow(extent: Extent): Promise<BorrowedChunk | MissingChunk> {
+    const cached = this.#chunks.get(extent.key);
     if (cached !== undefined) {
       const release = () => {
         if (isLent(cached)) giveBack(cached);
@@ -73,9 +75,9 @@ export class GrainChunks {
     }
     this.#flushSoon();
     return new Promise((resolve) => {
-      this.#reader.fetch(key, holders, (outcome) => {
+      this.#reader.fetch(extent, (outcome) => {
         if (!outcome.ok) {
-          resolve({ ...outcome, key });
+          resolve({ ...outcome, name: searchName(extent) });
           return;
         }
         const { bytes, memory } = outcome;

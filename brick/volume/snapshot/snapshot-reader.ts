@@ -166,7 +166,7 @@ export class SnapshotReader implements SnapshotSource {
 
   /**
    * A chunk that is not found may have been replaced by defragmentation, so the map is looked up
-   * again. The data is lost only if the map still references the same chunk.
+   * again. The data is lost only if the map still references the same chunk in the same form.
    */
   async #readGrain(
     grain: number,
@@ -175,12 +175,12 @@ export class SnapshotReader implements SnapshotSource {
   ): Promise<Buffer> {
     const { host, options } = this.#deps.context;
     const deadlineMs = host.clock.nowMs() + options.operationDeadlineMs;
-    let lostKey: Buffer | null = null;
+    let lostName: string | null = null;
     let read = await this.#grains.read(grain, extents, cipher);
     while (!read.ok) {
       if (read.fault === "lost") {
-        if (lostKey?.equals(read.key)) throw await this.#lostOrDeleted(grain);
-        lostKey = read.key;
+        if (lostName === read.name) throw await this.#lostOrDeleted(grain);
+        lostName = read.name;
       }
       if (host.clock.nowMs() >= deadlineMs) throw unreadable(grain, read);
       await pauseFor(host.clock, againMs);

@@ -9,7 +9,7 @@ import {
   type PutStatus,
   putStatus,
 } from "../../chunk/chunk-messages.ts";
-import { isIntact } from "../../chunk/fragment.ts";
+import { isIntact, slicesInFragment } from "../../chunk/fragment.ts";
 import { decodeChunkMark } from "../../chunk/mark-messages.ts";
 import { hashSliceBytes, isSliced, outboardOf } from "../../chunk/outboard.ts";
 import { decodeChunkPuts, encodeChunkPutsReply } from "../../chunk/puts-messages.ts";
@@ -103,6 +103,12 @@ export class FakeBrick {
       this.sliceGets += 1;
       const results = decodeSliceRequest(body)!.map(({ key, first, count, withOutboard }) => {
         const bytes = this.chunks.get(key.toString("hex"));
+        const place = bytes && slicesInFragment(key, bytes.length, first, count);
+        if (place) {
+          const part = bytes.subarray(place.fromBytes, place.fromBytes + count * hashSliceBytes);
+          const outboard = withOutboard ? bytes.subarray(-place.tailBytes) : null;
+          return { status: getStatus.found, outboard, bytes: part };
+        }
         if (bytes === undefined || !isSliced(bytes.length)) return { status: getStatus.absent };
         const part = bytes.subarray(first * hashSliceBytes, (first + count) * hashSliceBytes);
         const outboard = withOutboard ? outboardOf(bytes) : null;

@@ -2,6 +2,7 @@ import { newBrick } from "../../../control/state/brick-commands.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
 import { firstView } from "../../../control/state/first-view.ts";
 import { assert } from "../../assert.ts";
+import { cutChunk, fragmentName } from "../../chunk/fragment.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { handoffBranch } from "../../cluster/branch-numbers.ts";
 import type {
@@ -58,6 +59,7 @@ interface Sector {
   chunkSector: number;
   chunkSectors: number;
   keyDomain: number | undefined;
+  dataFragments?: number;
   holders: readonly BrickNumber[];
 }
 
@@ -104,6 +106,19 @@ export class FakeCluster {
 
   get volume(): VolumeRecord {
     return this.state.volumes.disk!;
+  }
+
+  /** Rewrites a chunk as fragments, of which `holders[i]` gets the i-th, and drops its copies. */
+  code(chunk: Buffer, dataFragments: number, holders: readonly BrickNumber[]): void {
+    const key = chunkKey(chunk);
+    for (const brick of this.bricks.values()) brick.chunks.delete(key.toString("hex"));
+    for (const [index, bytes] of cutChunk(key, chunk, dataFragments, holders.length).entries()) {
+      const name = fragmentName(key, dataFragments, index).toString("hex");
+      this.brick(holders[index]!).chunks.set(name, bytes);
+    }
+    for (const sector of this.shards.flatMap(({ grains }) => [...grains.values()].flat())) {
+      if (sector?.key.equals(key)) Object.assign(sector, { dataFragments, holders });
+    }
   }
 
   shardRecordOf(offsetBytes: number): ShardRecord {

@@ -1,0 +1,25 @@
+import type { ChunkForm, Extent } from "../../map/table/grain.ts";
+import type { LentMemory } from "../../memory/lent-memory.ts";
+
+/** A chunk as an extent names it. */
+export type WantedChunk = Pick<Extent, "key" | "holders"> & ChunkForm;
+
+export type FetchOutcome =
+  /**
+   * If set, `memory` is the pooled memory of `bytes`. Hold it to keep them past the callback.
+   * `isDegraded` says that a data fragment did not come from the brick that the extent names.
+   */
+  | { ok: true; bytes: Buffer; memory: LentMemory | null; isDegraded?: boolean }
+  /** Every brick that may hold the chunk has reported it absent or damaged. */
+  | { ok: false; fault: "lost" }
+  /** The chunk was not found, but some bricks have not answered. */
+  | { ok: false; fault: "away" };
+
+/**
+ * Names a chunk in one storage form. A rewrite changes the form and keeps the key, so a search that
+ * failed for one form says nothing about another.
+ */
+export function searchName({ key, dataFragments }: WantedChunk): string {
+  const name = key.toString("latin1");
+  return dataFragments === undefined ? name : name + dataFragments;
+}
