@@ -7,6 +7,7 @@ import { isSteady } from "../../brick/cluster/epochs.ts";
 import { areTogether } from "../../brick/cluster/failure-domain.ts";
 import { isAuditDue, isGone, isRefilling, shardLosses } from "../../brick/cluster/losses.ts";
 import { mayHoldChunks } from "../../brick/cluster/placement.ts";
+import type { Code } from "../../brick/cluster/volume-codes.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
@@ -47,14 +48,20 @@ export function isDataSafe(facts: Facts, problems: readonly Problem[]): boolean 
   const [first, ...others] = [...stats.values()].map(({ keysLacking }) => keysLacking);
   const isKeyLost = first?.some((name) => others.every((names) => names.includes(name)));
   return (
-    !isKeyLost &&
-    Object.values(state.volumes).every(({ copies }) => !mayHoldAll(state, weak, copies))
+    !isKeyLost && Object.values(state.volumes).every((volume) => !mayHoldAll(facts, weak, volume))
   );
 }
 
-/** Whether all copies of a correctly placed chunk could be on just these bricks. */
-function mayHoldAll(state: ClusterState, bricks: readonly number[], copies: number): boolean {
-  return bricks.length >= copies && !areTogether(state, bricks, copies);
+/**
+ * Whether all copies of a correctly placed chunk, or m + 1 of its fragments, could be on just these
+ * bricks. A failure domain has up to m fragments, so two domains are enough for that.
+ */
+function mayHoldAll({ state, stats }: Facts, bricks: readonly number[], code: Code): boolean {
+  const mayBeCoded =
+    code.dataFragments !== undefined ||
+    [...stats.values()].some(({ coding }) => coding.branches.some((counts) => counts.dueBytes > 0));
+  const domains = mayBeCoded ? Math.min(2, code.copies) : code.copies;
+  return bricks.length >= code.copies && !areTogether(state, bricks, domains);
 }
 
 /** Reports data whose copies are, or may be, all on bricks that are down. */
@@ -69,7 +76,7 @@ export function unreachableProblems(facts: HealthInput): Finding[] {
     .filter((brick) => isReachable(brick) && isRefilling(brick))
     .map(({ number }) => number);
   const isPossible = Object.values(state.volumes).some(
-    ({ copies }) => copies > 1 && mayHoldAll(state, [...away, ...older], copies),
+    (volume) => volume.copies > 1 && mayHoldAll(facts, [...away, ...older], volume),
   );
   if (!isKnown && !isPossible) return [];
   return [

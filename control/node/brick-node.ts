@@ -28,6 +28,7 @@ import { Heal } from "../../brick/upkeep/repair/heal.ts";
 import type { HealOptions } from "../../brick/upkeep/repair/heal-options.ts";
 import { Refill } from "../../brick/upkeep/repair/refill.ts";
 import { Repair } from "../../brick/upkeep/repair/repair.ts";
+import { Coder } from "../../brick/upkeep/rewrite/coder.ts";
 import { Defrag } from "../../brick/upkeep/rewrite/defrag.ts";
 import type { DefragOptions } from "../../brick/upkeep/rewrite/defrag-options.ts";
 import { Splitter } from "../../brick/upkeep/rewrite/splitter.ts";
@@ -336,6 +337,8 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   });
   const isInOrder = () => repair.pendingShards().length === 0;
   const defrag = new Defrag({ ...deps, isInOrder, options: options.defragOptions ?? {} });
+  const isRepairing = () => repair.isCopying;
+  const coder = new Coder({ ...deps, isRepairing, options: options.defragOptions ?? {} });
   backups = new Backups({
     ...deps,
     random,
@@ -359,6 +362,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     walk,
     splitter,
     defrag,
+    coder,
     audit,
     repair,
     backups,

@@ -17,6 +17,8 @@ import type { PastCount } from "../../brick/upkeep/gc/snapshot-space-walk.ts";
 import type { PinnedCopies } from "../../brick/upkeep/pin/pinned-copies.ts";
 import type { Heal } from "../../brick/upkeep/repair/heal.ts";
 import type { Repair } from "../../brick/upkeep/repair/repair.ts";
+import { addCounts, type CodeCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
+import { type Coder, codeGoal } from "../../brick/upkeep/rewrite/coder.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
 import { projectBytes } from "./project-space.ts";
@@ -149,6 +151,19 @@ const statsSchema = z.object({
   mirrors: z.array(mirrorReport),
   /** The UDP receive buffer of the site port, or 0 if that port is closed. */
   siteBufferBytes: count,
+  /** Erasure coding in the shards led here. The fields of a branch are those of `CodeCounts`. */
+  coding: z.object({
+    /** The settings (`codeGoal`), and the shards that have been counted with them. */
+    goal: z.string(),
+    shards: z.array(count),
+    bytesPerSecond: count,
+    branches: z.array(
+      z.object({
+        ...{ branch: count, codedBytes: count, waitingBytes: count, dueBytes: count },
+        ...{ dataBytes: count, storedBytes: count },
+      }),
+    ),
+  }),
   /** The space that snapshots and recovery points hold in the shards that this brick leads. */
   past: z.object({
     shards: z.array(count),
@@ -185,6 +200,7 @@ interface StatsSources {
   readonly audit: { readonly isSuspicious: boolean };
   readonly volumes: { stalledVolumes(nowMs: number): string[] };
   readonly pins: PinnedCopies;
+  readonly coder: Pick<Coder, "progress">;
   readonly gc: Pick<Gc, "dataBytes" | "guessedBranches" | "pastSpace">;
   readonly control: Control;
   readonly keys: KeyService;
@@ -259,6 +275,7 @@ export function brickStats(node: StatsSources): BrickStats {
     backups: [...node.backups.reports],
     mirrors: node.mirrors.reports(),
     siteBufferBytes: node.sites.network.receiveBufferBytes,
+    coding: node.coder.progress(),
     past: pastStats(past),
   };
 }
@@ -328,4 +345,25 @@ export function mappedBytes(stats: ReadonlyMap<number, BrickStats>): Map<number,
     }
   }
   return mapped;
+}
+
+/**
+ * Sums the counts of erasure coding over all bricks, by branch. They are complete if every shard
+ * has been counted with the settings of `state`. Coding has then caught up with a
+ * branch if its `dueBytes` are 0.
+ */
+export function codeCounts(
+  state: ClusterState,
+  stats: ReadonlyMap<number, Pick<BrickStats, "coding">>,
+): { branches: Map<number, CodeCounts>; isComplete: boolean; bytesPerSecond: number } {
+  const all = [...stats.values()].map(({ coding }) => coding);
+  const branches = new Map<number, CodeCounts>();
+  for (const counts of all.flatMap((coding) => coding.branches)) {
+    addCounts(branches, counts.branch, counts);
+  }
+  const shards = new Set(
+    all.flatMap(({ goal, shards }) => (goal === codeGoal(state) ? shards : [])),
+  );
+  const bytesPerSecond = all.reduce((sum, coding) => sum + coding.bytesPerSecond, 0);
+  return { branches, isComplete: shards.size >= state.shards.length, bytesPerSecond };
 }

@@ -13,7 +13,7 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "machines: status counts the bricks that are down, not their machines",
       file: "control/health/safety.ts",
-      text: " && !areTogether(state, bricks, copies);",
+      text: " && !areTogether(state, bricks, domains);",
       instead: ";",
       scenario: "a cluster that grew machine by machine survives the loss of the first machine",
     },

@@ -90,7 +90,7 @@ export const statusMutants: readonly Mutant[] = [
     {
       name: "loss: repair waits for lost chunks that nobody reads",
       file: "brick/upkeep/repair/repair.ts",
-      text: " && !this.#deps.isWrittenOff(replica, extent.key)",
+      text: " && !this.#deps.isWrittenOff(replica, formKeyOf(extent))",
       instead: "",
       scenario: "the brick with the only good copy is removed only with --accept-loss",
     },

@@ -2,6 +2,7 @@ import { assert } from "../../assert.ts";
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { type BrickNumber, sectorsPerGrain } from "../../sizes.ts";
 import { decodeGrain, hasChunk, holdersMax, isPart, withKeyDomain } from "../table/grain.ts";
+import { type HeldChunk, partsOf, type StoredPart } from "../table/stored-parts.ts";
 import { type EntryKind, entryKinds } from "./entry-kinds.ts";
 import {
   type EntryTail,
@@ -79,23 +80,17 @@ export function changesOf(entry: Entry): readonly MapChange[] {
   }
 }
 
-interface NamedChunk {
-  readonly key: Buffer;
-  readonly holders: readonly BrickNumber[];
+/** Every chunk and fragment that the entry references, also through preserved records. */
+export function chunksOf(entry: Entry): readonly StoredPart[] {
+  return [...newChunksOf(entry), ...chunksIn(entry.preserved)].flatMap(partsOf);
 }
 
-/** Every chunk that the entry references, also through records preserved for snapshots. */
-export function chunksOf(entry: Entry): readonly NamedChunk[] {
-  const chunks = newChunksOf(entry);
-  return entry.preserved.length === 0 ? chunks : [...chunks, ...chunksIn(entry.preserved)];
-}
-
-function chunksIn(records: readonly { readonly record: Buffer }[]): NamedChunk[] {
+function chunksIn(records: readonly { readonly record: Buffer }[]): HeldChunk[] {
   return records.flatMap(({ record }) => decodeGrain(record)!.extents.filter(hasChunk));
 }
 
-/** Like `chunksOf`, but skips preserved records, whose chunks the map already referenced. */
-export function newChunksOf(entry: Entry): readonly NamedChunk[] {
+/** The chunks that the entry names, except in preserved records. A hint may name a fragment. */
+export function newChunksOf(entry: Entry): readonly HeldChunk[] {
   const { key, holders, parts, hints, rewritten } = entry;
   if (hints.length > 0) return hints;
   if (rewritten.length > 0) return chunksIn(rewritten);

@@ -3,6 +3,7 @@ import { dataFragmentCounts, fragmentsMax } from "../../chunk/fragment.ts";
 import { SmallBufferPool } from "../../memory/small-buffers.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import { type BrickNumber, KiB, sectorsPerGrain } from "../../sizes.ts";
+import { fragmentIndexOf } from "./stored-parts.ts";
 
 /** The most bricks that an extent lists as holding its chunk. That is enough to find a copy. */
 export const holdersMax = 8;
@@ -89,12 +90,21 @@ export function unmapSectors(
   return replaceSectors(grain, lastChange, firstSector, sectorCount, put);
 }
 
-/** Replaces the list of bricks that hold the chunk, in every extent that references it. */
+/**
+ * Replaces the bricks that hold what is stored under the name `key`, in every extent that needs it.
+ * A chunk's key changes only extents in copies, and a fragment's name only that one holder. So a
+ * late rehint never undoes a rewrite.
+ */
 export function rehint(grain: Grain, op: number, { key, holders }: MovedChunk): Grain {
   assert(op >= grain.op && holders.length <= holdersMax && !key.equals(zeroKey));
-  const extents = grain.extents.map((extent) =>
-    extent.key.equals(key) ? { ...extent, holders } : extent,
-  );
+  const extents = grain.extents.map((extent) => {
+    if (!extent.dataFragments) return extent.key.equals(key) ? { ...extent, holders } : extent;
+    const index = fragmentIndexOf(extent, key);
+    if (index === null) return extent;
+    const all = Array.from({ length: holdersMax }, (_, at) => extent.holders[at] ?? 0);
+    all[index] = holders[0] ?? 0;
+    return { ...extent, holders: all.slice(0, all.findLastIndex((brick) => brick !== 0) + 1) };
+  });
   return { ...grain, op, extents };
 }
 

@@ -32,8 +32,8 @@ interface EachGrain {
 export type Count<Result = void> = Generator<EachGrain, Result>;
 
 /** When to repeat a count that has just ended. */
-export function nextCountMs(begunMs: number, nowMs: number): number {
-  return nowMs + Math.max(countEveryMs, pausePerCount * (nowMs - begunMs));
+export function nextCountMs(begunMs: number, nowMs: number, everyMsMax = countEveryMs): number {
+  return nowMs + Math.max(Math.min(countEveryMs, everyMsMax), pausePerCount * (nowMs - begunMs));
 }
 
 /** Runs a shard's counts, with one pass for each branch that they ask for. */

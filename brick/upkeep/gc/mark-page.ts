@@ -11,6 +11,7 @@ interface Marked {
   readonly key: Buffer;
   readonly holders: Set<BrickNumber>;
   copies: number;
+  readonly isFragment: boolean;
   /** Bricks that must hold the chunk because of a pinned copy. */
   readonly pins: Set<BrickNumber>;
   /** Bricks that confirmed that they have the chunk and will keep it in this epoch. */
@@ -25,6 +26,8 @@ export interface Correction {
   readonly holders: readonly BrickNumber[];
   /** How many surplus copies are dropped from the map's list, for a later sweep to remove. */
   readonly surplus: number;
+  /** Set for a fragment: only the records that name it on one of these bricks are corrected. */
+  readonly lacking?: readonly BrickNumber[];
 }
 
 /**
@@ -45,6 +48,7 @@ export class MarkPage {
     holders: readonly BrickNumber[],
     copies: number,
     pins: readonly BrickNumber[] = [],
+    isFragment = false,
   ): void {
     const name = keyName(key);
     let marked = this.#marked.get(name);
@@ -54,6 +58,7 @@ export class MarkPage {
         key,
         holders: new Set(),
         copies,
+        isFragment,
         pins: new Set(),
         ...found,
       };
@@ -103,7 +108,16 @@ export class MarkPage {
    */
   corrections(state: ClusterState): Correction[] {
     const found: Correction[] = [];
-    for (const { key, holders, copies, pins, having, lacking } of this.#marked.values()) {
+    for (const marked of this.#marked.values()) {
+      const { key, holders, copies, pins, having, lacking, isFragment } = marked;
+      if (isFragment) {
+        // A holder heals a fragment unless it is full. None is surplus: records that share a chunk
+        // may need the same fragment on different bricks, and would be corrected in every epoch.
+        const unable = lacking.filter((brick) => isFull(state, brick));
+        if (unable.length === 0 || isAnyBrickDown(state)) continue;
+        found.push({ key, holders: having.slice(0, 1), surplus: 0, lacking: unable });
+        continue;
+      }
       if (having.length < copies) {
         // A full brick cannot refetch the chunk. Unlist it, so that repair picks another brick.
         const full = lacking.filter((brick) => isFull(state, brick));
@@ -137,26 +151,32 @@ export class MarkPage {
 
   /**
    * For each brick, the under-replicated chunks that it should hold but lacks. Call once all bricks
-   * have answered. Empty if any could not be asked, because a reboot must not trigger copying.
+   * have answered. Chunks wait until all bricks can be asked, because a reboot must not trigger
+   * copying. A fragment does not wait, and is rebuilt if no brick has it.
    */
   shortfalls(state: ClusterState): Map<BrickNumber, Buffer[]> {
     const short = new Map<BrickNumber, Buffer[]>();
-    if (isAnyBrickDown(state)) return short;
-    for (const { key, copies, having, lacking } of this.#marked.values()) {
-      if (having.length === 0) continue;
+    const isAnyDown = isAnyBrickDown(state);
+    for (const { key, copies, having, lacking, isFragment } of this.#marked.values()) {
+      if (!isFragment && (isAnyDown || having.length === 0)) continue;
       const able = lacking.filter((brick) => !isFull(state, brick));
-      for (const brick of able.slice(0, Math.max(0, copies - having.length))) {
+      for (const brick of isFragment ? able : able.slice(0, Math.max(0, copies - having.length))) {
         addKey(short, brick, key);
       }
     }
     return short;
   }
 
-  /** Chunks that no brick has. Call once all have answered. Empty if any could not be asked. */
+  /**
+   * Chunks that no brick has, and such fragments as their holders cannot heal. Call once all bricks
+   * have answered. Empty if any could not be asked.
+   */
   unfound(state: ClusterState): Buffer[] {
     if (isAnyBrickDown(state)) return [];
-    return [...this.#marked.values()].flatMap(({ key, having }) =>
-      having.length > 0 ? [] : [key],
+    return [...this.#marked.values()].flatMap(({ key, having, lacking, isFragment }) =>
+      having.length > 0 || (isFragment && !lacking.some((brick) => isFull(state, brick)))
+        ? []
+        : [key],
     );
   }
 }

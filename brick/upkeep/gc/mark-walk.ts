@@ -12,10 +12,12 @@ import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeHints } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
+import { partsOf, type StoredPart } from "../../map/table/stored-parts.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
+import { fittingHints } from "../walk/fitting-hints.ts";
 import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import type { GcOptions } from "./gc-options.ts";
@@ -167,7 +169,9 @@ export class MarkWalk {
     for (const entry of replica.pending.values()) {
       const copies = this.#unread.copiesOf(entry.branch);
       if (copies === null) continue;
-      for (const { key, holders } of chunksOf(entry)) pending.add(key, holders, copies);
+      for (const { key, holders, isFragment } of chunksOf(entry)) {
+        pending.add(key, holders, isFragment ? 1 : copies, [], isFragment);
+      }
     }
     return pending;
   }
@@ -220,7 +224,13 @@ export class MarkWalk {
     const tag = isPresentRecord(entry) ? tagOf(entry.branch, entry.grain) : 0;
     for (const extent of entry.value.extents) {
       const { key, holders } = extent;
-      if (hasChunk(extent)) chunks.push({ key, holders, copies, pins, tag, having: 0, lacking: 0 });
+      if (extent.dataFragments !== undefined) {
+        for (const part of partsOf(extent)) {
+          chunks.push({ ...part, copies: 1, pins: [], tag, having: 0, lacking: 0 });
+        }
+      } else if (hasChunk(extent)) {
+        chunks.push({ key, holders, copies, pins, tag, having: 0, lacking: 0 });
+      }
     }
   }
 
@@ -231,11 +241,17 @@ export class MarkWalk {
     page: MarkPage,
     entries: readonly TableEntry[],
   ): void {
-    for (const { key, holders, surplus } of page.corrections(this.#deps.state())) {
+    const state = this.#deps.state();
+    for (const { key, holders, surplus, lacking } of page.corrections(state)) {
+      const isWrong = (part: StoredPart) =>
+        part.key.equals(key) && (lacking?.includes(part.holders[0]!) ?? true);
       for (const { branch, generation, grain, value } of entries) {
-        const extent = value.extents.find((candidate) => candidate.key.equals(key));
+        const extent = value.extents.find((candidate) => partsOf(candidate).some(isWrong));
         if (extent === undefined) continue;
-        const hints = [{ generation, grain, key: Buffer.from(key), holders }];
+        const hint = { generation, grain, key: Buffer.from(key), holders };
+        const isFit =
+          lacking === undefined || fittingHints(replica, state, branch, [hint]).length > 0;
+        const hints = [isFit ? hint : { ...hint, holders: [] }];
         if (!proposeHints(replica, { branch, hints }, epoch)) continue;
         this.counters.corrections += 1;
         if (surplus === 0) continue;

@@ -1,13 +1,12 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
+import type { StoredPart } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import { MarkPage } from "./mark-page.ts";
 
-/** A chunk as one map record names it. */
-export interface NamedChunk {
-  readonly key: Buffer;
-  readonly holders: readonly BrickNumber[];
+/** A chunk or a fragment as one map record names it. */
+export interface NamedChunk extends StoredPart {
   readonly copies: number;
   readonly pins: readonly BrickNumber[];
   /** See `ChunkMarks.tags`. */
@@ -58,9 +57,9 @@ export function unsettledOf(chunks: readonly NamedChunk[]): MarkPage {
   const names = new Set(chunks.filter(isUnsettled).map(({ key }) => keyName(key)));
   const page = new MarkPage();
   if (names.size === 0) return page;
-  for (const { key, holders, copies, pins, having, lacking } of chunks) {
+  for (const { key, holders, copies, pins, having, lacking, isFragment } of chunks) {
     if (!names.has(keyName(key))) continue;
-    page.add(key, holders, copies, pins);
+    page.add(key, holders, copies, pins, isFragment);
     for (const [at, brick] of holders.entries()) {
       if ((having | lacking) & (1 << at))
         page.noteAnswer(brick, [key], [(having & (1 << at)) !== 0]);

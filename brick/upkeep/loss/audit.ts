@@ -11,11 +11,12 @@ import type { MapService } from "../../map/map-service.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import { hasChunk } from "../../map/table/grain.ts";
+import { formKeyOf, type HeldChunk } from "../../map/table/stored-parts.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
-import { findMissing, type SoughtChunk } from "./chunk-search.ts";
+import { findMissing } from "./chunk-search.ts";
 import { LossTally, type LostGrain } from "./loss-tally.ts";
 
 /**
@@ -70,8 +71,8 @@ interface Findings {
   stage: "scanning" | "scanned" | "reported";
   resumeAtMs: number;
   endedMs: number;
-  /** Chunks that no brick has, by `keyName`. */
-  readonly lostKeys: Map<string, Buffer>;
+  /** Chunks that no brick has, or fewer than k fragments of, by the `keyName` of `formKeyOf`. */
+  readonly lostKeys: Map<string, HeldChunk>;
   /** The lost chunks that no volume or snapshot reads. */
   unreadKeys: ReadonlySet<string>;
   readonly grains: LostGrain[];
@@ -184,16 +185,16 @@ export class Audit {
     const { host, calls } = this.#deps;
     const state = this.#deps.state();
     const found = walk.found!;
-    const chunks: (SoughtChunk & { at: LostGrain })[] = [];
+    const chunks: (HeldChunk & { at: LostGrain })[] = [];
     for (const { branch, grain, value } of entries) {
       if (this.#branches.copiesOf(state, branch) === null) continue;
       const at = { branch: ownBranch(branch), grain, changedIn: value.generation };
-      for (const { key, holders } of value.extents.filter(hasChunk)) {
-        chunks.push({ key: Buffer.from(key), holders, at });
+      for (const { key, holders, dataFragments } of value.extents.filter(hasChunk)) {
+        chunks.push({ key: Buffer.from(key), holders, dataFragments, at });
       }
     }
     const { missing, isCertain } = await findMissing(calls, state, chunks);
-    if (isCertain) for (const { key, at } of missing) noteLost(found, key, at);
+    if (isCertain) for (const { at, ...chunk } of missing) noteLost(found, chunk, at);
     else found.resumeAtMs = host.clock.nowMs() + recheckMs;
     return isCertain;
   }
@@ -201,10 +202,10 @@ export class Audit {
   /** Records in the cluster state which lost chunks a volume or snapshot still references. */
   async #report(replica: Replica, found: Findings): Promise<void> {
     const { host, calls, submit } = this.#deps;
-    const known = [...found.lostKeys.values()].map((key) => ({ key, holders: [] }));
+    const known = [...found.lostKeys.values()].map((chunk) => ({ ...chunk, holders: [] }));
     const { missing } = await findMissing(calls, this.#deps.state(), known);
     found.lostKeys.clear();
-    for (const { key } of missing) found.lostKeys.set(keyName(key), key);
+    for (const chunk of missing) found.lostKeys.set(keyName(formKeyOf(chunk)), chunk);
     const tally = await this.#tally(replica, found);
     if (tally === null) return;
     found.unreadKeys = new Set(
@@ -242,7 +243,7 @@ export class Audit {
   }
 }
 
-function noteLost(found: Findings, key: Buffer, at: LostGrain): void {
+function noteLost(found: Findings, chunk: HeldChunk, at: LostGrain): void {
   const { grains } = found;
   if (grains.at(-1) !== at) {
     // Records are sorted by branch, so one look back shows whether this branch is at its limit.
@@ -253,5 +254,5 @@ function noteLost(found: Findings, key: Buffer, at: LostGrain): void {
     }
     grains.push(at);
   }
-  found.lostKeys.set(keyName(key), key);
+  found.lostKeys.set(keyName(formKeyOf(chunk)), chunk);
 }

@@ -1,57 +1,69 @@
 import { decodeChunkHasReply, encodeChunkHas, hasKeysMax } from "../../chunk/chunk-messages.ts";
+import { fragmentName, fragmentsMax } from "../../chunk/fragment.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { mayHoldChunks } from "../../cluster/placement.ts";
+import { type HeldChunk, partsOf } from "../../map/table/stored-parts.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
+import { keyName } from "../../store/index/chunk-index.ts";
 
 const askTimeoutMs = 3000;
 
-export interface SoughtChunk {
-  readonly key: Buffer;
-  /** The bricks that the address map lists as having a copy of the chunk. */
-  readonly holders: readonly BrickNumber[];
-}
-
 /**
- * Finds the chunks that no responding brick has. It first asks the bricks that the map lists for
- * each chunk, then all others. `isCertain` means that every brick answered, so the chunks are lost.
+ * Finds the chunks that the responding bricks have no copy of, or fewer than k fragments. It first
+ * asks the bricks that the map lists for each chunk, then all bricks. `isCertain` means that every
+ * brick answered, so the chunks are lost.
  */
-export async function findMissing<Chunk extends SoughtChunk>(
+export async function findMissing<Chunk extends HeldChunk>(
   calls: Calls,
   state: ClusterState,
   chunks: readonly Chunk[],
 ): Promise<{ missing: Chunk[]; isCertain: boolean }> {
-  const missing = new Set(chunks);
+  const found = new Set<string>();
+  const isMissing = (chunk: Chunk) =>
+    namesOf(chunk).filter((name) => found.has(keyName(name))).length < (chunk.dataFragments ?? 1);
   // A brick that is still joining holds no chunks.
   const bricks = Object.values(state.bricks)
     .filter((brick) => mayHoldChunks(brick) && brick.status !== "joining")
     .map(({ number }) => number);
-  const ask = async (brick: BrickNumber, sought: readonly Chunk[]): Promise<boolean> => {
+  const ask = async (brick: BrickNumber, sought: readonly Buffer[]): Promise<boolean> => {
     for (let from = 0; from < sought.length; from += hasKeysMax) {
-      const part = sought.slice(from, from + hasKeysMax);
-      const has = isReachable(brickOf(state, brick)) ? await askHas(calls, brick, part) : null;
+      const names = sought.slice(from, from + hasKeysMax);
+      const has = isReachable(brickOf(state, brick)) ? await askHas(calls, brick, names) : null;
       if (has === null) return false;
-      for (const [at, chunk] of part.entries()) if (has[at]) missing.delete(chunk);
+      for (const [at, name] of names.entries()) if (has[at]) found.add(keyName(name));
     }
     return true;
   };
-  const heldBy = (brick: BrickNumber) => chunks.filter(({ holders }) => holders.includes(brick));
+  const parts = chunks.flatMap(partsOf);
+  const heldBy = (brick: BrickNumber) =>
+    parts.filter(({ holders }) => holders.includes(brick)).map(({ key }) => key);
   await Promise.all(bricks.map((brick) => ask(brick, heldBy(brick))));
-  const answered = await Promise.all(bricks.map((brick) => ask(brick, [...missing])));
-  return { missing: [...missing], isCertain: missing.size === 0 || !answered.includes(false) };
+  const doubtful = chunks.filter(isMissing);
+  const names = doubtful.flatMap(namesOf);
+  const answered = await Promise.all(bricks.map((brick) => ask(brick, names)));
+  const missing = doubtful.filter(isMissing);
+  return { missing, isCertain: missing.length === 0 || !answered.includes(false) };
+}
+
+/** The chunk's key, or the names of all fragments that it can have. */
+function namesOf({ key, dataFragments }: HeldChunk): Buffer[] {
+  if (dataFragments === undefined) return [key];
+  const length = fragmentsMax(dataFragments);
+  return Array.from({ length }, (_, index) => fragmentName(key, dataFragments, index));
 }
 
 function askHas(
   calls: Calls,
   brick: BrickNumber,
-  chunks: readonly SoughtChunk[],
+  names: readonly Buffer[],
 ): Promise<boolean[] | null> {
-  const body = encodeChunkHas(chunks.map(({ key }) => key));
+  const body = encodeChunkHas(names);
   return new Promise((resolve) => {
     calls.call(brick, messageType.chunkHas, body, askTimeoutMs, (reply) => {
       const has = reply.ok ? decodeChunkHasReply(reply.body) : null;
-      resolve(has?.length === chunks.length ? has : null);
+      resolve(has?.length === names.length ? has : null);
     });
   });
 }

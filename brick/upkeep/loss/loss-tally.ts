@@ -13,6 +13,7 @@ import {
 } from "../../cluster/loss-records.ts";
 import { readThrough } from "../../map/replica/read-points.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
+import { formKeyOf } from "../../map/table/stored-parts.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 
@@ -54,7 +55,7 @@ export class LossTally {
     const { grain } = lost;
     const { branch, generation } = points[0]!;
     for (const extent of readThrough(this.#replica, points, grain, 1).get(grain) ?? []) {
-      const name = keyName(extent.key);
+      const name = keyName(formKeyOf(extent));
       if (!this.#lostKeys.has(name)) continue;
       this.readKeys.add(name);
       const first = grain * grainBytes + extent.firstSector * sectorBytes;

@@ -100,7 +100,7 @@ export class PinnedCopies {
     const chunks = newChunksOf(entry);
     const nowMs = this.#deps.host.clock.nowMs();
     for (const { uuid, brick } of pins) {
-      if (chunks.every(({ holders }) => holders.includes(brick))) continue;
+      if (chunks.every((chunk) => !chunk.dataFragments && chunk.holders.includes(brick))) continue;
       walk.noteMissed(uuid, isPinOpen(state, brick), nowMs);
     }
   }
@@ -130,9 +130,10 @@ export class PinnedCopies {
     if (pins.length === 0) return [];
     const fetches: Fetch[] = [];
     for (const extents of extentsByChunk(entry.value.extents)) {
-      const { key, chunkSectors } = extents[0]!;
+      const { key, chunkSectors, dataFragments } = extents[0]!;
       const bytes = chunkSectors * sectorBytes;
-      const isAt = (brick: BrickNumber) => extents.every(({ holders }) => holders.includes(brick));
+      const isAt = (brick: BrickNumber) =>
+        !dataFragments && extents.every(({ holders }) => holders.includes(brick));
       if (!walk.isFetching) {
         for (const { uuid, brick } of pins) {
           walk.note(uuid, bytes, isAt(brick), isPinOpen(state, brick));
@@ -141,6 +142,11 @@ export class PinnedCopies {
       }
       const due = pins.filter(({ brick }) => !isAt(brick) && isPinOpen(state, brick));
       if (due.length === 0) continue;
+      if (dataFragments !== undefined) {
+        // A rewrite turns the fragments into copies, one of them on the pinned brick.
+        walk.noteFetched([], 0, false);
+        continue;
+      }
       const targets = [...new Set(due.map(({ brick }) => brick))];
       const holders = [...new Set(extents.flatMap((extent) => extent.holders))];
       const sources = holders.filter((brick) => isReachable(brickOf(state, brick)));

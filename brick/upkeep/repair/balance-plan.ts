@@ -10,6 +10,7 @@ import { compare, type Redundancy } from "../../cluster/redundancy.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import type { Relocation } from "./chunk-mover.ts";
+import { planFragmentMoves } from "./fragment-plan.ts";
 
 /** The bricks that rebalancing can move chunks to now, comma-separated (empty if none). */
 export function growingBricks(state: ClusterState): string {
@@ -22,6 +23,18 @@ export function growingBricks(state: ClusterState): string {
 function isRebalancing(state: ClusterState, number: BrickNumber): boolean {
   const brick = brickOf(state, number);
   return brick?.status === "up" && brick.reachable && brick.growing && !brick.full;
+}
+
+/** Plans the moves of a chunk's copies or fragments. They wait while any of its holders is away. */
+export function planMoves(state: ClusterState, wanted: Redundancy, extent: Extent): Relocation[] {
+  if (extent.dataFragments === undefined) return [planMove(state, wanted, extent) ?? []].flat();
+  if (!areAllUp(state, extent)) return [];
+  return planFragmentMoves(state, wanted.copies, extent, (brick) => isRebalancing(state, brick));
+}
+
+function areAllUp(state: ClusterState, { holders }: Extent): boolean {
+  const bricks = holders.map((holder) => brickOf(state, holder));
+  return bricks.every((brick) => brick?.status === "up" && isReachable(brick));
 }
 
 /**
@@ -37,11 +50,7 @@ export function planMove(
 ): Relocation | null {
   const { key, holders } = extent;
   const { copies, pins } = wanted;
-  if (holders.length < copies) return null;
-  for (const holder of holders) {
-    const brick = brickOf(state, holder);
-    if (brick?.status !== "up" || !isReachable(brick)) return null;
-  }
+  if (holders.length < copies || !areAllUp(state, extent)) return null;
   const order = lastingPlacement(state, copies).orderNear(key, holders);
   const ideal = compare(state, wanted, [], order).missing;
   const misplaced = holders.filter((holder) => !ideal.includes(holder) && !pins.includes(holder));

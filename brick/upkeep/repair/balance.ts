@@ -5,7 +5,7 @@ import type { TimeShare } from "../../host/time-share.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import type { MapWalk } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
-import { growingBricks, planMove } from "./balance-plan.ts";
+import { growingBricks, planMoves } from "./balance-plan.ts";
 import type { ChunkMover, Move } from "./chunk-mover.ts";
 import { extentsByChunk } from "./repair-plan.ts";
 
@@ -60,8 +60,7 @@ function movesIn(deps: BalanceDeps, entries: readonly TableEntry[]): Move[] {
     const wanted = deps.wantedOf(entry);
     if (wanted === null) continue;
     for (const [extent] of extentsByChunk(entry.value.extents)) {
-      const to = planMove(state, wanted, extent!);
-      if (to !== null) moves.push({ entry, to });
+      for (const to of planMoves(state, wanted, extent!)) moves.push({ entry, to });
     }
   }
   return moves;

@@ -13,6 +13,7 @@ import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
 import { commitsInView } from "../walk/commit-wait.ts";
+import { fittingHints } from "../walk/fitting-hints.ts";
 import { type Page, runTasks } from "../walk/map-walk.ts";
 import {
   type CopyOutcome,
@@ -30,7 +31,7 @@ const batchBytesMax = 2 * MiB;
 const batchesInFlightMax = 4;
 assert(copyChunksMax <= hintsMax);
 
-/** A plan to copy a chunk to other bricks and record its new locations in the address map. */
+/** A plan to copy a chunk or a fragment to other bricks, and record that in the address map. */
 export interface Relocation extends WantedChunk {
   /** Bricks that get a new copy. Empty if there are enough copies and only the map must change. */
   readonly targets: readonly BrickNumber[];
@@ -142,16 +143,19 @@ export class ChunkMover {
     const done = new Set<Move>();
     const byBranch = Map.groupBy(known, ({ move }) => move.entry.branch);
     const recorded = [...byBranch].map(async ([branch, some]) => {
-      const hints = some.map(({ move, holders }) => {
+      const planned = some.map(({ move, holders }) => {
         const sources = move.to.sources.filter((brick) => atSources.get(move)?.get(brick));
         const named = [...new Set([...holders, ...sources])].slice(0, holdersMax);
         const { grain, generation } = move.entry;
         return { grain, generation, key: Buffer.from(move.to.key), holders: named };
       });
+      const hints = fittingHints(replica, this.#deps.state(), branch, planned);
       const { promise, resolve } = Promise.withResolvers<void>();
-      if (!proposeHints(replica, { branch, hints }, gcEpoch, resolve)) return;
+      if (hints.length === 0 || !proposeHints(replica, { branch, hints }, gcEpoch, resolve)) return;
       if (!(await commitsInView(this.#deps.host.clock, replica, promise))) return;
-      for (const { move, isComplete } of some) if (isComplete) done.add(move);
+      for (const [at, { move, isComplete }] of some.entries()) {
+        if (isComplete && hints.includes(planned[at]!)) done.add(move);
+      }
     });
     await Promise.all(recorded);
     return done;

@@ -19,7 +19,7 @@ export interface CopyRequest {
 export interface WantedChunk {
   readonly key: Buffer;
   readonly chunkBytes: number;
-  /** The bricks to fetch the chunk from, in order of preference. */
+  /** The bricks to fetch it from, the best first. For a fragment, also those with the others. */
   readonly sources: readonly BrickNumber[];
 }
 
@@ -48,7 +48,7 @@ export function encodeChunkCopy({ chunks, gcEpoch, urgency, areHostsBusy }: Copy
   for (const { key, chunkBytes, sources } of chunks) {
     assert(sources.length <= holdersMax);
     at += key.copy(body, at);
-    at = body.writeUInt8(sources.length, body.writeUInt8(chunkBytes / sectorBytes, at));
+    at = body.writeUInt8(sources.length, body.writeUInt8(Math.ceil(chunkBytes / sectorBytes), at));
     for (const source of sources) at = body.writeUInt16BE(source, at);
   }
   assert(at === body.length);

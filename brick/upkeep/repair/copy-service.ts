@@ -13,7 +13,7 @@ import {
   encodeChunkCopyReply,
   type WantedChunk,
 } from "./copy-messages.ts";
-import { fetchChunk, fetchChunks } from "./fetch-chunk.ts";
+import { fetchChunk, fetchChunks, fetchFragment } from "./fetch-chunk.ts";
 
 /** How much is copied at once. A host's write may have to wait for one step on the disk. */
 const steps = {
@@ -179,10 +179,11 @@ export class CopyService {
     fetched?.release();
   }
 
-  /** Stores the chunk. If the first source has not sent it, the sources are asked one by one. */
+  /** Stores the chunk. If the first source has not sent it, the others are asked. */
   async #keep({ key, sources }: WantedChunk, first: Buffer | string): Promise<CopyOutcome> {
     const { calls, store } = this.#deps;
     let bytes = first;
+    if (typeof bytes === "string") bytes = (await fetchFragment(calls, key, sources)) ?? bytes;
     for (const source of sources.slice(first === "away" ? 1 : 0)) {
       if (typeof bytes === "string") bytes = await fetchChunk(calls, key, source);
     }

@@ -1,5 +1,11 @@
 import { decodeChunkGetReply, encodeChunkGet, getStatus } from "../../chunk/chunk-messages.ts";
-import { isIntact } from "../../chunk/fragment.ts";
+import {
+  fragmentsMax,
+  isIntact,
+  placeOfName,
+  rebuildFragment,
+  siblingName,
+} from "../../chunk/fragment.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -27,6 +33,37 @@ export function fetchChunks(
       resolve({ chunks, release: () => reply.ok && reply.release?.() });
     });
   });
+}
+
+/**
+ * Gets a fragment from these bricks, or rebuilds it from any k others of its chunk that they have.
+ * It needs no map, because the names of the others follow from `name`. Null if that fails, or if
+ * the name is not a fragment's.
+ */
+export async function fetchFragment(
+  calls: Calls,
+  name: Buffer,
+  bricks: readonly BrickNumber[],
+): Promise<Buffer | null> {
+  const place = placeOfName(name);
+  if (place === null) return null;
+  const { dataFragments, index } = place;
+  const names = Array.from({ length: fragmentsMax(dataFragments) }, (_, at) =>
+    siblingName(name, at),
+  );
+  const found = new Map<number, Buffer>();
+  const left = [...bricks];
+  while (found.size < dataFragments && !found.has(index) && left.length > 0) {
+    const asked = left.splice(0, dataFragments - found.size).map(async (brick) => {
+      const { chunks, release } = await fetchChunks(calls, names, brick);
+      for (const [at, bytes] of chunks.entries()) {
+        if (typeof bytes !== "string") found.set(at, Buffer.from(bytes));
+      }
+      release();
+    });
+    await Promise.all(asked);
+  }
+  return found.get(index) ?? rebuildFragment(name, [...found.values()]);
 }
 
 /** Fetches a chunk alone. Its holder then verifies it too, and notices if its copy is damaged. */

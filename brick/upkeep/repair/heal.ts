@@ -1,6 +1,6 @@
 import { decodeChunkHeal } from "../../chunk/heal-messages.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import { isReachable } from "../../cluster/cluster-state.ts";
+import { brickOf, isReachable } from "../../cluster/cluster-state.ts";
 import { readPlacement } from "../../cluster/placement.ts";
 import { DiskError, type Host } from "../../host/host.ts";
 import type { TimeShare } from "../../host/time-share.ts";
@@ -9,7 +9,7 @@ import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import type { Store } from "../../store/store.ts";
-import { fetchChunk } from "./fetch-chunk.ts";
+import { fetchChunk, fetchFragment } from "./fetch-chunk.ts";
 import { type HealOptions, healOptionsDefault, scrubBytesPerSecond } from "./heal-options.ts";
 
 export interface HealCounters {
@@ -37,7 +37,8 @@ const scrubStepBytesMax = 1 * MiB;
  * Repairs damage on this brick's medium. The scrub reads and verifies the whole store again and
  * again, slowly. Every chunk that a read, the scrub or the replay finds damaged is fetched from
  * another brick and stored again. Only the map knows the holders of a chunk, so all bricks are
- * asked, in the order in which they are likely to have it.
+ * asked, in the order in which they are likely to have it. A fragment that no other brick has is
+ * rebuilt from the others of its chunk.
  */
 export class Heal {
   readonly counters: HealCounters = { healBytes: 0, healedChunks: 0 };
@@ -122,7 +123,8 @@ export class Heal {
     const { calls, self, store, state } = this.#deps;
     if (store.chunks.has(key)) return 0;
     let isAnyBrickDown = false;
-    for (const brick of readPlacement(state()).order(key)) {
+    const order = readPlacement(state()).order(key);
+    for (const brick of order) {
       if (brick === self) continue;
       const record = state().bricks[String(brick)];
       const bytes = isReachable(record) ? await fetchChunk(calls, key, brick) : "away";
@@ -130,6 +132,10 @@ export class Heal {
       if (bytes === "away") isAnyBrickDown = true;
       else if (bytes !== "without") return this.#replace(key, bytes);
     }
+    const up = order.filter((brick) => isReachable(brickOf(state(), brick)));
+    const rebuilt = await fetchFragment(calls, key, up);
+    if (this.#closed) return 0;
+    if (rebuilt !== null) return this.#replace(key, rebuilt);
     if (isAnyBrickDown) return "later";
     // The read error may have been transient, so try the local copy once more.
     if (!(await store.chunks.recheck(key))) this.#deps.suspect(key);

@@ -9,9 +9,10 @@ import { domainsOf, isLasting } from "../../cluster/failure-domain.ts";
 import { repairPlacement, takesNew } from "../../cluster/placement.ts";
 import { compare, isShort, type Redundancy, stays } from "../../cluster/redundancy.ts";
 import { type Extent, hasChunk, holdersMax } from "../../map/table/grain.ts";
+import { formKeyOf } from "../../map/table/stored-parts.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 
-/** A chunk with too few copies, and how to repair it. */
+/** A chunk with too few copies, or a fragment without a proper holder, and how to repair it. */
 export interface RepairTask {
   readonly key: Buffer;
   readonly grain: number;
@@ -71,6 +72,8 @@ export function planRepairs(
   extents: readonly Extent[],
 ): (RepairTask | "stuck")[] {
   return [...extentsByChunk(extents)].flatMap((same) => {
+    // Coded chunks are planned in fragment-plan.ts.
+    if (same[0]!.dataFragments !== undefined) return [];
     if (!same.some(({ holders }) => isShort(state, wanted, holders))) return [];
     const listed = same.flatMap(({ holders }) => holders);
     const all = new Set([...listed.filter((brick) => stays(state, brick)), ...listed]);
@@ -79,12 +82,12 @@ export function planRepairs(
   });
 }
 
-/** Groups a grain's extents by the chunk that they reference. */
+/** Groups a grain's extents by the chunk that they reference, and its form. */
 export function extentsByChunk(extents: readonly Extent[]): Iterable<readonly Extent[]> {
   const byKey = new Map<string, Extent[]>();
   for (const extent of extents) {
     if (!hasChunk(extent)) continue;
-    const name = extent.key.toString("latin1");
+    const name = formKeyOf(extent).toString("latin1");
     const same = byKey.get(name);
     if (same === undefined) byKey.set(name, [extent]);
     else same.push(extent);

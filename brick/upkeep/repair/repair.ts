@@ -11,14 +11,17 @@ import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
+import { formKeyOf, fragmentIndexOf, type HeldChunk } from "../../map/table/stored-parts.ts";
 import { Throughput } from "../../metrics/throughput.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
+import { recordOfHint } from "../walk/fitting-hints.ts";
 import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
 import { addBalance } from "./balance.ts";
 import { ChunkMover } from "./chunk-mover.ts";
 import { CopyService } from "./copy-service.ts";
+import { fatalSets, lacksFragments, planFragmentRepairs } from "./fragment-plan.ts";
 import { planRepairs, type RepairTask, repairCause, spreadCause } from "./repair-plan.ts";
 import { copiedBytes, RepairWalk } from "./repair-walk.ts";
 
@@ -137,6 +140,11 @@ export class Repair {
     return this.pendingShards().length;
   }
 
+  /** Whether a scan has found work that repair can do now. */
+  get isCopying(): boolean {
+    return this.#deps.map.led().some((replica) => this.#walkOf(replica)!.livingMax !== null);
+  }
+
   /** This primary's shards that may still depend on chunks on draining or lost bricks. */
   pendingShards(): number[] {
     return this.#ledWithout((walk) => walk.cleanGoal);
@@ -212,8 +220,12 @@ export class Repair {
     if (replica.role.is !== "primary") return;
     const state = this.#deps.state();
     const copies = this.#branches.copiesOf(state, entry.branch, 0) ?? 0;
-    const chunks = newChunksOf(entry);
-    const isAnyShort = chunks.some(({ holders }) => isShort(state, { copies }, holders));
+    const chunks = entry.kind === "rehint" ? hintedChunks(replica, entry) : newChunksOf(entry);
+    const isAnyShort = chunks.some((chunk) =>
+      chunk.dataFragments === undefined
+        ? isShort(state, { copies }, chunk.holders)
+        : lacksFragments(state, copies, chunk),
+    );
     if (isAnyShort) this.#walkOf(replica)!.noteCommittedShort(this.#deps.host.clock.nowMs());
     const isThin = isAnyShort || chunks.some(({ holders }) => areTogether(state, holders, copies));
     if (isThin || copies === 1) noteThin(this.#walkOf(replica)!, state, copies, chunks);
@@ -257,10 +269,12 @@ export class Repair {
       const wanted = this.#wantedOf(entry);
       if (wanted === null) continue;
       const extents = entry.value.extents.filter(
-        (extent) => hasChunk(extent) && !this.#deps.isWrittenOff(replica, extent.key),
+        (extent) => hasChunk(extent) && !this.#deps.isWrittenOff(replica, formKeyOf(extent)),
       );
       if (livingMax === null) noteThin(walk, state, wanted.copies, extents);
-      for (const task of planRepairs(state, wanted, entry.grain, extents)) {
+      const planned = planRepairs(state, wanted, entry.grain, extents);
+      planned.push(...planFragmentRepairs(state, wanted.copies, entry.grain, extents));
+      for (const task of planned) {
         if (livingMax === null) walk.noteShort(task);
         else if (task !== "stuck" && task.living <= livingMax) tasks.push({ entry, to: task });
       }
@@ -280,15 +294,30 @@ export class Repair {
   }
 }
 
+/** The chunks of a committed rehint. A fragment's hint stands for its chunk, as that is now. */
+function hintedChunks(replica: Replica, { branch, hints }: Entry): HeldChunk[] {
+  return hints.flatMap((hint): HeldChunk[] => {
+    if (hint.holders.length > 1) return [hint];
+    const { extents = [] } = recordOfHint(replica, branch, hint) ?? {};
+    return extents.filter(
+      (extent) => extent.key.equals(hint.key) || fragmentIndexOf(extent, hint.key) !== null,
+    );
+  });
+}
+
 /** Records the chunks that are on a single brick, too few bricks or too few failure domains. */
 function noteThin(
   walk: RepairWalk,
   state: ClusterState,
   copies: number,
-  chunks: readonly { readonly holders: readonly BrickNumber[] }[],
+  chunks: readonly HeldChunk[],
 ): void {
-  for (const { holders } of chunks) {
-    const left = holders.filter((brick) => !isGone(state, brick));
+  for (const chunk of chunks) {
+    if (chunk.dataFragments !== undefined) {
+      for (const bricks of fatalSets(state, copies, chunk)) walk.noteThin(bricks);
+      continue;
+    }
+    const left = chunk.holders.filter((brick) => !isGone(state, brick));
     // Skip a chunk with no copy left: the audit reports it as lost.
     const isThin = left.length < Math.max(2, copies) || areTogether(state, left, copies);
     if (left.length > 0 && isThin) walk.noteThin(left.sort((a, b) => a - b));

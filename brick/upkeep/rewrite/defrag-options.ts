@@ -8,6 +8,8 @@ export interface DefragOptions {
   readonly idleMs: number;
   /** The minimum interval between the starts of two walks through a shard. */
   readonly walkEveryMs: number;
+  /** A map record that has not changed for this long is cold, and its chunks may be coded. */
+  readonly coldAfterMs: number;
 }
 
 /**
@@ -20,4 +22,5 @@ export const defragOptionsDefault: DefragOptions = {
   wasteSectorsMin: 64,
   idleMs: 30_000,
   walkEveryMs: 600_000,
+  coldAfterMs: 3_600_000,
 };

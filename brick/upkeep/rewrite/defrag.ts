@@ -5,7 +5,9 @@ import { packSlackMin, slackOf } from "../../cluster/slack.ts";
 import type { TimeShare } from "../../host/time-share.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
+import { isAsWritten } from "../../map/table/grain.ts";
 import { type MapWalk, type Page, runTasks } from "../walk/map-walk.ts";
+import { changesForm } from "./code-plan.ts";
 import { type DefragOptions, defragOptionsDefault } from "./defrag-options.ts";
 import { DefragWalk } from "./defrag-walk.ts";
 import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
@@ -103,6 +105,9 @@ export class Defrag {
       // Skip data encrypted with a retired key: it will never be read again.
       if (extents[0]!.keyDomain !== volume.keyDomain) return [];
       const at = this.#rewriter.grainAt(replica, branch, grain);
+      // Packing is a part of coding (coder.ts), and must not turn fragments back into copies.
+      if (changesForm(at.branches.coldFormOf(state, branch)) || !extents.every(isAsWritten))
+        return [];
       const records = readRecords(at, replica.mapped.has(pastBranch(branch)) ? undefined : [entry]);
       const sources = sourcesOf(records.map(({ value }) => value.extents));
       const chunks = planPack(extents, sources, this.#options);

@@ -1,8 +1,8 @@
 import { chunkKey, type PutPurpose } from "../../chunk/key.ts";
-import { Branches } from "../../cluster/branches.ts";
+import { Branches, type ColdForm } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { replacingOrder } from "../../cluster/placement.ts";
-import { type Redundancy, redundancyOf, strictestOf } from "../../cluster/redundancy.ts";
+import { type Redundancy, redundancyOf, stays, strictestOf } from "../../cluster/redundancy.ts";
 import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { MapService } from "../../map/map-service.ts";
@@ -10,6 +10,7 @@ import { encodeMapForget } from "../../map/messages/forget-messages.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeRewrite } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
+import { storedBytesOf } from "../../map/table/stored-parts.ts";
 import { giveBack, LentMemory } from "../../memory/lent-memory.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
 import type { Calls } from "../../rpc/calls.ts";
@@ -23,11 +24,11 @@ import { ChunkWriter, type StoreOutcome } from "../../volume/chunks/chunk-writer
 import { volumeOptionsDefault } from "../../volume/options.ts";
 import { noHooks, VolumeStats } from "../../volume/stats.ts";
 import { commitsInView } from "../walk/commit-wait.ts";
+import { dataFragmentsFor } from "./code-plan.ts";
 import { contentOf, type NewChunk, type Source, type StoredChunk } from "./rewrite-plan.ts";
 import { type GrainInShard, movedRecords } from "./rewrite-records.ts";
+import { storeFragments, storeTimeoutMs } from "./store-fragments.ts";
 
-/** If the new chunks lack copies after this time, the rewrite is abandoned and GC frees them. */
-const storeTimeoutMs = 10_000;
 /** Attempts to update the map while hosts keep changing the grain, and the pause between them. */
 const namingTriesMax = 10;
 const namingPauseMs = 5;
@@ -56,7 +57,8 @@ export interface RewriterDeps {
   readonly state: () => ClusterState;
 }
 
-export interface RewriteTask extends Redundancy {
+/** The new chunks are stored in copies, unless the task has a k. */
+export interface RewriteTask extends Redundancy, ColdForm {
   readonly at: GrainInShard;
   readonly chunks: readonly NewChunk[];
 }
@@ -65,7 +67,7 @@ export interface RewriteTask extends Redundancy {
  * Carries out rewrites (rewrite-plan.ts) in shards that are led here:
  *
  * 1. It reads the old chunks and verifies them.
- * 2. It stores the new ones with all their copies, protected from garbage collection like a write.
+ * 2. It stores all copies or fragments of the new ones, protected from GC like a write.
  * 3. It reads the grain's records again, and has the shard replace them.
  *
  * A crash leaves old records, new ones or both, which all have the same content, and some garbage.
@@ -143,8 +145,8 @@ export class GrainRewriter {
     counters.grains += 1;
     for (const { sectorCount } of stored) counters.bytes += sectorCount * sectorBytes;
     // Every copy of the old chunks is garbage now, like data that were overwritten.
-    for (const { sectorCount, holders } of sources.values()) {
-      this.#deps.map.counters.releasedBytes += holders.length * sectorCount * sectorBytes;
+    for (const source of sources.values()) {
+      this.#deps.map.counters.releasedBytes += storedBytesOf(source, source.sectorCount);
     }
     this.#tellGateway(task.at);
     return "named";
@@ -183,12 +185,14 @@ export class GrainRewriter {
     return (await Promise.all(reads)).includes(false) ? null : found;
   }
 
-  /** Stores each chunk with all its copies, never degraded. Null if that is not possible now. */
+  /** Stores each chunk with its whole redundancy. Null if that is not possible now. */
   async #store(
-    { at: { branch, grain }, chunks, copies, pins }: RewriteTask,
+    task: RewriteTask,
     contents: readonly Buffer[],
     memory: LentMemory,
   ): Promise<StoredChunk[] | null> {
+    const { chunks, copies, pins } = task;
+    const { branch, grain } = task.at;
     if (chunks.length === 0) return [];
     const purpose = this.#purpose;
     const wanted = { copies, degradedWrites: false };
@@ -197,19 +201,28 @@ export class GrainRewriter {
     const { promise, resolve } = Promise.withResolvers<boolean>();
     const timer = this.#deps.host.clock.after(storeTimeoutMs, () => resolve(false));
     const orderFor = (source: Source) => replacingOrder(this.#deps.state(), copies, source, pins);
-    const handles = chunks.map((chunk, at) => {
+    const handles = chunks.flatMap((chunk, at) => {
       const content = contents[at]!;
       const key = chunkKey(content);
-      const origin = { branch, grain, firstSector: chunk.firstSector, sequence: 0 };
+      // A chunk that EXTENDED COPY has referred to may begin before its grain.
+      const origin = { branch, grain, firstSector: Math.max(0, chunk.firstSector), sequence: 0 };
       // When a chunk is split, all the resulting chunks prefer the same bricks.
       const preferred = purpose === "upkeep" ? orderFor(chunk.parts[0]!.source) : pins;
       const bytes = { data: [content], lengthBytes: content.length, memory };
-      const done = (outcome: StoreOutcome) => {
-        if (!outcome.ok || pins.some((pin) => !outcome.holders.includes(pin))) resolve(false);
-        else stored[at] = { ...chunk, key, holders: outcome.holders };
+      const dataFragments = dataFragmentsFor(task, chunk.sectorCount);
+      const noteHolders = (holders: readonly BrickNumber[] | null) => {
+        if (holders === null || pins.some((pin) => !holders.includes(pin))) resolve(false);
+        else stored[at] = { ...chunk, key, holders, dataFragments };
         leftCount -= 1;
         if (leftCount === 0) resolve(true);
       };
+      if (dataFragments !== undefined) {
+        const { calls, state } = this.#deps;
+        const near = chunk.parts[0]!.source.holders;
+        storeFragments(calls, state(), task, { key, origin, content }, near).then(noteHolders);
+        return [];
+      }
+      const done = (outcome: StoreOutcome) => noteHolders(outcome.ok ? outcome.holders : null);
       return this.#writer.store({ key, origin, ...bytes, purpose, preferred }, () => wanted, done);
     });
     const areStored = await promise;
@@ -227,6 +240,9 @@ export class GrainRewriter {
     const { clock } = this.#deps.host;
     const { replica, branch, grain } = at;
     for (let tries = 1; tries <= namingTriesMax && isLeadConfirmed(replica); tries += 1) {
+      // A drain ends when repair finds nothing on the brick, and it may have looked already.
+      const coded = chunks.flatMap((chunk) => (chunk.dataFragments ? chunk.holders : []));
+      if (!coded.every((brick) => stays(at.state(), brick))) break;
       const rewrite = { branch, grain, records: movedRecords(at, chunks) };
       // Hosts have since overwritten every copied sector, so there is nothing to update.
       if (rewrite.records.length === 0) break;

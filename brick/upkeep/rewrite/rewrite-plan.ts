@@ -1,9 +1,10 @@
 import { keepsUnits } from "../../crypt/unit-cut.ts";
 import { unitSectors } from "../../crypt/xts.ts";
 import { recordBytesInBatch } from "../../log/batch-format.ts";
-import { type Extent, hasChunk, layOver, withKeyDomain } from "../../map/table/grain.ts";
+import { type Extent, hasChunk, layOver, withForm, withKeyDomain } from "../../map/table/grain.ts";
+import { type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";
 import { lend } from "../../memory/lent-memory.ts";
-import { type BrickNumber, sectorBytes } from "../../sizes.ts";
+import { sectorBytes } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import type { DefragOptions } from "./defrag-options.ts";
 
@@ -25,9 +26,7 @@ export interface SectorRun {
 }
 
 /** An existing chunk and its position in a grain. It may extend beyond the grain's ends. */
-export interface Source extends SectorRun {
-  readonly key: Buffer;
-  readonly holders: readonly BrickNumber[];
+export interface Source extends SectorRun, HeldChunk {
   readonly keyDomain: number | undefined;
   /** For each sector of the chunk, 1 if some record of the grain reads it. */
   readonly isRead: Uint8Array;
@@ -39,10 +38,7 @@ export interface NewChunk extends SectorRun {
   readonly parts: readonly (SectorRun & { readonly source: Source })[];
 }
 
-export interface StoredChunk extends NewChunk {
-  readonly key: Buffer;
-  readonly holders: readonly BrickNumber[];
-}
+export type StoredChunk = NewChunk & HeldChunk;
 
 /** The chunks that these records of one grain reference, by `sourceName`. */
 export function sourcesOf(records: readonly (readonly Extent[])[]): Map<string, Source> {
@@ -54,7 +50,8 @@ export function sourcesOf(records: readonly (readonly Extent[])[]): Map<string, 
     let source = sources.get(name);
     if (source === undefined) {
       const isRead = new Uint8Array(sectorCount);
-      source = { firstSector, sectorCount, key, holders, keyDomain, isRead };
+      const place = { firstSector, sectorCount, key, holders, keyDomain, isRead };
+      source = withForm(place, extent.dataFragments, false);
       sources.set(name, source);
     }
     source.isRead.fill(1, chunkSector, chunkSector + extent.sectorCount);
@@ -74,6 +71,11 @@ function sourceNameOf({ key, firstSector, chunkSector }: Extent): string {
 /** The log space that one copy of each of these chunks takes. */
 export function logBytesOf(chunks: readonly SectorRun[]): number {
   return chunks.reduce((sum, run) => sum + recordBytesInBatch(run.sectorCount * sectorBytes), 0);
+}
+
+/** The log space that the chunk takes on each of its holders, as a copy or a fragment. */
+export function heldBytesOf({ sectorCount, dataFragments }: Source): number {
+  return recordBytesInBatch(partBytesOf(sectorCount, dataFragments));
 }
 
 /**
@@ -202,11 +204,26 @@ export function repointed(
         if (sectorCount <= 0 || !isFrom(extent, part.source)) continue;
         const chunkSector = firstSector - chunk.firstSector;
         const place = { firstSector, sectorCount, chunkSector, chunkSectors, key, holders };
-        addJoined(moved, withKeyDomain(place, chunk.keyDomain));
+        addJoined(
+          moved,
+          withForm(withKeyDomain(place, chunk.keyDomain), chunk.dataFragments, false),
+        );
       }
     }
   }
-  return moved.length === 0 ? null : layOver(extents, moved);
+  const all = layOver(extents, moved).map((extent) => inNewForm(extent, chunks));
+  return moved.length === 0 && all.every((extent, at) => extent === extents[at]) ? null : all;
+}
+
+/**
+ * A chunk that a grain names in several places changes its form in all of them. So the extents of a
+ * record never disagree on a fragment's holder, which a rehint changes in all of them alike.
+ */
+function inNewForm(extent: Extent, chunks: readonly StoredChunk[]): Extent {
+  const chunk = chunks.findLast(({ key }) => key.equals(extent.key));
+  const { dataFragments, ...rest } = extent;
+  if (chunk === undefined || (dataFragments ?? chunk.dataFragments) === undefined) return extent;
+  return withForm({ ...rest, holders: chunk.holders }, chunk.dataFragments, false);
 }
 
 function isFrom(extent: Extent, source: Source): boolean {

@@ -6,7 +6,13 @@ import { readPartOf } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { type Extent, encodeGrain, hasChunk } from "../../map/table/grain.ts";
-import { logBytesOf, repointed, type Source, type StoredChunk, sourcesOf } from "./rewrite-plan.ts";
+import {
+  heldBytesOf,
+  repointed,
+  type Source,
+  type StoredChunk,
+  sourcesOf,
+} from "./rewrite-plan.ts";
 
 /** A grain in one of this primary's shards, with the state needed to find who still reads it. */
 export interface GrainInShard {
@@ -52,6 +58,6 @@ export function coveredBytesOf(records: readonly ReadRecord[]): number {
   if (covered.size === 0) return 0;
   for (const name of sourcesOf(records.map(({ value }) => value.extents)).keys())
     covered.delete(name);
-  const bytesOf = (source: Source) => source.holders.length * logBytesOf([source]);
+  const bytesOf = (source: Source) => source.holders.length * heldBytesOf(source);
   return [...covered.values()].reduce((sum, source) => sum + bytesOf(source), 0);
 }

@@ -1,6 +1,6 @@
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
-import { logBytesOf, type NewChunk, planSplit, type Source } from "./rewrite-plan.ts";
+import { heldBytesOf, logBytesOf, type NewChunk, planSplit, type Source } from "./rewrite-plan.ts";
 
 /**
  * Splitting chunks frees space and defragmenting speeds up reads, but each undoes the other. So
@@ -22,7 +22,7 @@ const sharedFreedShareMin = 2 / 3;
 export interface Split {
   readonly source: Source;
   readonly pieces: readonly NewChunk[];
-  /** The bytes that the split frees in each copy. */
+  /** The bytes that the split frees for each holder. The pieces of a coded chunk are copies. */
   readonly freedBytes: number;
 }
 
@@ -32,7 +32,10 @@ export function possibleSplits(sources: readonly Source[]): Split[] {
     if (!source.isRead.includes(0)) return [];
     if (sources.some((sibling) => sibling !== source && sibling.key.equals(source.key))) return [];
     const pieces = planSplit(source);
-    const split = { source, pieces, freedBytes: logBytesOf([source]) - logBytesOf(pieces) };
+    const { holders, dataFragments = 1 } = source;
+    const copiesPerHolder = 1 - (dataFragments - 1) / Math.max(dataFragments, holders.length);
+    const freedBytes = heldBytesOf(source) - Math.ceil(copiesPerHolder * logBytesOf(pieces));
+    const split = { source, pieces, freedBytes };
     return freedShareOf(split) >= freedShareMin ? [split] : [];
   });
 }
@@ -43,7 +46,7 @@ export function paysIfShared(split: Split): boolean {
 }
 
 function freedShareOf({ source, freedBytes }: Split): number {
-  return freedBytes / logBytesOf([source]);
+  return freedBytes / heldBytesOf(source);
 }
 
 /**
@@ -55,7 +58,8 @@ export function isSplitDue(state: ClusterState, split: Split, copies: number): b
   const slack = slackOf(state, source.holders);
   if (slack >= splitSlackMax) return false;
   const upCount = source.holders.filter((brick) => isReachable(brickOf(state, brick))).length;
-  const heldBytes = Math.min(upCount, copies) * logBytesOf([source]);
+  const heldBytes =
+    Math.min(upCount, copies + (source.dataFragments ?? 1) - 1) * heldBytesOf(source);
   const freedBytes = heldBytes - copies * logBytesOf(pieces);
   return freedBytes > 0 && freedBytes >= freedPerSlack * slack * heldBytes;
 }

@@ -8,6 +8,7 @@ import { recordsOfGrain } from "../../map/replica/grain-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
+import { partsOf } from "../../map/table/stored-parts.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, grainBytes, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
@@ -232,7 +233,9 @@ export class Splitter {
   }
 
   #askHolder(brick: BrickNumber, splits: readonly Split[], sharing: Sharing): Promise<void> {
-    const body = encodeChunkHas(splits.map(({ source }) => source.key));
+    const partThere = ({ source }: Split) =>
+      partsOf(source).find(({ holders }) => holders.includes(brick))!;
+    const body = encodeChunkHas(splits.map((split) => partThere(split).key));
     return new Promise((resolve) => {
       this.#deps.calls.call(brick, messageType.chunkShared, body, sharedTimeoutMs, (reply) => {
         const areShared = reply.ok ? decodeChunkHasReply(reply.body) : null;

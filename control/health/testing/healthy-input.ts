@@ -69,6 +69,7 @@ export const stats: BrickStats = {
   siteBufferBytes: 0,
   projectBytes: [],
   storeTroubles: [],
+  coding: { goal: "", shards: [], bytesPerSecond: 0, branches: [] },
   past: { shards: [], branches: [] },
 };
 

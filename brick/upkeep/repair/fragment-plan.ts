@@ -1,0 +1,125 @@
+import { fragmentName } from "../../chunk/fragment.ts";
+import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import { isGone } from "../../cluster/losses.ts";
+import { takesNew } from "../../cluster/placement.ts";
+import { stays } from "../../cluster/redundancy.ts";
+import { type Code, fragmentBricks, mayTakeFragment, widthOf } from "../../cluster/volume-codes.ts";
+import type { Extent } from "../../map/table/grain.ts";
+import { type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";
+import type { BrickNumber } from "../../sizes.ts";
+import type { Relocation } from "./chunk-mover.ts";
+import { extentsByChunk, type RepairTask } from "./repair-plan.ts";
+
+/**
+ * Repair and rebalancing of coded chunks. They move single fragments. A chunk keeps its k until a
+ * rewrite changes that, and has one parity fragment less than its readers want copies.
+ */
+
+function codeOf(copies: number, { dataFragments = 1 }: HeldChunk): Code {
+  return { copies, dataFragments };
+}
+
+/** For each fragment its holder, or 0 if that is leaving, or has too many beside it. */
+function soundHolders(state: ClusterState, code: Code, { holders }: HeldChunk): BrickNumber[] {
+  const sound: BrickNumber[] = [];
+  while (sound.length < widthOf(code)) {
+    const brick = holders[sound.length] ?? 0;
+    sound.push(stays(state, brick) && mayTakeFragment(state, code, sound, brick) ? brick : 0);
+  }
+  return sound;
+}
+
+export function lacksFragments(state: ClusterState, copies: number, chunk: HeldChunk): boolean {
+  return soundHolders(state, codeOf(copies, chunk), chunk).includes(0);
+}
+
+/** Plans a task for each fragment that is missing, or must leave its brick or failure domain. */
+export function planFragmentRepairs(
+  state: ClusterState,
+  copies: number,
+  grain: number,
+  extents: readonly Extent[],
+): (RepairTask | "stuck")[] {
+  const coded = extentsByChunk(extents.filter(({ dataFragments }) => dataFragments));
+  return [...coded].flatMap(([extent]) => repairsOf(state, copies, grain, extent!));
+}
+
+function repairsOf(state: ClusterState, copies: number, grain: number, extent: Extent) {
+  const { key, holders } = extent;
+  const code = codeOf(copies, extent);
+  const sound = soundHolders(state, code, extent);
+  if (!sound.includes(0)) return [];
+  const canTake = (brick: BrickNumber) =>
+    takesNew(brickOf(state, brick)!) && mayTakeFragment(state, code, holders, brick);
+  const isUp = (brick: BrickNumber) => isReachable(brickOf(state, brick));
+  // A chunk with exactly k fragments is as close to loss as one with a single copy.
+  const living = holders.filter(isUp).length - extent.dataFragments! + 1;
+  return fragmentBricks(state, code, key, sound, canTake).flatMap<RepairTask | "stuck">(
+    (target, index) => {
+      if (sound[index] !== 0) return [];
+      const holder = holders[index] ?? 0;
+      const isCrowded = stays(state, holder) && holders.indexOf(holder) === index;
+      if (target === 0 || (living < 1 && !isUp(holder))) return isCrowded ? [] : "stuck";
+      const lost = holder === 0 || isGone(state, holder);
+      const from = stays(state, holder) ? 0 : holder;
+      return { ...relocationOf(state, extent, index, target), grain, living, lost, from };
+    },
+  );
+}
+
+/** Plans to move fragments to those bricks that are `growing` and that the key places them on. */
+export function planFragmentMoves(
+  state: ClusterState,
+  copies: number,
+  extent: Extent,
+  isGrowing: (brick: BrickNumber) => boolean,
+): Relocation[] {
+  const code = codeOf(copies, extent);
+  const holders = [...extent.holders];
+  if (holders.length !== widthOf(code)) return [];
+  const ideal = fragmentBricks(state, code, extent.key, [], () => true, holders);
+  return ideal.filter(isGrowing).flatMap((target) => {
+    // The choice depends on the extent alone, so records that share the chunk still share it after.
+    const index = holders.findIndex(
+      (brick, at) =>
+        !ideal.includes(brick) && mayTakeFragment(state, code, holders.with(at, 0), target),
+    );
+    if (index < 0) return [];
+    holders[index] = target;
+    return relocationOf(state, extent, index, target);
+  });
+}
+
+/** The target copies the fragment from its holder, or else rebuilds it from the other sources. */
+function relocationOf(
+  state: ClusterState,
+  { key, holders, chunkSectors, dataFragments }: Extent,
+  index: number,
+  target: BrickNumber,
+): Relocation {
+  const sources = [...new Set([holders[index] ?? 0, ...holders])];
+  return {
+    key: fragmentName(key, dataFragments!, index),
+    chunkBytes: partBytesOf(chunkSectors, dataFragments, index),
+    sources: sources.filter((brick) => isReachable(brickOf(state, brick))),
+    ...{ targets: [target], kept: [], full: true },
+  };
+}
+
+/** The smallest sets of bricks whose loss would lose the chunk, if it has too few fragments. */
+export function fatalSets(state: ClusterState, copies: number, chunk: HeldChunk): BrickNumber[][] {
+  const code = codeOf(copies, chunk);
+  const left = [...new Set(chunk.holders)].filter((brick) => brick && !isGone(state, brick));
+  const isApart = left.every((brick, at) => mayTakeFragment(state, code, left.slice(0, at), brick));
+  const size = left.length - chunk.dataFragments! + 1;
+  const isThin = size < Math.max(2, copies) || !isApart;
+  left.sort((a, b) => a - b);
+  return isThin && size > 0 ? subsetsOf(left, size) : [];
+}
+
+function subsetsOf(bricks: readonly BrickNumber[], size: number): BrickNumber[][] {
+  if (size === 0) return [[]];
+  return bricks.flatMap((first, at) =>
+    subsetsOf(bricks.slice(at + 1), size - 1).map((rest) => [first, ...rest]),
+  );
+}

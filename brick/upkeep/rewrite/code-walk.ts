@@ -1,0 +1,94 @@
+import { nextCountMs } from "../gc/grain-walk.ts";
+import { ShardWalk } from "../walk/shard-walk.ts";
+import type { CodeCounts } from "./code-counts.ts";
+
+/** The delay before the next scan after a rewrite has failed. */
+const retryMs = 2000;
+/** The age of a record is known to this fraction of `coldAfterMs`. */
+const ageShare = 1 / 16;
+
+/**
+ * The state of coding in one shard. As in repair, two passes alternate: a scan counts what has
+ * which form, and if cold data have the wrong one, a second pass rewrites them.
+ *
+ * A record is *cold* once its op is `coldAfterMs` old. Only this primary's memory knows the age of
+ * an op, so everything is warm for that long after a failover.
+ */
+export class CodeWalk extends ShardWalk {
+  isRewriting = false;
+  /** The counts by branch, kept up to date by rewrites. Null before the first scan for the goal. */
+  counted: Map<number, CodeCounts> | null = null;
+  /** What the running pass has found. */
+  found = nothingFound();
+  /** Whether an operator's request to treat all data as cold has been carried out. */
+  isRequestMet = false;
+  readonly #coldAfterMs: number;
+  /** Ascending: each op had committed by that time. */
+  readonly #ages: { op: number; readonly byMs: number }[];
+  #coldOp = 0;
+  #begunMs = 0;
+  #isChanged = false;
+  #nextScanMs = 0;
+
+  constructor(nowMs: number, op: number, coldAfterMs: number) {
+    super();
+    this.#coldAfterMs = coldAfterMs;
+    this.#ages = [{ op, byMs: nowMs }];
+  }
+
+  /** Records whose op is at most this are cold. */
+  coldOp(nowMs: number): number {
+    while (this.#ages.length > 0 && this.#ages[0]!.byMs + this.#coldAfterMs <= nowMs) {
+      this.#coldOp = this.#ages.shift()!.op;
+    }
+    return this.#coldOp;
+  }
+
+  noteCommit(nowMs: number, op: number): void {
+    const last = this.#ages.at(-1);
+    if (last !== undefined && nowMs <= last.byMs) last.op = op;
+    else this.#ages.push({ op, byMs: nowMs + ageShare * this.#coldAfterMs });
+    this.coldOp(nowMs);
+  }
+
+  /** Asks for another scan, because the counts may be out of date. */
+  noteChange(): void {
+    this.#isChanged = true;
+    if (!this.isRunning) this.repeatBy(this.#nextScanMs);
+  }
+
+  override restart(): void {
+    super.restart();
+    this.isRewriting = false;
+    this.isRequestMet = false;
+    this.counted = null;
+    this.rank = 0;
+  }
+
+  override begin(nowMs: number): void {
+    super.begin(nowMs);
+    this.found = nothingFound();
+    this.#begunMs = nowMs;
+    this.#isChanged = false;
+  }
+
+  override finish(nowMs: number): void {
+    super.finish(nowMs);
+    const { counts, hasTasks, hasFailed, isBlocked, isWarm } = this.found;
+    const wasRewriting = this.isRewriting;
+    this.isRewriting = !wasRewriting && hasTasks;
+    // The other shards go first, and scans before all rewrites, so that the counts are complete.
+    this.rank = this.isRewriting ? nowMs : 0;
+    if (!wasRewriting) this.counted = counts;
+    if (!this.isRewriting && !hasFailed && !isBlocked) this.isRequestMet = true;
+    this.#nextScanMs = nextCountMs(this.#begunMs, nowMs, this.#coldAfterMs);
+    if (wasRewriting || hasTasks) this.repeatBy(hasFailed ? nowMs + retryMs : nowMs);
+    else if (isBlocked || isWarm || this.#isChanged) this.repeatBy(this.#nextScanMs);
+  }
+}
+
+/** `isBlocked`: too few bricks can take a grain that is due. `isWarm`: one is not cold yet. */
+function nothingFound() {
+  const counts = new Map<number, CodeCounts>();
+  return { counts, hasTasks: false, hasFailed: false, isBlocked: false, isWarm: false };
+}

@@ -1,0 +1,198 @@
+import { isPastBranch, ownBranch } from "../../cluster/branch-numbers.ts";
+import { Branches } from "../../cluster/branches.ts";
+import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
+import { isPinOpen } from "../../cluster/pins.ts";
+import { writingCount } from "../../cluster/redundancy.ts";
+import { slackOf } from "../../cluster/slack.ts";
+import { fragmentBricks } from "../../cluster/volume-codes.ts";
+import { crc32 } from "../../crc32.ts";
+import type { TimeShare } from "../../host/time-share.ts";
+import { recordsOfGrain } from "../../map/replica/grain-records.ts";
+import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
+import type { TableEntry } from "../../map/table/cached-records.ts";
+import { isAsWritten, zeroKey } from "../../map/table/grain.ts";
+import { Throughput } from "../../metrics/throughput.ts";
+import { sectorBytes } from "../../sizes.ts";
+import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
+import { addCounts, type CodeCounts } from "./code-counts.ts";
+import { changesForm, planCoding } from "./code-plan.ts";
+import { CodeWalk } from "./code-walk.ts";
+import { type DefragOptions, defragOptionsDefault } from "./defrag-options.ts";
+import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
+import { type GrainInShard, readRecords } from "./rewrite-records.ts";
+
+/** The most grain rewrites in flight, and the most while hosts are busy or wait for space. */
+const grainsInFlightMax = 16;
+const grainsInFlightBusyMax = 2;
+/** A smaller k takes more space. That must not take the hosts' last free space (slack.ts). */
+const growSlackMin = 1 / 10;
+/** A primary carries out a request to treat all data as cold only if it is younger than this. */
+const requestLastsMs = 24 * 3_600_000;
+
+interface CoderDeps extends RewriterDeps {
+  readonly walk: MapWalk;
+  readonly share: TimeShare;
+  /** Whether repair has chunks to copy now. It goes first. */
+  isRepairing(): boolean;
+  readonly options?: Partial<DefragOptions>;
+}
+
+interface Plan {
+  readonly task: RewriteTask;
+  readonly counts: CodeCounts;
+  /** The op of the grain's newest record, and whether that is not cold yet. */
+  readonly lastOp: number;
+  readonly isWarm: boolean;
+}
+
+/**
+ * Gives the cold data of the shards led here the form that their readers want: fragments of an
+ * erasure code, or copies again (docs/internals/codes.md). The map is its only persistent state,
+ * so a new primary finds the remaining work.
+ */
+export class Coder {
+  readonly #deps: CoderDeps;
+  readonly #options: DefragOptions;
+  readonly #rewriter: GrainRewriter;
+  readonly #branches = new Branches();
+  readonly #walkOf: WalkOf<CodeWalk>;
+  readonly #rate = new Throughput();
+
+  constructor(deps: CoderDeps) {
+    this.#deps = deps;
+    this.#options = { ...defragOptionsDefault, ...deps.options };
+    this.#rewriter = new GrainRewriter(deps, "new");
+    const { clock } = deps.host;
+    this.#walkOf = deps.walk.add({
+      newWalk: ({ facts }) => new CodeWalk(clock.nowMs(), facts.lastOp, this.#options.coldAfterMs),
+      goalOf: () => codeGoal(deps.state()),
+      mayRun: (replica, walk) =>
+        isLeadConfirmed(replica) && !(walk.isRewriting && deps.isRepairing()),
+      visit: (page) => this.#visit(page),
+    });
+    deps.map.onCommit.push((replica, { op }) => {
+      const walk = this.#walkOf(replica);
+      walk?.noteCommit(clock.nowMs(), op);
+      if (walk?.goal || walk?.counted?.size) walk.noteChange();
+    });
+  }
+
+  get counters() {
+    return this.#rewriter.counters;
+  }
+
+  close(): void {
+    this.#rewriter.close();
+  }
+
+  /** The counts of the shards that have been scanned for the `goal` (see `codeGoal`). */
+  progress() {
+    const { map, host, state } = this.#deps;
+    const all = new Map<number, CodeCounts>();
+    const scanned = map.led().filter((replica) => this.#walkOf(replica)!.counted !== null);
+    for (const replica of scanned) {
+      for (const [branch, more] of this.#walkOf(replica)!.counted!) addCounts(all, branch, more);
+    }
+    return {
+      goal: codeGoal(state()),
+      shards: scanned.map(({ shard }) => shard),
+      bytesPerSecond: this.#rate.bytesPerSecond(host.clock.nowMs()),
+      branches: [...all].map(([branch, counts]) => ({ branch, ...counts })),
+    };
+  }
+
+  #visit(page: Page<CodeWalk>): Promise<boolean> | boolean {
+    const { walk } = page;
+    const { host, share, state } = this.#deps;
+    const { found } = walk;
+    const plans: Plan[] = [];
+    for (const entry of page.entries) {
+      const at = this.#grainBegunBy(page, entry);
+      const plan = at && this.#plan(at, walk);
+      if (!plan) continue;
+      addCounts(found.counts, at.branch, plan.counts);
+      found.isWarm ||= plan.isWarm;
+      if (plan.task.chunks.length === 0) continue;
+      if (canStore(state(), plan.task)) plans.push(plan);
+      else found.isBlocked = true;
+    }
+    found.hasTasks ||= plans.length > 0;
+    if (!walk.isRewriting) return true;
+    const isShort = Object.values(state().bricks).some(({ pressure }) => pressure?.short);
+    const inFlightMax = isShort || share.areHostsBusy ? grainsInFlightBusyMax : grainsInFlightMax;
+    return runTasks(page, plans, inFlightMax, async ({ task, counts, lastOp }) => {
+      const begunMs = host.clock.nowMs();
+      const isDone = await this.#rewriter.rewrite(task);
+      const after = page.mayGoOn() ? this.#plan(task.at, walk) : null;
+      // A grain that has changed meanwhile is warm, and hosts must not keep a pass from ending.
+      if (!isDone) found.hasFailed ||= (after?.lastOp ?? lastOp) === lastOp;
+      else if (after !== null && walk.counted !== null) {
+        this.#rate.add(host.clock.nowMs(), counts.dueBytes);
+        const sum = addCounts(walk.counted, task.at.branch, after.counts, counts);
+        // The last scan has not counted what hosts wrote since. Only the next one can say "done".
+        sum.dueBytes ||= sectorBytes;
+      }
+      await share.rest(host.clock.nowMs() - begunMs, share.usualUrgency);
+    });
+  }
+
+  /** The record's grain, unless it needs no coding, or the walk has met it at an earlier record. */
+  #grainBegunBy({ replica }: Page, entry: TableEntry): GrainInShard | null {
+    const branch = ownBranch(entry.branch);
+    // Skip records of cross-shard writes that are about to move to their own shard.
+    if (entry.branch !== branch && !isPastBranch(entry.branch)) return null;
+    const isWanted = changesForm(this.#branches.coldFormOf(this.#deps.state(), branch));
+    const isOfConcern = ({ value }: TableEntry) => isWanted || !value.extents.every(isAsWritten);
+    if (!isOfConcern(entry)) return null;
+    const isFirst =
+      entry.branch === branch ||
+      recordsOfGrain(replica, branch, entry.grain).find(isOfConcern)?.generation ===
+        entry.generation;
+    return isFirst ? this.#rewriter.grainAt(replica, branch, entry.grain) : null;
+  }
+
+  /** Null if nobody reads the grain. */
+  #plan(at: GrainInShard, walk: CodeWalk): Plan | null {
+    const state = this.#deps.state();
+    const form = this.#branches.coldFormOf(state, at.branch);
+    const records = readRecords(at);
+    if (form === null || records.length === 0) return null;
+    const isRequested = state.clusterTimeMs - (form.coldAtMs ?? -Infinity) < requestLastsMs;
+    const isAllCold = isRequested && !walk.isRequestMet;
+    const coldOp = isAllCold ? Infinity : walk.coldOp(this.#deps.host.clock.nowMs());
+    const wanted = { ...this.#rewriter.redundancyOf(records), ...form };
+    const { counts, chunks } = planCoding(records, wanted, coldOp, this.#options);
+    const lastOp = Math.max(...records.map(({ value }) => value.op));
+    return { task: { at, chunks, ...wanted }, counts, lastOp, isWarm: lastOp > coldOp };
+  }
+}
+
+/** Whether enough bricks are up and have space for the wanted form, with its whole redundancy. */
+function canStore(state: ClusterState, task: RewriteTask): boolean {
+  const isGrowing = task.chunks.some(({ parts }) =>
+    parts.some(({ source }) => (source.dataFragments ?? 1) > (task.dataFragments ?? 1)),
+  );
+  if (isGrowing && slackOf(state) < growSlackMin) return false;
+  if (task.dataFragments !== undefined) return !fragmentBricks(state, task, zeroKey).includes(0);
+  return task.copies <= writingCount(state) && task.pins.every((pin) => isPinOpen(state, pin));
+}
+
+const goals = new WeakMap<ClusterState, string>();
+
+/** A fingerprint of the forms that branches want. Empty if all want copies. */
+export function codeGoal(state: ClusterState): string {
+  let goal = goals.get(state);
+  if (goal !== undefined) return goal;
+  const branches = new Branches();
+  const wishes = keptVolumes(state)
+    .filter((volume) => changesForm(volume) || volume.coldAtMs !== undefined)
+    .flatMap(({ branch, origins }) => [branch, ...origins.map((origin) => origin.branch)])
+    .map((branch) => [
+      branch,
+      branches.copiesOf(state, branch),
+      branches.coldFormOf(state, branch),
+    ]);
+  goal = wishes.length === 0 ? "" : `${crc32(JSON.stringify(wishes))}`;
+  goals.set(state, goal);
+  return goal;
+}
