@@ -2,6 +2,7 @@ import { accessMutants } from "./access-mutants.ts";
 import { backupMutants } from "./backup-mutants.ts";
 import { backupStateMutants } from "./backup-state-mutants.ts";
 import { codeRuleMutants } from "./code-rule-mutants.ts";
+import { codeUpkeepMutants } from "./code-upkeep-mutants.ts";
 import { codedReadMutants } from "./coded-read-mutants.ts";
 import { commandMutants } from "./command-mutants.ts";
 import { cutMutants } from "./cut-mutants.ts";
@@ -60,6 +61,7 @@ export const mutants: readonly Mutant[] = [
   ...codedReadMutants,
   ...shardPlaceMutants,
   ...codeRuleMutants,
+  ...codeUpkeepMutants,
   ...limitMutants,
   ...pinMutants,
   ...portMutants,

@@ -4,6 +4,7 @@ import { pinsOfRecord } from "../../brick/cluster/redundancy.ts";
 import { chunksOf } from "../../brick/map/messages/entry.ts";
 import { isComplete } from "../../brick/map/replica/replica.ts";
 import { hasChunk } from "../../brick/map/table/grain.ts";
+import { partsOf } from "../../brick/map/table/stored-parts.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { BrickStopped } from "./host/sim-clock.ts";
 import type { SimCluster } from "./sim-cluster.ts";
@@ -15,7 +16,8 @@ export function shortOfCopies(cluster: SimCluster): string | null {
 
 /**
  * Describes the first under-replicated extent in the shards that have a primary. Each extent must
- * have as many copies as its volume requires, on as many machines as possible.
+ * have as many copies as its volume requires, on as many machines as possible. A coded one must
+ * have all its fragments, and survive the loss of any machine.
  */
 export function lackOfCopies(cluster: SimCluster): string | null {
   try {
@@ -40,26 +42,39 @@ function firstShort(cluster: SimCluster): string | null {
   const { nodes, machines } = cluster;
   const state = cluster.anyNode()!.control.state();
   const branches = new Branches();
-  for (const node of nodes.values()) {
-    for (const { shard, role, facts } of node.map.replicas()) {
-      if (role.is !== "primary") continue;
-      const { entries } = node.map.table.scan("base", shard, facts.incarnation, null, 100_000);
-      for (const { branch, grain, value } of entries) {
-        // Records that only snapshots and clones still use need their full number of copies too.
-        const wanted = Math.min(branches.copiesOf(state, branch) ?? 0, cluster.bricks.length);
-        const apart = Math.min(wanted, machines.open(state));
-        for (const extent of value.extents) {
-          if (!hasChunk(extent)) continue;
-          const { key, holders } = extent;
-          const good = holders.filter((brick) => nodes.get(brick)?.store.chunks.has(key));
-          if (good.length >= wanted && machines.count(good) >= apart) continue;
-          const what = `${key.toString("hex", 0, 6)} of branch ${branch} grain ${grain}`;
-          return `${what}, shard ${shard}: named on ${holders}, and there on ${good}`;
-        }
-      }
+  for (const { replica, entry } of ledRecords(cluster)) {
+    const { branch, grain, value } = entry;
+    // Records that only snapshots and clones still use need their full number of copies too.
+    const wanted = Math.min(branches.copiesOf(state, branch) ?? 0, cluster.bricks.length);
+    const apart = Math.min(wanted, machines.open(state));
+    for (const extent of value.extents.filter(hasChunk)) {
+      const { key, holders, dataFragments } = extent;
+      const good = partsOf(extent).flatMap((part) =>
+        part.holders.filter((brick) => nodes.get(brick)?.store.chunks.has(part.key)),
+      );
+      const isWhole =
+        dataFragments === undefined
+          ? good.length >= wanted && machines.count(good) >= apart
+          : new Set(good).size >= dataFragments + wanted - 1 &&
+            machines.groups(good).every(({ length }) => good.length - length >= dataFragments);
+      if (isWhole || wanted === 0) continue;
+      const what = `${key.toString("hex", 0, 6)} of branch ${branch} grain ${grain}`;
+      return `${what}, shard ${replica.shard}: named on ${holders}, and there on ${good}`;
     }
   }
   return null;
+}
+
+/** Every map record, as the running primaries have it. */
+export function* ledRecords({ nodes }: SimCluster) {
+  for (const node of nodes.values()) {
+    for (const replica of node.map.replicas()) {
+      const { shard, role, facts } = replica;
+      if (role.is !== "primary") continue;
+      const { entries } = node.map.table.scan("base", shard, facts.incarnation, null, 100_000);
+      for (const entry of entries) yield { node, replica, entry };
+    }
+  }
 }
 
 /** Describes the first chunk or shard replica that a pinned copy lacks, or returns null. */
@@ -79,7 +94,7 @@ export function missingOnPin(cluster: SimCluster): string | null {
           const store = cluster.nodes.get(brick)?.store;
           for (const extent of entry.value.extents) {
             if (!hasChunk(extent)) continue;
-            const isNamedThere = extent.holders.includes(brick);
+            const isNamedThere = !extent.dataFragments && extent.holders.includes(brick);
             if (isNamedThere && store?.chunks.has(extent.key)) continue;
             return `grain ${entry.grain} of branch ${entry.branch} lacks a chunk on ${brick}`;
           }
@@ -99,7 +114,7 @@ export function isNamed(cluster: SimCluster, key: Buffer): boolean {
       }
       const { entries } = map.table.scan("base", shard, facts.incarnation, null, 100_000);
       for (const { value } of entries) {
-        if (value.extents.some((extent) => extent.key.equals(key))) return true;
+        if (value.extents.flatMap(partsOf).some((part) => part.key.equals(key))) return true;
       }
     }
   }

@@ -61,6 +61,7 @@ export const dialGroups = [
   "turnover",
   "space",
   "machines",
+  "codes",
 ] as const;
 export type DialGroup = (typeof dialGroups)[number];
 

@@ -129,7 +129,8 @@ export class GcWatch {
         const { entries } = node.map.table.scan("base", shard, facts.incarnation, null, 100_000);
         for (const { branch, grain, value } of entries) {
           for (const extent of value.extents) {
-            if (!hasChunk(extent)) continue;
+            // code-watch.ts checks fragments.
+            if (!hasChunk(extent) || extent.dataFragments !== undefined) continue;
             const needed = Math.min(copies, extent.holders.length);
             // Count each stopped brick as having a copy, since its store cannot be checked.
             let held = this.#cluster.bricks.length - nodes.size;

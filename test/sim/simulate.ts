@@ -2,6 +2,7 @@ import { Prng } from "../../brick/host/prng.ts";
 import { type BrickNumber, MiB, sectorsPerGrain } from "../../brick/sizes.ts";
 import { bootstrapDefault } from "../../control/control.ts";
 import { Client, type ClientCounts } from "./client.ts";
+import { type CodeChangeCounts, CodeChanges, coldAfterMsOf } from "./code-changes.ts";
 import { Convergence, type ConvergenceCounts } from "./convergence.ts";
 import { Copier, type CopyArea } from "./copier.ts";
 import { missingOnPin, replicasThatDiffer, shortOfCopies } from "./copies.ts";
@@ -75,6 +76,8 @@ export interface SimulationReport {
   readonly failovers: number;
   /** Null if the run took no snapshots. */
   readonly snapshots: ChainCounts | null;
+  /** Null if the run had no erasure codes. */
+  readonly codes: CodeChangeCounts | null;
   readonly faults: FaultCounts &
     DiskCounts &
     TurnoverCounts &
@@ -151,6 +154,7 @@ class Run {
   readonly #resets: Resets;
   readonly #failover: Failover;
   readonly #chain: SnapshotChain | null;
+  readonly #codes: CodeChanges | null;
   readonly #turnover: Turnover;
   readonly #disks: DiskTrouble;
   readonly #olderCopies: OlderCopies;
@@ -168,6 +172,7 @@ class Run {
     this.#options = options;
     this.#prng = new Prng(seed + 0.5 * 2 ** 32);
     const copies = bricks > 3 && this.#prng.chance(0.2) ? 3 : 2;
+    const coldAfterMs = coldAfterMsOf(options);
     this.#cluster = new SimCluster({
       seed,
       bricks,
@@ -179,7 +184,10 @@ class Run {
       encrypt: isEncrypted(seed),
       ...(isFullRun(seed, options.dials) && { capacityBytes: fullBrickBytes }),
       machines: machinesOf(options),
-      ...(isDefragging(seed) && { defragOptions }),
+      defragOptions: {
+        ...(isDefragging(seed) && defragOptions),
+        ...(coldAfterMs !== null && { coldAfterMs }),
+      },
       ...(options.gcEveryMs !== undefined && { gcEveryMs: options.gcEveryMs }),
     });
     const { world } = this.#cluster;
@@ -220,6 +228,7 @@ class Run {
       ? new SnapshotChain(scene, cutNames, chainFirstSector, volumeBytes, Number.POSITIVE_INFINITY)
       : null;
     this.#occupancy = new Occupancy(scene, () => this.#counts().faults.no_space ?? 0);
+    this.#codes = coldAfterMs === null ? null : new CodeChanges(scene, isHarmed);
     const atlas = new FaultAtlas(this.#cluster);
     this.#turnover = new Turnover(scene, this.#dials, atlas, volumeName);
     this.#olderCopies = new OlderCopies(scene, this.#dials, atlas);
@@ -269,6 +278,7 @@ class Run {
       await world.runUntil(() => this.#active === 0, endedMsMax);
       this.#convergence.end();
       await this.#cluster.settled();
+      if (this.#codes !== null) await this.#codes.finish();
       await this.#copiesMade();
       this.#status.end();
       await this.#readEverything();
@@ -329,6 +339,7 @@ class Run {
       resets: this.#resets.resets,
       failovers: this.#failover.failovers,
       snapshots: this.#chain?.counts ?? null,
+      codes: this.#codes?.counts ?? null,
       faults: {
         ...this.#misfortune.counts,
         ...this.#disks.counts,
@@ -390,6 +401,7 @@ class Run {
       ...this.#disks.run(this.#morePrng.fork()),
       this.#olderCopies.run(this.#morePrng.fork()),
       ...this.#occupancy.run(this.#options.hours * 3_600_000),
+      ...(this.#codes?.run(this.#options.hours * 3_600_000) ?? []),
     ];
     for (const trouble of running) {
       this.#active += 1;
@@ -522,6 +534,7 @@ class Run {
     if (joined > 0 && this.#occupancy.counts.full > 0) return null;
     if (lost + drained + this.#olderCopies.counts.setBacks + damageCount(this.#disks.counts) > 0)
       return null;
+    if ((this.#codes?.counts.copiesChanged ?? 0) > 0) return null;
     // Writes made while too few bricks were up do have to be copied later.
     return copiedBytes > 0 && !everShort ? `${copiedBytes} chunk bytes were copied` : null;
   }

@@ -116,7 +116,7 @@ export function drawRun(seed: number, given: Partial<SoakRun>): SoakRun {
 }
 
 export function runLine(run: SoakRun, report: SimulationReport): string {
-  const happened = Object.entries({ reboots: report.reboots, ...report.faults })
+  const happened = Object.entries({ reboots: report.reboots, ...report.faults, ...report.codes })
     .filter(([, count]) => count > 0)
     .map(([name, count]) => `${name} ${count}`);
   const { seed, bricks, hours, pauseMsMax } = run;

@@ -1,7 +1,8 @@
+import { fragmentName, fragmentsMax } from "../../brick/chunk/fragment.ts";
 import { Branches } from "../../brick/cluster/branches.ts";
 import type { Prng } from "../../brick/host/prng.ts";
 import { isComplete } from "../../brick/map/replica/replica.ts";
-import { hasChunk } from "../../brick/map/table/grain.ts";
+import { type Extent, hasChunk } from "../../brick/map/table/grain.ts";
 import { linkReportMsMax } from "../../brick/rpc/relay.ts";
 import { sectorBytes } from "../../brick/sizes.ts";
 import type { BrickNode } from "../../control/node/brick-node.ts";
@@ -178,9 +179,14 @@ function mapBreaches(cluster: SimCluster): Map<string, Breach> {
     const { incarnation } = primary.replica.facts;
     const { entries } = primary.node.map.table.scan("base", shard, incarnation, null, 100_000);
     for (const { branch, grain, value } of entries) {
-      const wanted = Math.min(branches.copiesOf(state, branch, 0) ?? 0, most);
-      for (const { key } of value.extents.filter(hasChunk)) {
-        const copies = running.filter(({ store }) => store.chunks.has(key)).length;
+      const wanted = Math.min(
+        branches.copiesOf(state, branch, 0) ?? 0,
+        most,
+        cluster.options.copies,
+      );
+      for (const extent of value.extents.filter(hasChunk)) {
+        const { key } = extent;
+        const copies = copiesOn(running, extent);
         if (copies >= wanted) continue;
         const name = key.toString("hex", 0, 6);
         const what = `chunk ${name} of branch ${branch} grain ${grain} has ${copies} copies`;
@@ -189,6 +195,15 @@ function mapBreaches(cluster: SimCluster): Map<string, Breach> {
     }
   }
   return found;
+}
+
+/** The chunk's copies on these bricks. With k fragments it has one, and one more for each other. */
+function copiesOn(nodes: readonly BrickNode[], { key, dataFragments }: Extent): number {
+  const countOf = (name: Buffer) => nodes.filter(({ store }) => store.chunks.has(name)).length;
+  if (dataFragments === undefined) return countOf(key);
+  const length = fragmentsMax(dataFragments);
+  const names = Array.from({ length }, (_, index) => fragmentName(key, dataFragments, index));
+  return Math.max(0, names.filter(countOf).length - dataFragments + 1);
 }
 
 /** Finds broken links. If a link has delivered a message, its outage is timed anew. */

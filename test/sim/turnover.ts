@@ -1,4 +1,5 @@
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
+import { uncarriedVolumes } from "../../brick/cluster/volume-codes.ts";
 import type { Prng } from "../../brick/host/prng.ts";
 import { type BrickNumber, MiB, sectorBytes } from "../../brick/sizes.ts";
 import type { Command } from "../../control/state/commands.ts";
@@ -123,6 +124,7 @@ export class Turnover {
       hasStatus(state, brick, "failed", "removed"),
     );
     if (prng.chance(0.5)) await this.#join();
+    while (this.#lacksBricksWithout(brick)) await this.#join();
     const remove: Command = { type: "removeBrick", number: brick, drained: false, force: true };
     await this.#bringAbout(remove, (state) => hasStatus(state, brick, "removed"));
   }
@@ -132,7 +134,15 @@ export class Turnover {
     const brick = this.#atlas.mayLose(prng);
     if (brick === null) return;
     const drain: Command = { type: "drainBrick", number: brick, drain: true };
-    await this.#bringAbout(drain, (state) => hasStatus(state, brick, "draining"));
+    const isDraining = (state: ClusterState) => hasStatus(state, brick, "draining");
+    for (;;) {
+      await this.#bringAbout(
+        drain,
+        (state) => isDraining(state) || this.#lacksBricksWithout(brick),
+      );
+      if (isDraining(this.#state)) break;
+      await this.#join();
+    }
     await this.#until(() => this.#isEmptied());
     const remove: Command = { type: "removeBrick", number: brick, drained: true, force: false };
     await this.#bringAbout(
@@ -142,6 +152,16 @@ export class Turnover {
     );
     this.counts.drained += 1;
     cluster.dismiss(brick);
+  }
+
+  /** Whether some volume's erasure code needs another brick in the place of this one. */
+  #lacksBricksWithout(number: BrickNumber): boolean {
+    const state = this.#scene.cluster.anyNode()?.control.state();
+    if (state === undefined) return false;
+    const leaving = { ...brickOf(state, number)!, status: "draining" as const };
+    return (
+      uncarriedVolumes({ ...state, bricks: { ...state.bricks, [number]: leaving } }).length > 0
+    );
   }
 
   async #join(): Promise<void> {

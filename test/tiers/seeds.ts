@@ -1,3 +1,5 @@
+import { dialGroups } from "../sim/fault-dials.ts";
+
 /**
  * Regression seeds of the simulator. Add a seed that failed once its bug is fixed, with a line that
  * says what went wrong. Only `npm run sim -- --soak` draws new seeds, so that no change is judged
@@ -10,6 +12,8 @@ export interface SimRun {
   /** Which optional faults are enabled. A seed reproduces a run only with the same setting. */
   readonly dials: "all" | "none";
   readonly short?: true;
+  /** Set if the run may draw erasure codes. Older seeds failed without them. */
+  readonly codes?: true;
 }
 
 /** The seeds of `npm test`. */
@@ -26,6 +30,7 @@ export const quickSeeds: readonly SimRun[] = [
 export const furtherSeeds: readonly SimRun[] = [
   { seed: 1, bricks: 4, dials: "all" },
   { seed: 2, bricks: 5, dials: "all" },
+  { seed: 7_100_005, bricks: 7, dials: "all", short: true, codes: true },
   // A new Raft leader started views without a brick that it had not heard from yet.
   { seed: 987_655, bricks: 4, dials: "none" },
   { seed: 555, bricks: 3, dials: "none" },
@@ -73,7 +78,9 @@ export const furtherSeeds: readonly SimRun[] = [
 ];
 
 /** The options of `npm run sim` that repeat a run. */
-export function simOptions({ seed, bricks, dials, short }: SimRun): string[] {
+export function simOptions({ seed, bricks, dials, short, codes }: SimRun): string[] {
   const length = short ? ["--hours", "0.006", "--pause", "1100"] : ["--hours", "0.1"];
-  return ["--seed", String(seed), "--bricks", String(bricks), ...length, "--dials", dials];
+  const groups =
+    dials === "all" && !codes ? dialGroups.filter((name) => name !== "codes") : [dials];
+  return ["--seed", String(seed), "--bricks", String(bricks), ...length, "--dials", groups.join()];
 }

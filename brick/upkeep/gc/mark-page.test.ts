@@ -242,3 +242,22 @@ test("a full brick that lacks a chunk is dropped from its locations, so that rep
   assert.deepEqual(page.corrections(state), [{ key: key(7), holders: [1], surplus: 0 }]);
   assert.deepEqual(shown(page.shortfalls(state)), []);
 });
+
+test("a fragment is never surplus, and only a full holder that lacks it is replaced", () => {
+  const state = stateOf(3);
+  const marked = (hasOnSecond: boolean) => {
+    // Two records need the same fragment on different bricks.
+    const page = new MarkPage();
+    for (const brick of [1, 2]) page.add(key(1), [brick], 1, [], true);
+    page.noteAnswer(1, [key(1)], [true]);
+    page.noteAnswer(2, [key(1)], [hasOnSecond]);
+    return page;
+  };
+  assert.deepEqual(marked(true).corrections(state), []);
+  assert.deepEqual(marked(false).corrections(state), []);
+  assert.deepEqual(shown(marked(false).shortfalls(state)), ["2: 1"]);
+  const full = { ...state, bricks: { ...state.bricks, 2: { ...state.bricks[2]!, full: true } } };
+  const moved = { key: key(1), holders: [1], surplus: 0, lacking: [2] };
+  assert.deepEqual(marked(false).corrections(full), [moved]);
+  assert.deepEqual(shown(marked(false).shortfalls(full)), []);
+});
