@@ -1,4 +1,5 @@
 import type { BrickNumber } from "../sizes.ts";
+import type { ColdForm } from "./branches.ts";
 import { brickOf, type ClusterState, keptVolumes, type VolumeRecord } from "./cluster-state.ts";
 import { domainsOf, isLasting } from "./failure-domain.ts";
 import { lastingPlacement, takesNew } from "./placement.ts";
@@ -24,6 +25,11 @@ export const codeNames = ["2+1", "2+2", "4+1", "4+2", "4+3"] as const;
 /** Such as "4+2". */
 export function codeName({ copies, dataFragments }: Code): string {
   return `${dataFragments ?? 1}+${copies - 1}`;
+}
+
+/** The reverse of `codeName`. */
+export function codeOf(name: (typeof codeNames)[number]): { copies: number; dataFragments: 2 | 4 } {
+  return { copies: Number(name[2]) + 1, dataFragments: Number(name[0]) as 2 | 4 };
 }
 
 /** k + m: the number of bricks that each cold chunk needs. */
@@ -83,6 +89,16 @@ export function codeObstacle(state: ClusterState, code: Code): string | null {
   }
   if (taken.length === width) return null;
   return `${needs} with at most ${code.copies - 1} in any failure domain, and the ${domainsOf(state).count} failure domains offer ${taken.length}`;
+}
+
+/** The code and compression that a restored or mirrored volume takes over from its original. */
+export function inheritedForm(
+  state: ClusterState,
+  original: { copies: number; dataFragments?: 2 | 4 | undefined; compress?: true | undefined },
+): ColdForm {
+  const { dataFragments, compress } = original;
+  const isCarried = dataFragments && codeObstacle(state, { ...original, dataFragments }) === null;
+  return { ...(isCarried && { dataFragments }), ...(compress && { compress }) };
 }
 
 /** The volumes, deleted ones too, whose codes the cluster cannot carry. */

@@ -5,6 +5,7 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { isShardLost, shardLosses } from "../../brick/cluster/losses.ts";
 import { isLasting } from "../../brick/cluster/placement.ts";
+import { codeObstacle, uncarriedVolumes } from "../../brick/cluster/volume-codes.ts";
 import { bricksText, counted } from "../state/counted-text.ts";
 
 /** Why some data cannot get all its copies, and what would help. */
@@ -23,7 +24,7 @@ export function repairLimit(state: ClusterState): CopyLimit | null {
 }
 
 /**
- * Reports volumes that have more copies configured than there are bricks; null if there are none.
+ * Reports volumes that want more copies or fragments than bricks can hold; null if there are none.
  */
 export function copyLimit(state: ClusterState): CopyLimit | null {
   const bricks = Object.values(state.bricks).filter(isLasting);
@@ -31,7 +32,7 @@ export function copyLimit(state: ClusterState): CopyLimit | null {
   const used = wide.filter(({ uuid }) => state.deleted[uuid] === undefined);
   const told = used.length > 0 ? used : wide;
   const [first] = told;
-  if (first === undefined) return null;
+  if (first === undefined) return fragmentLimit(state);
   const copies = Math.max(...told.map((volume) => volume.copies));
   const only = `but only ${bricksText(bricks.map(({ number }) => number))} can hold them`;
   const add = `add ${counted(copies - bricks.length, "brick")}`;
@@ -44,6 +45,19 @@ export function copyLimit(state: ClusterState): CopyLimit | null {
   }
   const what = `${deletedText(told)} ${copies} copies while it can be restored, ${only}`;
   return { what, advice: `${add}, or destroy it now: ${destroyText(first)}` };
+}
+
+function fragmentLimit(state: ClusterState): CopyLimit | null {
+  const [volume] = uncarriedVolumes(state);
+  if (volume === undefined) return null;
+  const isDeleted = state.deleted[volume.uuid] !== undefined;
+  const other = isDeleted
+    ? `destroy it now: ${destroyText(volume)}`
+    : "choose a narrower code from `endisk volume codes`";
+  return {
+    what: `fragments of ${isDeleted ? "deleted " : ""}volume ${volume.name} have nowhere to go, as ${codeObstacle(state, volume)}`,
+    advice: `add a brick, or ${other}`,
+  };
 }
 
 /** Lists deleted volumes as such, because operators easily forget that they still hold data. */

@@ -14,6 +14,7 @@ import { progressView } from "../api/resources/fields.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
 import { backupJobs } from "./backup-status.ts";
+import { codeJobs } from "./coding.ts";
 import { type CopyLimit, repairLimit } from "./copy-limit.ts";
 import { type HealthInput, notedAt } from "./health-input.ts";
 import { resyncJobs } from "./mirror-status.ts";
@@ -29,6 +30,7 @@ export function jobsOf(facts: HealthInput): Job[] {
   });
   const ofVolumes = [
     ...pinJobs(facts),
+    ...codeJobs(facts),
     ...erasures(facts),
     ...backupJobs(facts),
     ...restores(facts),

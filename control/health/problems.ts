@@ -6,6 +6,7 @@ import { absenceProblems } from "./absence-problems.ts";
 import { backupProblems } from "./backup-problems.ts";
 import { brickProblems } from "./brick-problems.ts";
 import { certificateProblems } from "./certificate-problems.ts";
+import { codeProblems } from "./coding.ts";
 import { domainProblems } from "./domain-problems.ts";
 import type { Finding, HealthInput } from "./health-input.ts";
 import { linkProblems } from "./link-problems.ts";
@@ -47,6 +48,7 @@ export function problemsOf(facts: HealthInput): Problem[] {
     ...domainProblems(facts),
     ...mapProblems(facts),
     ...unreachableProblems(facts),
+    ...codeProblems(facts),
     ...serviceProblems(facts),
     ...projectProblems(facts),
     ...snapshotProblems(facts),

@@ -2,16 +2,17 @@ import {
   type BrickRecord,
   type ClusterState,
   isReachable,
+  type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import { isSteady } from "../../brick/cluster/epochs.ts";
 import { areTogether } from "../../brick/cluster/failure-domain.ts";
 import { isAuditDue, isGone, isRefilling, shardLosses } from "../../brick/cluster/losses.ts";
 import { mayHoldChunks } from "../../brick/cluster/placement.ts";
-import type { Code } from "../../brick/cluster/volume-codes.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
 import { isDamaged } from "../state/shard-commands.ts";
+import { codingFinder } from "./coding.ts";
 import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
@@ -47,21 +48,20 @@ export function isDataSafe(facts: Facts, problems: readonly Problem[]): boolean 
   if (lacking.length > 0 && hasDataOnlyOn(facts, weak)) return false;
   const [first, ...others] = [...stats.values()].map(({ keysLacking }) => keysLacking);
   const isKeyLost = first?.some((name) => others.every((names) => names.includes(name)));
-  return (
-    !isKeyLost && Object.values(state.volumes).every((volume) => !mayHoldAll(facts, weak, volume))
-  );
+  return !isKeyLost && volumesNeeding(facts, weak).length === 0;
 }
 
 /**
- * Whether all copies of a correctly placed chunk, or m + 1 of its fragments, could be on just these
- * bricks. A failure domain has up to m fragments, so two domains are enough for that.
+ * The volumes for which all copies of a correctly placed chunk, or m + 1 of its fragments, could be
+ * on just these bricks. A failure domain has up to m fragments, so two domains are enough for that.
  */
-function mayHoldAll({ state, stats }: Facts, bricks: readonly number[], code: Code): boolean {
-  const mayBeCoded =
-    code.dataFragments !== undefined ||
-    [...stats.values()].some(({ coding }) => coding.branches.some((counts) => counts.dueBytes > 0));
-  const domains = mayBeCoded ? Math.min(2, code.copies) : code.copies;
-  return bricks.length >= code.copies && !areTogether(state, bricks, domains);
+function volumesNeeding(facts: Facts, bricks: readonly number[]): VolumeRecord[] {
+  const { state } = facts;
+  const codingOf = codingFinder(facts);
+  return Object.values(state.volumes).filter((volume) => {
+    const domains = codingOf(volume) ? Math.min(2, volume.copies) : volume.copies;
+    return bricks.length >= volume.copies && !areTogether(state, bricks, domains);
+  });
 }
 
 /** Reports data whose copies are, or may be, all on bricks that are down. */
@@ -75,9 +75,7 @@ export function unreachableProblems(facts: HealthInput): Finding[] {
   const older = Object.values(state.bricks)
     .filter((brick) => isReachable(brick) && isRefilling(brick))
     .map(({ number }) => number);
-  const isPossible = Object.values(state.volumes).some(
-    (volume) => volume.copies > 1 && mayHoldAll(facts, [...away, ...older], volume),
-  );
+  const isPossible = volumesNeeding(facts, [...away, ...older]).some(({ copies }) => copies > 1);
   if (!isKnown && !isPossible) return [];
   return [
     {

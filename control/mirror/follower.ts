@@ -1,4 +1,5 @@
 import { brickOf, isHeld } from "../../brick/cluster/cluster-state.ts";
+import { inheritedForm } from "../../brick/cluster/volume-codes.ts";
 import { pauseFor } from "../../brick/host/pause.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
@@ -151,7 +152,8 @@ export class Follower {
     if (key?.ok === false)
       throw new MirrorFault(`cannot create volume ${name} encrypted: ${key.reason}`);
     const encryption = key && { keyDomain: key.domain };
-    const volume = { name, uuid, sizeBytes, copies, degradedWrites: true, ...encryption };
+    const form = inheritedForm(deps.state(), wanted);
+    const volume = { name, uuid, sizeBytes, copies, ...form, degradedWrites: true, ...encryption };
     const member = { id, isRemoteSync };
     await commit(deps, { type: "createMirrorVolume", mirror, session, member, volume }, site);
     if (isEncrypted) this.#keyTurnEndsMs.delete(site);

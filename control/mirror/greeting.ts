@@ -26,6 +26,8 @@ const description = z.object({
         name: volumeName,
         sizeBytes: counter.refine((bytes) => wrongVolumeSize(bytes) === null),
         copies: counter.refine((copies) => wrongCopies(copies) === null),
+        dataFragments: z.literal([2, 4]).optional(),
+        compress: z.literal(true).optional(),
         isEncrypted: z.boolean(),
       }),
     )
@@ -79,8 +81,12 @@ type Described = Pick<MirrorRecord, "id" | "name" | "settings"> & {
 export function describe(state: ClusterState, mirror: Described): Description {
   const { id, name, settings, members } = mirror;
   const volumes = members.map(({ id, uuid, isRemoteSync }) => {
-    const { name, sizeBytes, copies, keyDomain } = volumeByUuid(state, uuid)!;
-    return { id, isRemoteSync, name, sizeBytes, copies, isEncrypted: keyDomain !== undefined };
+    const { name, sizeBytes, copies, dataFragments, compress, keyDomain } = volumeByUuid(
+      state,
+      uuid,
+    )!;
+    const form = { copies, ...(dataFragments && { dataFragments }), ...(compress && { compress }) };
+    return { id, isRemoteSync, name, sizeBytes, ...form, isEncrypted: keyDomain !== undefined };
   });
   return { id, name, settings, volumes };
 }

@@ -15,6 +15,11 @@ export function votersWanted(brickCount: number): number {
   return brickCount < 5 ? 3 : 5;
 }
 
+/** How many bricks may be down before the cluster stops: fewer than half of the voters. */
+export function failuresMaxOf(bricks: readonly { readonly voter: boolean }[]): number {
+  return Math.max(0, Math.ceil(bricks.filter(({ voter }) => voter).length / 2) - 1);
+}
+
 /** How many bricks should vote, and between which failure domains the votes are divided. */
 export interface VoteSpread {
   readonly wanted: number;

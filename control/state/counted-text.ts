@@ -1,4 +1,5 @@
 import type { IoLimits } from "../../brick/cluster/io-limits.ts";
+import { type Code, codeName } from "../../brick/cluster/volume-codes.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 
 /** Helpers for plurals and lists in messages. */
@@ -30,4 +31,11 @@ export function listText(names: readonly string[], namedMax = 5): string {
 export function limitsText({ iops, bytesPerSecond }: IoLimits): string {
   const parts = [iops && `${iops} IOPS`, bytesPerSecond && `${sizeText(bytesPerSecond)}/s`];
   return parts.filter(Boolean).join(" and ");
+}
+
+/** Such as "2 copies", or "code 4+2, compressed". */
+export function protectionName(volume: Code & { readonly compress?: boolean }): string {
+  const { copies, dataFragments, compress } = volume;
+  const plain = copies === 1 ? "1 copy" : `${copies} copies`;
+  return `${dataFragments ? `code ${codeName(volume)}` : plain}${compress ? ", compressed" : ""}`;
 }

@@ -309,6 +309,9 @@ test("each step of a volume's life is logged, from creation to destruction", () 
   assert.deepEqual(said(cluster, { type: "copiesMade", uuid: uuid(50), copies: 3 }), [
     "copies_made/info: all data of volume disk0 is on 3 bricks now",
   ]);
+  assert.deepEqual(said(cluster, { type: "protectVolume", name: "disk0", compress: true }), [
+    "volume_protected/info: volume disk0 keeps its cold data in 3 copies, compressed (before: 3 copies)",
+  ]);
   const attach = (brick: number, by: number, expectEpoch: number): Command => ({
     type: "attach",
     uuid: uuid(50),

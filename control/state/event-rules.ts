@@ -10,7 +10,7 @@ import { mirrorOf } from "../../brick/cluster/mirrors.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { exactSizeText } from "../../brick/metrics/size-text.ts";
 import type { Command, CommandOf } from "./commands.ts";
-import { bricksText, counted, limitsText } from "./counted-text.ts";
+import { bricksText, counted, limitsText, protectionName } from "./counted-text.ts";
 import { deletedMax } from "./deletion-commands.ts";
 import type { EventKind } from "./event-kinds.ts";
 import { accountEvents } from "./event-rules-accounts.ts";
@@ -125,7 +125,7 @@ function volumeEvents(before: ClusterState, after: ClusterState, command: Comman
       const as = name === volume.name ? "" : ` as ${volume.name}`;
       events.push(onVolume(volume, "volume_restored", `deleted volume ${name} is restored${as}`));
     } else if (old === undefined) {
-      const size = `${exactSizeText(volume.sizeBytes)} in ${volume.copies} copies`;
+      const size = `${exactSizeText(volume.sizeBytes)} in ${protectionName(volume)}`;
       const from = command.type === "cloneVolume" && volumeByUuid(after, command.from.uuid);
       const how = from
         ? `created as a clone of ${from.project === volume.project ? `volume ${from.name}` : "a volume outside its project"}`
@@ -180,7 +180,13 @@ function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
     const text = `volume ${name} resized from ${exactSizeText(old.sizeBytes)} to ${exactSizeText(volume.sizeBytes)}`;
     events.push(onVolume(volume, "volume_resized", text));
   }
-  if (old.copies !== volume.copies) {
+  if (
+    protectionName(old) !== protectionName(volume) &&
+    [old, volume].some(({ dataFragments, compress }) => dataFragments ?? compress)
+  ) {
+    const text = `volume ${name} keeps its cold data in ${protectionName(volume)} (before: ${protectionName(old)})`;
+    events.push(onVolume(volume, "volume_protected", text));
+  } else if (old.copies !== volume.copies) {
     const text = `volume ${name} keeps its data on ${counted(volume.copies, "brick")} instead of ${old.copies}`;
     events.push(onVolume(volume, "volume_protected", text));
   } else if (old.copiesMade !== undefined && volume.copiesMade === undefined) {

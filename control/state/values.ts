@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { bytesPerSecondMin, iopsMin } from "../../brick/cluster/io-limits.ts";
+import { codeNames } from "../../brick/cluster/volume-codes.ts";
 import { isWildcard, readAddress } from "../../brick/rpc/address.ts";
 import { volumeBytesMax, volumeBytesStep } from "../../brick/sizes.ts";
 import { limitsText } from "./counted-text.ts";
@@ -138,3 +139,7 @@ export function wrongCopies(copies: number): string | null {
   if (Number.isInteger(copies) && copies >= 1 && copies <= copiesMax) return null;
   return `${copies} copies; must be 1 to ${copiesMax}`;
 }
+
+export const codeSetting = z.enum([...codeNames, "off"], {
+  error: `must be ${codeNames.join(", ")} or off`,
+});

@@ -3,8 +3,14 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { Branches } from "../../brick/cluster/branches.ts";
 import { domainsOf } from "../../brick/cluster/failure-domain.ts";
-import { type Code, codeObstacle, fragmentBricks } from "../../brick/cluster/volume-codes.ts";
+import {
+  type Code,
+  codeObstacle,
+  fragmentBricks,
+  inheritedForm,
+} from "../../brick/cluster/volume-codes.ts";
 import { Prng } from "../../brick/host/prng.ts";
+import { projectBytes } from "../node/project-space.ts";
 import type { Command } from "./commands.ts";
 import { withLayout } from "./testing/machine-layout.ts";
 import { green, red, SnapshotScene } from "./testing/snapshot-scene.ts";
@@ -109,4 +115,21 @@ test("fragments lie on different bricks, at most m in a failure domain, and stay
     assert.deepEqual(fragmentBricks(state, code, key, holders).with(0, 0), holders);
   };
   fc.assert(fc.property(layout, codes, fc.nat(), check));
+});
+
+test("a restored or mirrored volume inherits a code only where the cluster can carry it", () => {
+  const original = { ...fourTwo, compress: true } as const;
+  const inherited = (machines: string) => inheritedForm(clusterOn(machines).state, original);
+  assert.deepEqual(inherited("abcdef"), { dataFragments: 4, compress: true });
+  assert.deepEqual(inherited("abc"), { compress: true });
+});
+
+test("a project pays (k + m) / k for each byte of a volume with a code", () => {
+  const cluster = clusterOn("abcdef");
+  cluster.ok(protect(fourTwo));
+  const volume = { ...cluster.state.volumes.red!, project: "lab" };
+  const state = { ...cluster.state, volumes: { red: volume } };
+  assert.deepEqual(projectBytes(state, new Map([[volume.branch, 1000]]), new Map()), [
+    ["lab", 1500],
+  ]);
 });

@@ -39,6 +39,8 @@ import { clientId, projectName, volumeName, wrongCopies, wrongVolumeSize } from 
 
 export const volumesMax = 16_384;
 
+export const encryptedNotCompressed = "encrypted data cannot be compressed; choose one of the two";
+
 const coldFormFields = {
   /** The k of the erasure code for cold data, or 1 for copies. */
   dataFragments: z.literal([1, 2, 4]).optional(),
@@ -221,9 +223,7 @@ function coldFormOf(asked: Pick<CommandOf<"createVolume">, keyof typeof coldForm
 
 /** Returns why no volume can have these settings together, or null if it can. */
 function wrongColdForm(volume: VolumeRecord): string | null {
-  if (volume.compress && volume.keyDomain !== undefined) {
-    return "encrypted data cannot be compressed";
-  }
+  if (volume.compress && volume.keyDomain !== undefined) return encryptedNotCompressed;
   if (volume.dataFragments === undefined) return null;
   if (!codeNames.some((name) => name === codeName(volume))) {
     return `with ${volume.copies} copies its code would be ${codeName(volume)}; the codes are ${codeNames.join(", ")}`;

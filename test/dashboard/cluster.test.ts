@@ -175,6 +175,19 @@ test("a volume is created, attached with the copied commands, and shown as conne
   end(started.at(-1)!.pid!);
 });
 
+test("a volume gets an erasure code in its dialog, which offers only what fits", async () => {
+  await cluster.endisk("volume", "create", "cold");
+  await page.goto(at(1, "/volumes/cold"));
+  await button("More for cold").click();
+  await button("Change protection").click();
+  await page.getByLabel("Erasure code").selectOption("2+1");
+  const tooWide = page.getByRole("option", { name: "code 4+2 needs 6 bricks, not 3" });
+  assert.ok(await tooWide.isDisabled());
+  await page.getByRole("dialog").getByRole("button", { name: "Change protection" }).click();
+  await page.getByText("In code 2+1").waitFor();
+  await cluster.endisk("volume", "delete", "cold", "--now");
+});
+
 test("a snapshot is taken and cloned from the volume's page", async () => {
   await page.goto(at(1, "/volumes/projects"));
   await button("Take snapshot").click();

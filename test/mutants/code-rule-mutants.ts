@@ -11,6 +11,30 @@ export const codeRuleMutants: readonly Mutant[] = [
       scenario: "chunks that are placed by key, and then repaired, stay on neighbouring bricks",
     },
   ]),
+  ...inFile("control/health/coding.test.ts", [
+    {
+      name: "--wait believes the counts from before its request",
+      file: "control/health/coding.ts",
+      text: "counted: isComplete,",
+      instead: "counted: true,",
+      scenario: "counts from before a request to code everything do not say that it is done",
+    },
+    {
+      name: "status calls fragments safe where only copies would be",
+      file: "control/health/safety.ts",
+      text: "Math.min(2, volume.copies)",
+      instead: "volume.copies",
+      scenario:
+        "data in 4+2 are not called safe without bricks of two machines that three copies survive",
+    },
+    {
+      name: "status does not say that a lost fragment has nowhere to go",
+      file: "control/health/copy-limit.ts",
+      text: "return fragmentLimit(state);",
+      instead: "return fragmentLimit(state) && null;",
+      scenario: "status asks for a brick when a lost fragment has nowhere to go",
+    },
+  ]),
   ...inFile("control/state/volume-codes.test.ts", [
     {
       name: "one failure domain gets m + 1 fragments",

@@ -49,6 +49,7 @@ test("every command has help", async () => {
     ["volume", "show"],
     ["volume", "resize"],
     ["volume", "set"],
+    ["volume", "codes"],
     ["volume", "pin"],
     ["volume", "limit"],
     ["volume", "delete"],

@@ -111,6 +111,8 @@ const calls: readonly (readonly [
   ["POST /v1/volumes/{name}/rename", { name: "a", to: "renamed" }],
   ["POST /v1/volumes/{name}/rename", { name: "renamed", to: "a" }],
   ["POST /v1/volumes/{name}/set", { name: "a", copies: 3 }],
+  ["GET /v1/codes", { uptime: 0.999 }],
+  ["POST /v1/volumes/{name}/set", { name: "a", code: "4+2" }, 400],
   ["POST /v1/volumes/{name}/pin", { name: "a", brick: 2 }],
   ["POST /v1/volumes/{name}/pin", { name: "a", brick: 9 }, 404],
   ["POST /v1/volumes/{name}/limit", { name: "a", iops: 2000, bytesPerSecond: 50 * 2 ** 20 }],

@@ -346,6 +346,12 @@ export class RealCluster {
     await gone;
   }
 
+  /** Makes garbage collection begin now, as it does after a deletion, and not within minutes. */
+  async hurryGarbageCollection(): Promise<void> {
+    await this.callApi("POST /v1/volumes", { name: "hurry", sizeBytes: 2 ** 20 });
+    await this.callApi("POST /v1/volumes/{name}/delete", { name: "hurry", now: true });
+  }
+
   /** All metrics of one brick in Prometheus' format. */
   async metricsText(number: number): Promise<string> {
     return (await fetch(`http://${this.api(number)}/metrics`, answerInTime())).text();

@@ -10,7 +10,7 @@ import type { VolumeSpace } from "../volume.ts";
 /** Computes the space available to a volume from the bricks' usage and its project's quota. */
 export function spaceOf(
   state: ClusterState,
-  volume: Pick<VolumeRecord, "copies" | "project">,
+  volume: Pick<VolumeRecord, "copies" | "dataFragments" | "project">,
   usedBytes: number,
 ): VolumeSpace {
   let poolBytes = 0;
@@ -34,7 +34,10 @@ export function spaceOf(
 }
 
 /** The quota of the volume's project, in bytes that hosts write to the volume. Null if none. */
-export function quotaPoolOf(state: ClusterState, volume: Pick<VolumeRecord, "copies" | "project">) {
+export function quotaPoolOf(
+  state: ClusterState,
+  volume: Pick<VolumeRecord, "copies" | "dataFragments" | "project">,
+) {
   const project = projectOf(state, volume);
   const quotaBytes = project && quotaOf(project);
   if (quotaBytes === undefined) return null;

@@ -10,6 +10,7 @@ import { jobsOf } from "../../health/jobs.ts";
 import { problemsOf } from "../../health/problems.ts";
 import { isDataSafe } from "../../health/safety.ts";
 import { type BrickStats, writableBytesBy } from "../../node/brick-stats.ts";
+import { failuresMaxOf } from "../../planning/voters.ts";
 import { commonName } from "../../state/access.ts";
 import { usualCopies } from "../../state/free-space.ts";
 import { replicasNow } from "../../state/shard-commands.ts";
@@ -57,8 +58,7 @@ export function clusterStatus(reports: Reports, noLeader?: Problem): Status {
     health: healthOf({ problems, dataIsSafe }, { bricks, volumes, shards }),
     space: spaceOf(reports),
     traffic: totalTraffic([...activity.traffic.values()]),
-    // Raft needs a majority, so fewer than half of the voters may fail.
-    failuresMax: Math.max(0, Math.ceil(bricks.filter(({ voter }) => voter).length / 2) - 1),
+    failuresMax: failuresMaxOf(bricks),
     counts: { volumes: volumes.length, bricks: bricks.length, hosts: hostCount },
     rebalance: state.rebalance,
     discoveryUser: state.discoveryChap?.user,

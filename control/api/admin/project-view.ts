@@ -80,14 +80,14 @@ export function problemsAt(viewpoint: Viewpoint, problems: Problem[]): Problem[]
   ];
 }
 
-/** The erasures and restores of the project's volumes. Why one is stalled may name a repository. */
+/** The jobs of the project's volumes. Why one is stalled may name a repository. */
 export function jobsAt(viewpoint: Viewpoint, jobs: Job[]): Job[] {
   if (viewpoint.project === undefined) return jobs;
   const { volumes } = stateAt(viewpoint);
   return jobs
     .filter(
       ({ kind, volume = "" }) =>
-        (kind === "erase" || kind === "restore") && Object.hasOwn(volumes, volume),
+        ["erase", "restore", "code"].includes(kind) && Object.hasOwn(volumes, volume),
     )
     .map((job) => ({ ...job, waitsFor: job.waitsFor && "an admin can see why" }));
 }

@@ -9,8 +9,10 @@ import { copiesLeft } from "../../../brick/cluster/losses.ts";
 import { machineName } from "../../../brick/cluster/machines.ts";
 import { mirrorOf } from "../../../brick/cluster/mirrors.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
+import { codeName, codeNames } from "../../../brick/cluster/volume-codes.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import { quotaPoolOf } from "../../../brick/volume/attach/space.ts";
+import { codingFinder } from "../../health/coding.ts";
 import { pinnedCopyOf } from "../../health/pinned-copy.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import {
@@ -66,6 +68,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
   const state = node.control.state();
   const mapped = mappedBytes(stats);
   const writableByCopies: number[] = [];
+  const codingOf = codingFinder({ state, stats });
   const sourceOf = sourceFinder(stateAt(reports));
   return volumes.map((volume) => {
     const { name, formerName, uuid, sizeBytes, copies, readOnly } = volume;
@@ -93,6 +96,9 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
       ),
       copies,
       copiesMade: copiesLeft(state, volume),
+      code: codeNames.find((code) => code === codeName(volume)),
+      compress: volume.compress,
+      coding: codingOf(volume),
       pin: pinnedCopyOf({ state, stats }, volume),
       limits: volume.limits,
       mirror: mirror && { name: mirror.name, role: mirror.role },

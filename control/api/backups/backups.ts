@@ -9,6 +9,7 @@ import {
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
 import type { Owned } from "../../../brick/cluster/projects.ts";
+import { inheritedForm } from "../../../brick/cluster/volume-codes.ts";
 import { pauseFor } from "../../../brick/host/pause.ts";
 import { goneCommand } from "../../backup/missing-backups.ts";
 import { backupStatusesOf } from "../../health/backup-status.ts";
@@ -167,7 +168,8 @@ export async function restoreBackup(
   const restore = { repository: repository.id, digest, backup };
   // The project is not the original's: a tenant can choose the uuid of a destroyed volume.
   const { project } = request;
-  return createVolume(admin, { name, uuid, sizeBytes, copies, project, restore }, encrypt);
+  const form = original && inheritedForm(admin.state, original);
+  return createVolume(admin, { name, uuid, sizeBytes, copies, ...form, project, restore }, encrypt);
 }
 
 async function chosenBackup(admin: Admin, choice: BackupChoice, purpose: "restore" | "change") {

@@ -182,7 +182,7 @@ function parsedTexts(shape: z.ZodObject["shape"], texts: Readonly<Record<string,
   const parse = (field: string, text: string): unknown => {
     let def = Object.hasOwn(shape, field) ? shape[field].def : {};
     while ("innerType" in def) def = def.innerType.def;
-    if (def.type === "number" && /^-?\d+$/.test(text)) return Number(text);
+    if (def.type === "number" && /^-?\d+(?:\.\d+)?$/.test(text)) return Number(text);
     return def.type === "boolean" && /^(?:true|false)$/.test(text) ? text === "true" : text;
   };
   return Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, parse(key, text)]));

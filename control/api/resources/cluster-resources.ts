@@ -2,6 +2,7 @@ import { z } from "zod";
 import { roles } from "../../../brick/cluster/accounts.ts";
 import { chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
 import { rebalanceModes } from "../../../brick/cluster/settings.ts";
+import { codeNames } from "../../../brick/cluster/volume-codes.ts";
 import { severities } from "../../state/events.ts";
 import { type AdminFaultCode, statusOfFault } from "../api.ts";
 import { backup } from "./backup-resources.ts";
@@ -67,10 +68,10 @@ export const job = z
     id: about(z.string().optional(), "for GET /v1/jobs/{id}; absent if END started it"),
     kind: about(
       z.enum([
-        ...(["repair", "drain", "rebalance", "erase", "replicate", "pin"] as const),
+        ...(["repair", "drain", "rebalance", "erase", "replicate", "pin", "code"] as const),
         ...(["backup", "restore", "prune", "verify", "digest", "resync"] as const),
       ]),
-      "repair: missing copies are rebuilt; erase: a host sanitizes a volume; replicate: a volume gets more copies; pin: a pinned copy catches up; resync: a mirror compares its sites",
+      "repair: missing copies are rebuilt; erase: a host sanitizes a volume; replicate: a volume gets more copies; pin: a pinned copy catches up; code: cold data are coded, compressed or turned back into copies; resync: a mirror compares its sites",
     ),
     state: z.enum(["running", "done", "failed"]),
     what: about(z.string(), "a sentence for people"),
@@ -165,6 +166,32 @@ export const overview = z
   .meta({ id: "Overview" });
 export type Overview = z.infer<typeof overview>;
 
+const coding = z.object({
+  counted: about(z.boolean(), "false while END is counting: the figures are then too small"),
+  dataBytes: about(bytes, "its data, with snapshots and the origins of a clone"),
+  codedBytes: about(bytes, "the part that is in fragments of its code"),
+  waitingBytes: about(bytes, "the part that is still to be converted"),
+  dueBytes: about(bytes, "the part of waitingBytes that is cold"),
+  storedBytes: about(bytes, "what all copies and fragments of dataBytes take"),
+  ...progressFields,
+});
+
+export const protection = z
+  .object({
+    copies: about(count, "copies of new data and of the address map"),
+    code: about(z.enum(codeNames).optional(), "absent: plain copies"),
+    cost: about(rate, "bytes on the bricks for each cold byte"),
+    bricksMin: count,
+    survivesBricks: about(count, "how many bricks may be lost at once"),
+    survivesDomains: about(count, "how many whole machines or racks may be lost instead"),
+    fitsBytes: about(bytes, "the cold data that fit into the free space of the running bricks"),
+    availability: about(rate, "the probability that enough bricks of a chunk are up"),
+    obstacle: about(z.string().optional(), "why this cluster cannot carry it"),
+    warning: z.string().optional(),
+  })
+  .meta({ id: "Protection" });
+export type Protection = z.infer<typeof protection>;
+
 export const volume = z
   .object({
     name: z.string(),
@@ -185,6 +212,9 @@ export const volume = z
       count,
       "how many copies all its data has; below `copies` while more are made",
     ),
+    code: about(z.enum(codeNames).optional(), "the erasure code k+m for its cold data, if any"),
+    compress: about(z.literal(true).optional(), "its cold data are compressed"),
+    coding: about(coding.optional(), "absent if all its data are, and stay, in plain copies"),
     pin: about(
       z
         .object({

@@ -1,10 +1,12 @@
 import { volumeCalled, volumeNamed } from "../../../brick/cluster/cluster-state.ts";
 import { mirrorOf } from "../../../brick/cluster/mirrors.ts";
+import { codeName, codeNames, codeOf } from "../../../brick/cluster/volume-codes.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import type { CommandOf } from "../../state/commands.ts";
 import { previewCommand } from "../../state/committed-entry.ts";
 import { mirrorObstacle } from "../../state/mirror-rules.ts";
 import { wrongCopies, wrongVolumeSize } from "../../state/values.ts";
+import { encryptedNotCompressed } from "../../state/volume-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, refusalOf, replyOf, unwrap } from "../admin/refusal.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
@@ -17,24 +19,43 @@ const stepBytesMax = 64 * GiB;
 
 type NewVolume = Omit<CommandOf<"createVolume">, "type" | "degradedWrites" | "keyDomain">;
 
+/** Turns the copies, code and compression of a request into the fields of a command. */
+export function protectionAskedFor(asked: {
+  copies?: number | undefined;
+  code?: Volume["code"] | "off";
+  compress?: boolean | undefined;
+}): Pick<CommandOf<"protectVolume">, "copies" | "dataFragments" | "compress"> {
+  const { copies, code, compress } = asked;
+  const given = {
+    ...(copies !== undefined && { copies }),
+    ...(compress !== undefined && { compress }),
+  };
+  if (code === undefined) return given;
+  if (code === "off") return { ...given, dataFragments: 1 };
+  const coded = codeOf(code);
+  if (copies === undefined || copies === coded.copies) return { ...given, ...coded };
+  const message = `code ${code} keeps new data in ${coded.copies} copies, not ${copies}; leave the copies out`;
+  throw new Refusal("invalid", message);
+}
+
 /** Creates a volume. A retry with the same uuid and values returns the volume already created. */
 export async function createVolume(
   admin: Admin,
   wanted: NewVolume,
   encrypt: boolean,
 ): Promise<Volume> {
-  const { name, uuid, sizeBytes, copies, project } = wanted;
+  const { name, uuid, sizeBytes, copies, dataFragments = 1, compress, project } = wanted;
   const wrong = wrongVolumeSize(sizeBytes) ?? wrongCopies(copies);
   if (wrong !== null) throw new Refusal("invalid", wrong);
+  if (encrypt && compress) throw new Refusal("invalid", encryptedNotCompressed);
   const made = await replyOf(async () => {
     const key = encrypt && { keyDomain: await newKey(admin, wanted) };
     return admin.changeVolume({ type: "createVolume", ...wanted, degradedWrites: true, ...key });
   });
   if (made.ok || made.fault.code !== "exists") return unwrap(made);
-  return (
-    (await madeBefore(admin, name, uuid, { sizeBytes, copies, project, encrypted: encrypt })) ??
-    unwrap(made)
-  );
+  const code = codeNames.find((known) => known === codeName({ copies, dataFragments }));
+  const expected = { sizeBytes, copies, code, compress: compress || undefined, project };
+  return (await madeBefore(admin, name, uuid, { ...expected, encrypted: encrypt })) ?? unwrap(made);
 }
 
 /**
@@ -45,7 +66,7 @@ export async function madeBefore(
   admin: Admin,
   name: string,
   uuid: string,
-  expected: Partial<Pick<Volume, "sizeBytes" | "copies" | "project" | "encrypted" | "readOnly">>,
+  expected: Partial<Volume>,
 ): Promise<Volume | null> {
   if (volumeNamed(await admin.fresh(), name)?.uuid !== uuid) return null;
   const volume = await admin.showVolume(name);

@@ -4,6 +4,7 @@ import { initiatorName, lun } from "../../state/access-schema.ts";
 import {
   bandwidthLimit,
   clientId,
+  codeSetting,
   copiesMax,
   iopsLimit,
   volumeName as name,
@@ -12,14 +13,18 @@ import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { deletedVolumeViews, volumeViews } from "../admin/views.ts";
-import { deletedVolume, history, volume } from "../resources/cluster-resources.ts";
+import { deletedVolume, history, protection, volume } from "../resources/cluster-resources.ts";
 import { about, brickNumber, listOf } from "../resources/fields.ts";
 import { projectField } from "../resources/project-resources.ts";
-import { createVolume, renameVolume, resizeVolume } from "./volume-changes.ts";
+import { protections } from "./protections.ts";
+import { createVolume, protectionAskedFor, renameVolume, resizeVolume } from "./volume-changes.ts";
 import { deleteVolume, undeleteVolume } from "./volume-deletion.ts";
 
 const sizeBytes = about(z.int(), `a multiple of ${volumeBytesStep}, up to ${volumeBytesMax}`);
-const copies = about(z.int(), `bricks that keep a copy, 1 to ${copiesMax}`);
+const protectionInput = {
+  copies: about(z.int().optional(), `bricks that keep a copy, 1 to ${copiesMax}; at first 2`),
+  code: about(codeSetting.optional(), "erasure code k+m for cold data; it sets m + 1 copies"),
+};
 export const forceField = about(z.boolean().default(false), "even while hosts use it");
 export const uuidField = about(
   clientId.optional(),
@@ -53,14 +58,30 @@ export const volumeRoutes = {
     input: z.object({
       name,
       sizeBytes,
-      copies: copies.default(2),
+      ...protectionInput,
       encrypt: about(z.boolean().default(false), "this cannot be changed later"),
       project: projectField,
       uuid: uuidField,
     }),
     reply: volume,
-    act: (admin, { encrypt, uuid = admin.newId(), project = admin.project, ...wanted }) =>
-      createVolume(admin, { ...wanted, uuid, project }, encrypt),
+    act: (admin, input) => {
+      const { name, sizeBytes, encrypt, uuid = admin.newId(), project = admin.project } = input;
+      const { copies = 2, ...form } = protectionAskedFor(input);
+      return createVolume(admin, { name, sizeBytes, copies, ...form, uuid, project }, encrypt);
+    },
+  }),
+  "GET /v1/codes": route({
+    summary: "Compare the numbers of copies and the erasure codes on this cluster",
+    role: "viewer",
+    forProjects: true,
+    commands: ["volume codes"],
+    input: z.object({
+      uptime: about(z.number().min(0).max(1).default(0.99), "share of the time that a brick is up"),
+    }),
+    reply: listOf(protection),
+    act: async (admin, { uptime }) => ({
+      items: protections(await admin.fresh(), await admin.stats(), uptime),
+    }),
   }),
   "GET /v1/volumes/{name}": route({
     summary: "Show a volume",
@@ -106,15 +127,22 @@ export const volumeRoutes = {
     act: renameVolume,
   }),
   "POST /v1/volumes/{name}/set": route({
-    summary: "Change how many bricks keep a copy of a volume's data",
+    summary: "Change a volume's copies or erasure code; what is absent stays",
     role: "operator",
     forProjects: true,
     commands: ["volume set"],
-    input: z.object({ name, copies }),
+    input: z.object({
+      name,
+      ...protectionInput,
+      now: about(z.boolean().default(false), "convert the data that it has now, cold or not"),
+    }),
     reply: volume,
-    act: (admin, { name, copies }) => {
+    act: (admin, { name, ...asked }) => {
       const despiteLocks = admin.requester.caller!.role === "admin";
-      return admin.changeVolume({ type: "protectVolume", name, copies, despiteLocks });
+      // Fragments are cold anyway, and `coldAtMs` tells the status that some may be left.
+      const now = asked.now || asked.code === "off";
+      const change = { ...protectionAskedFor(asked), ...(now && { now }), despiteLocks };
+      return admin.changeVolume({ type: "protectVolume", name, ...change });
     },
   }),
   "POST /v1/volumes/{name}/pin": route({

@@ -72,6 +72,7 @@ async function answer(
   const resources: Readonly<Record<string, () => object>> = {
     ...(session !== null && { "/v1/session": () => session }),
     "/v1/history": () => sampleHistory(live.overview.traffic),
+    "/v1/codes": () => ({ items: [] }),
     "/v1/hosts": () => ({ items: hosts }),
     "/v1/deleted-volumes": () => ({ items: deleted }),
     "/v1/events": () => ({ items: events }),

@@ -68,6 +68,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/settings": async () => ({ backgroundPercent: 20 }),
   "POST /v1/rebalance": async () => ({ mode: "idle" }),
   "GET /v1/volumes": none,
+  "GET /v1/codes": async () => ({ uptime: 0.999 }),
   "POST /v1/volumes": newVolume,
   "GET /v1/volumes/{name}": ofVolume(),
   "GET /v1/volumes/{name}/history": ofVolume(),

@@ -3,6 +3,7 @@ import type { FeatureLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import { joiningAt } from "../../../control/api/bricks/joining.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
+import { isCodingDone, misplacedFragment, readExtents } from "../code-watch.ts";
 import { lackOfCopies, lackOfPrimaries, missingOnPin } from "../copies.ts";
 import { nextBuild, previousBuild } from "../next-build.ts";
 import { pause } from "../scene.ts";
@@ -220,6 +221,18 @@ const volumes: readonly Verb[] = [
       return short === null ? "whole" : { half: short };
     },
     isInFlight: ({ state }) => widenedVolumes(state).length > 0,
+  },
+  {
+    name: "volume set --code",
+    ask: (_scene, api) =>
+      api("POST /v1/volumes/{name}/set", { name: volumeName, code: "2+1", now: true }),
+    effect: ({ state, cluster }) => {
+      if (state.volumes[volumeName]!.dataFragments === undefined) return "absent";
+      const isCoded = [...readExtents(cluster)].some(({ extent }) => extent.dataFragments === 2);
+      const wrong = isCoded ? misplacedFragment(cluster) : "nothing is coded";
+      return wrong === null ? "whole" : { half: wrong };
+    },
+    isInFlight: ({ cluster }) => !isCodingDone(cluster),
   },
   {
     name: "volume pin",

@@ -2,12 +2,19 @@ import { MiB } from "../../../brick/sizes.ts";
 import { table } from "../../endisk/command-line/table.ts";
 import { showFilm, startCluster, storeFilm, type Trial } from "./trial.ts";
 
-/** `npm run film`: streams a one-minute film twice, and kills two of five bricks each time. */
+/** `npm run film`: streams a one-minute film three times, and kills two of five bricks in each. */
 
 const film = { filmBytes: 30 * MiB, bytesPerSecond: 4_000_000 / 8 };
 const trials: readonly (Trial & { about: string })[] = [
   { ...film, about: "two that do not serve it", killed: "others", bufferMs: 2_000 },
   { ...film, about: "the one that serves it, and another", killed: "serving", bufferMs: 5_000 },
+  {
+    ...film,
+    about: "two that do not serve it, in code 2+2",
+    code: "2+2",
+    killed: "others",
+    bufferMs: 2_000,
+  },
 ];
 
 const rows: (string | number)[][] = [];

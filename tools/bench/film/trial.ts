@@ -18,6 +18,8 @@ export interface Trial {
   readonly filmBytes: number;
   readonly bytesPerSecond: number;
   readonly bufferMs: number;
+  /** The film is in this erasure code. Absent: it is in three copies. */
+  readonly code?: "2+2";
   /** Which two bricks are killed. "serving" includes the volume's gateway, "others" does not. */
   readonly killed: "none" | "others" | "serving";
 }
@@ -106,7 +108,7 @@ export async function startCluster(): Promise<RealCluster> {
 }
 
 /** Writes the film through brick 1, which thereby becomes the volume's gateway. */
-export async function storeFilm(cluster: RealCluster, { filmBytes }: Trial): Promise<void> {
+export async function storeFilm(cluster: RealCluster, { filmBytes, code }: Trial): Promise<void> {
   const writer = new Reader(cluster, 1);
   for (let at = 0; at < filmBytes; at += MiB) {
     const pieces = Array.from({ length: MiB / pieceBytes }, (_, piece) =>
@@ -115,6 +117,15 @@ export async function storeFilm(cluster: RealCluster, { filmBytes }: Trial): Pro
     await writer.command(transferCdb("write", at, MiB), { write: Buffer.concat(pieces) });
   }
   writer.close();
+  if (code === undefined) return;
+  await cluster.endisk("volume", "set", "film", "--code", code, "--wait");
+  // The player must not find the old copies, in a cache or as garbage on a brick.
+  await cluster.hurryGarbageCollection();
+  const isSwept = async () => (await cluster.status()).chunks.bytes < 2.2 * filmBytes;
+  await cluster.waitFor("the sweep of the copies", 180_000, isSwept);
+  await cluster.stop();
+  await cluster.start();
+  await cluster.waitFullyReplicated();
 }
 
 /** The volume's gateway. If it has none, the first read at brick 1 makes that brick the gateway. */

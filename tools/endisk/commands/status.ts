@@ -211,6 +211,7 @@ export function volumesText(volumes: readonly Volume[]): string {
   if (volumes.length === 0) return "no volumes";
   // Show the column of pinned copies only if there are any: the table is wide already.
   const hasPins = volumes.some(({ pin }) => pin !== undefined);
+  const hasCodes = volumes.some((volume) => codeWord(volume) !== "-");
   const hasMirrors = volumes.some(({ mirror }) => mirror !== undefined);
   const hasProjects = volumes.some(({ project }) => project !== undefined);
   const rows = volumes.map((volume) => [
@@ -220,6 +221,7 @@ export function volumesText(volumes: readonly Volume[]): string {
     volume.usedKnown ? sizeText(volume.usedBytes) : "unknown",
     volume.usedKnown ? sizeText(volume.freeBytes) : "unknown",
     copiesWord(volume),
+    ...(hasCodes ? [codeWord(volume)] : []),
     ...(hasPins ? [pinWord(volume)] : []),
     ...(hasMirrors ? [volume.mirror ? `${volume.mirror.name}, ${volume.mirror.role}` : "-"] : []),
     volume.encrypted ? "yes" : "no",
@@ -227,10 +229,15 @@ export function volumesText(volumes: readonly Volume[]): string {
     accessWord(volume),
     volume.target,
   ]);
-  const heads = ["volume", "size", "used", "free", "copies", ...(hasPins ? ["pinned"] : [])];
+  const heads = ["volume", "size", "used", "free", "copies", ...(hasCodes ? ["cold data"] : [])];
+  if (hasPins) heads.push("pinned");
   if (hasProjects) heads.splice(1, 0, "project");
   if (hasMirrors) heads.push("mirror");
   return table([...heads, "encrypted", "attached", "access", "target"], rows);
+}
+
+function codeWord({ code, compress }: Volume): string {
+  return [code, compress && "compressed"].filter(Boolean).join(", ") || "-";
 }
 
 function pinWord({ pin }: Volume): string {

@@ -4,7 +4,6 @@ import type { DeletedVolume, Volume } from "../../../control/api/resources/clust
 import { volumeName } from "../../../control/state/values.ts";
 import { timeText } from "../command-line/health-text.ts";
 import {
-  copiesSchema,
   initiatorNameSchema,
   lunSchema,
   parseOption,
@@ -18,16 +17,22 @@ import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "
 import { addPointInTime } from "./point-in-time.ts";
 import { addMove, givenProject } from "./project.ts";
 import { volumesText } from "./status.ts";
+import {
+  addVolumeCodes,
+  codingText,
+  type ProtectionOptions,
+  protectionFields,
+} from "./volume-codes.ts";
 import { addVolumeLimit, limitText } from "./volume-limit.ts";
 import { addVolumePin, pinText } from "./volume-pin.ts";
-import { waitForCopies } from "./wait-for-job.ts";
+import { waitForCoding, waitForCopies } from "./wait-for-job.ts";
 
-type CreateOptions = AdminOptions & {
-  size: string;
-  copies: string;
-  encrypt?: boolean;
-  project?: string;
-};
+type CreateOptions = AdminOptions &
+  ProtectionOptions & {
+    size: string;
+    encrypt?: boolean;
+    project?: string;
+  };
 type ResizeOptions = AdminOptions & { size?: string; shrink?: boolean; force?: boolean };
 
 export function addVolume(endisk: Command): void {
@@ -37,14 +42,15 @@ export function addVolume(endisk: Command): void {
 
   withClusterOptions(volume.command("create <NAME>").description("Create a thin volume"))
     .option("--size <SIZE>", "size that hosts see", "1TiB")
-    .option("--copies <N>", "number of bricks that keep a copy of the data", "2")
+    .option("--copies <N>", "number of bricks that keep a copy of the data (default: 2)")
+    .option("--code <K+M>", "erasure code for cold data, such as 4+2; see `endisk volume codes`")
     .option("--encrypt", "encrypt the data; this cannot be changed later")
     .option("--project <PROJECT>", "its project; it is then closed to all hosts at first")
     .action(async (given: string, options: CreateOptions) => {
       const fields = {
         name: parseOption("NAME", given, volumeName),
         sizeBytes: volumeSizeOption("--size", options.size, sayNote),
-        copies: parseOption("--copies", options.copies, copiesSchema),
+        ...protectionFields(options),
         encrypt: options.encrypt,
         project: givenProject(options),
       };
@@ -66,6 +72,7 @@ export function addVolume(endisk: Command): void {
         const parts = [
           volumesText([shown]),
           sourceText(shown),
+          codingText(shown),
           pinText(shown),
           limitText(shown),
           accessText(shown),
@@ -99,12 +106,14 @@ export function addVolume(endisk: Command): void {
   withClusterOptions(
     volume
       .command("set <NAME>")
-      .description("Change how many bricks keep a copy of a volume's data"),
+      .description("Change a volume's copies or erasure code while it is in use"),
   )
-    .option("--copies <N>", "number of bricks (required)")
-    .option("--wait", "show the progress, and end once all data have their copies")
-    .action(setCopies);
+    .option("--copies <N>", "number of bricks that keep a copy of the data")
+    .option("--code <K+M>", "erasure code for cold data, such as 4+2, or off")
+    .option("--wait", "convert what is there now, cold or not, and show the progress to the end")
+    .action(setProtection);
 
+  addVolumeCodes(volume);
   addRename(volume);
   addMove(volume, "volume", volumeName);
   addVolumePin(volume);
@@ -139,16 +148,24 @@ function addRename(volume: Command): void {
     });
 }
 
-type SetOptions = AdminOptions & { copies?: string; wait?: boolean };
+type SetOptions = AdminOptions & ProtectionOptions & { wait?: boolean };
 
-async function setCopies(given: string, options: SetOptions): Promise<void> {
+async function setProtection(given: string, options: SetOptions): Promise<void> {
   const name = parseOption("NAME", given, volumeName);
-  const copies = parseOption("--copies", options.copies, copiesSchema);
-  const asked = await ask(options, "POST /v1/volumes/{name}/set", { name, copies });
-  const value = options.wait === true ? await waitForCopies(options, asked) : asked;
+  const { wait = false } = options;
+  const fields = protectionFields(options);
+  const isColdForm = fields.code !== undefined;
+  if (!isColdForm && fields.copies === undefined && !wait) {
+    throw new UsageError("give --copies, --code or --wait");
+  }
+  const now = wait && (isColdForm || fields.copies === undefined);
+  let value = await ask(options, "POST /v1/volumes/{name}/set", { name, ...fields, now });
+  if (now) value = await waitForCoding(options, value);
+  if (wait) value = await waitForCopies(options, value);
+  const coding = codingText(value);
   const isMaking = value.copiesMade < value.copies;
   const next = isMaking ? "\n\n`endisk status --watch` shows how far the copies are" : "";
-  print(options, value, () => `${protectionText(value)}${next}`);
+  print(options, value, () => `${protectionText(value)}${coding ? `\n\n${coding}` : ""}${next}`);
 }
 
 /** Shows a volume, with a warning if it has only one copy. */

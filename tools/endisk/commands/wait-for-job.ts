@@ -35,6 +35,14 @@ export function waitForCopies(options: AdminOptions, volume: Volume): Promise<Vo
   });
 }
 
+/** Waits until all cold data of a volume have its code and compression. */
+export function waitForCoding(options: AdminOptions, volume: Volume): Promise<Volume> {
+  return waitForVolume(options, volume, ({ name, coding }) => {
+    if (coding === undefined || (coding.counted && coding.dueBytes === 0)) return null;
+    return { job: { ...coding, what: `converting volume ${name}` } };
+  });
+}
+
 /** Waits until a volume's pinned copy is complete, or the volume is unpinned. */
 export function waitForPin(options: AdminOptions, volume: Volume): Promise<Volume> {
   return waitForVolume(options, volume, ({ name, pin }) => {

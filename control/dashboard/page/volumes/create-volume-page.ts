@@ -16,6 +16,7 @@ import { icon } from "../parts/icon.ts";
 import { refusalNotice } from "../parts/notice.ts";
 import { SizeField, sizeBytesOf } from "../parts/size-field.ts";
 import { keepText, usualKeep } from "../snapshots/keep-rules.ts";
+import { type ColdData, ColdDataChoice } from "./cold-data.ts";
 import { protectionChoice } from "./protection-choice.ts";
 import { type VolumeInput, whatYouGet } from "./what-you-get.ts";
 
@@ -52,9 +53,9 @@ export function CreateVolumePage() {
     event.preventDefault();
     const sizeBytes = sizeBytesOf(input.size) ?? 0;
     if (done.volume !== name) {
-      const { copies, encrypt } = input;
+      const { copies, code, encrypt } = input;
       const made = await carryOut(
-        api("POST /v1/volumes", { name, sizeBytes, copies, encrypt, project }),
+        api("POST /v1/volumes", { name, sizeBytes, copies, code, encrypt, project }),
       );
       if (made === null) return;
       setDone({ ...done, volume: name });
@@ -98,7 +99,9 @@ export function CreateVolumePage() {
         </div>
         <${ProjectChoice} projects=${projects} chosen=${project}
           choose=${(project?: string) => setInput({ ...input, project })} />
-        ${protectionChoice(input.copies, bricks, (copies) => setInput({ ...input, copies }))}
+        ${protectionChoice(input.copies, bricks, (copies) => setInput({ ...input, copies, code: undefined }))}
+        <${ColdDataChoice} chosen=${input}
+          choose=${(chosen: ColdData) => setInput({ ...input, ...chosen })} />
         <fieldset><legend>Who may use it</legend><div class="checks">
           ${known?.ok && sortedHosts(known.value.filter(isNamed)).map((host) => hostBox(host.name, hostTitle(host)))}
           ${hostBox(newHostChoice, "A new host")}

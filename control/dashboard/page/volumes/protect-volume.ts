@@ -5,6 +5,7 @@ import { portalsOf } from "../cluster/portals.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
+import { type ColdData, ColdDataChoice } from "./cold-data.ts";
 import { protectionOf } from "./protection.ts";
 import { protectionChoice } from "./protection-choice.ts";
 
@@ -16,20 +17,20 @@ interface VolumeDialogProps {
 export function ProtectVolume({ volume, onClose }: VolumeDialogProps) {
   const { live, say } = usePage();
   const { name } = volume;
-  const [copies, setCopies] = useState(volume.copies);
+  const [chosen, choose] = useState<ColdData>(volume);
+  const { copies, code = volume.code && "off" } = chosen;
   const bricks = portalsOf(live).filter(({ status }) => status === "up").length;
-  const act = () => api("POST /v1/volumes/{name}/set", { name, copies });
+  const act = () => api("POST /v1/volumes/{name}/set", { name, copies, code });
   const onDone = () => {
-    say(
-      copies > volume.copies
-        ? `More copies of ${name} are being made`
-        : `${name} frees the space of its surplus copies`,
-    );
+    if (copies === volume.copies || code) say(`The protection of ${name} is changed`);
+    else if (copies > volume.copies) say(`More copies of ${name} are being made`);
+    else say(`${name} frees the space of its surplus copies`);
     onClose();
   };
   return html`<${Confirm} title=${`Change the protection of ${name}`} verb="Change protection"
     isDanger=${copies < volume.copies} act=${act} onDone=${onDone} onClose=${onClose}>
-    ${protectionChoice(copies, bricks, setCopies)}
+    ${protectionChoice(copies, bricks, (copies) => choose({ copies }))}
+    <${ColdDataChoice} chosen=${chosen} choose=${choose} />
     <p class="soft">${
       copies < volume.copies
         ? `It then keeps running if ${protectionOf(copies, live.overview.failuresMax)}.`

@@ -11,6 +11,7 @@ import { VolumePast } from "../snapshots/volume-past.ts";
 import { spanText } from "../text/date-time.ts";
 import { partText, sizeText } from "../text/size.ts";
 import { counted, sentence } from "../text/words.ts";
+import { codingFacts } from "./cold-data.ts";
 import { DeleteVolume } from "./delete-volume.ts";
 import { LimitVolume, limitWords } from "./limit-volume.ts";
 import { MoveVolume } from "./move-volume.ts";
@@ -74,7 +75,8 @@ export function VolumePage({ name }: { name: string }) {
   </div>`;
 }
 
-function tagsOf({ connected, copies, copiesMade, encrypted, readOnly, mirror }: Volume) {
+function tagsOf(volume: Volume) {
+  const { connected, copies, copiesMade, code, compress, encrypted, readOnly, mirror } = volume;
   const hosts = new Set(connected.map(({ host }) => host)).size;
   return [
     hosts > 0
@@ -84,6 +86,8 @@ function tagsOf({ connected, copies, copiesMade, encrypted, readOnly, mirror }: 
     readOnly && tag("plain", "Read-only"),
     encrypted && tag("plain", "Encrypted", "lock"),
     tag("plain", copies === 1 ? "1 copy" : `${copies} copies`),
+    code && tag("plain", `Code ${code}`),
+    compress && tag("plain", "Compressed"),
     copiesMade < copies && tag("plain", "Making more copies"),
   ];
 }
@@ -108,6 +112,7 @@ function about(volume: Volume, failuresMax: number) {
     ["Written", usedKnown ? partText(usedBytes, sizeBytes) : "Being counted"],
     ...(usedKnown ? [["Free space for", `${sizeText(freeBytes)} more`]] : []),
     ["Keeps running if", protectionOf(copiesMade, failuresMax)],
+    ...codingFacts(volume),
     ...(volume.pin === undefined ? [] : [["Pinned copy", pinWords(volume.pin)]]),
     ...(volume.limits === undefined ? [] : [["Limits", limitWords(volume.limits)]]),
     ...(volume.source === undefined ? [] : [["Source", sourceText(volume.source)]]),

@@ -5,13 +5,13 @@ import { icon } from "../parts/icon.ts";
 import { type SizeInput, sizeBytesOf } from "../parts/size-field.ts";
 import { usualKeep } from "../snapshots/keep-rules.ts";
 import { sizeText } from "../text/size.ts";
+import type { ColdData } from "./cold-data.ts";
 import { protectionOf } from "./protection.ts";
 
-export interface VolumeInput {
+export interface VolumeInput extends ColdData {
   readonly name: string;
   readonly project?: string | undefined;
   readonly size: SizeInput;
-  readonly copies: number;
   readonly encrypt: boolean;
   /** Whether the volume gets the default snapshot schedule. */
   readonly snapshots: boolean;
@@ -19,11 +19,15 @@ export interface VolumeInput {
 
 /** Summarizes the volume that the form would create, and shows the equivalent command. */
 export function whatYouGet(input: VolumeInput, { space, failuresMax }: Overview) {
-  const { size, copies } = input;
+  const { size, copies, code } = input;
+  const [k = 1, m = copies - 1] = code?.split("+").map(Number) ?? [];
   const bytes = sizeBytesOf(size) ?? 0;
   const facts = [
     ["Your hosts see", sizeText(bytes)],
-    ["On the bricks", `0 now, ${sizeText(bytes * copies)} when full`],
+    [
+      "On the bricks",
+      `0 now, ${sizeText((bytes * (k + m)) / k)} when full${code ? " and cold" : ""}`,
+    ],
     ["Free space", sizeText(space.freeBytes)],
     ["Keeps running if", protectionOf(copies, failuresMax)],
   ];
@@ -37,8 +41,10 @@ export function whatYouGet(input: VolumeInput, { space, failuresMax }: Overview)
   </div>`;
 }
 
-function commandOf({ name, project, size, copies, encrypt, snapshots }: VolumeInput): string {
-  const options = [copies !== 2 && `--copies ${copies}`, encrypt && "--encrypt"].filter(Boolean);
+function commandOf(input: VolumeInput): string {
+  const { name, project, size, copies, code, encrypt, snapshots } = input;
+  const protection = code ? `--code ${code}` : copies !== 2 && `--copies ${copies}`;
+  const options = [protection, encrypt && "--encrypt"].filter(Boolean);
   const words = ["endisk volume create", name || "NAME", `--size ${size.text}${size.unit}`];
   const create = [...words, ...options, ...(project ? ["--project", project] : [])].join(" ");
   if (!snapshots) return create;

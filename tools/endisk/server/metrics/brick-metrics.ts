@@ -53,7 +53,7 @@ export function brickMetrics(parts: {
   latencies: ReadonlyMap<string, LatencyHistogram>;
 }): MetricSources {
   const { node, wire, commands, latencies } = parts;
-  const { store, map, volumes, repair, heal, control, gc, defrag, splitter } = node;
+  const { store, map, volumes, repair, heal, control, gc, defrag, splitter, coder } = node;
   return {
     // This return type makes the compiler reject a missing metric.
     values: (): Record<MetricName, number> => {
@@ -62,6 +62,7 @@ export function brickMetrics(parts: {
       const { counters } = map;
       const network = wire()?.stats;
       const { shards } = control.state();
+      const { branches } = coder.progress();
       const progress = repair.progress();
       return {
         endisk_repair_bytes_total: repair.counters.repairBytes,
@@ -124,6 +125,10 @@ export function brickMetrics(parts: {
         endisk_defrag_bytes_total: defrag.counters.bytes,
         endisk_defrag_refused_total: defrag.counters.refused,
         endisk_defrag_failed_total: defrag.counters.failed,
+        endisk_code_bytes_total: coder.counters.bytes,
+        endisk_code_failed_total: coder.counters.failed + coder.counters.refused,
+        endisk_code_coded_bytes: branches.reduce((sum, { codedBytes }) => sum + codedBytes, 0),
+        endisk_code_due_bytes: branches.reduce((sum, { dueBytes }) => sum + dueBytes, 0),
         endisk_split_grains_total: splitter.counters.grains,
         endisk_split_bytes_total: splitter.counters.bytes,
         endisk_split_failed_total: splitter.counters.failed + splitter.counters.refused,

@@ -1,0 +1,99 @@
+import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-state.ts";
+import { isLasting, takesNew } from "../../brick/cluster/placement.ts";
+import { codeObstacle, fragmentBricks } from "../../brick/cluster/volume-codes.ts";
+import { zeroKey } from "../../brick/map/table/grain.ts";
+import { progressOf } from "../../brick/metrics/progress.ts";
+import { sizeText } from "../../brick/metrics/size-text.ts";
+import type { CodeCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
+import type { Job, Volume } from "../api/resources/cluster-resources.ts";
+import { progressView } from "../api/resources/fields.ts";
+import { codeCounts } from "../node/brick-stats.ts";
+import { bricksText, isAre, protectionName } from "../state/counted-text.ts";
+import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
+
+/** How far erasure coding and compression have come, from the counts of the shards' primaries. */
+
+type Facts = Pick<HealthInput, "state" | "stats">;
+
+/** Returns the function that tells a volume's progress, or undefined if all is in plain copies. */
+export function codingFinder({ state, stats }: Facts): (volume: VolumeRecord) => Volume["coding"] {
+  const { branches, isComplete, bytesPerSecond } = codeCounts(state, stats);
+  const allDueBytes = [...branches.values()].reduce((sum, { dueBytes }) => sum + dueBytes, 0);
+  const isRepairing = [...stats.values()].some(({ repairPending }) => repairPending > 0);
+  return (volume) => {
+    const read = new Set([volume, ...volume.origins].map(({ branch }) => branch));
+    const sumOf = (name: keyof CodeCounts) =>
+      [...read].reduce((sum, branch) => sum + (branches.get(branch)?.[name] ?? 0), 0);
+    const [dataBytes, waitingBytes, dueBytes] = (
+      ["dataBytes", "waitingBytes", "dueBytes"] as const
+    ).map(sumOf) as [number, number, number];
+    // A volume whose code was turned off has `coldAtMs`, and may still have fragments.
+    const wasCoded = volume.coldAtMs !== undefined && (waitingBytes > 0 || !isComplete);
+    if (!volume.dataFragments && !volume.compress && !wasCoded) return undefined;
+    const rate = dueBytes && (bytesPerSecond * dueBytes) / allDueBytes;
+    const doneBytes = Math.max(0, dataBytes - waitingBytes);
+    const progress = isComplete ? progressOf(doneBytes, dueBytes, rate) : progressOf(0, 0, 0);
+    const behind = isRepairing && rate === 0 ? "missing copies come first" : "";
+    return {
+      ...{ counted: isComplete, dataBytes, waitingBytes, dueBytes },
+      ...{ codedBytes: sumOf("codedBytes"), storedBytes: sumOf("storedBytes") },
+      ...progressView(progress, dueBytes === 0 ? "" : (shortage(state, volume) ?? behind)),
+    };
+  };
+}
+
+function closedBricks({ bricks }: ClusterState) {
+  return Object.values(bricks).filter((brick) => isLasting(brick) && !takesNew(brick));
+}
+
+/** Why too few bricks can take the volume's cold data now, and what helps. Null if enough can. */
+function shortage(state: ClusterState, volume: VolumeRecord): string | null {
+  if (!fragmentBricks(state, volume, zeroKey).includes(0)) return null;
+  const closed = closedBricks(state);
+  const obstacle = codeObstacle(state, volume);
+  if (obstacle !== null) return `${obstacle}: add a brick, or choose another code`;
+  if (closed.length === 0) return null;
+  const away = closed.filter(({ status }) => status === "down");
+  const numbers = (away.length > 0 ? away : closed).map(({ number }) => number);
+  const named = `${bricksText(numbers)} ${isAre(numbers.length)}`;
+  return away.length > 0
+    ? `${named} down, and too few others can take the data: start what is down`
+    : `${named} full, and the new form needs space before it frees any: free some, or add a brick`;
+}
+
+/** The volumes with cold data that do not have their form yet. */
+function dueVolumes(facts: Facts) {
+  const codingOf = codingFinder(facts);
+  return Object.values(facts.state.volumes).flatMap((volume) => {
+    const coding = codingOf(volume);
+    return coding?.dueBytes ? { volume, coding } : [];
+  });
+}
+
+export function codeJobs(facts: Facts): Job[] {
+  return dueVolumes(facts).map(({ volume, coding }) => {
+    const { doneBytes, totalBytes, bytesPerSecond, leftSeconds, waitsFor } = coding;
+    const what = `converting volume ${volume.name} to ${protectionName(volume)}`;
+    const progress = { doneBytes, totalBytes, bytesPerSecond, leftSeconds, waitsFor };
+    return { kind: "code", state: "running", what, volume: volume.name, ...progress };
+  });
+}
+
+export function codeProblems(facts: Facts): Finding[] {
+  const closed = causesOf(closedBricks(facts.state).map(({ number }) => number));
+  return dueVolumes(facts).flatMap(({ volume, coding }): Finding[] => {
+    const advice = shortage(facts.state, volume);
+    if (advice === null) return [];
+    return [
+      {
+        code: "code_blocked",
+        subject: `volume ${volume.name}`,
+        what: `${sizeText(coding.dueBytes)} of volume ${volume.name} cannot be converted to ${protectionName(volume)}`,
+        sinceMs: 0,
+        doing: "these data stay as they are, and END goes on once enough bricks can take them",
+        advice,
+        because: [...closed, "too few bricks"],
+      },
+    ];
+  });
+}
