@@ -152,6 +152,7 @@ export const mutants: readonly Mutant[] = [
     instead:
       "return areSlicesOf(outboard, first, result.bytes) || first >= 0 ? result.bytes : null;",
     caughtBy: gatewayTests,
+    scenario: "partial chunk reads are verified against the chunk's cached hash tree",
   },
   {
     name: "a gateway does not verify slices from its own disk",
@@ -166,6 +167,7 @@ export const mutants: readonly Mutant[] = [
     text: "if (!isOutboardOf(result.outboard, key)) return null;",
     instead: "if (!isOutboardOf(result.outboard, key) && first < 0) return null;",
     caughtBy: gatewayTests,
+    scenario: "partial chunk data that fails verification is discarded, and the chunk read whole",
   },
   {
     name: "a write is answered before the backups have it",

@@ -433,6 +433,8 @@ test("a small read of a large chunk fetches only the part that it needs", async 
 test("partial chunk data that fails verification is discarded, and the chunk read whole", async () => {
   for (const place of [0, 8 * KiB + 17, 64 * KiB - 1]) {
     const bench = makeBench(makeCluster(17 + place), uncached);
+    // Without a copy of its own, the gateway must ask another brick.
+    bench.cluster.brick(1).full = true;
     const chunk = randomBytes(64 * KiB);
     await write(bench, 0, chunk);
     const name = chunkKey(chunk).toString("hex");
@@ -458,6 +460,7 @@ test("partial chunk reads are verified against the chunk's cached hash tree", as
     [2, 1],
   ] as const) {
     const bench = makeBench(makeCluster(19), { ...uncached, chunkCacheBytes: 1 << 20 });
+    bench.cluster.brick(1).full = true;
     // The seed decides which copy is read, so damaging each copy in turn is sure to hit that one.
     const chunk = new Prng(seed).fill(Buffer.alloc(64 * KiB));
     await write(bench, 0, chunk);
