@@ -161,6 +161,25 @@ test("an incremental backup reads only the data written since the previous backu
   assert.deepEqual(bytes, [1, 1, 1, 2]);
 });
 
+test("a snapshot that takes the id of the last backup's does not make the next backup skip data", async () => {
+  const cluster = new BackupCluster(2);
+  await cluster.create();
+  await cluster.addRepository();
+  const volumes = [volumeName];
+  const backup = async () => {
+    await cluster.ask((api) => api("POST /v1/backups", { volumes, repository: "offsite" }));
+    await cluster.world.runFor(30 * second);
+  };
+  await cluster.write(1, 0);
+  await backup();
+  await cluster.write(2, 0);
+  const { id, name } = cluster.state.snapshots[0]!;
+  await cluster.ask((api) => api("POST /v1/snapshots/{name}/delete", { name }));
+  await cluster.ask((api) => api("POST /v1/snapshots", { name: "forged", volumes, id }));
+  await backup();
+  assert.equal(cluster.backups[1]!.content.get(0)![0], 2);
+});
+
 test("the last backup's snapshot is deleted when writes need space; a full backup follows", async () => {
   const cluster = new BackupCluster(2, false, { capacityBytes: 64 * MiB });
   const { world } = cluster;
