@@ -20,8 +20,10 @@ export function followAuthority(portalGroup: PortalGroup): { stop(): void } {
       if (portalGroup.authority.redirect() !== null) beginDrain(portalGroup);
       else if (!portalGroup.draining) endDrain(portalGroup);
       for (const session of [...portalGroup.sessions.values()]) {
-        if (session.ended || session.identity.discovery) continue;
-        if (isForbidden(session)) endSession(session, "it has lost access");
+        if (session.ended) continue;
+        if (session.identity.discovery) {
+          if (hasLostName(session)) endSession(session, "its host was added or removed");
+        } else if (isForbidden(session)) endSession(session, "it has lost access");
         else if (!refreshLuns(session)) askToLogOut(session);
         else if (mustProve(portalGroup, session)) endSession(session, "it must authenticate now");
       }
@@ -31,4 +33,10 @@ export function followAuthority(portalGroup: PortalGroup): { stop(): void } {
 
 function isForbidden({ portalGroup, identity }: Session): boolean {
   return portalGroup.authority.target(identity.initiatorName, identity.targetName) === "forbidden";
+}
+
+/** Whether a discovery session could list the targets of a later host of the same name. */
+function hasLostName({ portalGroup, identity, proven }: Session): boolean {
+  const proof = portalGroup.authority.proof(identity.initiatorName, null);
+  return proof.method === "none" ? proven : !proven || proof.account === null;
 }

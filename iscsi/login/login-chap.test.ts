@@ -19,6 +19,7 @@ import { MemoryVolume, memoryDirectory } from "../testing/memory-volume.ts";
 import { loginPenaltyFreeFailures, loginPenaltyMs } from "../wire/limits.ts";
 import { scsiCommand } from "../wire/pdu.ts";
 import type { TextPair } from "../wire/text-keys.ts";
+import type { Proof } from "./authority.ts";
 import { chapResponse, decodeBinary, encodeBinary } from "./chap.ts";
 
 for (const [offered, accepted, chosen] of [
@@ -84,6 +85,25 @@ test("a discovery session authenticates like a normal one", () => {
   assert.equal(new ChapInitiator(portalGroup, initiatorName, "").prove().status, 0);
   const wrong = new ChapInitiator(portalGroup, initiatorName, "").prove({ secret: targetSecret });
   assert.equal(wrong.status, 0x0201);
+});
+
+test("a discovery session ends when its host is added or removed, but not with a new secret", async () => {
+  const portalGroup = guardedPortalGroup(account());
+  const change = async (proof: Proof) => {
+    portalGroup.authority.proofs.set(initiatorName, proof);
+    portalGroup.authority.changed();
+    await settled();
+    return portalGroup.sessions.size;
+  };
+  await change({ method: "none" });
+  new TestInitiator(portalGroup).login({ target: "" });
+  assert.equal(await change({ method: "none" }), 1);
+  assert.equal(await change({ method: "chap", account: account() }), 0);
+  const owner = new ChapInitiator(portalGroup, initiatorName, "");
+  owner.prove();
+  owner.enter();
+  assert.equal(await change({ method: "chap", account: account({ secret: targetSecret }) }), 1);
+  assert.equal(await change({ method: "chap", account: null }), 0);
 });
 
 const counter: TextPair[] = [

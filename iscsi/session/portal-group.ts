@@ -279,12 +279,17 @@ function forget(session: Session): void {
   for (const action of session.onSettled) action();
 }
 
-/** TARGET COLD RESET ends every session of the target, the requester's after its response. */
+/**
+ * TARGET COLD RESET ends the target's sessions, the requester's after its response. All tenants use
+ * the cluster-wide target, so sessions that share no unit with the requester go on.
+ */
 export function coldReset(asking: Session): void {
   const { targetName } = asking.identity;
+  const units = new Set(asking.attachedUnits.map(({ unit }) => unit));
   for (const session of [...asking.portalGroup.sessions.values()]) {
     if (session.identity.targetName !== targetName || session.identity.discovery) continue;
     if (session === asking) session.connection.closing = "afterFlush";
+    else if (!session.attachedUnits.some(({ unit }) => units.has(unit))) continue;
     endSession(session, "target cold reset");
   }
 }
