@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SnapshotScene } from "../state/testing/snapshot-scene.ts";
+import { red, SnapshotScene } from "../state/testing/snapshot-scene.ts";
+import { uuid } from "../state/testing/test-cluster.ts";
 import { usedSpace } from "./project-meter.ts";
+import { projectBytes } from "./project-space.ts";
 
 /** Project "lab" is known to use 1000 bytes. Brick 1 leads all shards. */
 function labState() {
@@ -32,4 +34,17 @@ test("a shard that its former primary still reports is counted once", () => {
   const state = labState();
   const both = [1, 2].map((brick) => [brick, report(700, state.volumes.red!.shards)] as const);
   assert.equal(usedSpace(state, new Map(both)).get("lab"), 700);
+});
+
+test("a project pays for the copies that its own clones add to their source", () => {
+  const cluster = new SnapshotScene();
+  cluster.ok({ type: "createProject", name: "lab" });
+  cluster.ok({ type: "moveVolume", name: "red", project: "lab" });
+  cluster.ok({ type: "protectVolume", name: "red", copies: 1 });
+  cluster.clone("copy", red, cluster.take("noon", [red]), uuid(103));
+  cluster.ok({ type: "protectVolume", name: "copy", copies: 3 });
+  const mapped = new Map([[cluster.state.volumes.red!.branch, 1000]]);
+  assert.deepEqual(projectBytes(cluster.state, mapped, new Map()), [["lab", 3000]]);
+  cluster.ok({ type: "moveVolume", name: "copy" });
+  assert.deepEqual(projectBytes(cluster.state, mapped, new Map()), [["lab", 1000]]);
 });

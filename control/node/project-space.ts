@@ -20,26 +20,34 @@ export function projectBytes(
   past: PastCount["branches"],
 ): [string, number][] {
   const used = new Map<string, number>();
-  for (const [branch, volume] of payers(state)) {
+  const { payers, users } = usersOfBranches(state);
+  for (const [branch, volume] of payers) {
     const { project, restore } = volume;
     if (project === undefined) continue;
     // If a branch is no longer written, the count of the past has all that is still read.
     const isWritten = branch === volume.branch || branch === restore?.branch;
     const bytes = (isWritten ? (mapped.get(branch) ?? 0) : 0) + (past.get(branch)?.bytes ?? 0);
-    used.set(project, (used.get(project) ?? 0) + Math.ceil(Math.max(0, bytes) * costOf(volume)));
+    // Shared data get the most copies and the smallest k. Another project's clone costs it nothing.
+    const own = [...users.get(branch)!].filter((user) => user.project === project);
+    const form = {
+      copies: Math.max(...own.map(({ copies }) => copies)),
+      dataFragments: Math.min(...own.map(({ dataFragments = 1 }) => dataFragments)),
+    };
+    used.set(project, (used.get(project) ?? 0) + Math.ceil(Math.max(0, bytes) * costOf(form)));
   }
   return [...used];
 }
 
 /**
  * Each branch is paid for once: by the volume that wrote it, while that volume or its past is on
- * the branch, and then by the oldest volume that has it as an origin.
+ * the branch, and then by the oldest volume that has it as an origin. `users` are all that read it.
  */
-function payers(state: ClusterState): Map<number, VolumeRecord> {
+function usersOfBranches(state: ClusterState) {
   type Reader = { readonly branch: number; readonly origins: readonly Point[] };
   const snapshots = state.snapshots.flatMap(({ volumes }) => Object.entries(volumes));
   const snapshotsOf = Map.groupBy(snapshots, ([uuid]) => uuid);
   const payers = new Map<number, VolumeRecord>();
+  const users = new Map<number, Set<VolumeRecord>>();
   for (const volume of keptVolumes(state).sort((a, b) => a.branch - b.branch)) {
     const readers: Reader[] = [
       volume,
@@ -47,10 +55,12 @@ function payers(state: ClusterState): Map<number, VolumeRecord> {
       ...(state.journals[volume.uuid]?.lines ?? []),
     ];
     for (const { branch, origins } of readers) {
+      for (const point of [{ branch }, ...origins])
+        users.set(point.branch, (users.get(point.branch) ?? new Set()).add(volume));
       payers.set(branch, volume);
       for (const origin of origins)
         if (!payers.has(origin.branch)) payers.set(origin.branch, volume);
     }
   }
-  return payers;
+  return { payers, users };
 }

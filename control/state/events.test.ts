@@ -50,6 +50,13 @@ test("a full event log evicts its oldest events", () => {
   assert.equal(log.records[0]!.sequence, 4);
 });
 
+test("a host that keeps moving its volume does not push the bricks' events out", () => {
+  let log = withEvents(emptyEventLog, [down], at(0));
+  const moved = { ...down, kind: "volume_moved" } as const;
+  for (let n = 0; n < eventsMax; n += 1) log = withEvents(log, [moved], at(n));
+  assert.equal(log.records[0]!.kind, "brick_down");
+});
+
 test("similar events about several shards are merged, under a new sequence number", () => {
   let log = withEvents(emptyEventLog, [led(1)], at(0));
   assert.equal(eventText(log.records[0]!), "1 map shard led by brick 3 now");

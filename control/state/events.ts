@@ -91,7 +91,8 @@ export function withEvents(
 
 function mayComeFromGuest({ kind, project, by = "" }: EventRecord): boolean {
   if (project !== undefined) return true;
-  return kind.startsWith("mirror_") || kind === "volume_attached" || by.startsWith("paired site ");
+  const isOfHost = kind === "volume_attached" || kind === "volume_moved";
+  return kind.startsWith("mirror_") || isOfHost || by.startsWith("paired site ");
 }
 
 /** Removes an earlier, similar event from `records`, so that the new one can replace it. */

@@ -114,8 +114,10 @@ test("snapshots count while they are taken, and when their volume moves or is un
   const lab = new Lab();
   lab.take("both", [red, green]);
   lab.needs("snapshotsMax", 2, { type: "moveVolume", name: "green", project });
+  lab.ok({ type: "setSchedule", uuids: [green], keep: { daily: 1 } });
   lab.ok(deletion(green, 1000));
-  lab.needs("snapshotsMax", 2, { type: "restoreVolume", uuid: green, name: "green" });
+  lab.needs("snapshotsMax", 3, { type: "restoreVolume", uuid: green, name: "green" });
+  lab.ok({ type: "setSchedule", uuids: [green], keep: null });
   lab.begin("pending", [green]);
   lab.needs("snapshotsMax", 4, snapshot("next"));
 });
@@ -136,6 +138,39 @@ test("a schedule counts as all that it may keep, and its snapshots are never ref
   assert.equal(lab.usage.snapshots, 4);
 });
 
+test("setting a schedule again and again does not pile up snapshots", () => {
+  const lab = new Lab({ snapshotsMax: 2 });
+  const schedule = (hourly: number): Command => {
+    return { type: "setSchedule", uuids: [red], keep: hourly === 0 ? null : { hourly } };
+  };
+  // A new schedule is due at once, and a removed one keeps its snapshots.
+  for (let round = 0; round < 10 && lab.run(schedule(1)).ok; round += 1) {
+    lab.take(`auto-${round}`, [red], "scheduled");
+    lab.ok(schedule(0));
+  }
+  assert.equal(lab.usage.snapshots, 3);
+  lab.needs("snapshotsMax", 9, schedule(9));
+  lab.set({ snapshotsMax: 2 });
+  lab.ok(schedule(5));
+});
+
+test("a scheduled snapshot needs quota to be locked, since it then outlives the schedule's", () => {
+  const lab = new Lab();
+  lab.ok({ type: "setSchedule", uuids: [red], keep: { hourly: 1 } });
+  const id = lab.take("auto-1", [red], "scheduled");
+  lab.needs("snapshotsMax", 2, { type: "lockSnapshot", id, untilMs: lab.state.wallTimeMs + 1e9 });
+});
+
+test("deleting a volume frees no quota of snapshots until it is destroyed", () => {
+  const lab = new Lab({ snapshotsMax: 1 });
+  lab.take("monday", [red]);
+  lab.ok(deletion(red, 1000));
+  lab.ok(creation);
+  assert.equal(lab.refused(snapshot("tuesday", [creation.uuid])), "quota_exceeded");
+  lab.ok({ type: "destroyVolume", uuid: red, why: "asked" });
+  lab.ok(snapshot("tuesday", [creation.uuid]));
+});
+
 test("one snapshot that undoes a rollback is free, and no second one", () => {
   const lab = new Lab({ snapshotsMax: 0 });
   lab.take("before-rollback-1", [red]);
@@ -153,7 +188,7 @@ test("a project above its quotas can shrink, rename, delete and move out", () =>
   lab.ok({ type: "moveVolume", name: "blue" });
   lab.create("free", uuid(106));
   lab.ok(deletion(red, 1000));
-  assert.equal(lab.usage, undefined);
+  assert.deepEqual(lab.usage, { provisionedBytes: 0, volumes: 0, snapshots: 1 });
 });
 
 test("a project's new volumes and clones are closed at loopback portals", () => {

@@ -1,5 +1,5 @@
 import { own } from "../../brick/cluster/accounts.ts";
-import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { type ClusterState, keptVolumes, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import {
   type ProjectRecord,
   quotaOf,
@@ -15,7 +15,7 @@ import { backupPrefix, mirrorPrefix, undoPrefix } from "./values.ts";
  * The rule refuses only what raises a figure, so a project above its quota can still delete.
  */
 
-/** What the exact quotas count. Deleted volumes count again when they are undeleted. */
+/** What the exact quotas count. Of a deleted volume, only the snapshots count. */
 interface ProjectUsage {
   provisionedBytes: number;
   volumes: number;
@@ -41,6 +41,7 @@ const checkedCommands: ReadonlySet<string> = new Set([
   "moveVolume",
   "followMirror",
   "beginSnapshot",
+  "lockSnapshot",
   "setSchedule",
 ]);
 
@@ -75,10 +76,14 @@ export function exceededQuota(
     type,
     kind = "named",
     name: made = "",
+    keep,
+    uuids = [],
   }: {
     readonly type: string;
     readonly name?: string | undefined;
     readonly kind?: string | undefined;
+    readonly keep?: object | null;
+    readonly uuids?: readonly string[];
   },
 ): string | null {
   const hasProjects = Object.keys(after.projects).length > 0;
@@ -86,6 +91,7 @@ export function exceededQuota(
   const usedBefore = usageByProject(before);
   const needsSpace =
     spaceCommands.has(type) && !(type === "beginSnapshot" && made.startsWith(undoPrefix));
+  const scheduled = new Set(keep ? uuids.map((uuid) => volumeByUuid(after, uuid)?.project) : []);
   for (const [name, used] of usageByProject(after)) {
     const [project, old] = [own(after.projects, name)!, usedBefore.get(name) ?? noUsage];
     const isAdded = used.volumes > old.volumes || used.snapshots > old.snapshots;
@@ -95,8 +101,11 @@ export function exceededQuota(
     for (const { figure, what, text } of quotas) {
       const had = old[figure];
       const most = project[`${figure}Max`];
-      if (most === undefined || used[figure] <= Math.max(had, most)) continue;
-      return `project ${name} would exceed its quota of ${what}: it has ${text(had)}, this needs ${text(used[figure] - had)} more, and the quota is ${text(most)}; delete some, or ask an admin to raise it`;
+      // A new schedule takes a snapshot at once, so above the quota it must lower the figure.
+      const isDue = figure === "snapshots" && scheduled.has(name) && used[figure] === had;
+      const needed = used[figure] + (isDue && had > most! ? 1 : 0);
+      if (most === undefined || needed <= Math.max(had, most)) continue;
+      return `project ${name} would exceed its quota of ${what}: it has ${text(had)}, this needs ${text(needed - had)} more, and the quota is ${text(most)}; delete some, or ask an admin to raise it`;
     }
   }
   return null;
@@ -106,11 +115,13 @@ export function exceededQuota(
 export function usageByProject(state: ClusterState): Map<string, ProjectUsage> {
   const snapshots = snapshotCounts(state);
   const usage = new Map<string, ProjectUsage>();
-  for (const { project, uuid, sizeBytes } of Object.values(state.volumes)) {
+  for (const { project, uuid, sizeBytes } of keptVolumes(state)) {
     if (project === undefined) continue;
     const used = usage.get(project) ?? { ...noUsage };
-    used.volumes += 1;
-    used.provisionedBytes += sizeBytes;
+    if (state.deleted[uuid] === undefined) {
+      used.volumes += 1;
+      used.provisionedBytes += sizeBytes;
+    }
     used.snapshots += snapshots.get(uuid) ?? 0;
     usage.set(project, used);
   }
@@ -122,19 +133,24 @@ export function usageByProject(state: ClusterState): Map<string, ProjectUsage> {
  * counts as all that it may keep, so it never fails later. One snapshot that undoes a rollback is
  * free, so a project at its quota can roll back. Those of backups and mirrors are the cluster's.
  */
-function snapshotCounts({ snapshots, cuts, schedules }: ClusterState): Map<string, number> {
+function snapshotCounts(state: ClusterState): Map<string, number> {
+  const { snapshots, cuts, schedules, deleted, clusterTimeMs } = state;
   const counts = new Map<string, number>();
   const [prepaid, undone] = [new Map<string, number>(), new Set<string>()];
   for (const { uuids, keep } of schedules) {
     const kept = Object.values(keep).reduce((sum: number, count = 0) => sum + count, 0);
-    for (const uuid of uuids) for (const table of [counts, prepaid]) table.set(uuid, kept);
+    const live = uuids.filter((uuid) => deleted[uuid] === undefined);
+    for (const uuid of live) for (const table of [counts, prepaid]) table.set(uuid, kept);
   }
   const pending = Object.values(cuts).filter(({ kind }) => kind === "named");
   for (const snapshot of [...snapshots, ...pending]) {
     const { name, volumes } = snapshot;
     if (name.startsWith(backupPrefix) || name.startsWith(mirrorPrefix)) continue;
+    // A schedule cannot expire a locked snapshot, so that one counts besides.
+    const expires =
+      "scheduled" in snapshot && snapshot.scheduled && snapshot.lockedUntilMs <= clusterTimeMs;
     for (const uuid of Object.keys(volumes)) {
-      const left = "scheduled" in snapshot && snapshot.scheduled ? (prepaid.get(uuid) ?? 0) : 0;
+      const left = expires ? (prepaid.get(uuid) ?? 0) : 0;
       if (left > 0) prepaid.set(uuid, left - 1);
       else if (name.startsWith(undoPrefix) && !undone.has(uuid)) undone.add(uuid);
       else counts.set(uuid, (counts.get(uuid) ?? 0) + 1);

@@ -4,6 +4,7 @@ import { GiB } from "../../brick/sizes.ts";
 import type { Command } from "./commands.ts";
 import { deletedMax } from "./deletion-commands.ts";
 import { projectHostsMax } from "./project-scope.ts";
+import { journalsMax } from "./snapshot-schema.ts";
 import { exampleCommands, exampleVolume } from "./testing/any-command.ts";
 import { by, green, red, SnapshotScene } from "./testing/snapshot-scene.ts";
 import { deletion, TestCluster, uuid } from "./testing/test-cluster.ts";
@@ -119,6 +120,19 @@ test("a project can neither fill the table of hosts nor push out others' deleted
     [green in scene.state.deleted, uuid(2000) in scene.state.deleted],
     [true, false],
   );
+});
+
+test("a project cannot fill the table of journals, also not with deleted volumes", () => {
+  const scene = twoProjects();
+  const journal = { windowMs: 3_600_000, everyMs: 1000 };
+  scene.ok({ type: "setJournal", uuid: red, journal, scope });
+  for (let at = 0; at < journalsMax - 1; at += 1) {
+    scene.ok({ ...creation, uuid: uuid(2000 + at), project: scope });
+    if (!scene.run({ type: "setJournal", uuid: uuid(2000 + at), journal, scope }).ok) break;
+    scene.ok(deletion(uuid(2000 + at), 1000));
+  }
+  scene.ok({ type: "setJournal", uuid: green, journal, scope: "shop" });
+  scene.ok({ type: "setJournal", uuid: red, journal: { ...journal, everyMs: 2000 }, scope });
 });
 
 test("a project's user never becomes an admin, and its links end with the project", () => {

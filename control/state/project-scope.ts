@@ -17,6 +17,8 @@ import { kept } from "./credential-commands.ts";
 
 /** The most hosts that a project's own users may add, so that they cannot fill the table. */
 export const projectHostsMax = 512;
+/** The same for journals, including those of its deleted volumes. */
+const projectJournalsMax = 256;
 
 const views = new WeakMap<ClusterState, Map<string, ClusterState>>();
 
@@ -68,6 +70,7 @@ const scopedCommands: ReadonlySet<string> = new Set([
 interface Scoped extends Owned {
   readonly type: string;
   readonly name?: string | null | undefined;
+  readonly uuid?: string | undefined;
   readonly copies?: number | undefined;
   readonly open?: boolean;
   readonly chap?: object | null;
@@ -111,7 +114,11 @@ function forbiddenAction(state: ClusterState, command: Scoped, scope: string): s
   // More copies than any volume has would add a replica to every shard.
   const copiesMax = replicasWanted(state);
   if (copies > copiesMax) return `have ${copies} copies, only up to ${copiesMax}`;
-  const { initiators } = seenBy(state, scope);
+  const { initiators, journals } = seenBy(state, scope);
+  const isNewJournal = type === "setJournal" && journals[command.uuid!] === undefined;
+  if (isNewJournal && Object.keys(journals).length >= projectJournalsMax) {
+    return `keep more than ${projectJournalsMax} journals, counting those of deleted volumes`;
+  }
   const isAdding = type === "setInitiator" && own(initiators, name!) === undefined;
   const isFull = isAdding && Object.keys(initiators).length >= projectHostsMax;
   return isFull ? `add more than ${projectHostsMax} hosts` : null;

@@ -76,6 +76,8 @@ export class Attachments {
       const request = decodeMove(body);
       const held = request === null ? undefined : deps.state().attachments[request.uuid];
       if (request === null || held?.epoch !== request.epoch) return;
+      // The portal repeats its request until the volume has moved.
+      if (this.#gateways.get(request.uuid)?.attached.throttle.delaysMove) return;
       if (this.#isMine(held, held.epoch)) this.#handOver(request.uuid, request.to);
     });
   }

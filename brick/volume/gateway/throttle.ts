@@ -17,6 +17,8 @@ import { unavailable } from "./operation.ts";
 export const throttledMsMax = 10_000;
 /** The most commands that wait for one volume. Further ones get BUSY. */
 export const throttledCommandsMax = 4096;
+/** A new gateway has full buckets, so a host may move a limited volume only this often. */
+const moveEveryMs = 10_000;
 
 /** A token bucket with a burst of one second. Whatever finds no debt passes, and may leave some. */
 class Bucket {
@@ -106,12 +108,18 @@ export class Throttle {
   /** Later steps go first, or an UNMAP of 256 ranges would wait for the whole queue 256 times. */
   readonly #laterSteps = new Set<Waiter>();
   readonly #alone: ThrottleGroup;
+  readonly #begunMs: number;
   #group: ThrottleGroup;
 
   constructor(clock: Clock, stats: VolumeStats) {
     this.#clock = clock;
     this.#group = this.#alone = new ThrottleGroup(clock);
     this.#stats = stats;
+    this.#begunMs = clock.nowMs();
+  }
+
+  get delaysMove(): boolean {
+    return this.#isOn && this.#clock.nowMs() - this.#begunMs < moveEveryMs;
   }
 
   get waitingCount(): number {

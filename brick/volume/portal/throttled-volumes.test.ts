@@ -204,6 +204,7 @@ test("commands get BUSY when the queue is full, or when they have waited too lon
 
 test("when the volume moves, waiting commands end and the limit moves with it", async () => {
   const bench = await LimitBench.begin({ iops: 100 });
+  await bench.run(10_000);
   bench.crowd(900);
   const write = bench.at(1).write(0, [fillWith(2, 1)], task());
   await bench.until(bench.at(2).moveTo(3));
@@ -212,4 +213,14 @@ test("when the volume moves, waiting commands end and the limit moves with it", 
   await bench.run(100);
   assertAbout(await bench.timeOf(bench.crowd(300, 3)), 2000);
   assert.deepEqual(await bench.firstSector(), fillWith(1, 1));
+});
+
+test("a host gains little by moving its volume, though each move brings a new burst", async () => {
+  const bench = await LimitBench.begin({ iops: 100 });
+  let elapsedMs = 0;
+  for (const portal of [2, 3, 1, 2, 3, 1, 2, 3, 1, 2]) {
+    elapsedMs += await bench.timeOf(bench.at(portal).moveTo(portal));
+    elapsedMs += await bench.timeOf(bench.crowd(100, portal));
+  }
+  assert.ok(elapsedMs >= 9000, `1,000 reads took ${elapsedMs} ms`);
 });
