@@ -84,33 +84,34 @@ test("every volume and snapshot reads right without any m bricks, and reboots co
   }
 });
 
-for (const encrypt of [false, true]) {
-  test(`data go from code to code and back to copies${encrypt ? ", encrypted" : ""}`, async () => {
-    const codes = await CodeScene.begin({ bricks: 6, encrypt });
-    await codes.snapshot("monday");
-    await codes.write(grainBytes + 4 * KiB, 12 * KiB);
-    for (const [copies, dataFragments] of [
-      [2, 2],
-      [2, 4],
-      [3, 4],
-      [2, 4],
-      [3, 2],
-      [2, 1],
-    ] as const) {
-      await codes.protect({ copies, dataFragments });
-      await codes.whole();
-      assert.deepEqual(codes.forms, [`${dataFragments} of ${dataFragments + copies - 1}`]);
-      await codes.check();
-    }
-    await codes.swept();
-    await codes.cluster.destroyVolume("monday");
-    const ids = codes.scene.state.snapshots.map(({ id }) => id);
-    await codes.cluster.submit({ type: "deleteSnapshots", ids, why: "asked" });
-    codes.images.delete("monday");
-    await codes.protect({ dataFragments: 4 });
-    await codes.cluster.destroyVolume(volumeName);
-    await codes.until(() => codes.storedBytes === 0);
-  });
+test("data go from code to code and back to copies", () => goThroughCodes(false));
+test("encrypted data go from code to code and back to copies", () => goThroughCodes(true));
+
+async function goThroughCodes(encrypt: boolean): Promise<void> {
+  const codes = await CodeScene.begin({ bricks: 6, encrypt });
+  await codes.snapshot("monday");
+  await codes.write(grainBytes + 4 * KiB, 12 * KiB);
+  for (const [copies, dataFragments] of [
+    [2, 2],
+    [2, 4],
+    [3, 4],
+    [2, 4],
+    [3, 2],
+    [2, 1],
+  ] as const) {
+    await codes.protect({ copies, dataFragments });
+    await codes.whole();
+    assert.deepEqual(codes.forms, [`${dataFragments} of ${dataFragments + copies - 1}`]);
+    await codes.check();
+  }
+  await codes.swept();
+  await codes.cluster.destroyVolume("monday");
+  const ids = codes.scene.state.snapshots.map(({ id }) => id);
+  await codes.cluster.submit({ type: "deleteSnapshots", ids, why: "asked" });
+  codes.images.delete("monday");
+  await codes.protect({ dataFragments: 4 });
+  await codes.cluster.destroyVolume(volumeName);
+  await codes.until(() => codes.storedBytes === 0);
 }
 
 test("data are coded once they are cold, and new writes stay in copies", async () => {
