@@ -1,3 +1,4 @@
+import { expandChunk } from "../chunk/compression.ts";
 import {
   dataFragmentCounts,
   fragmentName,
@@ -173,8 +174,11 @@ export class StoppedVolume {
     return null;
   }
 
-  /** The extent's sectors, decrypted. Null if their key is not available. */
-  #open(grain: number, extent: Extent, chunk: Buffer): Buffer | null {
+  /** The extent's sectors, decrypted or expanded. Null if that fails, as for lack of their key. */
+  #open(grain: number, extent: Extent, stored: Buffer): Buffer | null {
+    const plainBytes = extent.chunkSectors * sectorBytes;
+    const chunk = extent.compressedSectors ? expandChunk(stored, plainBytes) : stored;
+    if (chunk === null) return null;
     const { firstSector, sectorCount, chunkSector, keyDomain } = extent;
     if (keyDomain !== undefined) {
       const wanted = { firstSector, endSector: firstSector + sectorCount };

@@ -1,6 +1,6 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Each mutant breaks one rule of how erasure-coded chunks are read. */
+/** Each mutant breaks one rule of how coded chunks are read, or of compression. */
 export const codedReadMutants: readonly Mutant[] = [
   ...inFile("brick/volume/gateway/coded-reads.test.ts", [
     {
@@ -56,6 +56,66 @@ export const codedReadMutants: readonly Mutant[] = [
       instead:
         "chunks.set(name, extents[0]!.dataFragments ? this.#readChunk(key) : this.#readStored(key));",
       scenario: "rescue finds a chunk in any form, whichever form the map names",
+    },
+  ]),
+  ...inFile("brick/chunk/compression.test.ts", [
+    {
+      name: "compression: a frame may expand to too few bytes",
+      file: "brick/chunk/compression.ts",
+      text: "plain.length === plainBytes ? plain : null",
+      instead: "plain",
+      scenario: "a compressed chunk has whole sectors, and expands to its own length only",
+    },
+    {
+      name: "compression: a frame may ask for any window",
+      file: "brick/chunk/compression.ts",
+      text: ", params: expanding",
+      instead: "",
+      scenario: "a frame that is too long, wants a large window or is damaged gives nothing",
+    },
+  ]),
+  ...inFile("test/sim/compression.test.ts", [
+    {
+      name: "compression: the cache confuses a compressed chunk with its stored bytes",
+      file: "brick/volume/gateway/chunk-sources.ts",
+      text: "chunks.put(plainKeyOf(extent), bytes)",
+      instead: "chunks.put(extent.key, bytes)",
+      scenario: "a host that writes the very bytes of a compressed chunk reads them back",
+    },
+    {
+      name: "compression: a rewrite confuses a compressed chunk with its stored bytes",
+      file: "brick/upkeep/rewrite/rewrite-plan.ts",
+      text: "plainKeyOf(extent).equals(plainKeyOf(source))",
+      instead: "extent.key.equals(source.key)",
+      scenario: "a host that writes the very bytes of a compressed chunk reads them back",
+    },
+    {
+      name: "compression: any saving is enough",
+      file: "brick/upkeep/rewrite/code-plan.ts",
+      text: "compressedShareMax = 3 / 4",
+      instead: "compressedShareMax = 1",
+      scenario: "data that hardly shrink are tried once, and stay as and where they are",
+    },
+    {
+      name: "compression: a change of the code expands the data",
+      file: "brick/upkeep/rewrite/code-plan.ts",
+      text: " || parts.every(({ source }) => source.compressedSectors)",
+      instead: "",
+      scenario: "compressed data read right under snapshots, overwrites, repair and other codes",
+    },
+    {
+      name: "compression: rescue does not expand",
+      file: "brick/rescue/stopped-volume.ts",
+      text: "extent.compressedSectors ? expandChunk(stored, plainBytes) : stored",
+      instead: "stored",
+      scenario: "rescue reads coded and compressed data without one of the bricks",
+    },
+    {
+      name: "compression: EXTENDED COPY refers to a compressed chunk",
+      file: "brick/volume/gateway/copy-carrier.ts",
+      text: "chunks.every(isAsWritten)",
+      instead: "chunks.every((chunk) => !chunk.dataFragments)",
+      scenario: "EXTENDED COPY carries the bytes of compressed chunks",
     },
   ]),
 ];

@@ -3,6 +3,7 @@ import { ownBranch } from "../../brick/cluster/branch-numbers.ts";
 import { Branches } from "../../brick/cluster/branches.ts";
 import { slackOf } from "../../brick/cluster/slack.ts";
 import { Prng } from "../../brick/host/prng.ts";
+import { storedSectorsOf } from "../../brick/map/table/grain.ts";
 import { type BrickNumber, sectorBytes } from "../../brick/sizes.ts";
 import type { Command } from "../../control/state/commands.ts";
 import { isCodingDone, misplacedFragment, readExtents } from "./code-watch.ts";
@@ -14,6 +15,8 @@ import { volumeName } from "./sim-cluster.ts";
 /** Share of runs with erasure codes, and the share of those that also change the copies. */
 const codedShare = 0.6;
 const copiesShare = 0.3;
+/** The share of changes that leave compression on, in the runs that have it. */
+const compressShare = 0.7;
 const changesPerRun = 8;
 const checkEveryMs = 500;
 /** All data must have their form within this time after the last fault. */
@@ -29,17 +32,23 @@ export function coldAfterMsOf(run: { seed: number; dials: readonly DialGroup[] }
 export interface CodeChangeCounts {
   codesChanged: number;
   copiesChanged: number;
-  /** The most coded extents that the map has had at once. */
+  /** The most coded and compressed extents that the map has had at once. */
   codedMost: number;
+  compressedMost: number;
 }
 
 /**
- * An operator sets, changes and removes the erasure codes of all volumes, whatever else goes on.
+ * An operator sets, changes and removes the codes and compression of all volumes, at any time.
  * Twice a second, each fragment must be on a brick of its own. At the end the operator has all data
  * coded at once, and the bricks must not report that as done before it is.
  */
 export class CodeChanges {
-  readonly counts: CodeChangeCounts = { codesChanged: 0, copiesChanged: 0, codedMost: 0 };
+  readonly counts: CodeChangeCounts = {
+    codesChanged: 0,
+    copiesChanged: 0,
+    codedMost: 0,
+    compressedMost: 0,
+  };
   readonly #scene: Scene;
   readonly #isHarmed: (brick: BrickNumber) => boolean;
   readonly #prng: Prng;
@@ -95,7 +104,7 @@ export class CodeChanges {
     for (const { replica, branch, grain, value, extent } of readExtents(cluster)) {
       const isAsked = live.some((point) => point.branch === ownBranch(branch));
       if (!isAsked || value.op > (lastOps.get(replica.shard) ?? 0)) continue;
-      const isLarge = extent.chunkSectors * sectorBytes >= codedBytesMin;
+      const isLarge = storedSectorsOf(extent) * sectorBytes >= codedBytesMin;
       const wanted = isLarge ? branches.coldFormOf(state(), branch)?.dataFragments : undefined;
       if (extent.dataFragments === wanted) continue;
       const has = `grain ${grain} of branch ${branch} has k ${extent.dataFragments}`;
@@ -118,6 +127,9 @@ export class CodeChanges {
       this.counts.codesChanged += 1;
       break;
     }
+    if (options.seed % 2 === 0) {
+      await this.#ask({ type: "protectVolume", name, compress: prng.chance(compressShare) });
+    }
     // This is refused unless the code is off.
     if (name === volumeName) await this.#ask({ type: "pinVolume", name, brick: prng.pick(bricks) });
   }
@@ -134,7 +146,10 @@ export class CodeChanges {
     try {
       const wrong = misplacedFragment(cluster, this.#isHarmed);
       if (wrong !== null) this.#scene.violation(wrong);
-      const coded = [...readExtents(cluster)].filter(({ extent }) => extent.dataFragments);
+      const extents = [...readExtents(cluster)].map(({ extent }) => extent);
+      const coded = extents.filter((extent) => extent.dataFragments);
+      const compressed = extents.filter((extent) => extent.compressedSectors);
+      this.counts.compressedMost = Math.max(this.counts.compressedMost, compressed.length);
       this.counts.codedMost = Math.max(this.counts.codedMost, coded.length);
     } catch (error) {
       // A brick's index failed during the look-up.

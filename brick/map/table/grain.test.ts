@@ -314,9 +314,9 @@ test("a coded extent keeps the place of each holder, its k and its codec", () =>
     [2, "04"],
     [4, "05"],
   ] as const) {
-    const coded = extent({ dataFragments, isCompressed: true, holders: [7, 0, 0x203, 0, 9] });
+    const coded = extent({ dataFragments, compressedSectors: 5, holders: [7, 0, 0x203, 0, 9] });
     const grain = { op: 1, generation: 1, extents: [coded] };
-    const fields = `02 03 04 08 01 ${form} 0000 0007 0000 0203 0000 0009 0000 0000 0000`;
+    const fields = `02 03 04 08 85 ${form} 0000 0007 0000 0203 0000 0009 0000 0000 0000`;
     const bytes = encodeGrain(grain);
     assert.equal(bytes.toString("hex", 16, 40), fields.replaceAll(" ", ""));
     assert.deepEqual(decodeGrain(bytes), grain);
@@ -341,7 +341,8 @@ test("a malformed record is refused", () => {
     ["past the chunk's end", 18, 6],
     ["chunk too long", 19, 129],
     ["codec", 20, 2],
-    ["zeros with a codec", 76, 1],
+    ["a compressed chunk that is no shorter", 20, 0x88],
+    ["zeros with a codec", 76, 0x80],
     ["form", 21, 6],
     ["a moved chunk that lies somewhere", 21, 2],
     ["zeros with a key", 21, 1],

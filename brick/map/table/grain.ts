@@ -20,8 +20,11 @@ export const nothingKey = Buffer.alloc(keyBytes);
 export interface ChunkForm {
   /** The k of its erasure code, 2 or 4 (chunk/fragment.ts). Absent if it is kept in copies. */
   readonly dataFragments?: number | undefined;
-  /** Set if the stored bytes are compressed. The extent still counts plain sectors. */
-  readonly isCompressed?: true | undefined;
+  /**
+   * The stored length of a compressed chunk (chunk/compression.ts). The extent's other fields still
+   * count plain sectors. It is 0 if the chunk is plain because compression did not pay.
+   */
+  readonly compressedSectors?: number | undefined;
 }
 
 /** A range of sectors in a grain, and the part of a chunk that holds their data. */
@@ -185,6 +188,7 @@ export function isChunkExtent(extent: Extent): boolean {
     isPart(extent, extent.sectorCount) &&
     extent.holders.length <= holdersMax &&
     (extent.dataFragments === undefined || isCodedExtent(extent, extent.dataFragments)) &&
+    (extent.compressedSectors ?? 0) < extent.chunkSectors &&
     !isZeroKey(extent.key)
   );
 }
@@ -194,8 +198,24 @@ function isCodedExtent({ holders }: Extent, dataFragments: number): boolean {
 }
 
 /** Whether the chunk is kept as it was written: in copies, and not compressed. */
-export function isAsWritten({ dataFragments, isCompressed }: ChunkForm): boolean {
-  return dataFragments === undefined && isCompressed === undefined;
+export function isAsWritten({ dataFragments, compressedSectors }: ChunkForm): boolean {
+  return dataFragments === undefined && !compressedSectors;
+}
+
+/** The length of the chunk as it is stored, before it is copied or cut. */
+export function storedSectorsOf(chunk: ChunkForm & Pick<Extent, "chunkSectors">): number {
+  return chunk.compressedSectors || chunk.chunkSectors;
+}
+
+/**
+ * Names the plain bytes of a chunk, in caches and plans. A host can write the very bytes of a
+ * compressed chunk, which then have the same key and another meaning.
+ */
+export function plainKeyOf({ key, compressedSectors }: ChunkForm & Pick<Extent, "key">): Buffer {
+  if (!compressedSectors) return key;
+  const other = Buffer.from(key);
+  other[29] = ~key[29]!;
+  return other;
 }
 
 /** The position of a range of sectors within a chunk. */
@@ -291,8 +311,9 @@ function append(extents: Extent[], extent: Extent): void {
  *     version[1] = 1, zero[1], part count[2], generation[4], op[8],
  *     then the parts: moved chunks first, then extents
  *     in order of sectors. Each: firstSector[1] sectorCount[1] chunkSector[1] chunkSectors[1]
- *     codec[1] (0 plain, 1 zstd) form[1] (0 replicated chunk, 1 explicit zeros, 2 moved chunk,
- *     3 nothing, 4 and 5 coded with k = 2 and k = 4) key domain[2] holders[8 x 2] key[32]
+ *     codec[1] (0, or 128 + compressedSectors) form[1] (0 replicated chunk, 1 explicit zeros,
+ *     2 moved chunk, 3 nothing, 4 and 5 coded with k = 2 and k = 4) key domain[2] holders[8 x 2]
+ *     key[32]
  *
  * Holders after the last are 0. Explicit zeros and "nothing" have chunkSector 0, chunkSectors =
  * sectorCount, no holders, key domain 0 and a key of zeros. Key domain 0: the chunk is not
@@ -303,6 +324,7 @@ const recordVersion = 1;
 export const recordHeaderBytes = 16;
 const generationAt = 4;
 const opAt = 8;
+const codecZstd = 128;
 const formChunk = 0;
 const formZeros = 1;
 const formMoved = 2;
@@ -395,7 +417,7 @@ export function writeExtent(out: Buffer, extent: Extent, at: number): number {
   out[at + 1] = extent.sectorCount;
   out[at + 2] = extent.chunkSector;
   out[at + 3] = extent.chunkSectors;
-  out[at + 4] = extent.isCompressed ? 1 : 0;
+  out[at + 4] = codecOf(extent);
   const form =
     dataFragments === undefined ? formChunk : formCoded + codedForms.indexOf(dataFragments);
   out[at + 5] = isNamed ? form : isZeros(extent) ? formZeros : formNothing;
@@ -421,7 +443,8 @@ export function readExtents(bytes: Buffer, at: number, count: number): Extent[] 
 function readExtent(bytes: Buffer, at: number): Extent | null {
   const form = bytes[at + 5]!;
   const codec = bytes[at + 4]!;
-  if (codec > 1 || form === formMoved || form >= formCoded + codedForms.length) return null;
+  if (codec > 0 && codec < codecZstd) return null;
+  if (form === formMoved || form >= formCoded + codedForms.length) return null;
   const isCoded = form >= formCoded;
   const holders = readHolders(bytes, at + 8, isCoded);
   if (holders === null) return null;
@@ -436,7 +459,7 @@ function readExtent(bytes: Buffer, at: number): Extent | null {
   };
   const keyDomain = bytes.readUInt16BE(at + 6);
   if (form === formChunk || isCoded) {
-    const stored = withForm(extent, isCoded ? codedForms[form - formCoded] : 0, codec === 1);
+    const stored = withForm(extent, formOf(isCoded ? codedForms[form - formCoded]! : 0, codec));
     return isChunkExtent(stored) ? withKeyDomain(stored, keyDomain) : null;
   }
   if (keyDomain !== 0 || codec !== 0 || !isEmptyExtent(extent)) return null;
@@ -451,14 +474,20 @@ export function withKeyDomain<T extends object>(
   return keyDomain ? { ...of, keyDomain } : of;
 }
 
-/** Adds only those fields of a `ChunkForm` that are set. A k of 0 or 1 means copies. */
-export function withForm<T extends object>(
-  of: T,
-  dataFragments: number | undefined,
-  isCompressed: boolean | undefined,
-): T & ChunkForm {
-  const coded = dataFragments !== undefined && dataFragments > 1 ? { ...of, dataFragments } : of;
-  return isCompressed ? { ...coded, isCompressed } : coded;
+/** Adds only those fields of a `ChunkForm` that are set. */
+export function withForm<T extends object>(of: T, form: ChunkForm): T & ChunkForm {
+  const { dataFragments, compressedSectors } = form;
+  const coded = dataFragments ? { ...of, dataFragments } : of;
+  return compressedSectors === undefined ? coded : { ...coded, compressedSectors };
+}
+
+export function codecOf({ compressedSectors }: ChunkForm): number {
+  return compressedSectors === undefined ? 0 : codecZstd + compressedSectors;
+}
+
+/** Decodes a k, which is 0 for copies, and a codec. */
+export function formOf(dataFragments: number, codec: number): ChunkForm {
+  return { dataFragments, compressedSectors: codec === 0 ? undefined : codec - codecZstd };
 }
 
 function isEmptyExtent(extent: Extent): boolean {

@@ -4,8 +4,9 @@ import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 /** A chunk as the map names it: in copies, or in fragments. */
 export interface HeldChunk {
   readonly key: Buffer;
-  readonly holders: readonly BrickNumber[];
   readonly dataFragments?: number | undefined;
+  readonly compressedSectors?: number | undefined;
+  readonly holders: readonly BrickNumber[];
 }
 
 /** What bricks store under one name: a chunk with its holders, or a fragment with one. */
@@ -47,7 +48,9 @@ export function partBytesOf(chunkSectors: number, dataFragments?: number, index 
 }
 
 /** What all copies or fragments of the chunk take. */
-export function storedBytesOf({ holders, dataFragments }: HeldChunk, chunkSectors: number): number {
+export function storedBytesOf(chunk: HeldChunk, plainSectors: number): number {
+  const { holders, dataFragments } = chunk;
+  const chunkSectors = chunk.compressedSectors || plainSectors;
   return holders.reduce(
     (sum, brick, index) => (brick ? sum + partBytesOf(chunkSectors, dataFragments, index) : sum),
     0,

@@ -11,7 +11,7 @@ import { chunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeHints } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { hasChunk } from "../../map/table/grain.ts";
+import { hasChunk, storedSectorsOf } from "../../map/table/grain.ts";
 import { partsOf, type StoredPart } from "../../map/table/stored-parts.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
@@ -257,7 +257,7 @@ export class MarkWalk {
         if (surplus === 0) continue;
         this.counters.trims += 1;
         // The surplus copies are garbage now, like data that was overwritten.
-        replica.effects.counters.releasedBytes += surplus * extent.chunkSectors * sectorBytes;
+        replica.effects.counters.releasedBytes += surplus * storedSectorsOf(extent) * sectorBytes;
       }
     }
   }

@@ -7,7 +7,7 @@ import type { MapService } from "../../map/map-service.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { holdersMax } from "../../map/table/grain.ts";
+import { holdersMax, storedSectorsOf } from "../../map/table/grain.ts";
 import { Throughput } from "../../metrics/throughput.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import type { ChunkMover, Move } from "../repair/chunk-mover.ts";
@@ -130,8 +130,8 @@ export class PinnedCopies {
     if (pins.length === 0) return [];
     const fetches: Fetch[] = [];
     for (const extents of extentsByChunk(entry.value.extents)) {
-      const { key, chunkSectors, dataFragments } = extents[0]!;
-      const bytes = chunkSectors * sectorBytes;
+      const { key, dataFragments } = extents[0]!;
+      const bytes = storedSectorsOf(extents[0]!) * sectorBytes;
       const isAt = (brick: BrickNumber) =>
         !dataFragments && extents.every(({ holders }) => holders.includes(brick));
       if (!walk.isFetching) {

@@ -8,7 +8,7 @@ import {
 import { domainsOf, isLasting } from "../../cluster/failure-domain.ts";
 import { repairPlacement, takesNew } from "../../cluster/placement.ts";
 import { compare, isShort, type Redundancy, stays } from "../../cluster/redundancy.ts";
-import { type Extent, hasChunk, holdersMax } from "../../map/table/grain.ts";
+import { type Extent, hasChunk, holdersMax, storedSectorsOf } from "../../map/table/grain.ts";
 import { formKeyOf } from "../../map/table/stored-parts.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 
@@ -100,11 +100,12 @@ function planChunk(
   state: ClusterState,
   { copies, pins }: Redundancy,
   grain: number,
-  { key, holders, chunkSectors }: Extent,
+  { key, holders, chunkSectors, compressedSectors }: Extent,
 ): RepairTask | "stuck" {
   const staying = holders.filter((brick) => stays(state, brick));
   const sources = holders.filter((brick) => isReachable(brickOf(state, brick)));
-  const chunk = { key, grain, chunkBytes: chunkSectors * sectorBytes, living: sources.length };
+  const chunkBytes = storedSectorsOf({ chunkSectors, compressedSectors }) * sectorBytes;
+  const chunk = { key, grain, chunkBytes, living: sources.length };
   const task = { ...chunk, sources, kept: staying, targets: [], full: true, lost: false, from: 0 };
   if (!isShort(state, { copies }, holders)) return task;
   const open = repairPlacement(state, copies, pins[0] ?? null).orderNear(key, holders);

@@ -1,7 +1,8 @@
+import { compressChunk } from "../../chunk/compression.ts";
 import { codedBytesMin } from "../../chunk/fragment.ts";
 import type { ColdForm } from "../../cluster/branches.ts";
 import { type Code, widthOf } from "../../cluster/volume-codes.ts";
-import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
+import { type Extent, hasChunk, isAsWritten, storedSectorsOf } from "../../map/table/grain.ts";
 import { formKeyOf, storedBytesOf } from "../../map/table/stored-parts.ts";
 import { sectorBytes } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
@@ -10,30 +11,57 @@ import type { DefragOptions } from "./defrag-options.ts";
 import { type NewChunk, planPack, sourcesOf } from "./rewrite-plan.ts";
 import type { ReadRecord } from "./rewrite-records.ts";
 
+type Wanted = Code & ColdForm;
+
+/** Compression must save a quarter of the space, because it makes every small read a whole one. */
+const compressedShareMax = 3 / 4;
+
 /** Whether cold data get another form than the copies that they were written as. */
 export function changesForm(form: ColdForm | null): boolean {
-  return form?.dataFragments !== undefined;
+  return (form?.dataFragments ?? form?.compress) !== undefined;
 }
 
 /** The k that a chunk of this length gets; undefined for copies. */
-export function dataFragmentsFor(code: Code, chunkSectors: number): number | undefined {
+function dataFragmentsFor(code: Code, chunkSectors: number): number | undefined {
   return chunkSectors * sectorBytes >= codedBytesMin ? code.dataFragments : undefined;
 }
 
+/** The bytes and the form in which a new chunk is stored. Compressed data stay compressed. */
+export function storedFormOf(code: Wanted, { parts, keyDomain }: NewChunk, plain: Buffer) {
+  const formOf = (content: Buffer, compressedSectors?: number) => {
+    const dataFragments = dataFragmentsFor(code, content.length / sectorBytes);
+    return { content, dataFragments, compressedSectors };
+  };
+  // A chunk that shrinks below `codedBytesMin` is kept in copies, and may take more than before.
+  const spaceOf = ({ content, dataFragments }: ReturnType<typeof formOf>) =>
+    content.length * (dataFragments ? widthOf(code) / dataFragments : code.copies);
+  const isWanted = code.compress || parts.every(({ source }) => source.compressedSectors);
+  if (!isWanted || keyDomain !== undefined) return formOf(plain);
+  const asPlain = formOf(plain, 0);
+  const shrunk = compressChunk(plain);
+  const asShrunk = shrunk && formOf(shrunk, shrunk.length / sectorBytes);
+  return asShrunk && spaceOf(asShrunk) <= compressedShareMax * spaceOf(asPlain)
+    ? asShrunk
+    : asPlain;
+}
+
 /** Too few fragments are no reason for a rewrite: repair adds them. */
-function hasForm(code: Code, { chunkSectors, dataFragments, holders }: Extent): boolean {
-  if (dataFragments !== dataFragmentsFor(code, chunkSectors)) return false;
+function hasForm(code: Wanted, extent: Extent): boolean {
+  const { chunkSectors, compressedSectors, dataFragments, holders, keyDomain } = extent;
+  const mayShrink = keyDomain === undefined && chunkSectors * sectorBytes >= codedBytesMin;
+  if (code.compress && mayShrink && compressedSectors === undefined) return false;
+  if (dataFragments !== dataFragmentsFor(code, storedSectorsOf(extent))) return false;
   return dataFragments === undefined || holders.length <= widthOf(code);
 }
 
 /**
  * Counts the chunks of one grain's records, and plans the rewrite of the cold ones. A chunk is cold
  * if a cold record names it, or if it has been coded before. A cold present record in many pieces
- * is packed first, because each fragment costs an index entry. Any other chunk keeps its key.
+ * is packed first, because each fragment costs an index entry. Any other chunk stays whole.
  */
 export function planCoding(
   records: readonly ReadRecord[],
-  code: Code,
+  code: Wanted,
   coldOp: number,
   options: DefragOptions,
 ): { counts: CodeCounts; chunks: NewChunk[] } {
@@ -58,13 +86,15 @@ export function planCoding(
     due.add(keyName(extent.key));
   }
   const present = cold.find(({ generation }) => generation === 0)?.value.extents ?? [];
-  const mayPack = code.dataFragments !== undefined && present.length > 1;
+  const mayPack = changesForm(code) && present.length > 1;
   if (due.size === 0 && !mayPack) return { counts, chunks: [] };
   const sources = sourcesOf(records.map(({ value }) => value.extents));
   const chunks = (mayPack && planPack(present, sources, options)) || [];
   const packed = new Set(chunks.flatMap(({ parts }) => parts.map(({ source }) => source)));
   for (const source of sources.values()) {
-    if (packed.has(source) || !due.delete(keyName(source.key))) continue;
+    if (packed.has(source) || !due.has(keyName(source.key))) continue;
+    // A chunk that keeps its key changes in all its places at once (`inNewForm`).
+    if (!code.compress) due.delete(keyName(source.key));
     const { firstSector, sectorCount, keyDomain } = source;
     const whole = { firstSector, sectorCount };
     chunks.push({ ...whole, keyDomain, parts: [{ ...whole, source }] });

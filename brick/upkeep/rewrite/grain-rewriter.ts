@@ -10,6 +10,7 @@ import { encodeMapForget } from "../../map/messages/forget-messages.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeRewrite } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
+import { plainKeyOf } from "../../map/table/grain.ts";
 import { storedBytesOf } from "../../map/table/stored-parts.ts";
 import { giveBack, LentMemory } from "../../memory/lent-memory.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
@@ -24,7 +25,7 @@ import { ChunkWriter, type StoreOutcome } from "../../volume/chunks/chunk-writer
 import { volumeOptionsDefault } from "../../volume/options.ts";
 import { noHooks, VolumeStats } from "../../volume/stats.ts";
 import { commitsInView } from "../walk/commit-wait.ts";
-import { dataFragmentsFor } from "./code-plan.ts";
+import { storedFormOf } from "./code-plan.ts";
 import { contentOf, type NewChunk, type Source, type StoredChunk } from "./rewrite-plan.ts";
 import { type GrainInShard, movedRecords } from "./rewrite-records.ts";
 import { storeFragments, storeTimeoutMs } from "./store-fragments.ts";
@@ -131,7 +132,7 @@ export class GrainRewriter {
     const { counters } = this;
     const { gcEpoch } = this.#deps.state();
     const parts = task.chunks.flatMap(({ parts }) => parts);
-    const sources = new Map(parts.map(({ source }) => [keyName(source.key), source]));
+    const sources = new Map(parts.map(({ source }) => [keyName(plainKeyOf(source)), source]));
     const stored = await this.#copy(task, [...sources.values()]);
     if (stored === null) {
       counters.failed += 1;
@@ -171,9 +172,9 @@ export class GrainRewriter {
     const found = new Map<string, Buffer>();
     const reads = sources.map((source) => {
       return new Promise<boolean>((resolve) => {
-        this.#reader.fetch(source, (outcome) => {
+        this.#reader.fetch({ ...source, chunkSectors: source.sectorCount }, (outcome) => {
           if (outcome.ok) {
-            found.set(keyName(source.key), outcome.bytes);
+            found.set(keyName(plainKeyOf(source)), outcome.bytes);
             outcome.memory?.hold();
             memory.add(() => outcome.memory?.release());
           }
@@ -202,24 +203,26 @@ export class GrainRewriter {
     const timer = this.#deps.host.clock.after(storeTimeoutMs, () => resolve(false));
     const orderFor = (source: Source) => replacingOrder(this.#deps.state(), copies, source, pins);
     const handles = chunks.flatMap((chunk, at) => {
-      const content = contents[at]!;
+      const { content, ...form } = storedFormOf(task, chunk, contents[at]!);
       const key = chunkKey(content);
       // A chunk that EXTENDED COPY has referred to may begin before its grain.
       const origin = { branch, grain, firstSector: Math.max(0, chunk.firstSector), sequence: 0 };
-      // When a chunk is split, all the resulting chunks prefer the same bricks.
-      const preferred = purpose === "upkeep" ? orderFor(chunk.parts[0]!.source) : pins;
+      const { source } = chunk.parts[0]!;
+      // The pieces of a split prefer the same bricks. A chunk that did not shrink stays in place.
+      const kept = key.equals(source.key) && !source.dataFragments ? source.holders : [];
+      const preferred = purpose === "upkeep" ? orderFor(source) : [...new Set([...pins, ...kept])];
       const bytes = { data: [content], lengthBytes: content.length, memory };
-      const dataFragments = dataFragmentsFor(task, chunk.sectorCount);
       const noteHolders = (holders: readonly BrickNumber[] | null) => {
         if (holders === null || pins.some((pin) => !holders.includes(pin))) resolve(false);
-        else stored[at] = { ...chunk, key, holders, dataFragments };
+        else stored[at] = { ...chunk, key, holders, ...form };
         leftCount -= 1;
         if (leftCount === 0) resolve(true);
       };
-      if (dataFragments !== undefined) {
+      if (form.dataFragments !== undefined) {
         const { calls, state } = this.#deps;
-        const near = chunk.parts[0]!.source.holders;
-        storeFragments(calls, state(), task, { key, origin, content }, near).then(noteHolders);
+        storeFragments(calls, state(), task, { key, origin, content }, source.holders).then(
+          noteHolders,
+        );
         return [];
       }
       const done = (outcome: StoreOutcome) => noteHolders(outcome.ok ? outcome.holders : null);

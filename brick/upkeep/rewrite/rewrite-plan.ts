@@ -1,7 +1,14 @@
 import { keepsUnits } from "../../crypt/unit-cut.ts";
 import { unitSectors } from "../../crypt/xts.ts";
 import { recordBytesInBatch } from "../../log/batch-format.ts";
-import { type Extent, hasChunk, layOver, withForm, withKeyDomain } from "../../map/table/grain.ts";
+import {
+  type Extent,
+  hasChunk,
+  layOver,
+  plainKeyOf,
+  withForm,
+  withKeyDomain,
+} from "../../map/table/grain.ts";
 import { type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";
 import { lend } from "../../memory/lent-memory.ts";
 import { sectorBytes } from "../../sizes.ts";
@@ -46,12 +53,12 @@ export function sourcesOf(records: readonly (readonly Extent[])[]): Map<string, 
   for (const extent of records.flat().filter(hasChunk)) {
     const { key, holders, keyDomain, chunkSector, chunkSectors: sectorCount } = extent;
     const firstSector = extent.firstSector - chunkSector;
-    const name = sourceName(key, firstSector);
+    const name = sourceName(plainKeyOf(extent), firstSector);
     let source = sources.get(name);
     if (source === undefined) {
       const isRead = new Uint8Array(sectorCount);
       const place = { firstSector, sectorCount, key, holders, keyDomain, isRead };
-      source = withForm(place, extent.dataFragments, false);
+      source = withForm(place, extent);
       sources.set(name, source);
     }
     source.isRead.fill(1, chunkSector, chunkSector + extent.sectorCount);
@@ -64,8 +71,8 @@ function sourceName(key: Buffer, firstSector: number): string {
   return `${keyName(key)}${firstSector}`;
 }
 
-function sourceNameOf({ key, firstSector, chunkSector }: Extent): string {
-  return sourceName(key, firstSector - chunkSector);
+function sourceNameOf(extent: Extent): string {
+  return sourceName(plainKeyOf(extent), extent.firstSector - extent.chunkSector);
 }
 
 /** The log space that one copy of each of these chunks takes. */
@@ -74,8 +81,8 @@ export function logBytesOf(chunks: readonly SectorRun[]): number {
 }
 
 /** The log space that the chunk takes on each of its holders, as a copy or a fragment. */
-export function heldBytesOf({ sectorCount, dataFragments }: Source): number {
-  return recordBytesInBatch(partBytesOf(sectorCount, dataFragments));
+export function heldBytesOf({ sectorCount, compressedSectors, dataFragments }: Source): number {
+  return recordBytesInBatch(partBytesOf(compressedSectors || sectorCount, dataFragments));
 }
 
 /**
@@ -173,14 +180,14 @@ export function planPack(
  */
 export function contentOf(chunk: NewChunk, bytesOf: (key: Buffer) => Buffer): Buffer | null {
   const isFitting = ({ source }: NewChunk["parts"][number]) =>
-    bytesOf(source.key).length === source.sectorCount * sectorBytes;
+    bytesOf(plainKeyOf(source)).length === source.sectorCount * sectorBytes;
   if (!chunk.parts.every(isFitting)) return null;
   const content = lend(chunk.sectorCount * sectorBytes);
   if (sectorsIn(chunk.parts) < chunk.sectorCount) content.fill(0);
   for (const { firstSector, sectorCount, source } of chunk.parts) {
     const from = (firstSector - source.firstSector) * sectorBytes;
     const to = (firstSector - chunk.firstSector) * sectorBytes;
-    bytesOf(source.key).copy(content, to, from, from + sectorCount * sectorBytes);
+    bytesOf(plainKeyOf(source)).copy(content, to, from, from + sectorCount * sectorBytes);
   }
   return content;
 }
@@ -204,10 +211,7 @@ export function repointed(
         if (sectorCount <= 0 || !isFrom(extent, part.source)) continue;
         const chunkSector = firstSector - chunk.firstSector;
         const place = { firstSector, sectorCount, chunkSector, chunkSectors, key, holders };
-        addJoined(
-          moved,
-          withForm(withKeyDomain(place, chunk.keyDomain), chunk.dataFragments, false),
-        );
+        addJoined(moved, withForm(withKeyDomain(place, chunk.keyDomain), chunk));
       }
     }
   }
@@ -223,12 +227,13 @@ function inNewForm(extent: Extent, chunks: readonly StoredChunk[]): Extent {
   const chunk = chunks.findLast(({ key }) => key.equals(extent.key));
   const { dataFragments, ...rest } = extent;
   if (chunk === undefined || (dataFragments ?? chunk.dataFragments) === undefined) return extent;
-  return withForm({ ...rest, holders: chunk.holders }, chunk.dataFragments, false);
+  return withForm({ ...rest, holders: chunk.holders }, { dataFragments: chunk.dataFragments });
 }
 
 function isFrom(extent: Extent, source: Source): boolean {
   const isThere = extent.firstSector - extent.chunkSector === source.firstSector;
-  return isThere && extent.keyDomain === source.keyDomain && extent.key.equals(source.key);
+  if (!isThere || extent.keyDomain !== source.keyDomain) return false;
+  return plainKeyOf(extent).equals(plainKeyOf(source));
 }
 
 /** Appends the extent, or extends the last one if they are contiguous in the same chunk. */

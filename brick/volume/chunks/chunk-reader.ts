@@ -5,6 +5,7 @@ import {
   getKeysMax,
   getStatus,
 } from "../../chunk/chunk-messages.ts";
+import { expandChunk } from "../../chunk/compression.ts";
 import { isIntact } from "../../chunk/fragment.ts";
 import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { mayHoldChunks, readPlacement } from "../../cluster/placement.ts";
@@ -14,7 +15,7 @@ import { LentMemory } from "../../memory/lent-memory.ts";
 import { stage } from "../../metrics/stage-times.ts";
 import type { CallReply } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
-import type { BrickNumber } from "../../sizes.ts";
+import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import { ByBrick } from "./by-brick.ts";
 import type { ChunkContext } from "./chunk-context.ts";
 import { CodedSearch, type FetchFragment } from "./coded-search.ts";
@@ -32,6 +33,8 @@ interface Search extends Keyed<Search> {
   readonly holders: readonly BrickNumber[];
   /** If set, only `holders` are asked, and this is called in place of a hedge. */
   slow: (() => void) | null;
+  /** The length to which a compressed chunk expands; 0 for any other. */
+  plainBytes: number;
   readonly waiting: Done[];
   /** All bricks in the key's placement order. Computed only if the map's locations fail. */
   order: readonly BrickNumber[] | null;
@@ -76,7 +79,7 @@ export class ChunkReader {
     return this.#searches.size;
   }
 
-  /** Starts or joins a search for the chunk. Requests are batched until `flush`. */
+  /** Starts or joins a search for the chunk's plain bytes. Requests are batched until `flush`. */
   fetch(chunk: WantedChunk, done: Done): void {
     const name = searchName(chunk);
     const running = this.#searches.get(name);
@@ -86,6 +89,7 @@ export class ChunkReader {
     }
     const { key, holders, dataFragments } = chunk;
     const search = newSearch(key, name, dataFragments ? [] : this.#sortHints(key, holders), done);
+    if (chunk.compressedSectors) search.plainBytes = chunk.chunkSectors * sectorBytes;
     this.#searches.add(search);
     if (dataFragments === undefined) this.#askNext(search);
     else {
@@ -267,7 +271,8 @@ export class ChunkReader {
     else stats.damagedCopyReads += 1;
   }
 
-  #end(search: Search, outcome: FetchOutcome): void {
+  #end(search: Search, found: FetchOutcome): void {
+    const outcome = search.plainBytes > 0 ? expanded(found, search.plainBytes) : found;
     search.ended = true;
     if (search.name !== unshared) this.#searches.remove(search);
     for (const done of search.waiting) done(outcome);
@@ -308,6 +313,13 @@ function allAnswered(state: ClusterState, without: ReadonlySet<BrickNumber>): bo
   );
 }
 
+function expanded(stored: FetchOutcome, plainBytes: number): FetchOutcome {
+  if (!stored.ok) return stored;
+  const bytes = expandChunk(stored.bytes, plainBytes);
+  // The chunk matches its key, so a failure here is no loss: this brick may be short of memory.
+  return bytes === null ? { ok: false, fault: "away" } : { ...stored, bytes, memory: null };
+}
+
 function newSearch(key: Buffer, name: string, holders: readonly BrickNumber[], done: Done): Search {
   return {
     key,
@@ -315,6 +327,7 @@ function newSearch(key: Buffer, name: string, holders: readonly BrickNumber[], d
     next: null,
     holders,
     slow: null,
+    plainBytes: 0,
     waiting: [done],
     order: null,
     asked: new Set(),

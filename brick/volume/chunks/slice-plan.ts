@@ -55,7 +55,7 @@ export function slicesFor(
   costs = 0,
 ): SlicesWanted | null {
   const chunkBytes = extent.chunkSectors * sectorBytes;
-  if (!isSliced(chunkBytes)) return null;
+  if (!isSliced(chunkBytes) || extent.compressedSectors) return null;
   const from = Math.max(firstSector, extent.firstSector);
   const to = Math.min(endSector, extent.firstSector + extent.sectorCount);
   const inChunk = (sector: number) =>

@@ -1,8 +1,8 @@
-import type { ChunkForm, Extent } from "../../map/table/grain.ts";
+import { type ChunkForm, type Extent, plainKeyOf } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 
 /** A chunk as an extent names it. */
-export type WantedChunk = Pick<Extent, "key" | "holders"> & ChunkForm;
+export type WantedChunk = Pick<Extent, "key" | "holders" | "chunkSectors"> & ChunkForm;
 
 export type FetchOutcome =
   /**
@@ -19,7 +19,7 @@ export type FetchOutcome =
  * Names a chunk in one storage form. A rewrite changes the form and keeps the key, so a search that
  * failed for one form says nothing about another.
  */
-export function searchName({ key, dataFragments }: WantedChunk): string {
-  const name = key.toString("latin1");
-  return dataFragments === undefined ? name : name + dataFragments;
+export function searchName(chunk: WantedChunk): string {
+  const name = plainKeyOf(chunk).toString("latin1");
+  return chunk.dataFragments === undefined ? name : name + chunk.dataFragments;
 }

@@ -1,6 +1,6 @@
 import { slicesPart, wholePart } from "../../chunk/chunk-cache.ts";
 import { hashSliceBytes } from "../../chunk/outboard.ts";
-import { isAsWritten } from "../../map/table/grain.ts";
+import { isAsWritten, plainKeyOf } from "../../map/table/grain.ts";
 import { giveBack, isLent, LentMemory } from "../../memory/lent-memory.ts";
 import type { SlicesWanted } from "../chunks/slice-plan.ts";
 import type { FetchOutcome } from "../chunks/wanted-chunk.ts";
@@ -79,7 +79,7 @@ export class ChunkSources {
   }
 
   #takeFromCache(part: Part, index: number, slices: SlicesWanted | null): boolean {
-    const { key } = part.extents[index]!;
+    const key = plainKeyOf(part.extents[index]!);
     const fromBytes = slices === null ? 0 : slices.first * hashSliceBytes;
     const lengthBytes = slices === null ? undefined : slices.count * hashSliceBytes;
     const bytes = this.#attached.chunks.get(key, wholePart, fromBytes, lengthBytes);
@@ -90,7 +90,7 @@ export class ChunkSources {
   }
 
   #takeFromReadAhead(part: Part, index: number): boolean {
-    const ahead = this.#ahead.takeChunk(part.extents[index]!.key);
+    const ahead = this.#ahead.takeChunk(plainKeyOf(part.extents[index]!));
     if (ahead === null) return false;
     if (ahead.memory !== null) part.read.memories.push(ahead.memory);
     this.#receiver.chunkFound(part, index, ahead.bytes, 0);
@@ -128,8 +128,8 @@ export class ChunkSources {
   #queueForOwnDisk(part: Part, index: number, round: number): boolean {
     const extent = part.extents[index]!;
     const { reader, slices } = this.#attached;
-    if (!isAsWritten(extent) || !slices.isOwn(extent.holders) || reader.isSearching(extent))
-      return false;
+    const isOwn = isAsWritten(extent) && slices.isOwn(extent.holders);
+    if (!isOwn || reader.isSearching(extent)) return false;
     this.#own.push({ part, index, round });
     return true;
   }
@@ -148,11 +148,11 @@ export class ChunkSources {
       this.#receiver.chunkMissing(part, index, outcome.fault);
       return;
     }
-    const { key, chunkSectors } = part.extents[index]!;
+    const extent = part.extents[index]!;
     const { bytes, memory } = outcome;
     // Do not cache a chunk that a sequential read consumes whole: it won't be needed again soon.
-    const takesAll = part.endSector - part.firstSector >= chunkSectors;
-    if (!part.read.sequential || !takesAll) this.#attached.chunks.put(key, bytes);
+    const takesAll = part.endSector - part.firstSector >= extent.chunkSectors;
+    if (!part.read.sequential || !takesAll) this.#attached.chunks.put(plainKeyOf(extent), bytes);
     if (memory !== null) {
       memory.hold();
       part.read.memories.push(memory);

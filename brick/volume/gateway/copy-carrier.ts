@@ -40,7 +40,7 @@ const retryEveryMs = 100;
  * Copies by reading and writing, where the target can't refer to the source's chunks:
  *
  * - from or to an encrypted volume, because ciphertext is bound to its address;
- * - from erasure-coded chunks, because only a primary's own rewrite may name fragments;
+ * - from coded or compressed chunks, because only a primary's own rewrite may name those;
  * - where the target's pinned brick lacks a chunk, because it needs all acknowledged data;
  * - where a mirror streams the target's writes, because the other site has none of these chunks.
  */
@@ -132,7 +132,7 @@ export class CopyCarrier {
 
 /** Whether a copy from `source` is likely to move data, so that it counts towards limits. */
 export function mayCarry(attached: AttachedVolume, source?: VolumeRecord): boolean {
-  return carriesAll(attached, source) || source?.dataFragments !== undefined;
+  return carriesAll(attached, source) || (source?.dataFragments ?? source?.compress) !== undefined;
 }
 
 /** Whether a copy from `source` moves all its data, wherever the chunks are. */

@@ -154,7 +154,7 @@ test("a range known to be empty stays known until it is written", () => {
 
 test("the cache keeps an extent's code, codec and missing holders when a write splits it", () => {
   const cache = new MapCache({ grainsMax: 4, cellsMax: 256 });
-  const form = { dataFragments: 4, isCompressed: true, holders: [3, 0, 5] } as const;
+  const form = { dataFragments: 4, compressedSectors: 1, holders: [3, 0, 5] } as const;
   cache.commit(0, 0, 128, { ...extentOf(0, 128, 1), ...form });
   cache.commit(0, 8, 8, extentOf(8, 8, 2));
   const rest = { ...extentOf(0, 128, 1), ...form, firstSector: 16, sectorCount: 112 };

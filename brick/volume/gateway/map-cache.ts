@@ -1,5 +1,12 @@
 import { assert } from "../../assert.ts";
-import { type Extent, holdersMax, withForm, withKeyDomain } from "../../map/table/grain.ts";
+import {
+  codecOf,
+  type Extent,
+  formOf,
+  holdersMax,
+  withForm,
+  withKeyDomain,
+} from "../../map/table/grain.ts";
 import { type BrickNumber, sectorsPerGrain } from "../../sizes.ts";
 import { EmptyRanges } from "./empty-ranges.ts";
 
@@ -24,7 +31,7 @@ const noExtents: readonly Extent[] = [];
  * cells, in order of sectors:
  *
  *     next[4] firstSector[1] sectorCount[1] chunkSector[1] holderCount[1] holders[8 x 2]
- *     chunkSectors[1] k[1] keyDomain[2] isCompressed[1] zero[3] key[32]
+ *     chunkSectors[1] k[1] keyDomain[2] codec[1] zero[3] key[32]
  *
  * `next` is the index of the next cell plus one. A known grain without cells reads as zeros. A full
  * cache evicts grains by the clock algorithm.
@@ -303,7 +310,7 @@ export class MapCache {
     }
     page[at + 24] = extent.chunkSectors;
     page[at + 25] = extent.dataFragments ?? 0;
-    page[at + 28] = extent.isCompressed ? 1 : 0;
+    page[at + 28] = codecOf(extent);
     if (extent.keyDomain !== undefined) page.writeUInt16BE(extent.keyDomain, at + 26);
     extent.key.copy(page, at + 32);
     return cell;
@@ -451,6 +458,6 @@ function readCell(page: Buffer, at: number): Extent {
     chunkSectors: page[at + 24]!,
     holders,
   };
-  const stored = withForm(extent, page[at + 25], page[at + 28] === 1);
+  const stored = withForm(extent, formOf(page[at + 25]!, page[at + 28]!));
   return withKeyDomain(stored, page.readUInt16BE(at + 26));
 }

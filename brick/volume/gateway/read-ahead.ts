@@ -1,5 +1,5 @@
 import type { ChunkCache } from "../../chunk/chunk-cache.ts";
-import type { Extent } from "../../map/table/grain.ts";
+import { type Extent, plainKeyOf } from "../../map/table/grain.ts";
 import { type Keyed, KeyTable } from "../../memory/key-table.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
@@ -92,7 +92,7 @@ export class ReadAhead {
       if (!map.has(grain)) break;
       for (const extent of map.lookup(grain, 0, sectorsPerGrain) ?? []) {
         const isWhole = extent.sectorCount === extent.chunkSectors;
-        if (!isWhole || chunks.has(extent.key)) continue;
+        if (!isWhole || chunks.has(plainKeyOf(extent))) continue;
         // Stop once the read-ahead budget is full: later chunks are even less urgent.
         if (!this.#prefetch(extent)) return;
       }
@@ -107,11 +107,10 @@ export class ReadAhead {
 
   /** Prefetches a chunk. Returns false if the budget is full. */
   #prefetch(extent: Extent): boolean {
-    const { key, chunkSectors } = extent;
     const { reader, readAheadBudget, stats } = this.#attached;
-    const name = keyName(key);
+    const name = keyName(plainKeyOf(extent));
     if (this.#chunks.get(name) !== undefined || reader.isSearching(extent)) return true;
-    const lengthBytes = chunkSectors * sectorBytes;
+    const lengthBytes = extent.chunkSectors * sectorBytes;
     // Evict the oldest unused chunks: their stream has ended or moved elsewhere.
     while (this.#bytes + lengthBytes > aheadBytesMax) this.#drop(this.#order.first!);
     const nowMs = this.#attached.nowMs();

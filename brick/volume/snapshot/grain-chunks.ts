@@ -1,6 +1,6 @@
 import type { ChunkCache } from "../../chunk/chunk-cache.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
-import type { Extent } from "../../map/table/grain.ts";
+import { type Extent, plainKeyOf } from "../../map/table/grain.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
 import { grainBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
@@ -66,7 +66,7 @@ export class GrainChunks {
   }
 
   #borrow(extent: Extent): Promise<BorrowedChunk | MissingChunk> {
-    const cached = this.#chunks.get(extent.key);
+    const cached = this.#chunks.get(plainKeyOf(extent));
     if (cached !== undefined) {
       const release = () => {
         if (isLent(cached)) giveBack(cached);

@@ -70,8 +70,11 @@ export class CodeScene {
     );
   }
 
-  async write(offsetBytes: number, lengthBytes = 4 * KiB): Promise<void> {
-    const data = this.#prng.fill(Buffer.alloc(lengthBytes));
+  write(offsetBytes: number, lengthBytes = 4 * KiB): Promise<void> {
+    return this.put(offsetBytes, this.#prng.fill(Buffer.alloc(lengthBytes)));
+  }
+
+  async put(offsetBytes: number, data: Buffer): Promise<void> {
     const done = this.#volume(volumeName).write(offsetBytes, [data]);
     assert.deepEqual(await this.cluster.world.complete(done, limitMs), { ok: true });
     data.copy(this.images.get(volumeName)!, offsetBytes);
