@@ -81,6 +81,11 @@ test("a file system in code 4+2 takes at most 1.6 times its data", async (t) => 
   await assert.rejects(cluster.endisk("brick", "drain", "6"), /4\+2 needs 6 bricks, not 5/);
 });
 
+test("with compression it takes at most 0.8 times its data", async (t) => {
+  await cluster.endisk("volume", "set", name, "--compress", "--wait");
+  t.diagnostic(await waitForSpace(0.8));
+});
+
 test("it checks clean without two bricks, whichever fragments they have", async () => {
   // Each chunk has another order of bricks, so one pair meets every pattern of lost fragments.
   for (const pair of [

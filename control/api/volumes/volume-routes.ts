@@ -24,6 +24,7 @@ const sizeBytes = about(z.int(), `a multiple of ${volumeBytesStep}, up to ${volu
 const protectionInput = {
   copies: about(z.int().optional(), `bricks that keep a copy, 1 to ${copiesMax}; at first 2`),
   code: about(codeSetting.optional(), "erasure code k+m for cold data; it sets m + 1 copies"),
+  compress: about(z.boolean().optional(), "compress cold data; not for an encrypted volume"),
 };
 export const forceField = about(z.boolean().default(false), "even while hosts use it");
 export const uuidField = about(
@@ -127,7 +128,7 @@ export const volumeRoutes = {
     act: renameVolume,
   }),
   "POST /v1/volumes/{name}/set": route({
-    summary: "Change a volume's copies or erasure code; what is absent stays",
+    summary: "Change a volume's copies, erasure code or compression; what is absent stays",
     role: "operator",
     forProjects: true,
     commands: ["volume set"],

@@ -8,13 +8,14 @@ import { copiesSchema, parseOption, parseOptional, shareSchema } from "../comman
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 
-export type ProtectionOptions = { copies?: string; code?: string };
+export type ProtectionOptions = { copies?: string; code?: string; compress?: boolean };
 
 /** The fields of a request for the options that `volume create` and `volume set` share. */
-export function protectionFields({ copies, code }: ProtectionOptions) {
+export function protectionFields({ copies, code, compress }: ProtectionOptions) {
   return {
     copies: parseOptional("--copies", copies, copiesSchema) ?? undefined,
     code: parseOptional("--code", code, codeSetting) ?? undefined,
+    compress,
   };
 }
 

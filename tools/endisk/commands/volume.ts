@@ -44,6 +44,7 @@ export function addVolume(endisk: Command): void {
     .option("--size <SIZE>", "size that hosts see", "1TiB")
     .option("--copies <N>", "number of bricks that keep a copy of the data (default: 2)")
     .option("--code <K+M>", "erasure code for cold data, such as 4+2; see `endisk volume codes`")
+    .option("--compress", "compress cold data")
     .option("--encrypt", "encrypt the data; this cannot be changed later")
     .option("--project <PROJECT>", "its project; it is then closed to all hosts at first")
     .action(async (given: string, options: CreateOptions) => {
@@ -106,10 +107,12 @@ export function addVolume(endisk: Command): void {
   withClusterOptions(
     volume
       .command("set <NAME>")
-      .description("Change a volume's copies or erasure code while it is in use"),
+      .description("Change a volume's copies, erasure code or compression while it is in use"),
   )
     .option("--copies <N>", "number of bricks that keep a copy of the data")
     .option("--code <K+M>", "erasure code for cold data, such as 4+2, or off")
+    .option("--compress", "compress cold data")
+    .option("--no-compress", "compress no further data")
     .option("--wait", "convert what is there now, cold or not, and show the progress to the end")
     .action(setProtection);
 
@@ -154,9 +157,9 @@ async function setProtection(given: string, options: SetOptions): Promise<void> 
   const name = parseOption("NAME", given, volumeName);
   const { wait = false } = options;
   const fields = protectionFields(options);
-  const isColdForm = fields.code !== undefined;
+  const isColdForm = (fields.code ?? fields.compress) !== undefined;
   if (!isColdForm && fields.copies === undefined && !wait) {
-    throw new UsageError("give --copies, --code or --wait");
+    throw new UsageError("give --copies, --code, --compress, --no-compress or --wait");
   }
   const now = wait && (isColdForm || fields.copies === undefined);
   let value = await ask(options, "POST /v1/volumes/{name}/set", { name, ...fields, now });

@@ -9,15 +9,17 @@ import { counted } from "../text/words.ts";
 export interface ColdData {
   readonly copies: number;
   readonly code?: Volume["code"];
+  readonly compress: boolean;
 }
 
 interface ColdDataProps {
   readonly chosen: ColdData;
+  readonly isEncrypted: boolean;
   readonly choose: (chosen: ColdData) => void;
 }
 
-/** A field for the erasure code. A code also sets the copies that go with it. */
-export function ColdDataChoice({ chosen, choose }: ColdDataProps) {
+/** Fields for the erasure code and compression. A code also sets the copies that go with it. */
+export function ColdDataChoice({ chosen, isEncrypted, choose }: ColdDataProps) {
   const id = useId();
   const all = useList("GET /v1/codes", {}, "");
   const codes = all?.ok ? all.value.filter(({ code }) => code !== undefined) : [];
@@ -36,7 +38,10 @@ export function ColdDataChoice({ chosen, choose }: ColdDataProps) {
       })}
     </select>
     <p class="hint">Data that have not changed for an hour take less space, and are slower to read.
-      ${warning && ` Mind that ${warning}.`}</p></div>`;
+      ${warning && ` Mind that ${warning}.`}</p></div>
+    <label class="check"><input type="checkbox" checked=${chosen.compress} disabled=${isEncrypted}
+      onChange=${() => choose({ ...chosen, compress: !chosen.compress })} />
+      <span><b>Compress cold data</b><small>Encrypted data cannot be compressed.</small></span></label>`;
 }
 
 /** The terms and facts that say how a volume's data are stored now. */

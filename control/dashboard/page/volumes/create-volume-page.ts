@@ -35,6 +35,7 @@ export function CreateVolumePage() {
     name: "",
     size: { text: "1", unit: "TiB" },
     copies: bricks > 1 ? 2 : 1,
+    compress: false,
     encrypt: false,
     snapshots: true,
   });
@@ -53,9 +54,9 @@ export function CreateVolumePage() {
     event.preventDefault();
     const sizeBytes = sizeBytesOf(input.size) ?? 0;
     if (done.volume !== name) {
-      const { copies, code, encrypt } = input;
+      const { copies, code, compress, encrypt } = input;
       const made = await carryOut(
-        api("POST /v1/volumes", { name, sizeBytes, copies, code, encrypt, project }),
+        api("POST /v1/volumes", { name, sizeBytes, copies, code, compress, encrypt, project }),
       );
       if (made === null) return;
       setDone({ ...done, volume: name });
@@ -100,7 +101,7 @@ export function CreateVolumePage() {
         <${ProjectChoice} projects=${projects} chosen=${project}
           choose=${(project?: string) => setInput({ ...input, project })} />
         ${protectionChoice(input.copies, bricks, (copies) => setInput({ ...input, copies, code: undefined }))}
-        <${ColdDataChoice} chosen=${input}
+        <${ColdDataChoice} chosen=${input} isEncrypted=${input.encrypt}
           choose=${(chosen: ColdData) => setInput({ ...input, ...chosen })} />
         <fieldset><legend>Who may use it</legend><div class="checks">
           ${known?.ok && sortedHosts(known.value.filter(isNamed)).map((host) => hostBox(host.name, hostTitle(host)))}
@@ -117,7 +118,7 @@ export function CreateVolumePage() {
           onChange=${() => setInput({ ...input, snapshots: !input.snapshots })} />
           <span><b>Take snapshots</b><small>${keepText(usualKeep)}.</small></span></label>
         <label class="check"><input type="checkbox" checked=${input.encrypt}
-          onChange=${() => setInput({ ...input, encrypt: !input.encrypt })} />
+          onChange=${() => setInput({ ...input, encrypt: !input.encrypt, compress: false })} />
           <span><b>Encrypt</b><small>A stolen disk cannot be read. This cannot be changed later.</small></span></label>
         ${refusalNotice(refusal)}
         <div class="actions start">

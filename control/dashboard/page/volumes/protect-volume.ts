@@ -17,10 +17,10 @@ interface VolumeDialogProps {
 export function ProtectVolume({ volume, onClose }: VolumeDialogProps) {
   const { live, say } = usePage();
   const { name } = volume;
-  const [chosen, choose] = useState<ColdData>(volume);
-  const { copies, code = volume.code && "off" } = chosen;
+  const [chosen, choose] = useState<ColdData>({ ...volume, compress: volume.compress ?? false });
+  const { copies, code = volume.code && "off", compress } = chosen;
   const bricks = portalsOf(live).filter(({ status }) => status === "up").length;
-  const act = () => api("POST /v1/volumes/{name}/set", { name, copies, code });
+  const act = () => api("POST /v1/volumes/{name}/set", { name, copies, code, compress });
   const onDone = () => {
     if (copies === volume.copies || code) say(`The protection of ${name} is changed`);
     else if (copies > volume.copies) say(`More copies of ${name} are being made`);
@@ -29,8 +29,8 @@ export function ProtectVolume({ volume, onClose }: VolumeDialogProps) {
   };
   return html`<${Confirm} title=${`Change the protection of ${name}`} verb="Change protection"
     isDanger=${copies < volume.copies} act=${act} onDone=${onDone} onClose=${onClose}>
-    ${protectionChoice(copies, bricks, (copies) => choose({ copies }))}
-    <${ColdDataChoice} chosen=${chosen} choose=${choose} />
+    ${protectionChoice(copies, bricks, (copies) => choose({ copies, compress }))}
+    <${ColdDataChoice} chosen=${chosen} isEncrypted=${volume.encrypted} choose=${choose} />
     <p class="soft">${
       copies < volume.copies
         ? `It then keeps running if ${protectionOf(copies, live.overview.failuresMax)}.`

@@ -42,9 +42,9 @@ export function whatYouGet(input: VolumeInput, { space, failuresMax }: Overview)
 }
 
 function commandOf(input: VolumeInput): string {
-  const { name, project, size, copies, code, encrypt, snapshots } = input;
+  const { name, project, size, copies, code, compress, encrypt, snapshots } = input;
   const protection = code ? `--code ${code}` : copies !== 2 && `--copies ${copies}`;
-  const options = [protection, encrypt && "--encrypt"].filter(Boolean);
+  const options = [protection, compress && "--compress", encrypt && "--encrypt"].filter(Boolean);
   const words = ["endisk volume create", name || "NAME", `--size ${size.text}${size.unit}`];
   const create = [...words, ...options, ...(project ? ["--project", project] : [])].join(" ");
   if (!snapshots) return create;
