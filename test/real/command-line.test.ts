@@ -309,6 +309,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     ["volume list", "GET /v1/volumes"],
     ["volume list --deleted", "GET /v1/deleted-volumes"],
     ["volume show db", "GET /v1/volumes/{name}", "/v1/volumes/db"],
+    ["volume codes", "GET /v1/codes"],
     ["snapshot list", "GET /v1/snapshots"],
     ["snapshot list --schedules", "GET /v1/schedules"],
     ["snapshot list --journals", "GET /v1/journals"],
