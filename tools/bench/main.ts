@@ -2,6 +2,7 @@ import { Command } from "commander";
 import { exitCode } from "../endisk/command-line/exit-codes.ts";
 import { UsageError } from "../endisk/command-line/options.ts";
 import { addBackup } from "./backup/backup.ts";
+import { addCodedVolume } from "./codes/coded-volume.ts";
 import { addCodes } from "./codes/codes.ts";
 import { addFloor } from "./floor/floor.ts";
 import { addNetwork } from "./floor/network.ts";
@@ -29,6 +30,7 @@ addBackup(bench);
 addMirror(bench);
 addSmokeAndMirrors(bench);
 addCodes(bench);
+addCodedVolume(bench);
 bench.addHelpText("after", "\n`npm run bench -- jobs --help` lists the options of jobs.");
 
 try {
