@@ -142,7 +142,7 @@ export function cutChunk(key: Buffer, chunk: Buffer, dataFragments: number, coun
 }
 
 /** Returns null if the bytes are malformed. It checks no hash, and the result shares `bytes`. */
-export function parseFragment(bytes: Buffer): Fragment | null {
+function parseFragment(bytes: Buffer): Fragment | null {
   if (bytes.length < fragmentHeaderBytes || bytes[versionAt] !== version) return null;
   const place = { dataFragments: bytes[versionAt + 1]!, index: bytes[versionAt + 2]! };
   const chunkBytes = bytes.readUInt32BE(versionAt + 4);
