@@ -96,8 +96,13 @@ async function rest(scene: VerbScene, verb: Verb): Promise<string | null> {
   await scene.until(running, startedMsMax);
   const { clock } = scene.cluster.world;
   const untilMs = clock.nowMs + settleMsMax;
-  while (verb.isInFlight?.(scene) && clock.nowMs < untilMs) await scene.cluster.world.runFor(100);
-  return scene.settled();
+  const isBusy = () => verb.isInFlight?.(scene) && clock.nowMs < untilMs;
+  for (;;) {
+    while (isBusy()) await scene.cluster.world.runFor(100);
+    const found = await scene.settled();
+    // A command that was cut off may commit only while the cluster settles.
+    if (found !== null || !isBusy()) return found;
+  }
 }
 
 /** Runs a command without a power cut and counts its steps. Throws if the command fails. */
