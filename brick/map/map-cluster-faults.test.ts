@@ -74,6 +74,43 @@ test("a checkpoint omits map entries that are not yet flushed to the log", async
 
 test("a rebuilding replica ignores records that arrive before the order to reset its table", async () => {
   const { cluster, expected } = await begin(25);
+  const { world } = cluster;
+  const held = new Map<string | undefined, Message>();
+  const holdBack = (...kinds: (string | undefined)[]) => {
+    world.network.filter = (from, _to, message) => {
+      if (from !== 1 || !kinds.includes(kindOf(message))) return true;
+      held.set(kindOf(message), { ...message, body: [Buffer.concat(message.body)] });
+      return false;
+    };
+  };
+  const restoreDisk = world.machine(3).disk.image();
+  holdBack("records");
+  replaceSecond(cluster);
+  await world.runUntil(() => held.has("records"));
+  // Records are sent only to a replica that has accepted the view. This one forgets that it has.
+  cluster.crash(3);
+  restoreDisk();
+  holdBack("records", "overlay");
+  await cluster.start(3);
+  await world.runUntil(() => held.has("overlay"));
+  world.network.filter = null;
+  for (const message of held.values()) cluster.nodes.get(1)!.host.network.send(3, message);
+  holdBack("records");
+  await world.runFor(quietMs);
+  const isComplete = cluster.nodes
+    .get(3)!
+    .map.shardStatus()
+    .some(({ complete }) => complete);
+  assert.equal(isComplete, false, "the replica reports an empty table as complete");
+  world.network.filter = null;
+  await cluster.complete(3);
+  cluster.crash(1);
+  cluster.view({ primary: 3, members: [3], chain: [] });
+  await verify(cluster, expected);
+});
+
+test("a rebuild completes although the order to reset the table arrives late", async () => {
+  const { cluster, expected } = await begin(25);
   const { network } = cluster.world;
   const late: Message[] = [];
   network.filter = (from, _to, message) => {
@@ -83,7 +120,6 @@ test("a rebuilding replica ignores records that arrive before the order to reset
   };
   replaceSecond(cluster);
   await cluster.world.runUntil(() => late.length > 0);
-  // Hold back the reset message, so that the records sent after it arrive first.
   await cluster.world.runFor(50);
   network.filter = null;
   for (const message of late) cluster.nodes.get(1)!.host.network.send(3, message);

@@ -10,12 +10,14 @@ export const protectionMutants: readonly Mutant[] = [
       instead: 'return leaving.join(",");',
       scenario: "raising a volume to three copies completes although the copying brick crashes",
     },
+  ]),
+  ...inFile("brick/upkeep/gc/gc.test.ts", [
     {
       name: "surplus copies wait for the next garbage",
       file: "brick/upkeep/gc/gc.ts",
       text: 'this.#reclaim(state.gcEpoch + (release === "surplus" ? 1 : 0));',
       instead: "this.#reclaim(state.gcEpoch);",
-      scenario: "lowering a volume's copy count promptly frees the surplus copies, and only those",
+      scenario: "a lower copy count requests three urgent epochs, one more than a rollback",
     },
   ]),
   ...inFile("control/state/protection.test.ts", [

@@ -93,13 +93,6 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: nearlyFull,
     },
     {
-      name: "space: splits may not use the reserve",
-      file: "brick/store/space/space-gauge.ts",
-      text: "const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(releasedBytes, stepBytes / 2);",
-      instead: "const endBytes = Math.min(upkeepBytes, hostBytes);",
-      scenario: nearlyFull,
-    },
-    {
       name: "space: hidden bytes count as used",
       file: "brick/store/space/space-gauge.ts",
       text: "this.storedBytes() - releasedBytes - hiddenBytes",
@@ -205,13 +198,6 @@ export const spaceMutants: readonly Mutant[] = [
       instead: "return isNews ? [] : [];",
       scenario: "gateways learn at once that a brick is short of space",
     },
-    {
-      name: "space: hosts are never slowed down",
-      file: "brick/store/chunk-store.ts",
-      text: "if (throttle.admitNow(lengthBytes, isUpkeep)) this",
-      instead: "if (lengthBytes > 0) this",
-      scenario: "a nearly full cluster accepts small overwrites without long waits",
-    },
   ]),
   ...inFile("brick/volume/attach/space.test.ts", [
     {
@@ -239,15 +225,6 @@ export const spaceMutants: readonly Mutant[] = [
       instead: "",
       scenario:
         "low space destroys deleted volumes only after ten minutes, or if writes are blocked",
-    },
-  ]),
-  ...inFile("test/sim/full-cluster.test.ts", [
-    {
-      name: "space: journals are cut while bricks count their garbage",
-      file: "control/snapshots.ts",
-      text: "if (!isCounted && !areBricksFull(state, replicasWanted(state))) return;",
-      instead: "",
-      scenario: "deleted volumes and journals are kept if a power cut only hid reclaimable garbage",
     },
   ]),
   ...inFile("test/sim/overwrite.test.ts", [
@@ -288,19 +265,48 @@ export const spaceMutants: readonly Mutant[] = [
       instead: "if (old.generation >= 0 ||",
       scenario: "a trim under a snapshot frees no space, and status names the snapshot",
     },
+  ]),
+  ...inFile("brick/store/space/space-gauge.test.ts", [
+    {
+      name: "space: hosts are never slowed down",
+      file: "brick/store/chunk-store.ts",
+      text: "if (throttle.admitNow(lengthBytes, isUpkeep)) this",
+      instead: "if (lengthBytes > 0) this",
+      scenario: "a store slows hosts down as garbage fills it, and stops them at their limit",
+    },
+    {
+      name: "space: splits may not use the reserve",
+      file: "brick/store/space/space-gauge.ts",
+      text: "const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(releasedBytes, stepBytes / 2);",
+      instead: "const endBytes = Math.min(upkeepBytes, hostBytes);",
+      scenario: "splits may use one more step of the reserve after hosts have been stopped",
+    },
+  ]),
+  ...inFile("control/snapshots.test.ts", [
+    {
+      name: "space: journals are cut while bricks count their garbage",
+      file: "control/snapshots.ts",
+      text: "if (!isCounted && !areBricksFull(state, replicasWanted(state))) return;",
+      instead: "",
+      scenario: "low space cuts no journal until the bricks have counted their garbage",
+    },
+  ]),
+  ...inFile("brick/upkeep/gc/visible-space.test.ts", [
     {
       name: "space: an origin is counted only once",
       file: "brick/upkeep/gc/visible-space.ts",
       text: "if (marked !== counts.marked) counts.origins.clear();",
       instead: "",
-      scenario: "after a rollback, a volume that is trimmed shows no used space",
+      scenario: "a clone's size stays right when GC drops the origin's records that it overwrote",
     },
+  ]),
+  ...inFile("brick/upkeep/gc/gc.test.ts", [
     {
       name: "space: what snapshots hold is not counted anew after a rollback",
       file: "brick/upkeep/gc/gc.ts",
       text: 'if (release === "deleted") this.#pastSpace.noteChange();',
       instead: "",
-      scenario: "after a rollback, a volume that is trimmed shows no used space",
+      scenario: "a rollback has the space of snapshots recounted at once, not a minute later",
     },
   ]),
   ...inFile("brick/upkeep/rewrite/split-walk.test.ts", [

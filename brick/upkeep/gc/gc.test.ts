@@ -1,0 +1,58 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
+import type { VolumeRecord } from "../../cluster/cluster-state.ts";
+import { TimeShare } from "../../host/time-share.ts";
+import { branch, type MapCluster } from "../../map/testing/map-cluster.ts";
+import { begin, writeAll } from "../../map/testing/map-cluster-writes.ts";
+import { cut } from "../../map/testing/map-snapshots.ts";
+import { KiB } from "../../sizes.ts";
+import { walkOn } from "../walk/testing/walk-on.ts";
+import { Gc } from "./gc.ts";
+
+/** Starts garbage collection on the primary. No leader runs the epochs that it requests. */
+function gcOn(cluster: MapCluster) {
+  const node = cluster.nodes.get(1)!;
+  let state = { ...emptyClusterState, ...cluster.state(), gc: emptyClusterState.gc, version: 1 };
+  const gc = new Gc({
+    ...node,
+    self: 1,
+    walk: walkOn(node),
+    share: new TimeShare({ clock: node.host.clock, share: () => 0.1, servedCount: () => 0 }),
+    state: () => state,
+    nudge: () => {},
+    suspect: () => {},
+    hiddenBytes: () => 0,
+    isHiddenCounted: () => true,
+  });
+  const changeVolume = (change: Partial<VolumeRecord>) => {
+    const [[name, volume]] = Object.entries(state.volumes) as [[string, VolumeRecord]];
+    state = { ...state, volumes: { [name]: { ...volume, ...change } } };
+    gc.onState(state);
+  };
+  return { gc, changeVolume };
+}
+
+test("a lower copy count requests three urgent epochs, one more than a rollback", async () => {
+  const { gc, changeVolume } = gcOn((await begin(1)).cluster);
+  assert.equal(gc.garbage()?.urgent, false);
+  changeVolume({ branch: 20 });
+  assert.deepEqual(gc.garbage(), { wantedEpoch: 2, urgent: true });
+  // The first epoch still marks the surplus copies, and a sweep needs two without a mark.
+  changeVolume({ copies: 1 });
+  assert.deepEqual(gc.garbage(), { wantedEpoch: 3, urgent: true });
+});
+
+test("a rollback has the space of snapshots recounted at once, not a minute later", async () => {
+  const { cluster, expected } = await begin(2);
+  await cut(cluster, 2);
+  await writeAll(cluster, expected, 0, 10, 2000);
+  const { gc, changeVolume } = gcOn(cluster);
+  const onlyInSnapshotBytes = async () => {
+    await cluster.world.runFor(5000);
+    return gc.pastSpace().branches.get(branch)!.snapshotBytes.get(2) ?? 0;
+  };
+  assert.equal(await onlyInSnapshotBytes(), 10 * 4 * KiB);
+  changeVolume({ branch: 20, origins: [{ branch, generation: 2 }] });
+  assert.equal(await onlyInSnapshotBytes(), 0, "the volume reads all of the snapshot again");
+});
