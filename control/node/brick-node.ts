@@ -315,7 +315,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     boot: store.superblock.boot,
     bufferBytes: memory.parts.mirrorBufferBytes,
     refresh: () => control.refresh(),
-    mappedBytes: async () => mappedBytes(await askAllStats(calls, state())),
+    mappedBytes: async () => mappedBytes(await askAllStats(calls, state)),
   });
   const repair = new Repair({
     ...deps,

@@ -298,18 +298,29 @@ export function askStats(calls: Calls, brick: BrickNumber): Promise<BrickStats |
   return sendRequest(calls, statsCall, brick, {});
 }
 
-/** Queries all reachable bricks in parallel. The result omits bricks that do not answer. */
+/**
+ * Queries all reachable bricks in parallel. The result omits bricks that do not answer. A brick
+ * that comes up meanwhile is asked too, or it would be reported as silent. None is asked twice.
+ */
 export async function askAllStats(
   calls: Calls,
-  { bricks }: ClusterState,
+  state: () => ClusterState,
 ): Promise<Map<BrickNumber, BrickStats>> {
-  const reachable = Object.values(bricks).filter((brick) => isReachable(brick));
-  const answers = await Promise.all(
-    reachable.map(async ({ number }) => [number, await askStats(calls, number)] as const),
-  );
+  const asked = new Set<BrickNumber>();
   const stats = new Map<BrickNumber, BrickStats>();
-  for (const [number, answer] of answers) if (answer !== null) stats.set(number, answer);
-  return stats;
+  for (;;) {
+    const due = Object.values(state().bricks).filter(
+      (brick) => isReachable(brick) && !asked.has(brick.number),
+    );
+    if (due.length === 0) return stats;
+    const answers = await Promise.all(
+      due.map(async ({ number }) => [number, await askStats(calls, number)] as const),
+    );
+    for (const [number, answer] of answers) {
+      asked.add(number);
+      if (answer !== null) stats.set(number, answer);
+    }
+  }
 }
 
 /**

@@ -44,7 +44,7 @@ export class ProjectMeter {
     const { host, calls, self, control } = this.#deps;
     if (control.leader() !== self || Object.keys(control.state().projects).length === 0)
       return false;
-    const stats = await askAllStats(calls, control.state());
+    const stats = await askAllStats(calls, () => control.state());
     if (this.#closed) return false;
     const state = control.state();
     const measured = usedSpace(state, stats);

@@ -131,7 +131,7 @@ export class Admin {
 
   /** The current reports of the bricks that answer. */
   stats(): Promise<AllStats> {
-    return askAllStats(this.node.calls, this.state);
+    return askAllStats(this.node.calls, () => this.state);
   }
 
   /** The bricks' reports, plus the hosts' sessions and traffic. */

@@ -42,7 +42,7 @@ export class ClusterWatch {
 
   readonly #reports = this.#cached(async () => {
     const node = this.#node;
-    const asked = askAllStats(node.calls, node.control.state());
+    const asked = askAllStats(node.calls, () => node.control.state());
     const [stats, activity] = await Promise.all([asked, this.activity()]);
     return { node, stats, activity, noLeader: await noLeaderProblem(node) };
   });

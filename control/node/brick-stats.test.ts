@@ -1,0 +1,18 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Calls } from "../../brick/rpc/calls.ts";
+import { healthyInput, withBrick } from "../health/testing/healthy-input.ts";
+import { askAllStats } from "./brick-stats.ts";
+
+test("a brick that comes up while the others are asked is asked too, and none twice", async () => {
+  const well = healthyInput();
+  let { state } = withBrick(well, 3, { status: "joining", reachable: false });
+  const asked: number[] = [];
+  const call: Calls["call"] = (to, _type, _body, _timeoutMs, onReply) => {
+    asked.push(to);
+    state = well.state;
+    onReply({ ok: false, fault: { code: "timeout" } });
+  };
+  await askAllStats({ call } as Calls, () => state);
+  assert.deepEqual(asked.toSorted(), Object.keys(state.bricks).map(Number));
+});
