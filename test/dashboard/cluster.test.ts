@@ -280,15 +280,23 @@ test("running the command copied from the dashboard adds a brick", async () => {
   await page.getByText("Brick 4 has joined").waitFor();
 });
 
-test("a brick's failure and recovery update the health summary without a layout shift", async () => {
+test("a brick's failure updates the health summary without a layout shift", async () => {
+  const inOrder = page.getByRole("heading", { name: "Everything is in order" });
   await page.goto(at(1));
-  await page.getByRole("heading", { name: "Everything is in order" }).waitFor();
+  await inOrder.waitFor();
+  // A page that was opened during a problem, such as the new brick's start, keeps its panels open.
+  await page.reload();
+  await inOrder.waitFor();
   cluster.kill(2);
-  await page.getByRole("heading", { name: "Brick 2" }).waitFor();
+  await page.getByRole("heading", { name: "Brick 2 is down" }).waitFor();
   await button("What to do").waitFor();
   assert.deepEqual(await movedParts(page), []);
   await button("What to do").click();
-  assert.equal(await page.locator(".incident").count(), 1, "one cause is one message");
+  const incidents = await page.locator(".incident").allInnerTexts();
+  assert.equal(incidents.length, 1, `one cause is one message: ${incidents.join("\n\n")}`);
+});
+
+test("the brick's recovery updates the health summary", async () => {
   cluster.restartBrick(2);
   await page.getByRole("heading", { name: "Everything is in order" }).waitFor();
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import { AxeBuilder } from "@axe-core/playwright";
-import type { Browser, Page } from "playwright-core";
+import type { Browser, Page, Route } from "playwright-core";
 import {
   sampleCluster,
   sampleOfManyVolumes,
@@ -83,6 +83,49 @@ for (const [name, view] of Object.entries({ desk, phone })) {
     await context.close();
   });
 }
+
+/** A script that ends after two frames, when the page is painted and its effects have run. */
+const painted = `new Promise((resolve) =>
+  requestAnimationFrame(() => requestAnimationFrame(() => setTimeout(resolve))))`;
+
+test("no page shifts on a phone, whichever of its lists arrives first", async () => {
+  const { page, context } = await visit(browser, phone);
+  const held: Route[] = [];
+  await page.route(/\/v1\/(?!live|session)/, (route) => void held.push(route));
+  for (const place of places) {
+    for (const order of ["shift", "pop"] as const) {
+      held.length = 0;
+      await page.goto(`${server.url}${place}`);
+      await page.locator("#main").waitFor();
+      // Chromium attributes the shifts of a page's first half second to user input.
+      await page.waitForTimeout(500);
+      while (held.length > 0) {
+        const route = held[order]()!;
+        await route.continue();
+        await (await route.request().response())?.finished();
+        await page.evaluate(painted);
+      }
+      assert.deepEqual(await movedParts(page), [], `${place}, ${order}`);
+    }
+  }
+  await context.close();
+});
+
+test("a long headline causes no layout shift", async () => {
+  const { page, context } = await visit(browser, desk);
+  await page.goto(server.url);
+  await isShown(page);
+  await page.waitForTimeout(500);
+  const cluster = sampleCluster();
+  const { overview } = cluster.live;
+  const headline =
+    "4 of 8 map shards are short of replicas: fewer than 2 complete ones are running. Your data is safe.";
+  const health = { ...overview.health, headline };
+  server.show({ ...cluster, live: { ...cluster.live, overview: { ...overview, health } } });
+  await page.getByRole("heading", { name: headline }).waitFor();
+  assert.deepEqual(await movedParts(page), []);
+  await context.close();
+});
 
 test("incidents, empty lists, the sign-in form and dialogs are accessible", async () => {
   const { page, context, faults } = await visit(browser, desk);
@@ -365,5 +408,28 @@ test("the keyboard reaches pages, menus and dialogs, and dialogs return the focu
   await page.keyboard.press("Control+k");
   await page.getByRole("combobox").waitFor();
   assert.match(page.url(), /\/volumes\/media$/);
+  await context.close();
+});
+
+test("a dialog that opens right after another one has closed stays open", async () => {
+  const { page, context } = await visit(browser, desk);
+  await page.goto(server.url);
+  await isShown(page);
+  for (const [first, second, name] of [
+    ["?", "/", "Jump to"],
+    ["/", "?", "Keyboard shortcuts"],
+  ] as const) {
+    await page.keyboard.press(first);
+    await page.getByRole("dialog").waitFor();
+    // A busy browser handles the next key before it sends the close event of the dialog.
+    await page.evaluate(`{
+      document.querySelector("dialog").close();
+      document.dispatchEvent(new KeyboardEvent("keydown", { key: "${second}" }));
+    }`);
+    await page.evaluate(painted);
+    assert.equal(await page.getByRole("dialog", { name }).count(), 1, name);
+    await page.keyboard.press("Escape");
+    await page.locator("dialog").waitFor({ state: "detached" });
+  }
   await context.close();
 });

@@ -19,7 +19,9 @@ export function AddBrick({ onClose }: { onClose: () => void }) {
   const { isBusy, refusal, carryOut } = useChange();
   const id = useId();
   const apiAddress = live.bricks[String(live.overview.brick)]!.apiAddress;
-  const joined = Object.values(live.bricks).find(({ number }) => !before.has(String(number)));
+  const joined = Object.values(live.bricks).find(
+    ({ number, status }) => !before.has(String(number)) && status !== "joining",
+  );
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
     setToken(await carryOut(api("POST /v1/join-tokens")));

@@ -1,5 +1,6 @@
-import { useEffect, useId, useRef, useState } from "preact/hooks";
+import { useId, useState } from "preact/hooks";
 import type { Live } from "../../../api/resources/cluster-resources.ts";
+import { useModal } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { navigation, volumePath } from "./places.ts";
 
@@ -51,15 +52,10 @@ interface JumpProps {
 }
 
 export function Jump({ live, mayChange, pages, go, onClose }: JumpProps) {
-  const dialog = useRef<HTMLDialogElement>(null);
+  const modal = useModal(onClose);
   const [wanted, setWanted] = useState("");
   const [at, setAt] = useState(0);
   const list = useId();
-  useEffect(() => {
-    const shown = dialog.current!;
-    shown.showModal();
-    return () => shown.close();
-  }, []);
   const targets = targetsFor(wanted, live, mayChange, pages);
   const chosen = Math.min(at, targets.length - 1);
   const follow = (target: Target | undefined) => {
@@ -74,8 +70,8 @@ export function Jump({ live, mayChange, pages, go, onClose }: JumpProps) {
     else return;
     event.preventDefault();
   };
-  return html`<dialog ref=${dialog} class="jump-dialog" aria-label="Jump to" onClose=${onClose}
-    onClick=${(event: MouseEvent) => event.target === dialog.current && onClose()}>
+  return html`<dialog ...${modal} class="jump-dialog" aria-label="Jump to"
+    onClick=${(event: MouseEvent) => event.target === event.currentTarget && onClose()}>
     <input role="combobox" aria-expanded="true" aria-controls=${list} aria-label="Jump to"
       aria-activedescendant=${chosen >= 0 ? `${list}-${chosen}` : undefined}
       placeholder="Volume, brick or page" autocomplete="off" spellcheck=${false} value=${wanted}

@@ -1,4 +1,4 @@
-import { useEffect, useRef } from "preact/hooks";
+import { useLayoutEffect, useRef } from "preact/hooks";
 import { navigation } from "./places.ts";
 
 /** Keyboard shortcuts. Single-key shortcuts are ignored while a form field has the focus. */
@@ -26,7 +26,8 @@ export const shortcutTexts: readonly (readonly [keys: string, does: string])[] =
 
 export function useShortcuts({ onJump, onHelp, go }: Shortcuts): void {
   const isAfterG = useRef(false);
-  useEffect(() => {
+  // The keys must work as soon as the page is visible.
+  useLayoutEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
       const isJump = (event.ctrlKey || event.metaKey) && event.key === "k";
       const isPlain = !event.ctrlKey && !event.metaKey && !event.altKey && singleKeys.areOn();

@@ -22,7 +22,9 @@ export function MirrorsPage() {
   const mirrors = useList("GET /v1/mirrors", {}, `${live.at} ${asked === null}`);
   const sites = useList("GET /v1/sites", {}, asked === null);
   useTitle("Mirrors");
-  const names = sites?.ok ? sites.value.map(({ name }) => name) : [];
+  // Both lists appear together, because on a phone the button pushes down what is below it.
+  const isLoaded = mirrors !== null && sites !== null;
+  const names = isLoaded && sites.ok ? sites.value.map(({ name }) => name) : [];
   const onClose = () => ask(null);
   const create = html`<div class="actions"><button class="button main" onClick=${() => ask("create")}>
     Create mirror</button></div>`;
@@ -42,7 +44,7 @@ export function MirrorsPage() {
   return html`<div class="page">
     <header class="title"><div><h1>Mirrors</h1><p>Volumes that a second site can take over.</p></div>
       ${isAdmin && names.length > 0 && create}</header>
-    ${whenLoaded(mirrors, list)}${dialog()}
+    ${whenLoaded(isLoaded ? mirrors : null, list)}${dialog()}
   </div>`;
 }
 

@@ -7,9 +7,13 @@ const signs = {
   critical: { word: "Critical", path: "M22 13.5v11M22 30.5v.1" },
 } as const;
 
+/** A longer headline gets smaller type, so that a second line does not push the page down. */
+const largeCharactersMax = 56;
+
 /** The headline of the overview, which says whether the data is safe. */
 export function healthLine({ state, headline, detail }: Overview["health"], action: Children) {
   const { word, path } = signs[state];
+  const size = headline.length > largeCharactersMax ? "long" : "";
   return html`<section class="health">
     <svg class=${`sign ${state}`} viewBox="0 0 44 44" role="img" aria-label=${word}>
       ${
@@ -19,7 +23,7 @@ export function healthLine({ state, headline, detail }: Overview["health"], acti
       }
       <path d=${path} />
     </svg>
-    <div aria-live="polite"><h1>${headline}</h1><p>${detail}</p></div>
+    <div aria-live="polite"><h1 class=${size}>${headline}</h1><p>${detail}</p></div>
     ${action}
   </section>`;
 }

@@ -1,4 +1,4 @@
-import { useEffect, useId, useRef, useState } from "preact/hooks";
+import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { AdminFault, AdminReply } from "../../../api/api.ts";
 import { type Children, html, typed } from "./html.ts";
 import { refusalNotice } from "./notice.ts";
@@ -9,11 +9,12 @@ interface DialogProps {
   readonly children?: Children;
 }
 
-export function Dialog({ title, onClose, children }: DialogProps) {
+/** Shows a `<dialog>` while its component is mounted. Returns the element's attributes. */
+export function useModal(onClose: () => void) {
   const dialog = useRef<HTMLDialogElement>(null);
   const isShown = useRef(true);
-  const id = useId();
-  useEffect(() => {
+  // A plain effect and its cleanup would run after the next paint, which the next key may precede.
+  useLayoutEffect(() => {
     const shown = dialog.current!;
     shown.showModal();
     return () => {
@@ -23,8 +24,13 @@ export function Dialog({ title, onClose, children }: DialogProps) {
     };
   }, []);
   // Ignore the close event after unmounting, when another dialog may be open already.
-  const onClosed = () => isShown.current && onClose();
-  return html`<dialog ref=${dialog} aria-labelledby=${id} onClose=${onClosed}>
+  return { ref: dialog, onClose: () => isShown.current && onClose() };
+}
+
+export function Dialog({ title, onClose, children }: DialogProps) {
+  const modal = useModal(onClose);
+  const id = useId();
+  return html`<dialog ...${modal} aria-labelledby=${id}>
     <h2 id=${id}>${title}</h2>
     ${children}
   </dialog>`;
