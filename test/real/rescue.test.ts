@@ -157,11 +157,10 @@ test("rescue reports a damaged cluster state, and still finds the volumes", asyn
   const copy = copyOfBrick("damaged-state");
   const log = join(copy, "store/raft/log-0000000000000001");
   const bytes = readFileSync(log);
-  // Damage the block of the Raft log that records the creation of disk0.
+  // Damage the Raft log from the creation of disk0 on. A whole block may also hold that of "other".
   const createdBytes = bytes.indexOf('"name":"disk0"');
   assert.ok(createdBytes > 0);
-  const damagedBytes = createdBytes - (createdBytes % 4096);
-  new Prng(1).fill(bytes.subarray(damagedBytes, damagedBytes + 4096));
+  new Prng(1).fill(bytes.subarray(createdBytes, createdBytes - (createdBytes % 4096) + 4096));
   writeFileSync(log, bytes);
   const { code, output } = await runTool(endisk, ["rescue", "--data", copy]);
   assert.match(output, /its cluster state is damaged/);

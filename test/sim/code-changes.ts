@@ -1,7 +1,9 @@
 import { codedBytesMin } from "../../brick/chunk/fragment.ts";
 import { ownBranch } from "../../brick/cluster/branch-numbers.ts";
 import { Branches } from "../../brick/cluster/branches.ts";
+import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-state.ts";
 import { slackOf } from "../../brick/cluster/slack.ts";
+import { widthOf } from "../../brick/cluster/volume-codes.ts";
 import { Prng } from "../../brick/host/prng.ts";
 import { storedSectorsOf } from "../../brick/map/table/grain.ts";
 import { type BrickNumber, sectorBytes } from "../../brick/sizes.ts";
@@ -21,6 +23,17 @@ const changesPerRun = 8;
 const checkEveryMs = 500;
 /** All data must have their form within this time after the last fault. */
 const doneMsMax = 900_000;
+/** Garbage collection gets this long to make space, before full bricks excuse the coding. */
+const fullAfterMs = 60_000;
+
+/** Whether data may rightly keep their form, because the bricks lack the space for another. */
+function isTooFull(state: ClusterState): boolean {
+  const bricks = Object.values(state.bricks);
+  const open = bricks.filter(({ full }) => !full).length;
+  const isTooWide = (volume: VolumeRecord) => widthOf(volume) > open;
+  const isBlocked = open < bricks.length && Object.values(state.volumes).some(isTooWide);
+  return isBlocked || slackOf(state) < 0.1;
+}
 
 /** After which time data are cold in this run. Null if the run has no erasure codes. */
 export function coldAfterMsOf(run: { seed: number; dials: readonly DialGroup[] }): number | null {
@@ -94,8 +107,7 @@ export class CodeChanges {
       await cluster.submit({ type: "protectVolume", name, copies, dataFragments: 1 });
     }
     for (let leftMs = doneMsMax; !isCodingDone(cluster); leftMs -= checkEveryMs) {
-      // On nearly full bricks, data may rightly keep the form that they have.
-      if (leftMs < doneMsMax - 60_000 && slackOf(state()) < 0.1) return;
+      if (leftMs < doneMsMax - fullAfterMs && isTooFull(state())) return;
       if (leftMs <= 0) return this.#scene.violation("coding does not end");
       await cluster.world.runFor(checkEveryMs);
     }

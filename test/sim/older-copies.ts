@@ -98,13 +98,17 @@ export class OlderCopies {
     const { world } = cluster;
     const crashes = () => world.crashes.filter(({ brick }) => brick !== cloneMachine).length;
     const before = crashes();
+    // Until the original has a lease after its start, no brick can tell a clone from a moved disk.
+    const bootOf = (brick: BrickNumber) => cluster.nodes.get(brick)?.store.superblock.boot;
+    const seesOriginal = (peer: BrickNumber) => {
+      const seen = cluster.nodes.get(peer)?.guard.saved.get(copy.brick);
+      return peer === copy.brick || (seen !== undefined && seen.boot === bootOf(copy.brick));
+    };
     const isUndisturbed = () =>
       this.#dials.lossChance === 0 &&
       crashes() === before &&
       !world.network.isParted() &&
-      cluster.bricks.every(
-        (brick) => cluster.nodes.get(brick)?.guard.saved.has(copy.brick) !== (brick === copy.brick),
-      ) &&
+      cluster.bricks.every(seesOriginal) &&
       world.machines.every((machine) => !machine.isFrozen && machine.disk.dials.slowness === 1);
     let mustBeRefused = isUndisturbed();
     let refusal: string | null | undefined;
