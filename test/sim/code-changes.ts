@@ -1,5 +1,5 @@
 import { codedBytesMin } from "../../brick/chunk/fragment.ts";
-import { ownBranch } from "../../brick/cluster/branch-numbers.ts";
+import { handoffBranch, ownBranch } from "../../brick/cluster/branch-numbers.ts";
 import { Branches } from "../../brick/cluster/branches.ts";
 import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-state.ts";
 import { slackOf } from "../../brick/cluster/slack.ts";
@@ -114,6 +114,8 @@ export class CodeChanges {
     const live = volumes.flatMap(({ branch, origins }) => [{ branch }, ...origins]);
     const branches = new Branches();
     for (const { replica, branch, grain, value, extent } of readExtents(cluster)) {
+      // A grain that awaits its handoff is a write in flight, until a gateway serves the volume.
+      if (branch === handoffBranch(ownBranch(branch))) continue;
       const isAsked = live.some((point) => point.branch === ownBranch(branch));
       if (!isAsked || value.op > (lastOps.get(replica.shard) ?? 0)) continue;
       const isLarge = storedSectorsOf(extent) * sectorBytes >= codedBytesMin;
