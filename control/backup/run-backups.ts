@@ -26,7 +26,6 @@ import { SnapshotFault } from "../../brick/volume/snapshot/snapshot-fault.ts";
 import { backupFaultMax } from "../state/backup-schema.ts";
 import type { CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
-import { backupPrefix } from "../state/values.ts";
 import type { RepositoryKeys } from "./repository-keys.ts";
 import { storeFaultText } from "./store-fault.ts";
 
@@ -223,9 +222,7 @@ export class BackupRunner {
         const last = state.backedUp.find(
           (backup) => backup.uuid === uuid && backup.repository === repository,
         );
-        // A user can delete that snapshot and give its id to a later one, but not its name.
-        const base = last && snapshotById(state, last.snapshot);
-        const isThere = last !== undefined && base?.name.startsWith(backupPrefix) === true;
+        const isThere = last !== undefined && snapshotById(state, last.snapshot) !== undefined;
         const older = isThere ? last.snapshot : "";
         const opened = this.#deps.openSnapshot({ snapshot: id, volume: uuid, older });
         if (opened === null) throw new Error("the snapshot was deleted");

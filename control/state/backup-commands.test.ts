@@ -109,6 +109,21 @@ test("a snapshot cannot be deleted during its backup, and is kept afterwards if 
   cluster.ok(deletionOfIt);
 });
 
+test("no other snapshot gets the id that a backup run or the last backup has for its own", () => {
+  const cluster = new BackupScene();
+  cluster.addRepository("second", uuid(502));
+  const base = cluster.backup([red]);
+  cluster.ok({ type: "deleteSnapshots", ids: [base], why: "asked" });
+  const run = { id: base, snapshot: base, repository: uuid(502), uuids: [red], scheduled: false };
+  assert.equal(cluster.refused({ type: "beginBackup", ...run }), "taken");
+  const awaited = uuid(77);
+  cluster.beginRun([green], { snapshot: awaited });
+  for (const id of [base, awaited]) {
+    const named = { id, name: "monday", uuids: [red], by };
+    assert.equal(cluster.refused({ type: "beginSnapshot", ...named }), "taken");
+  }
+});
+
 test("the pending snapshot of an abandoned backup run is discarded", () => {
   const cluster = new BackupScene();
   const run = cluster.beginRun([red]);

@@ -30,7 +30,7 @@ import {
   storeEndpoint,
   storeRegion,
 } from "./backup-schema.ts";
-import { runReading, withoutIdleSnapshots } from "./backup-snapshots.ts";
+import { backupSnapshotIds, withoutIdleSnapshots } from "./backup-snapshots.ts";
 import { type Applied, type CommandFault, done, refuse } from "./command-result.ts";
 import { addingCommand, type CommandIn, counter, keyDomain, plainCommand } from "./command-row.ts";
 import { takePending } from "./pending-keys.ts";
@@ -293,8 +293,8 @@ function beginBackup(state: ClusterState, command: CommandOf<"beginBackup">): Ap
   const isTaken =
     snapshotById(state, snapshot) !== undefined ||
     state.cuts[snapshot] !== undefined ||
-    runReading(state, snapshot) !== undefined;
-  if (isTaken) return refused("taken", `there is a snapshot ${snapshot} already`);
+    backupSnapshotIds(state).has(snapshot);
+  if (isTaken) return refused("taken", `${snapshot} is the id of another snapshot or backup`);
   const running = runs.reduce((sum, run) => sum + run.uuids.length, uuids.length);
   if (runs.length >= backupRunsMax || state.backedUp.length + running > backedUpMax) {
     return refused("limit", "there are too many backups; wait until others have finished");

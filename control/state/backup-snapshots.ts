@@ -16,15 +16,19 @@ export function runReading(
 
 /** Deletes from `after` the unlocked snapshots that backups needed in `before` but no longer do. */
 export function withoutIdleSnapshots(before: ClusterState, after: ClusterState): ClusterState {
-  const needed = neededIds(after);
-  const idle = new Set([...neededIds(before)].filter((id) => !needed.has(id)));
+  const needed = backupSnapshotIds(after);
+  const idle = new Set([...backupSnapshotIds(before)].filter((id) => !needed.has(id)));
   if (idle.size === 0) return after;
   const isKept = ({ id, lockedUntilMs }: ClusterState["snapshots"][number]) =>
     !idle.has(id) || lockedUntilMs > after.clusterTimeMs;
   return { ...after, snapshots: after.snapshots.filter(isKept) };
 }
 
-function neededIds({ backupRuns, backedUp }: ClusterState): Set<string> {
+/**
+ * The ids of the snapshots that backups read or build on. An id stays reserved if its snapshot is
+ * deleted: a later one in its place would make the next backup skip what was written in between.
+ */
+export function backupSnapshotIds({ backupRuns, backedUp }: ClusterState): Set<string> {
   return new Set([...Object.values(backupRuns), ...backedUp].map(({ snapshot }) => snapshot));
 }
 

@@ -14,7 +14,7 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { mirrorOf } from "../../brick/cluster/mirrors.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
-import { runReading, withoutBackupsOf } from "./backup-snapshots.ts";
+import { backupSnapshotIds, runReading, withoutBackupsOf } from "./backup-snapshots.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import {
   addingCommand,
@@ -115,6 +115,9 @@ function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">)
   if (wrong !== null) return refused("bad_value", wrong);
   if (kind === "backup" && runReading(state, id) === undefined) {
     return refused("unknown", "no backup run waits for it any more");
+  }
+  if (kind === "named" && backupSnapshotIds(state).has(id)) {
+    return refused("taken", `${id} is the id of a backup; choose another`);
   }
   if (!isHeld(state, by)) return refused("not_now", `brick ${by.brick} is not up`);
   const volumes: VolumeRecord[] = [];

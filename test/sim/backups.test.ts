@@ -161,7 +161,7 @@ test("an incremental backup reads only the data written since the previous backu
   assert.deepEqual(bytes, [1, 1, 1, 2]);
 });
 
-test("a snapshot that takes the id of the last backup's does not make the next backup skip data", async () => {
+test("no snapshot can take the id of the last backup's, and so make the next backup skip data", async () => {
   const cluster = new BackupCluster(2);
   await cluster.create();
   await cluster.addRepository();
@@ -175,7 +175,8 @@ test("a snapshot that takes the id of the last backup's does not make the next b
   await cluster.write(2, 0);
   const { id, name } = cluster.state.snapshots[0]!;
   await cluster.ask((api) => api("POST /v1/snapshots/{name}/delete", { name }));
-  await cluster.ask((api) => api("POST /v1/snapshots", { name: "forged", volumes, id }));
+  const forged = { name: "forged", volumes, id };
+  assert.equal((await cluster.asked((api) => api("POST /v1/snapshots", forged))).ok, false);
   await backup();
   assert.equal(cluster.backups[1]!.content.get(0)![0], 2);
 });
