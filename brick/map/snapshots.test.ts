@@ -167,6 +167,21 @@ test("a write waits while the record that it must save for a snapshot is being r
   assert.deepEqual(keysAt(scene, 1, pointsAt(2)), new Map([[1, key.toString("hex")]]));
 });
 
+test("a write that is resent after its chunk was coded is not told that fragments are copies", async () => {
+  const scene = await MapScene.begin();
+  await scene.put(1, "landed", { sequence: 1 });
+  const replica = scene.replica(1);
+  const place = { branch, grain: 1, generation: 0 };
+  const old = replica.table.get("base", 0, replica.facts.incarnation, place)!;
+  const coded = { ...old.extents[0]!, dataFragments: 2, holders: [3, 0, 1] };
+  const record = encodeGrain({ ...old, extents: [coded] });
+  proposeRewrite(replica, { ...place, records: [{ generation: 0, record }] }, 0, () => {});
+  await scene.run(5);
+  const again = scene.post(1, "landed", { sequence: 1 });
+  await scene.run();
+  assert.deepEqual([again.statuses, again.holders], [["ok"], []]);
+});
+
 test("updating a chunk's location in a snapshot's record leaves the live record alone", async () => {
   const { cluster, expected } = await begin(9, 1);
   await cut(cluster, 2);

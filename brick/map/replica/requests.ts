@@ -68,7 +68,7 @@ interface SequencedRequest {
 
 /**
  * The bricks that hold the chunk of an already committed write, according to the map record. Other
- * bricks of the current view received the record, but not the chunk.
+ * bricks of the current view received the record, but not the chunk. None if it was coded since.
  */
 function holdersInForce(
   replica: Replica,
@@ -79,7 +79,7 @@ function holdersInForce(
   const found = table.lookup(shard, facts.incarnation, branch, grain, 1);
   const extents = found
     .flatMap(({ value }) => value.extents)
-    .filter((extent) => extent.key.equals(key));
+    .filter((extent) => extent.key.equals(key) && extent.dataFragments === undefined);
   return extents.sort((a, b) => a.holders.length - b.holders.length)[0]?.holders ?? [];
 }
 
