@@ -2,8 +2,9 @@ import { nextCountMs } from "../gc/grain-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import type { CodeCounts } from "./code-counts.ts";
 
-/** The delay before the next scan after a rewrite has failed. */
-const retryMs = 2000;
+/** The delay after a pass in which a rewrite failed. It doubles, as a lost chunk fails for good. */
+const retryMsMin = 2000;
+const retryMsMax = 32_000;
 /** The age of a record is known to this fraction of `coldAfterMs`. */
 const ageShare = 1 / 16;
 
@@ -29,6 +30,7 @@ export class CodeWalk extends ShardWalk {
   #begunMs = 0;
   #isChanged = false;
   #nextScanMs = 0;
+  #retryMs = 0;
 
   constructor(nowMs: number, op: number, coldAfterMs: number) {
     super();
@@ -82,7 +84,9 @@ export class CodeWalk extends ShardWalk {
     if (!wasRewriting) this.counted = counts;
     if (!this.isRewriting && !hasFailed && !isBlocked) this.isRequestMet = true;
     this.#nextScanMs = nextCountMs(this.#begunMs, nowMs, this.#coldAfterMs);
-    if (wasRewriting || hasTasks) this.repeatBy(hasFailed ? nowMs + retryMs : nowMs);
+    if (hasFailed) this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs || retryMsMin);
+    else if (!this.isRewriting) this.#retryMs = 0;
+    if (wasRewriting || hasTasks) this.repeatBy(hasFailed ? nowMs + this.#retryMs : nowMs);
     else if (isBlocked || isWarm || this.#isChanged) this.repeatBy(this.#nextScanMs);
   }
 }

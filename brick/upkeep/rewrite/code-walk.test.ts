@@ -1,0 +1,24 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { CodeWalk } from "./code-walk.ts";
+
+/** Runs a scan that finds work and the pass that does it. Returns the pause before the next. */
+function pauseAfterPass(walk: CodeWalk, hasFailed: boolean): number {
+  for (const found of [{ hasTasks: true }, { hasTasks: true, hasFailed }]) {
+    walk.begin(0);
+    Object.assign(walk.found, found);
+    walk.finish(0);
+  }
+  let pauseMs = 0;
+  while (!walk.isDue(pauseMs)) pauseMs += 1000;
+  return pauseMs;
+}
+
+test("a grain that keeps failing is retried ever less often, until a pass succeeds", () => {
+  const walk = new CodeWalk(0, 0, 3_600_000);
+  const failures = [true, true, true, true, true, true, false, true];
+  assert.deepEqual(
+    failures.map((hasFailed) => pauseAfterPass(walk, hasFailed) / 1000),
+    [2, 4, 8, 16, 32, 32, 0, 2],
+  );
+});
