@@ -242,6 +242,20 @@ function writtenBranches(volume: VolumeRecord): [number, WrittenBranch][] {
   ];
 }
 
+type History = Pick<VolumeRecord, "branch" | "origins">;
+const snapshotsByVolume = new WeakMap<object, Map<string, [string, History][]>>();
+
+/** The volume, its snapshots and its journal's lines. After a rollback their branches differ. */
+export function historyOf({ snapshots, journals }: ClusterState, volume: VolumeRecord): History[] {
+  let byVolume = snapshotsByVolume.get(snapshots);
+  if (byVolume === undefined) {
+    const parts = snapshots.flatMap(({ volumes }) => Object.entries(volumes));
+    snapshotsByVolume.set(snapshots, (byVolume = Map.groupBy(parts, ([uuid]) => uuid)));
+  }
+  const own = (byVolume.get(volume.uuid) ?? []).map(([, part]) => part);
+  return [volume, ...own, ...(journals[volume.uuid]?.lines ?? [])];
+}
+
 function asReader(volume: VolumeRecord): Reader {
   const { branch, origins } = volume;
   return { ...redundancyOf(volume), points: [{ branch, generation: liveGeneration }, ...origins] };

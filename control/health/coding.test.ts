@@ -58,6 +58,17 @@ test("a volume whose code is off is shown as coded until its last fragment is go
   assert.equal(codingIn(converting(0, { coldAtMs: 5 })), undefined);
 });
 
+test("data that only a snapshot keeps since a rollback count for their volume", () => {
+  const facts = converting(6);
+  const { uuid, branch, sizeBytes } = facts.state.volumes.disk0!;
+  const volumes = { [uuid]: { branch, generation: 1, origins: [], sizeBytes } };
+  const snapshot = { id: uuid, name: "undo", scheduled: false, takenMs: 0, lockedUntilMs: 0 };
+  const rolledBack = withVolume(facts, { branch: branch + 1 });
+  assert.equal(codingIn(rolledBack)!.dueBytes, 0);
+  const kept = withState(rolledBack, { snapshots: [{ ...snapshot, volumes }] });
+  assert.equal(codingIn(kept)!.dueBytes, 6 * MiB);
+});
+
 test("status says which brick keeps data from being coded", () => {
   const full = withBrick(converting(6), 3, { full: true });
   assert.match(jobsOf(full)[0]!.waitsFor!, /^brick 3 is full, .* add a brick/);

@@ -1,3 +1,4 @@
+import { historyOf } from "../../brick/cluster/branches.ts";
 import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-state.ts";
 import { isLasting, takesNew } from "../../brick/cluster/placement.ts";
 import { codeObstacle, fragmentBricks } from "../../brick/cluster/volume-codes.ts";
@@ -5,6 +6,7 @@ import { zeroKey } from "../../brick/map/table/grain.ts";
 import { progressOf } from "../../brick/metrics/progress.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import type { CodeCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
+import { changesForm } from "../../brick/upkeep/rewrite/code-plan.ts";
 import type { Job, Volume } from "../api/resources/cluster-resources.ts";
 import { progressView } from "../api/resources/fields.ts";
 import { codeCounts } from "../node/brick-stats.ts";
@@ -21,15 +23,16 @@ export function codingFinder({ state, stats }: Facts): (volume: VolumeRecord) =>
   const allDueBytes = [...branches.values()].reduce((sum, { dueBytes }) => sum + dueBytes, 0);
   const isRepairing = [...stats.values()].some(({ repairPending }) => repairPending > 0);
   return (volume) => {
-    const read = new Set([volume, ...volume.origins].map(({ branch }) => branch));
+    const isWanted = changesForm(volume);
+    // A volume whose code was turned off has `coldAtMs`, and may still have fragments.
+    if (!isWanted && volume.coldAtMs === undefined) return undefined;
+    const points = historyOf(state, volume).flatMap((line) => [line, ...line.origins]);
+    const read = new Set(points.map(({ branch }) => branch));
     const sumOf = (name: keyof CodeCounts) =>
       [...read].reduce((sum, branch) => sum + (branches.get(branch)?.[name] ?? 0), 0);
-    const [dataBytes, waitingBytes, dueBytes] = (
-      ["dataBytes", "waitingBytes", "dueBytes"] as const
-    ).map(sumOf) as [number, number, number];
-    // A volume whose code was turned off has `coldAtMs`, and may still have fragments.
-    const wasCoded = volume.coldAtMs !== undefined && (waitingBytes > 0 || !isComplete);
-    if (!volume.dataFragments && !volume.compress && !wasCoded) return undefined;
+    const [waitingBytes, dueBytes] = [sumOf("waitingBytes"), sumOf("dueBytes")];
+    if (!isWanted && isComplete && waitingBytes === 0) return undefined;
+    const dataBytes = sumOf("dataBytes");
     const rate = dueBytes && (bytesPerSecond * dueBytes) / allDueBytes;
     const doneBytes = Math.max(0, dataBytes - waitingBytes);
     const progress = isComplete ? progressOf(doneBytes, dueBytes, rate) : progressOf(0, 0, 0);

@@ -1,7 +1,7 @@
+import { historyOf } from "../../brick/cluster/branches.ts";
 import {
   type ClusterState,
   keptVolumes,
-  type Point,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import { costOf } from "../../brick/cluster/projects.ts";
@@ -43,18 +43,10 @@ export function projectBytes(
  * the branch, and then by the oldest volume that has it as an origin. `users` are all that read it.
  */
 function usersOfBranches(state: ClusterState) {
-  type Reader = { readonly branch: number; readonly origins: readonly Point[] };
-  const snapshots = state.snapshots.flatMap(({ volumes }) => Object.entries(volumes));
-  const snapshotsOf = Map.groupBy(snapshots, ([uuid]) => uuid);
   const payers = new Map<number, VolumeRecord>();
   const users = new Map<number, Set<VolumeRecord>>();
   for (const volume of keptVolumes(state).sort((a, b) => a.branch - b.branch)) {
-    const readers: Reader[] = [
-      volume,
-      ...(snapshotsOf.get(volume.uuid) ?? []).map(([, snapshot]) => snapshot),
-      ...(state.journals[volume.uuid]?.lines ?? []),
-    ];
-    for (const { branch, origins } of readers) {
+    for (const { branch, origins } of historyOf(state, volume)) {
       for (const point of [{ branch }, ...origins])
         users.set(point.branch, (users.get(point.branch) ?? new Set()).add(volume));
       payers.set(branch, volume);
