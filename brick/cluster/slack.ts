@@ -12,6 +12,8 @@ import { garbageShares, unnamedShareOf } from "./space-pressure.ts";
 export const splitSlackMax = 1 / 5;
 /** A grain's small chunks are merged only if every brick's slack (free share) exceeds this. */
 export const packSlackMin = 1 / 4;
+/** Fragments go to a smaller k or to copies only with this much slack, as that takes more space. */
+export const growSlackMin = 1 / 10;
 
 /** The lowest slack (free share after GC) among these bricks, by default all. 1 if none is up. */
 export function slackOf(state: ClusterState, numbers?: readonly BrickNumber[]): number {

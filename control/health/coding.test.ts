@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { VolumeRecord } from "../../brick/cluster/cluster-state.ts";
+import { noPressure } from "../../brick/cluster/space-pressure.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { noCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
 import { codeGoal } from "../../brick/upkeep/rewrite/coder.ts";
@@ -67,6 +68,14 @@ test("data that only a snapshot keeps since a rollback count for their volume", 
   assert.equal(codingIn(rolledBack)!.dueBytes, 0);
   const kept = withState(rolledBack, { snapshots: [{ ...snapshot, volumes }] });
   assert.equal(codingIn(kept)!.dueBytes, 6 * MiB);
+});
+
+test("status says that fragments go back to copies only while the bricks have space", () => {
+  const off = converting(6, { coldAtMs: 5 });
+  const stalled = withStats(off, 1, { coding: { ...off.stats.get(1)!.coding, bytesPerSecond: 0 } });
+  assert.equal(jobsOf(stalled)[0]!.waitsFor, undefined);
+  const pressure = { ...noPressure, storedBytes: 0.95 * off.state.bricks[3]!.capacityBytes };
+  assert.match(jobsOf(withBrick(stalled, 3, { pressure }))[0]!.waitsFor!, /free some/);
 });
 
 test("status says which brick keeps data from being coded", () => {

@@ -1,6 +1,7 @@
 import { historyOf } from "../../brick/cluster/branches.ts";
 import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-state.ts";
 import { isLasting, takesNew } from "../../brick/cluster/placement.ts";
+import { growSlackMin, slackOf } from "../../brick/cluster/slack.ts";
 import { codeObstacle, fragmentBricks } from "../../brick/cluster/volume-codes.ts";
 import { zeroKey } from "../../brick/map/table/grain.ts";
 import { progressOf } from "../../brick/metrics/progress.ts";
@@ -36,13 +37,20 @@ export function codingFinder({ state, stats }: Facts): (volume: VolumeRecord) =>
     const rate = dueBytes && (bytesPerSecond * dueBytes) / allDueBytes;
     const doneBytes = Math.max(0, dataBytes - waitingBytes);
     const progress = isComplete ? progressOf(doneBytes, dueBytes, rate) : progressOf(0, 0, 0);
-    const behind = isRepairing && rate === 0 ? "missing copies come first" : "";
+    const behind = rate === 0 ? standstill(state, volume, isRepairing) : "";
     return {
       ...{ counted: isComplete, dataBytes, waitingBytes, dueBytes },
       ...{ codedBytes: sumOf("codedBytes"), storedBytes: sumOf("storedBytes") },
       ...progressView(progress, dueBytes === 0 ? "" : (shortage(state, volume) ?? behind)),
     };
   };
+}
+
+/** Why nothing is converted, although enough bricks could take the data. Empty if unknown. */
+function standstill(state: ClusterState, volume: VolumeRecord, isRepairing: boolean): string {
+  if (isRepairing) return "missing copies come first";
+  if (volume.dataFragments === 4 || slackOf(state) >= growSlackMin) return "";
+  return "a brick is over 90 % full, so no data go to a form that takes more space: free some";
 }
 
 function closedBricks({ bricks }: ClusterState) {

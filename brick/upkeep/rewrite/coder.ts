@@ -3,7 +3,7 @@ import { Branches } from "../../cluster/branches.ts";
 import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
 import { isPinOpen } from "../../cluster/pins.ts";
 import { writingCount } from "../../cluster/redundancy.ts";
-import { slackOf } from "../../cluster/slack.ts";
+import { growSlackMin, slackOf } from "../../cluster/slack.ts";
 import { fragmentBricks } from "../../cluster/volume-codes.ts";
 import { crc32 } from "../../crc32.ts";
 import type { TimeShare } from "../../host/time-share.ts";
@@ -24,8 +24,6 @@ import { type GrainInShard, readRecords } from "./rewrite-records.ts";
 /** The most grain rewrites in flight, and the most while hosts are busy or wait for space. */
 const grainsInFlightMax = 16;
 const grainsInFlightBusyMax = 2;
-/** A smaller k takes more space. That must not take the hosts' last free space (slack.ts). */
-const growSlackMin = 1 / 10;
 /** A primary carries out a request to treat all data as cold only if it is younger than this. */
 const requestLastsMs = 24 * 3_600_000;
 
