@@ -10,7 +10,7 @@ import {
   isIntact,
   joinFragments,
   rebuildFragment,
-  siblingName,
+  siblingNames,
 } from "./fragment.ts";
 import { chunkKey } from "./key.ts";
 import { outboardOf } from "./outboard.ts";
@@ -56,8 +56,9 @@ test("a fragment is intact under its own name only, and not with any byte change
     const name = fragmentName(key, 4, index);
     assert.ok(isIntact(name, [fragment.subarray(0, 9), fragment.subarray(9)]));
     assert.ok(!isIntact(key, fragment) && !isIntact(name, chunk));
-    assert.ok(!isIntact(siblingName(name, index ^ 1), fragment));
-    assert.deepEqual(siblingName(name, 0), fragmentName(key, 4, 0));
+    const siblings = siblingNames(name, { dataFragments: 4, index });
+    assert.ok(!isIntact(siblings[index ^ 1]!, fragment));
+    assert.deepEqual(siblings[0], fragmentName(key, 4, 0));
     for (const at of [0, 32, 63, 64, 65, 66, 67, 70, 72, fragment.length - 1]) {
       const damaged = Buffer.from(fragment);
       damaged[at]! ^= 1;

@@ -69,11 +69,15 @@ export function placeOfName(name: Buffer): FragmentPlace | null {
   return isPlace(place) ? place : null;
 }
 
-/** The name of another fragment of the same chunk. */
-export function siblingName(name: Buffer, index: number): Buffer {
-  const sibling = Buffer.from(name);
-  sibling[31] = (name[31]! & 0xf0) | index;
-  return sibling;
+/** The names of all fragments that the chunk `key` can have with this k, by index. */
+export function fragmentNames(key: Buffer, dataFragments: number): Buffer[] {
+  const length = fragmentsMax(dataFragments);
+  return Array.from({ length }, (_, index) => fragmentName(key, dataFragments, index));
+}
+
+/** The `fragmentNames` of the chunk that has this fragment. Naming twice restores byte 30. */
+export function siblingNames(name: Buffer, { dataFragments }: FragmentPlace): Buffer[] {
+  return fragmentNames(fragmentName(name, dataFragments, 0), dataFragments);
 }
 
 /** Whether a stored item of this length is a fragment, and not a chunk. */
@@ -115,7 +119,7 @@ function isCodable(chunkBytes: number): boolean {
 const codes: ReedSolomon[] = [];
 
 /** A parity fragment is the same whatever the number of others, so a code can gain one later. */
-function codeOf(dataFragments: number, count: number): ReedSolomon {
+function reedSolomonOf(dataFragments: number, count: number): ReedSolomon {
   codes[16 * dataFragments + count] ??= new ReedSolomon(dataFragments, count - dataFragments);
   return codes[16 * dataFragments + count]!;
 }
@@ -128,17 +132,19 @@ export function cutChunk(key: Buffer, chunk: Buffer, dataFragments: number, coun
     chunk.subarray(index * pieceBytes, (index + 1) * pieceBytes),
   );
   const outboard = carriedOutboardBytes(chunk.length, dataFragments) ? outboardOf(chunk) : null;
-  return [...data, ...codeOf(dataFragments, count).parity(data)].map((piece, index): Buffer => {
-    const out = Buffer.allocUnsafe(fragmentBytes(chunk.length, { dataFragments, index }));
-    key.copy(out, keyAt);
-    out.set([version, dataFragments, index, 0], versionAt);
-    let at = out.writeUInt32BE(chunk.length, versionAt + 4);
-    at += piece.copy(out, at);
-    if (outboard !== null && index < dataFragments) at += outboard.copy(out, at);
-    assert(at === out.length);
-    chunkKey(out.subarray(keyAt)).copy(out);
-    return out;
-  });
+  return [...data, ...reedSolomonOf(dataFragments, count).parity(data)].map(
+    (piece, index): Buffer => {
+      const out = Buffer.allocUnsafe(fragmentBytes(chunk.length, { dataFragments, index }));
+      key.copy(out, keyAt);
+      out.set([version, dataFragments, index, 0], versionAt);
+      let at = out.writeUInt32BE(chunk.length, versionAt + 4);
+      at += piece.copy(out, at);
+      if (outboard !== null && index < dataFragments) at += outboard.copy(out, at);
+      assert(at === out.length);
+      chunkKey(out.subarray(keyAt)).copy(out);
+      return out;
+    },
+  );
 }
 
 /** Returns null if the bytes are malformed. It checks no hash, and the result shares `bytes`. */
@@ -151,13 +157,8 @@ function parseFragment(bytes: Buffer): Fragment | null {
   const { dataFragments, index } = place;
   const key = bytes.subarray(keyAt, keyAt + chunkKeyBytes);
   const endAt = fragmentHeaderBytes + chunkBytes / dataFragments;
-  return {
-    dataFragments,
-    index,
-    key,
-    chunkBytes,
-    piece: bytes.subarray(fragmentHeaderBytes, endAt),
-  };
+  const piece = bytes.subarray(fragmentHeaderBytes, endAt);
+  return { dataFragments, index, key, chunkBytes, piece };
 }
 
 /** Whether `bytes` are the undamaged chunk or fragment that has this name. */
@@ -188,7 +189,7 @@ export function joinFragments(key: Buffer, fragments: readonly Buffer[]): Buffer
     pieces[fragment.index] = fragment.piece;
   }
   if (pieces.filter((piece) => piece !== null).length < dataFragments) return null;
-  const chunk = Buffer.concat(codeOf(dataFragments, count).restore(pieces));
+  const chunk = Buffer.concat(reedSolomonOf(dataFragments, count).restore(pieces));
   return keyEquals(chunkKey(chunk), key) ? chunk : null;
 }
 

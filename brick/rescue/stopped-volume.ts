@@ -1,10 +1,5 @@
 import { expandChunk } from "../chunk/compression.ts";
-import {
-  dataFragmentCounts,
-  fragmentName,
-  fragmentsMax,
-  joinFragments,
-} from "../chunk/fragment.ts";
+import { dataFragmentCounts, fragmentNames, joinFragments } from "../chunk/fragment.ts";
 import { liveGeneration } from "../cluster/branches.ts";
 import {
   grainsPerShardRun,
@@ -155,15 +150,17 @@ export class StoppedVolume {
   /** Ignores the extent's storage form, because a folder's map may be older than a rewrite. */
   async #readChunk(key: Buffer): Promise<Buffer | null> {
     let chunk = await this.#readStored(key);
-    for (const dataFragments of dataFragmentCounts) {
-      const fragments: Buffer[] = [];
-      for (const name of chunk === null ? fragmentNames(key, dataFragments) : []) {
-        const bytes = fragments.length < dataFragments ? await this.#readStored(name) : null;
-        if (bytes !== null) fragments.push(bytes);
-      }
-      chunk ??= joinFragments(key, fragments);
-    }
+    for (const count of dataFragmentCounts) chunk ??= await this.#readCoded(key, count);
     return chunk;
+  }
+
+  async #readCoded(key: Buffer, dataFragments: number): Promise<Buffer | null> {
+    const fragments: Buffer[] = [];
+    for (const name of fragmentNames(key, dataFragments)) {
+      const bytes = fragments.length < dataFragments ? await this.#readStored(name) : null;
+      if (bytes !== null) fragments.push(bytes);
+    }
+    return joinFragments(key, fragments);
   }
 
   async #readStored(key: Buffer): Promise<Buffer | null> {
@@ -193,10 +190,6 @@ export class StoppedVolume {
 export function grainsToRunEnd(firstGrain: number, endGrain: number): number {
   const runEnd = firstGrain + grainsPerShardRun - (firstGrain % grainsPerShardRun);
   return Math.min(runEnd, endGrain) - firstGrain;
-}
-
-function fragmentNames(key: Buffer, k: number): Buffer[] {
-  return Array.from({ length: fragmentsMax(k) }, (_, index) => fragmentName(key, k, index));
 }
 
 function unknownGrains(firstGrain: number, count: number): StoppedGrain[] {

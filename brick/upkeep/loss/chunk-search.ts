@@ -1,5 +1,5 @@
 import { decodeChunkHasReply, encodeChunkHas, hasKeysMax } from "../../chunk/chunk-messages.ts";
-import { fragmentName, fragmentsMax } from "../../chunk/fragment.ts";
+import { fragmentNames } from "../../chunk/fragment.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { mayHoldChunks } from "../../cluster/placement.ts";
 import { type HeldChunk, partsOf } from "../../map/table/stored-parts.ts";
@@ -49,9 +49,7 @@ export async function findMissing<Chunk extends HeldChunk>(
 
 /** The chunk's key, or the names of all fragments that it can have. */
 function namesOf({ key, dataFragments }: HeldChunk): Buffer[] {
-  if (dataFragments === undefined) return [key];
-  const length = fragmentsMax(dataFragments);
-  return Array.from({ length }, (_, index) => fragmentName(key, dataFragments, index));
+  return dataFragments === undefined ? [key] : fragmentNames(key, dataFragments);
 }
 
 function askHas(

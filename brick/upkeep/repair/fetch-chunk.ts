@@ -1,11 +1,5 @@
 import { decodeChunkGetReply, encodeChunkGet, getStatus } from "../../chunk/chunk-messages.ts";
-import {
-  fragmentsMax,
-  isIntact,
-  placeOfName,
-  rebuildFragment,
-  siblingName,
-} from "../../chunk/fragment.ts";
+import { isIntact, placeOfName, rebuildFragment, siblingNames } from "../../chunk/fragment.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -48,9 +42,7 @@ export async function fetchFragment(
   const place = placeOfName(name);
   if (place === null) return null;
   const { dataFragments, index } = place;
-  const names = Array.from({ length: fragmentsMax(dataFragments) }, (_, at) =>
-    siblingName(name, at),
-  );
+  const names = siblingNames(name, place);
   const found = new Map<number, Buffer>();
   const left = [...bricks];
   while (found.size < dataFragments && !found.has(index) && left.length > 0) {
