@@ -17,7 +17,7 @@ export const codeUpkeepMutants: readonly Mutant[] = [
     {
       name: "coding: no garbage collection follows",
       file: "brick/upkeep/rewrite/grain-rewriter.ts",
-      text: "releasedBytes += storedBytesOf(source, source.sectorCount);",
+      text: "releasedBytes += storedBytesOf(chunkOf(source));",
       instead: "releasedBytes += 0;",
       scenario: atRest,
     },

@@ -5,8 +5,8 @@ import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-sta
 import { slackOf } from "../../brick/cluster/slack.ts";
 import { widthOf } from "../../brick/cluster/volume-codes.ts";
 import { Prng } from "../../brick/host/prng.ts";
-import { storedSectorsOf } from "../../brick/map/table/grain.ts";
-import { type BrickNumber, sectorBytes } from "../../brick/sizes.ts";
+import { copyBytesOf } from "../../brick/map/table/stored-parts.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Command } from "../../control/state/commands.ts";
 import { isCodingDone, misplacedFragment, readExtents } from "./code-watch.ts";
 import type { DialGroup } from "./fault-dials.ts";
@@ -118,7 +118,7 @@ export class CodeChanges {
       if (branch === handoffBranch(ownBranch(branch))) continue;
       const isAsked = live.some((point) => point.branch === ownBranch(branch));
       if (!isAsked || value.op > (lastOps.get(replica.shard) ?? 0)) continue;
-      const isLarge = storedSectorsOf(extent) * sectorBytes >= codedBytesMin;
+      const isLarge = copyBytesOf(extent) >= codedBytesMin;
       const wanted = isLarge ? branches.coldFormOf(state(), branch)?.dataFragments : undefined;
       if (extent.dataFragments === wanted) continue;
       const has = `grain ${grain} of branch ${branch} has k ${extent.dataFragments}`;

@@ -3,7 +3,7 @@ import { dataFragmentCounts, fragmentsMax } from "../../chunk/fragment.ts";
 import { SmallBufferPool } from "../../memory/small-buffers.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import { type BrickNumber, KiB, sectorsPerGrain } from "../../sizes.ts";
-import { fragmentIndexOf } from "./stored-parts.ts";
+import { type ChunkForm, fragmentIndexOf } from "./stored-parts.ts";
 
 /** The most bricks that an extent lists as holding its chunk. That is enough to find a copy. */
 export const holdersMax = 8;
@@ -15,17 +15,6 @@ export const zeroKey = Buffer.alloc(keyBytes);
  * the same bytes as `zeroKey`, so compare the two by identity.
  */
 export const nothingKey = Buffer.alloc(keyBytes);
-
-/** How a chunk is stored. Only a primary's own rewrite sets these fields; no write does. */
-export interface ChunkForm {
-  /** The k of its erasure code, 2 or 4 (chunk/fragment.ts). Absent if it is kept in copies. */
-  readonly dataFragments?: number | undefined;
-  /**
-   * The stored length of a compressed chunk (chunk/compression.ts). The extent's other fields still
-   * count plain sectors. It is 0 if the chunk is plain because compression did not pay.
-   */
-  readonly compressedSectors?: number | undefined;
-}
 
 /** A range of sectors in a grain, and the part of a chunk that holds their data. */
 export interface Extent extends ChunkForm {
@@ -200,11 +189,6 @@ function isCodedExtent({ holders }: Extent, dataFragments: number): boolean {
 /** Whether the chunk is kept as it was written: in copies, and not compressed. */
 export function isAsWritten({ dataFragments, compressedSectors }: ChunkForm): boolean {
   return dataFragments === undefined && !compressedSectors;
-}
-
-/** The length of the chunk as it is stored, before it is copied or cut. */
-export function storedSectorsOf(chunk: ChunkForm & Pick<Extent, "chunkSectors">): number {
-  return chunk.compressedSectors || chunk.chunkSectors;
 }
 
 /**

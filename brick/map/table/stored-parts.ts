@@ -1,12 +1,26 @@
 import { fragmentBytes, fragmentName, placeOfName } from "../../chunk/fragment.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 
-/** A chunk as the map names it: in copies, or in fragments. */
-export interface HeldChunk {
-  readonly key: Buffer;
+/** How a chunk is stored. Only a primary's own rewrite sets these fields; no write does. */
+export interface ChunkForm {
+  /** The k of its erasure code, 2 or 4 (chunk/fragment.ts). Absent if it is kept in copies. */
   readonly dataFragments?: number | undefined;
+  /**
+   * The stored length of a compressed chunk (chunk/compression.ts). The extent's other fields still
+   * count plain sectors. It is 0 if the chunk is plain because compression did not pay.
+   */
   readonly compressedSectors?: number | undefined;
+}
+
+/** A chunk as the map names it: in copies, or in fragments. */
+export interface HeldChunk extends ChunkForm {
+  readonly key: Buffer;
   readonly holders: readonly BrickNumber[];
+}
+
+export interface SizedChunk extends HeldChunk {
+  /** The length of its plain bytes. */
+  readonly chunkSectors: number;
 }
 
 /** What bricks store under one name: a chunk with its holders, or a fragment with one. */
@@ -41,18 +55,19 @@ export function fragmentIndexOf({ key, dataFragments }: HeldChunk, name: Buffer)
   return fragmentName(key, dataFragments, place.index).equals(name) ? place.index : null;
 }
 
-/** The length of a copy of the chunk, or of one of its fragments. */
-export function partBytesOf(chunkSectors: number, dataFragments?: number, index = 0): number {
-  const chunkBytes = chunkSectors * sectorBytes;
+/** The length of the chunk after any compression, before it is copied or cut. */
+export function copyBytesOf({ compressedSectors, chunkSectors }: SizedChunk): number {
+  return (compressedSectors || chunkSectors) * sectorBytes;
+}
+
+/** The length of a copy of the chunk, or of its fragment with this index. */
+export function partBytesOf(chunk: SizedChunk, index = 0): number {
+  const { dataFragments } = chunk;
+  const chunkBytes = copyBytesOf(chunk);
   return dataFragments ? fragmentBytes(chunkBytes, { dataFragments, index }) : chunkBytes;
 }
 
 /** What all copies or fragments of the chunk take. */
-export function storedBytesOf(chunk: HeldChunk, plainSectors: number): number {
-  const { holders, dataFragments } = chunk;
-  const chunkSectors = chunk.compressedSectors || plainSectors;
-  return holders.reduce(
-    (sum, brick, index) => (brick ? sum + partBytesOf(chunkSectors, dataFragments, index) : sum),
-    0,
-  );
+export function storedBytesOf(chunk: SizedChunk): number {
+  return chunk.holders.reduce((sum, brick, at) => sum + (brick && partBytesOf(chunk, at)), 0);
 }

@@ -11,11 +11,11 @@ import { chunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeHints } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { hasChunk, storedSectorsOf } from "../../map/table/grain.ts";
-import { partsOf, type StoredPart } from "../../map/table/stored-parts.ts";
+import { hasChunk } from "../../map/table/grain.ts";
+import { copyBytesOf, partsOf, type StoredPart } from "../../map/table/stored-parts.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
-import { type BrickNumber, sectorBytes } from "../../sizes.ts";
+import type { BrickNumber } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { fittingHints } from "../walk/fitting-hints.ts";
 import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
@@ -257,7 +257,7 @@ export class MarkWalk {
         if (surplus === 0) continue;
         this.counters.trims += 1;
         // The surplus copies are garbage now, like data that was overwritten.
-        replica.effects.counters.releasedBytes += surplus * storedSectorsOf(extent) * sectorBytes;
+        replica.effects.counters.releasedBytes += surplus * copyBytesOf(extent);
       }
     }
   }

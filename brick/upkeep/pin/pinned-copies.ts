@@ -7,9 +7,10 @@ import type { MapService } from "../../map/map-service.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { holdersMax, storedSectorsOf } from "../../map/table/grain.ts";
+import { holdersMax } from "../../map/table/grain.ts";
+import { copyBytesOf } from "../../map/table/stored-parts.ts";
 import { Throughput } from "../../metrics/throughput.ts";
-import { type BrickNumber, sectorBytes } from "../../sizes.ts";
+import type { BrickNumber } from "../../sizes.ts";
 import type { ChunkMover, Move } from "../repair/chunk-mover.ts";
 import { extentsByChunk } from "../repair/repair-plan.ts";
 import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
@@ -131,7 +132,7 @@ export class PinnedCopies {
     const fetches: Fetch[] = [];
     for (const extents of extentsByChunk(entry.value.extents)) {
       const { key, dataFragments } = extents[0]!;
-      const bytes = storedSectorsOf(extents[0]!) * sectorBytes;
+      const bytes = copyBytesOf(extents[0]!);
       const isAt = (brick: BrickNumber) =>
         !dataFragments && extents.every(({ holders }) => holders.includes(brick));
       if (!walk.isFetching) {

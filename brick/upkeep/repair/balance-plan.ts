@@ -7,8 +7,9 @@ import {
 import { domainCount } from "../../cluster/failure-domain.ts";
 import { lastingPlacement } from "../../cluster/placement.ts";
 import { compare, type Redundancy } from "../../cluster/redundancy.ts";
-import { type Extent, storedSectorsOf } from "../../map/table/grain.ts";
-import { type BrickNumber, sectorBytes } from "../../sizes.ts";
+import type { Extent } from "../../map/table/grain.ts";
+import { copyBytesOf } from "../../map/table/stored-parts.ts";
+import type { BrickNumber } from "../../sizes.ts";
 import type { Relocation } from "./chunk-mover.ts";
 import { planFragmentMoves } from "./fragment-plan.ts";
 
@@ -62,7 +63,7 @@ export function planMove(
     for (const from of misplaced) {
       const kept = holders.filter((holder) => holder !== from);
       if (domainCount(state, [...kept, target]) < domainCount(state, holders)) continue;
-      const chunkBytes = storedSectorsOf(extent) * sectorBytes;
+      const chunkBytes = copyBytesOf(extent);
       return { key, chunkBytes, targets: [target], sources: holders, kept, full: true };
     }
   }

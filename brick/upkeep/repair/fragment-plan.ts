@@ -4,7 +4,7 @@ import { isGone } from "../../cluster/losses.ts";
 import { takesNew } from "../../cluster/placement.ts";
 import { stays } from "../../cluster/redundancy.ts";
 import { type Code, fragmentBricks, mayTakeFragment, widthOf } from "../../cluster/volume-codes.ts";
-import { type Extent, storedSectorsOf } from "../../map/table/grain.ts";
+import type { Extent } from "../../map/table/grain.ts";
 import { type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Relocation } from "./chunk-mover.ts";
@@ -101,7 +101,7 @@ function relocationOf(
   const sources = [...new Set([holders[index] ?? 0, ...holders])];
   return {
     key: fragmentName(key, dataFragments!, index),
-    chunkBytes: partBytesOf(storedSectorsOf(extent), dataFragments, index),
+    chunkBytes: partBytesOf(extent, index),
     sources: sources.filter((brick) => isReachable(brickOf(state, brick))),
     ...{ targets: [target], kept: [], full: true },
   };

@@ -8,9 +8,9 @@ import {
 import { domainsOf, isLasting } from "../../cluster/failure-domain.ts";
 import { repairPlacement, takesNew } from "../../cluster/placement.ts";
 import { compare, isShort, type Redundancy, stays } from "../../cluster/redundancy.ts";
-import { type Extent, hasChunk, holdersMax, storedSectorsOf } from "../../map/table/grain.ts";
-import { formKeyOf } from "../../map/table/stored-parts.ts";
-import { type BrickNumber, sectorBytes } from "../../sizes.ts";
+import { type Extent, hasChunk, holdersMax } from "../../map/table/grain.ts";
+import { copyBytesOf, formKeyOf } from "../../map/table/stored-parts.ts";
+import type { BrickNumber } from "../../sizes.ts";
 
 /** A chunk with too few copies, or a fragment without a proper holder, and how to repair it. */
 export interface RepairTask {
@@ -100,12 +100,12 @@ function planChunk(
   state: ClusterState,
   { copies, pins }: Redundancy,
   grain: number,
-  { key, holders, chunkSectors, compressedSectors }: Extent,
+  extent: Extent,
 ): RepairTask | "stuck" {
+  const { key, holders } = extent;
   const staying = holders.filter((brick) => stays(state, brick));
   const sources = holders.filter((brick) => isReachable(brickOf(state, brick)));
-  const chunkBytes = storedSectorsOf({ chunkSectors, compressedSectors }) * sectorBytes;
-  const chunk = { key, grain, chunkBytes, living: sources.length };
+  const chunk = { key, grain, chunkBytes: copyBytesOf(extent), living: sources.length };
   const task = { ...chunk, sources, kept: staying, targets: [], full: true, lost: false, from: 0 };
   if (!isShort(state, { copies }, holders)) return task;
   const open = repairPlacement(state, copies, pins[0] ?? null).orderNear(key, holders);

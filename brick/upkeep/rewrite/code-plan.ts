@@ -2,8 +2,8 @@ import { compressChunk } from "../../chunk/compression.ts";
 import { codedBytesMin } from "../../chunk/fragment.ts";
 import type { ColdForm } from "../../cluster/branches.ts";
 import { type Code, widthOf } from "../../cluster/volume-codes.ts";
-import { type Extent, hasChunk, isAsWritten, storedSectorsOf } from "../../map/table/grain.ts";
-import { formKeyOf, storedBytesOf } from "../../map/table/stored-parts.ts";
+import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
+import { copyBytesOf, formKeyOf, storedBytesOf } from "../../map/table/stored-parts.ts";
 import { sectorBytes } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import { type CodeCounts, noCounts } from "./code-counts.ts";
@@ -22,14 +22,14 @@ export function changesForm(form: ColdForm | null): boolean {
 }
 
 /** The k that a chunk of this length gets; undefined for copies. */
-function dataFragmentsFor(code: Code, chunkSectors: number): number | undefined {
-  return chunkSectors * sectorBytes >= codedBytesMin ? code.dataFragments : undefined;
+function dataFragmentsFor(code: Code, chunkBytes: number): number | undefined {
+  return chunkBytes >= codedBytesMin ? code.dataFragments : undefined;
 }
 
 /** The bytes and the form in which a new chunk is stored. Compressed data stay compressed. */
 export function storedFormOf(code: Wanted, { parts, keyDomain }: NewChunk, plain: Buffer) {
   const formOf = (content: Buffer, compressedSectors?: number) => {
-    const dataFragments = dataFragmentsFor(code, content.length / sectorBytes);
+    const dataFragments = dataFragmentsFor(code, content.length);
     return { content, dataFragments, compressedSectors };
   };
   // A chunk that shrinks below `codedBytesMin` is kept in copies, and may take more than before.
@@ -50,7 +50,7 @@ function hasForm(code: Wanted, extent: Extent): boolean {
   const { chunkSectors, compressedSectors, dataFragments, holders, keyDomain } = extent;
   const mayShrink = keyDomain === undefined && chunkSectors * sectorBytes >= codedBytesMin;
   if (code.compress && mayShrink && compressedSectors === undefined) return false;
-  if (dataFragments !== dataFragmentsFor(code, storedSectorsOf(extent))) return false;
+  if (dataFragments !== dataFragmentsFor(code, copyBytesOf(extent))) return false;
   return dataFragments === undefined || holders.length <= widthOf(code);
 }
 
@@ -75,7 +75,7 @@ export function planCoding(
   for (const extent of new Map(extentsOf(records).map((each) => [nameOf(each), each])).values()) {
     const bytes = extent.chunkSectors * sectorBytes;
     counts.dataBytes += bytes;
-    counts.storedBytes += storedBytesOf(extent, extent.chunkSectors);
+    counts.storedBytes += storedBytesOf(extent);
     if (hasForm(code, extent)) {
       if (extent.dataFragments !== undefined) counts.codedBytes += bytes;
       continue;

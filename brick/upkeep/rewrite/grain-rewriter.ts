@@ -26,7 +26,13 @@ import { volumeOptionsDefault } from "../../volume/options.ts";
 import { noHooks, VolumeStats } from "../../volume/stats.ts";
 import { commitsInView } from "../walk/commit-wait.ts";
 import { storedFormOf } from "./code-plan.ts";
-import { contentOf, type NewChunk, type Source, type StoredChunk } from "./rewrite-plan.ts";
+import {
+  chunkOf,
+  contentOf,
+  type NewChunk,
+  type Source,
+  type StoredChunk,
+} from "./rewrite-plan.ts";
 import { type GrainInShard, movedRecords } from "./rewrite-records.ts";
 import { storeFragments, storeTimeoutMs } from "./store-fragments.ts";
 
@@ -147,7 +153,7 @@ export class GrainRewriter {
     for (const { sectorCount } of stored) counters.bytes += sectorCount * sectorBytes;
     // Every copy of the old chunks is garbage now, like data that were overwritten.
     for (const source of sources.values()) {
-      this.#deps.map.counters.releasedBytes += storedBytesOf(source, source.sectorCount);
+      this.#deps.map.counters.releasedBytes += storedBytesOf(chunkOf(source));
     }
     this.#tellGateway(task.at);
     return "named";
@@ -172,7 +178,7 @@ export class GrainRewriter {
     const found = new Map<string, Buffer>();
     const reads = sources.map((source) => {
       return new Promise<boolean>((resolve) => {
-        this.#reader.fetch({ ...source, chunkSectors: source.sectorCount }, (outcome) => {
+        this.#reader.fetch(chunkOf(source), (outcome) => {
           if (outcome.ok) {
             found.set(keyName(plainKeyOf(source)), outcome.bytes);
             outcome.memory?.hold();

@@ -9,7 +9,7 @@ import {
   withForm,
   withKeyDomain,
 } from "../../map/table/grain.ts";
-import { type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";
+import { type HeldChunk, partBytesOf, type SizedChunk } from "../../map/table/stored-parts.ts";
 import { lend } from "../../memory/lent-memory.ts";
 import { sectorBytes } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
@@ -81,8 +81,12 @@ export function logBytesOf(chunks: readonly SectorRun[]): number {
 }
 
 /** The log space that the chunk takes on each of its holders, as a copy or a fragment. */
-export function heldBytesOf({ sectorCount, compressedSectors, dataFragments }: Source): number {
-  return recordBytesInBatch(partBytesOf(compressedSectors || sectorCount, dataFragments));
+export function heldBytesOf(source: Source): number {
+  return recordBytesInBatch(partBytesOf(chunkOf(source)));
+}
+
+export function chunkOf(source: Source): SizedChunk {
+  return { ...source, chunkSectors: source.sectorCount };
 }
 
 /**

@@ -10,6 +10,7 @@ import { isIntact } from "../../chunk/fragment.ts";
 import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { mayHoldChunks, readPlacement } from "../../cluster/placement.ts";
 import type { TimerHandle } from "../../host/host.ts";
+import type { SizedChunk } from "../../map/table/stored-parts.ts";
 import { type Keyed, KeyTable } from "../../memory/key-table.ts";
 import { LentMemory } from "../../memory/lent-memory.ts";
 import { stage } from "../../metrics/stage-times.ts";
@@ -19,7 +20,7 @@ import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import { ByBrick } from "./by-brick.ts";
 import type { ChunkContext } from "./chunk-context.ts";
 import { CodedSearch, type FetchFragment } from "./coded-search.ts";
-import { type FetchOutcome, searchName, type WantedChunk } from "./wanted-chunk.ts";
+import { type FetchOutcome, searchName } from "./fetch-outcome.ts";
 
 const sweepEveryMs = 10;
 /** The name of a search for a fragment. Readers share the search for its chunk instead. */
@@ -80,7 +81,7 @@ export class ChunkReader {
   }
 
   /** Starts or joins a search for the chunk's plain bytes. Requests are batched until `flush`. */
-  fetch(chunk: WantedChunk, done: Done): void {
+  fetch(chunk: SizedChunk, done: Done): void {
     const name = searchName(chunk);
     const running = this.#searches.get(name);
     if (running !== undefined) {
@@ -106,7 +107,7 @@ export class ChunkReader {
     return search;
   };
 
-  isSearching(chunk: WantedChunk): boolean {
+  isSearching(chunk: SizedChunk): boolean {
     return this.#searches.get(searchName(chunk)) !== undefined;
   }
 

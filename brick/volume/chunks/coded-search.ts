@@ -1,9 +1,10 @@
 import { fragmentName, fragmentsMax, joinFragments } from "../../chunk/fragment.ts";
 import { isReachable } from "../../cluster/cluster-state.ts";
+import type { HeldChunk } from "../../map/table/stored-parts.ts";
 import { LentMemory } from "../../memory/lent-memory.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { ChunkContext } from "./chunk-context.ts";
-import type { FetchOutcome } from "./wanted-chunk.ts";
+import type { FetchOutcome } from "./fetch-outcome.ts";
 
 /**
  * Asks `from.holder` for a fragment, and calls `from.slow` if it hangs. Without `from`, it asks all
@@ -15,11 +16,7 @@ export type FetchFragment = (
   done: (outcome: FetchOutcome) => void,
 ) => { ended: boolean };
 
-interface CodedChunk {
-  readonly key: Buffer;
-  readonly holders: readonly BrickNumber[];
-  readonly dataFragments: number;
-}
+type CodedChunk = HeldChunk & { readonly dataFragments: number };
 
 /**
  * Reads an erasure-coded chunk. Joining its data fragments is cheapest, so it asks for those first,

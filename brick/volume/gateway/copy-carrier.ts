@@ -3,7 +3,7 @@ import { missingPin } from "../../cluster/redundancy.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
-import { type FetchOutcome, searchName } from "../chunks/wanted-chunk.ts";
+import { type FetchOutcome, searchName } from "../chunks/fetch-outcome.ts";
 import type { Piece } from "../piece.ts";
 import type { VolumeFault } from "../volume.ts";
 import type { AttachedVolume } from "./attached-volume.ts";

@@ -4,7 +4,7 @@ import type { Extent } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { stage } from "../../metrics/stage-times.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
-import { searchName } from "../chunks/wanted-chunk.ts";
+import { searchName } from "../chunks/fetch-outcome.ts";
 import type { VolumeFault, VolumeRead } from "../volume.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import { type ChunkReceiver, ChunkSources } from "./chunk-sources.ts";

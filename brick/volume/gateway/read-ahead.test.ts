@@ -5,7 +5,7 @@ import { giveBack, LentMemory } from "../../memory/lent-memory.ts";
 import { memoryBytesMin, memoryParts } from "../../memory/memory-budget.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
 import { GiB, grainBytes, KiB, MiB, sectorsPerGrain } from "../../sizes.ts";
-import type { FetchOutcome } from "../chunks/wanted-chunk.ts";
+import type { FetchOutcome } from "../chunks/fetch-outcome.ts";
 import { volumeOptionsDefault } from "../options.ts";
 import { VolumeStats } from "../stats.ts";
 import { bytesOf, makeBench, makeCluster } from "../testing/gateway-bench.ts";

@@ -6,7 +6,7 @@ import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 import { grainBytes, MiB, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
-import type { FetchOutcome } from "../chunks/wanted-chunk.ts";
+import type { FetchOutcome } from "../chunks/fetch-outcome.ts";
 import type { VolumeStats } from "../stats.ts";
 import type { MapCache } from "./map-cache.ts";
 import type { PrefetchedChunk, ReadAheadBudget } from "./read-ahead-budget.ts";

@@ -4,7 +4,7 @@ import { type Extent, plainKeyOf } from "../../map/table/grain.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
 import { grainBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
-import { searchName } from "../chunks/wanted-chunk.ts";
+import { searchName } from "../chunks/fetch-outcome.ts";
 import { assemble } from "../gateway/read-parts.ts";
 
 /** A chunk's data in pooled memory, which is reused after `release`. */

@@ -64,10 +64,7 @@ export class CodeScene {
   /** What the copies and fragments take that the map names. */
   get namedBytes(): number {
     const byName = new Map(this.extents.map((extent) => [partsOf(extent)[0]!.key.join(), extent]));
-    return [...byName.values()].reduce(
-      (sum, extent) => sum + storedBytesOf(extent, extent.chunkSectors),
-      0,
-    );
+    return [...byName.values()].reduce((sum, extent) => sum + storedBytesOf(extent), 0);
   }
 
   write(offsetBytes: number, lengthBytes = 4 * KiB): Promise<void> {

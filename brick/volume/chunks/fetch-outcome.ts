@@ -1,8 +1,6 @@
-import { type ChunkForm, type Extent, plainKeyOf } from "../../map/table/grain.ts";
+import { plainKeyOf } from "../../map/table/grain.ts";
+import type { HeldChunk } from "../../map/table/stored-parts.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
-
-/** A chunk as an extent names it. */
-export type WantedChunk = Pick<Extent, "key" | "holders" | "chunkSectors"> & ChunkForm;
 
 export type FetchOutcome =
   /**
@@ -19,7 +17,7 @@ export type FetchOutcome =
  * Names a chunk in one storage form. A rewrite changes the form and keeps the key, so a search that
  * failed for one form says nothing about another.
  */
-export function searchName(chunk: WantedChunk): string {
+export function searchName(chunk: HeldChunk): string {
   const name = plainKeyOf(chunk).toString("latin1");
   return chunk.dataFragments === undefined ? name : name + chunk.dataFragments;
 }
