@@ -70,12 +70,3 @@ export function reachedPercent(project: ProjectRecord | undefined): number {
   const isReached = (percent: number) => 100 * (project!.usedBytes ?? 0) >= percent * quotaBytes;
   return Object.values(quotaPercents).findLast(isReached) ?? 0;
 }
-
-/** How many bytes of a quota each byte of the volume takes: its copies, or (k + m) / k. */
-export function costOf(volume: {
-  readonly copies: number;
-  readonly dataFragments?: number;
-}): number {
-  const { copies, dataFragments = 1 } = volume;
-  return (dataFragments + copies - 1) / dataFragments;
-}

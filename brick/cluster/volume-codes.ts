@@ -16,7 +16,7 @@ import { stays } from "./redundancy.ts";
 export interface Code {
   readonly copies: number;
   /** The k of the code. Absent, or 1, for plain copies. */
-  readonly dataFragments?: number;
+  readonly dataFragments?: number | undefined;
 }
 
 /** Wider codes do not fit the eight holders of an extent. */
@@ -27,6 +27,11 @@ export function codeName({ copies, dataFragments }: Code): string {
   return `${dataFragments ?? 1}+${copies - 1}`;
 }
 
+/** The `codeName`, if it is one that a volume can have. Undefined for plain copies. */
+export function offeredCodeOf(code: Code): (typeof codeNames)[number] | undefined {
+  return codeNames.find((name) => name === codeName(code));
+}
+
 /** The reverse of `codeName`. */
 export function codeOf(name: (typeof codeNames)[number]): { copies: number; dataFragments: 2 | 4 } {
   return { copies: Number(name[2]) + 1, dataFragments: Number(name[0]) as 2 | 4 };
@@ -35,6 +40,11 @@ export function codeOf(name: (typeof codeNames)[number]): { copies: number; data
 /** k + m: the number of bricks that each cold chunk needs. */
 export function widthOf({ copies, dataFragments }: Code): number {
   return (dataFragments ?? 1) + copies - 1;
+}
+
+/** The bytes on bricks for each cold byte: (k + m) / k, or the number of copies. */
+export function costOf(code: Code): number {
+  return widthOf(code) / (code.dataFragments ?? 1);
 }
 
 /** Whether `brick` may have a fragment of a chunk whose other fragments are on `others`. */
@@ -94,10 +104,10 @@ export function codeObstacle(state: ClusterState, code: Code): string | null {
 /** The code and compression that a restored or mirrored volume takes over from its original. */
 export function inheritedForm(
   state: ClusterState,
-  original: { copies: number; dataFragments?: 2 | 4 | undefined; compress?: true | undefined },
+  original: Code & { dataFragments?: 2 | 4 | undefined; compress?: true | undefined },
 ): ColdForm {
   const { dataFragments, compress } = original;
-  const isCarried = dataFragments && codeObstacle(state, { ...original, dataFragments }) === null;
+  const isCarried = dataFragments && codeObstacle(state, original) === null;
   return { ...(isCarried && { dataFragments }), ...(compress && { compress }) };
 }
 

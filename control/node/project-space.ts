@@ -4,7 +4,7 @@ import {
   keptVolumes,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import { costOf } from "../../brick/cluster/projects.ts";
+import { costOf } from "../../brick/cluster/volume-codes.ts";
 import type { PastCount } from "../../brick/upkeep/gc/snapshot-space-walk.ts";
 
 /**

@@ -14,7 +14,12 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { mirrorOf, uuidsOf } from "../../brick/cluster/mirrors.ts";
 import { backedUpPoint } from "../../brick/cluster/restore.ts";
-import { codeName, codeNames, codeObstacle } from "../../brick/cluster/volume-codes.ts";
+import {
+  codeName,
+  codeNames,
+  codeObstacle,
+  offeredCodeOf,
+} from "../../brick/cluster/volume-codes.ts";
 import { newWwn } from "../../brick/cluster/wwn.ts";
 import { commonName } from "./access.ts";
 import { backupDigest } from "./backup-schema.ts";
@@ -225,7 +230,7 @@ function coldFormOf(asked: Pick<CommandOf<"createVolume">, keyof typeof coldForm
 function wrongColdForm(volume: VolumeRecord): string | null {
   if (volume.compress && volume.keyDomain !== undefined) return encryptedNotCompressed;
   if (volume.dataFragments === undefined) return null;
-  if (!codeNames.some((name) => name === codeName(volume))) {
+  if (offeredCodeOf(volume) === undefined) {
     return `with ${volume.copies} copies its code would be ${codeName(volume)}; the codes are ${codeNames.join(", ")}`;
   }
   if (volume.pin === undefined) return null;

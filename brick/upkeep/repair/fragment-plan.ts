@@ -15,10 +15,6 @@ import { extentsByChunk, type RepairTask } from "./repair-plan.ts";
  * rewrite changes that, and has one parity fragment less than its readers want copies.
  */
 
-function codeOf(copies: number, { dataFragments = 1 }: HeldChunk): Code {
-  return { copies, dataFragments };
-}
-
 /** For each fragment its holder, or 0 if that is leaving, or has too many beside it. */
 function soundHolders(state: ClusterState, code: Code, { holders }: HeldChunk): BrickNumber[] {
   const sound: BrickNumber[] = [];
@@ -30,7 +26,7 @@ function soundHolders(state: ClusterState, code: Code, { holders }: HeldChunk): 
 }
 
 export function lacksFragments(state: ClusterState, copies: number, chunk: HeldChunk): boolean {
-  return soundHolders(state, codeOf(copies, chunk), chunk).includes(0);
+  return soundHolders(state, { copies, dataFragments: chunk.dataFragments }, chunk).includes(0);
 }
 
 /** Plans a task for each fragment that is missing, or must leave its brick or failure domain. */
@@ -45,15 +41,15 @@ export function planFragmentRepairs(
 }
 
 function repairsOf(state: ClusterState, copies: number, grain: number, extent: Extent) {
-  const { key, holders } = extent;
-  const code = codeOf(copies, extent);
+  const { key, holders, dataFragments } = extent;
+  const code = { copies, dataFragments };
   const sound = soundHolders(state, code, extent);
   if (!sound.includes(0)) return [];
   const canTake = (brick: BrickNumber) =>
     takesNew(brickOf(state, brick)!) && mayTakeFragment(state, code, holders, brick);
   const isUp = (brick: BrickNumber) => isReachable(brickOf(state, brick));
   // A chunk with exactly k fragments is as close to loss as one with a single copy.
-  const living = holders.filter(isUp).length - extent.dataFragments! + 1;
+  const living = holders.filter(isUp).length - dataFragments! + 1;
   return fragmentBricks(state, code, key, sound, canTake).flatMap<RepairTask | "stuck">(
     (target, index) => {
       if (sound[index] !== 0) return [];
@@ -74,7 +70,7 @@ export function planFragmentMoves(
   extent: Extent,
   isGrowing: (brick: BrickNumber) => boolean,
 ): Relocation[] {
-  const code = codeOf(copies, extent);
+  const code = { copies, dataFragments: extent.dataFragments };
   const holders = [...extent.holders];
   if (holders.length !== widthOf(code)) return [];
   const ideal = fragmentBricks(state, code, extent.key, [], () => true, holders);
@@ -109,7 +105,7 @@ function relocationOf(
 
 /** The smallest sets of bricks whose loss would lose the chunk, if it has too few fragments. */
 export function fatalSets(state: ClusterState, copies: number, chunk: HeldChunk): BrickNumber[][] {
-  const code = codeOf(copies, chunk);
+  const code = { copies };
   const left = [...new Set(chunk.holders)].filter((brick) => brick && !isGone(state, brick));
   const isApart = left.every((brick, at) => mayTakeFragment(state, code, left.slice(0, at), brick));
   const size = left.length - chunk.dataFragments! + 1;

@@ -1,7 +1,7 @@
 import { compressChunk } from "../../chunk/compression.ts";
 import { codedBytesMin } from "../../chunk/fragment.ts";
 import type { ColdForm } from "../../cluster/branches.ts";
-import { type Code, widthOf } from "../../cluster/volume-codes.ts";
+import { type Code, costOf, widthOf } from "../../cluster/volume-codes.ts";
 import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
 import { copyBytesOf, formKeyOf, storedBytesOf } from "../../map/table/stored-parts.ts";
 import { sectorBytes } from "../../sizes.ts";
@@ -29,20 +29,16 @@ function dataFragmentsFor(code: Code, chunkBytes: number): number | undefined {
 /** The bytes and the form in which a new chunk is stored. Compressed data stay compressed. */
 export function storedFormOf(code: Wanted, { parts, keyDomain }: NewChunk, plain: Buffer) {
   const formOf = (content: Buffer, compressedSectors?: number) => {
-    const dataFragments = dataFragmentsFor(code, content.length);
-    return { content, dataFragments, compressedSectors };
+    return { content, dataFragments: dataFragmentsFor(code, content.length), compressedSectors };
   };
-  // A chunk that shrinks below `codedBytesMin` is kept in copies, and may take more than before.
-  const spaceOf = ({ content, dataFragments }: ReturnType<typeof formOf>) =>
-    content.length * (dataFragments ? widthOf(code) / dataFragments : code.copies);
   const isWanted = code.compress || parts.every(({ source }) => source.compressedSectors);
   if (!isWanted || keyDomain !== undefined) return formOf(plain);
-  const asPlain = formOf(plain, 0);
+  // A chunk that shrinks below `codedBytesMin` is kept in copies, and may take more than before.
+  const spaceOf = ({ length }: Buffer) =>
+    length * costOf({ copies: code.copies, dataFragments: dataFragmentsFor(code, length) });
   const shrunk = compressChunk(plain);
-  const asShrunk = shrunk && formOf(shrunk, shrunk.length / sectorBytes);
-  return asShrunk && spaceOf(asShrunk) <= compressedShareMax * spaceOf(asPlain)
-    ? asShrunk
-    : asPlain;
+  const pays = shrunk !== null && spaceOf(shrunk) <= compressedShareMax * spaceOf(plain);
+  return pays ? formOf(shrunk, shrunk.length / sectorBytes) : formOf(plain, 0);
 }
 
 /** Too few fragments are no reason for a rewrite: repair adds them. */

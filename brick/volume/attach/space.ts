@@ -1,7 +1,8 @@
 import { type ClusterState, isReachable, type VolumeRecord } from "../../cluster/cluster-state.ts";
 import { writableBytesOn } from "../../cluster/fill-weights.ts";
-import { costOf, projectOf, quotaOf } from "../../cluster/projects.ts";
+import { projectOf, quotaOf } from "../../cluster/projects.ts";
 import { freeBytesOf } from "../../cluster/space-pressure.ts";
+import { costOf } from "../../cluster/volume-codes.ts";
 import type { Host } from "../../host/host.ts";
 import { pauseFor } from "../../host/pause.ts";
 import type { BrickNumber } from "../../sizes.ts";

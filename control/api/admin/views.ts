@@ -9,7 +9,7 @@ import { copiesLeft } from "../../../brick/cluster/losses.ts";
 import { machineName } from "../../../brick/cluster/machines.ts";
 import { mirrorOf } from "../../../brick/cluster/mirrors.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
-import { codeName, codeNames } from "../../../brick/cluster/volume-codes.ts";
+import { offeredCodeOf } from "../../../brick/cluster/volume-codes.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import { quotaPoolOf } from "../../../brick/volume/attach/space.ts";
 import { codingFinder } from "../../health/coding.ts";
@@ -96,7 +96,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
       ),
       copies,
       copiesMade: copiesLeft(state, volume),
-      code: codeNames.find((code) => code === codeName(volume)),
+      code: offeredCodeOf(volume),
       compress: volume.compress,
       coding: codingOf(volume),
       pin: pinnedCopyOf({ state, stats }, volume),

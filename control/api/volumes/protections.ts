@@ -1,11 +1,11 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { domainsOf, isLasting } from "../../../brick/cluster/failure-domain.ts";
-import { costOf } from "../../../brick/cluster/projects.ts";
 import {
   type Code,
   codeNames,
   codeObstacle,
   codeOf,
+  costOf,
   widthOf,
 } from "../../../brick/cluster/volume-codes.ts";
 import { availability } from "../../../brick/codes/availability.ts";

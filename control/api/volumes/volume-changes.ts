@@ -1,6 +1,6 @@
 import { volumeCalled, volumeNamed } from "../../../brick/cluster/cluster-state.ts";
 import { mirrorOf } from "../../../brick/cluster/mirrors.ts";
-import { codeName, codeNames, codeOf } from "../../../brick/cluster/volume-codes.ts";
+import { codeOf, offeredCodeOf } from "../../../brick/cluster/volume-codes.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import type { CommandOf } from "../../state/commands.ts";
 import { previewCommand } from "../../state/committed-entry.ts";
@@ -44,7 +44,7 @@ export async function createVolume(
   wanted: NewVolume,
   encrypt: boolean,
 ): Promise<Volume> {
-  const { name, uuid, sizeBytes, copies, dataFragments = 1, compress, project } = wanted;
+  const { name, uuid, sizeBytes, copies, compress, project } = wanted;
   const wrong = wrongVolumeSize(sizeBytes) ?? wrongCopies(copies);
   if (wrong !== null) throw new Refusal("invalid", wrong);
   if (encrypt && compress) throw new Refusal("invalid", encryptedNotCompressed);
@@ -53,7 +53,7 @@ export async function createVolume(
     return admin.changeVolume({ type: "createVolume", ...wanted, degradedWrites: true, ...key });
   });
   if (made.ok || made.fault.code !== "exists") return unwrap(made);
-  const code = codeNames.find((known) => known === codeName({ copies, dataFragments }));
+  const code = offeredCodeOf(wanted);
   const expected = { sizeBytes, copies, code, compress: compress || undefined, project };
   return (await madeBefore(admin, name, uuid, { ...expected, encrypted: encrypt })) ?? unwrap(made);
 }
@@ -89,14 +89,8 @@ async function newKey(admin: Admin, wanted: NewVolume): Promise<number> {
     throw new Refusal("exists", `there is a volume ${name} already`);
   }
   // Key numbers are never reused, so none is spent on a volume that will be refused.
-  const tried = previewCommand(
-    admin.node.control.state(),
-    admin.scoped({
-      type: "createVolume",
-      ...wanted,
-      degradedWrites: true,
-    }),
-  );
+  const command = admin.scoped({ type: "createVolume", ...wanted, degradedWrites: true } as const);
+  const tried = previewCommand(admin.node.control.state(), command);
   if (!tried.ok) throw refusalOf(tried.fault);
   const made = await admin.node.keys.make(uuid, copies);
   if (made.ok) return made.domain;
