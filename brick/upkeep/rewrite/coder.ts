@@ -1,3 +1,4 @@
+import { chunkKey } from "../../chunk/key.ts";
 import { isPastBranch, ownBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
@@ -5,7 +6,6 @@ import { isPinOpen } from "../../cluster/pins.ts";
 import { writingCount } from "../../cluster/redundancy.ts";
 import { growSlackMin, slackOf } from "../../cluster/slack.ts";
 import { fragmentBricks } from "../../cluster/volume-codes.ts";
-import { crc32 } from "../../crc32.ts";
 import type { TimeShare } from "../../host/time-share.ts";
 import { recordsOfGrain } from "../../map/replica/grain-records.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
@@ -190,7 +190,8 @@ export function codeGoal(state: ClusterState): string {
       branches.copiesOf(state, branch),
       branches.coldFormOf(state, branch),
     ]);
-  goal = wishes.length === 0 ? "" : `${crc32(JSON.stringify(wishes))}`;
+  const hash = chunkKey(Buffer.from(JSON.stringify(wishes)));
+  goal = wishes.length === 0 ? "" : hash.toString("hex", 0, 16);
   goals.set(state, goal);
   return goal;
 }
