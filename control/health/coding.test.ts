@@ -7,7 +7,7 @@ import { noCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
 import { codeGoal } from "../../brick/upkeep/rewrite/coder.ts";
 import { withLayout } from "../state/testing/machine-layout.ts";
 import { TestCluster } from "../state/testing/test-cluster.ts";
-import { codingFinder } from "./coding.ts";
+import { codingOf } from "./coding.ts";
 import type { HealthInput } from "./health-input.ts";
 import { jobsOf } from "./jobs.ts";
 import { problemsOf } from "./problems.ts";
@@ -37,7 +37,7 @@ function converting(dueMiB: number, change: Partial<VolumeRecord> = { dataFragme
   return withStats(facts, 1, { coding: { ...scanned, bytesPerSecond: MiB, branches: [counts] } });
 }
 
-const codingIn = (facts: HealthInput) => codingFinder(facts)(facts.state.volumes.disk0!);
+const codingIn = (facts: HealthInput) => codingOf(facts, facts.state.volumes.disk0!);
 
 test("coding is a job with its time left, and no problem", () => {
   const what = "converting volume disk0 to code 2+1";

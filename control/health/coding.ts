@@ -6,7 +6,7 @@ import { codeObstacle, fragmentBricks } from "../../brick/cluster/volume-codes.t
 import { zeroKey } from "../../brick/map/table/grain.ts";
 import { progressOf } from "../../brick/metrics/progress.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
-import type { CodeCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
+import { sumOfCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
 import { changesForm } from "../../brick/upkeep/rewrite/code-plan.ts";
 import type { Job, Volume } from "../api/resources/cluster-resources.ts";
 import { progressView } from "../api/resources/fields.ts";
@@ -18,36 +18,33 @@ import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
 
 type Facts = Pick<HealthInput, "state" | "stats">;
 
-/** Returns the function that tells a volume's progress, or undefined if all is in plain copies. */
-export function codingFinder({ state, stats }: Facts): (volume: VolumeRecord) => Volume["coding"] {
-  const { branches, isComplete, bytesPerSecond } = codeCounts(state, stats);
-  const allDueBytes = [...branches.values()].reduce((sum, { dueBytes }) => sum + dueBytes, 0);
-  const isRepairing = [...stats.values()].some(({ repairPending }) => repairPending > 0);
-  return (volume) => {
-    const isWanted = changesForm(volume);
-    // A volume whose code was turned off has `coldAtMs`, and may still have fragments.
-    if (!isWanted && volume.coldAtMs === undefined) return undefined;
-    const points = historyOf(state, volume).flatMap((line) => [line, ...line.origins]);
-    const read = new Set(points.map(({ branch }) => branch));
-    const sumOf = (name: keyof CodeCounts) =>
-      [...read].reduce((sum, branch) => sum + (branches.get(branch)?.[name] ?? 0), 0);
-    const [waitingBytes, dueBytes] = [sumOf("waitingBytes"), sumOf("dueBytes")];
-    if (!isWanted && isComplete && waitingBytes === 0) return undefined;
-    const dataBytes = sumOf("dataBytes");
-    const rate = dueBytes && (bytesPerSecond * dueBytes) / allDueBytes;
-    const doneBytes = Math.max(0, dataBytes - waitingBytes);
-    const progress = isComplete ? progressOf(doneBytes, dueBytes, rate) : progressOf(0, 0, 0);
-    const behind = rate === 0 ? standstill(state, volume, isRepairing) : "";
-    return {
-      ...{ counted: isComplete, dataBytes, waitingBytes, dueBytes },
-      ...{ codedBytes: sumOf("codedBytes"), storedBytes: sumOf("storedBytes") },
-      ...progressView(progress, dueBytes === 0 ? "" : (shortage(state, volume) ?? behind)),
-    };
-  };
+/** The sums of all bricks' counts, which every volume of one status needs. */
+const totals = new WeakMap<Facts, ReturnType<typeof codeCounts>>();
+
+/** The volume's progress, or undefined if all its data are, and stay, in plain copies. */
+export function codingOf(facts: Facts, volume: VolumeRecord): Volume["coding"] {
+  const { state, stats } = facts;
+  const isWanted = changesForm(volume);
+  // A volume whose code was turned off has `coldAtMs`, and may still have fragments.
+  if (!isWanted && volume.coldAtMs === undefined) return undefined;
+  if (!totals.has(facts)) totals.set(facts, codeCounts(state, stats));
+  const { branches, isComplete, bytesPerSecond, allDueBytes } = totals.get(facts)!;
+  const points = historyOf(state, volume).flatMap((line) => [line, ...line.origins]);
+  const read = [...new Set(points.map(({ branch }) => branch))];
+  const counts = sumOfCounts(read.flatMap((branch) => branches.get(branch) ?? []));
+  const { dataBytes, waitingBytes, dueBytes } = counts;
+  if (!isWanted && isComplete && waitingBytes === 0) return undefined;
+  const rate = dueBytes && (bytesPerSecond * dueBytes) / allDueBytes;
+  const doneBytes = Math.max(0, dataBytes - waitingBytes);
+  const progress = isComplete ? progressOf(doneBytes, dueBytes, rate) : progressOf(0, 0, 0);
+  const waitsFor =
+    dueBytes === 0 ? "" : (shortage(state, volume) ?? (rate > 0 ? "" : standstill(facts, volume)));
+  return { counted: isComplete, ...counts, ...progressView(progress, waitsFor) };
 }
 
 /** Why nothing is converted, although enough bricks could take the data. Empty if unknown. */
-function standstill(state: ClusterState, volume: VolumeRecord, isRepairing: boolean): string {
+function standstill({ state, stats }: Facts, volume: VolumeRecord): string {
+  const isRepairing = [...stats.values()].some(({ repairPending }) => repairPending > 0);
   if (isRepairing) return "missing copies come first";
   if (volume.dataFragments === 4 || slackOf(state) >= growSlackMin) return "";
   return "a brick is over 90 % full, so no data go to a form that takes more space: free some";
@@ -74,9 +71,8 @@ function shortage(state: ClusterState, volume: VolumeRecord): string | null {
 
 /** The volumes with cold data that do not have their form yet. */
 function dueVolumes(facts: Facts) {
-  const codingOf = codingFinder(facts);
   return Object.values(facts.state.volumes).flatMap((volume) => {
-    const coding = codingOf(volume);
+    const coding = codingOf(facts, volume);
     return coding?.dueBytes ? { volume, coding } : [];
   });
 }

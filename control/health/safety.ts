@@ -12,7 +12,7 @@ import type { Problem } from "../api/resources/cluster-resources.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
 import { isDamaged } from "../state/shard-commands.ts";
-import { codingFinder } from "./coding.ts";
+import { codingOf } from "./coding.ts";
 import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
@@ -57,9 +57,8 @@ export function isDataSafe(facts: Facts, problems: readonly Problem[]): boolean 
  */
 function volumesNeeding(facts: Facts, bricks: readonly number[]): VolumeRecord[] {
   const { state } = facts;
-  const codingOf = codingFinder(facts);
   return Object.values(state.volumes).filter((volume) => {
-    const domains = codingOf(volume) ? Math.min(2, volume.copies) : volume.copies;
+    const domains = codingOf(facts, volume) ? Math.min(2, volume.copies) : volume.copies;
     return bricks.length >= volume.copies && !areTogether(state, bricks, domains);
   });
 }

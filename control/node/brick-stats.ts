@@ -17,7 +17,7 @@ import type { PastCount } from "../../brick/upkeep/gc/snapshot-space-walk.ts";
 import type { PinnedCopies } from "../../brick/upkeep/pin/pinned-copies.ts";
 import type { Heal } from "../../brick/upkeep/repair/heal.ts";
 import type { Repair } from "../../brick/upkeep/repair/repair.ts";
-import { addCounts, type CodeCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
+import { addCounts, type CodeCounts, sumOfCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
 import { type Coder, codeGoal } from "../../brick/upkeep/rewrite/coder.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
@@ -360,13 +360,12 @@ export function mappedBytes(stats: ReadonlyMap<number, BrickStats>): Map<number,
 
 /**
  * Sums the counts of erasure coding over all bricks, by branch. They are complete if every shard
- * has been counted with the settings of `state`. Coding has then caught up with a
- * branch if its `dueBytes` are 0.
+ * has been counted with the settings of `state`. A branch without `dueBytes` is then converted.
  */
 export function codeCounts(
   state: ClusterState,
   stats: ReadonlyMap<number, Pick<BrickStats, "coding">>,
-): { branches: Map<number, CodeCounts>; isComplete: boolean; bytesPerSecond: number } {
+) {
   const all = [...stats.values()].map(({ coding }) => coding);
   const branches = new Map<number, CodeCounts>();
   for (const counts of all.flatMap((coding) => coding.branches)) {
@@ -376,5 +375,6 @@ export function codeCounts(
     all.flatMap(({ goal, shards }) => (goal === codeGoal(state) ? shards : [])),
   );
   const bytesPerSecond = all.reduce((sum, coding) => sum + coding.bytesPerSecond, 0);
-  return { branches, isComplete: shards.size >= state.shards.length, bytesPerSecond };
+  const allDueBytes = sumOfCounts(branches.values()).dueBytes;
+  return { branches, isComplete: shards.size >= state.shards.length, bytesPerSecond, allDueBytes };
 }

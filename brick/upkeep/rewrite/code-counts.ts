@@ -16,8 +16,16 @@ export interface CodeCounts {
   storedBytes: number;
 }
 
+const countNames = Object.keys(noCounts()) as (keyof CodeCounts)[];
+
 export function noCounts(): CodeCounts {
   return { codedBytes: 0, waitingBytes: 0, dueBytes: 0, dataBytes: 0, storedBytes: 0 };
+}
+
+export function sumOfCounts(all: Iterable<CodeCounts>): CodeCounts {
+  const sum = noCounts();
+  for (const counts of all) for (const name of countNames) sum[name] += counts[name];
+  return sum;
 }
 
 /** Adds `more` to a branch's counts, and takes `less` away. */
@@ -28,9 +36,7 @@ export function addCounts(
   less = noCounts(),
 ): CodeCounts {
   const sum = all.get(branch) ?? noCounts();
-  for (const name of Object.keys(sum) as (keyof CodeCounts)[]) {
-    sum[name] = Math.max(0, sum[name] + more[name] - less[name]);
-  }
+  for (const name of countNames) sum[name] = Math.max(0, sum[name] + more[name] - less[name]);
   all.set(branch, sum);
   return sum;
 }

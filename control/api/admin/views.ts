@@ -12,7 +12,7 @@ import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
 import { offeredCodeOf } from "../../../brick/cluster/volume-codes.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import { quotaPoolOf } from "../../../brick/volume/attach/space.ts";
-import { codingFinder } from "../../health/coding.ts";
+import { codingOf } from "../../health/coding.ts";
 import { pinnedCopyOf } from "../../health/pinned-copy.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import {
@@ -68,7 +68,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
   const state = node.control.state();
   const mapped = mappedBytes(stats);
   const writableByCopies: number[] = [];
-  const codingOf = codingFinder({ state, stats });
+  const facts = { state, stats };
   const sourceOf = sourceFinder(stateAt(reports));
   return volumes.map((volume) => {
     const { name, formerName, uuid, sizeBytes, copies, readOnly } = volume;
@@ -98,8 +98,8 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
       copiesMade: copiesLeft(state, volume),
       code: offeredCodeOf(volume),
       compress: volume.compress,
-      coding: codingOf(volume),
-      pin: pinnedCopyOf({ state, stats }, volume),
+      coding: codingOf(facts, volume),
+      pin: pinnedCopyOf(facts, volume),
       limits: volume.limits,
       mirror: mirror && { name: mirror.name, role: mirror.role },
       encrypted: volume.keyDomain !== undefined,
