@@ -68,29 +68,23 @@ export function quotaText(project: ProjectRecord): string {
   return `project ${name} uses ${sizeText(project.usedBytes ?? 0)} ${quota}`;
 }
 
+/** The fields of commands on which their quotas depend. */
+interface Checked {
+  readonly type: string;
+  readonly name?: string | undefined;
+  readonly kind?: string | undefined;
+  readonly keep?: object | null;
+  readonly uuids?: readonly string[];
+}
+
 /** Returns why the command may not lead from `before` to `after`, or null if it may. */
-export function exceededQuota(
-  before: ClusterState,
-  after: ClusterState,
-  {
-    type,
-    kind = "named",
-    name: made = "",
-    keep,
-    uuids = [],
-  }: {
-    readonly type: string;
-    readonly name?: string | undefined;
-    readonly kind?: string | undefined;
-    readonly keep?: object | null;
-    readonly uuids?: readonly string[];
-  },
-): string | null {
+export function exceededQuota(before: ClusterState, after: ClusterState, command: Checked) {
+  const { type, kind = "named", keep, uuids = [] } = command;
   const hasProjects = Object.keys(after.projects).length > 0;
   if (!hasProjects || !checkedCommands.has(type) || kind !== "named") return null;
   const usedBefore = usageByProject(before);
-  const needsSpace =
-    spaceCommands.has(type) && !(type === "beginSnapshot" && made.startsWith(undoPrefix));
+  const isUndo = type === "beginSnapshot" && command.name!.startsWith(undoPrefix);
+  const needsSpace = spaceCommands.has(type) && !isUndo;
   const scheduled = new Set(keep ? uuids.map((uuid) => volumeByUuid(after, uuid)?.project) : []);
   for (const [name, used] of usageByProject(after)) {
     const [project, old] = [own(after.projects, name)!, usedBefore.get(name) ?? noUsage];
@@ -100,11 +94,11 @@ export function exceededQuota(
     }
     for (const { figure, what, text } of quotas) {
       const had = old[figure];
-      const most = project[`${figure}Max`];
+      const most = project[`${figure}Max`] ?? Number.POSITIVE_INFINITY;
       // A new schedule takes a snapshot at once, so above the quota it must lower the figure.
       const isDue = figure === "snapshots" && scheduled.has(name) && used[figure] === had;
-      const needed = used[figure] + (isDue && had > most! ? 1 : 0);
-      if (most === undefined || needed <= Math.max(had, most)) continue;
+      const needed = used[figure] + (isDue && had > most ? 1 : 0);
+      if (needed <= Math.max(had, most)) continue;
       return `project ${name} would exceed its quota of ${what}: it has ${text(had)}, this needs ${text(needed - had)} more, and the quota is ${text(most)}; delete some, or ask an admin to raise it`;
     }
   }

@@ -72,7 +72,7 @@ interface Waiter {
   readonly done: (refusal: VolumeFault | null) => void;
 }
 
-/** The volumes of a project at one brick, which take turns. Any other volume is alone in one. */
+/** A project's volumes at one brick, which take turns. Any other volume has its own group. */
 export class ThrottleGroup {
   readonly allowance = new Allowance();
   /** The volumes with commands that wait, in the order of their turns. */
@@ -88,7 +88,7 @@ export class ThrottleGroup {
     let nextMs = Number.POSITIVE_INFINITY;
     // A volume that has had its turn goes to the end of the set, where this loop meets it again.
     for (const throttle of this.waiting) {
-      const waitMs = throttle.step(this.#clock.nowMs());
+      const waitMs = throttle.serveNext(this.#clock.nowMs());
       if (waitMs > 0) nextMs = Math.min(nextMs, waitMs);
       else if (this.waiting.delete(throttle)) this.waiting.add(throttle);
     }
@@ -170,7 +170,7 @@ export class Throttle {
   }
 
   /** Starts or refuses one command and returns 0, or returns the time until that may be due. */
-  step(nowMs: number): number {
+  serveNext(nowMs: number): number {
     const [later] = this.#laterSteps;
     const [first = later!] = this.#waiters;
     const next = later ?? first;
