@@ -4,7 +4,7 @@ import type { VolumeRecord } from "../../brick/cluster/cluster-state.ts";
 import { noPressure } from "../../brick/cluster/space-pressure.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { noCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
-import { codeGoal } from "../../brick/upkeep/rewrite/coder.ts";
+import { codeGoal } from "../../brick/upkeep/rewrite/code-goal.ts";
 import { withLayout } from "../state/testing/machine-layout.ts";
 import { TestCluster } from "../state/testing/test-cluster.ts";
 import { codingOf } from "./coding.ts";
@@ -33,7 +33,7 @@ function converting(dueMiB: number, change: Partial<VolumeRecord> = { dataFragme
   const { branch } = facts.state.volumes.disk0!;
   const dueBytes = dueMiB * MiB;
   const counts = { ...noCounts(), branch, dataBytes: 8 * MiB, waitingBytes: dueBytes, dueBytes };
-  const scanned = { goal: codeGoal(facts.state), shards: [0, 1, 2, 3] };
+  const scanned = { goal: codeGoal(facts.state).fingerprint, shards: [0, 1, 2, 3] };
   return withStats(facts, 1, { coding: { ...scanned, bytesPerSecond: MiB, branches: [counts] } });
 }
 
@@ -115,4 +115,5 @@ test("data in 4+2 are not called safe without bricks of two machines that three 
   assert.equal(isDataSafe(withVolume(facts, { copies: 3, dataFragments: 4 }), []), false);
   // After `--code off`, fragments may be left until the primaries have counted none.
   assert.equal(isDataSafe(withVolume(facts, { copies: 3, coldAtMs: 5 }), []), false);
+  assert.equal(isDataSafe(withVolume(facts, { copies: 3, compress: true }), []), true);
 });

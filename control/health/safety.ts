@@ -58,9 +58,16 @@ export function isDataSafe(facts: Facts, problems: readonly Problem[]): boolean 
 function volumesNeeding(facts: Facts, bricks: readonly number[]): VolumeRecord[] {
   const { state } = facts;
   return Object.values(state.volumes).filter((volume) => {
-    const domains = codingOf(facts, volume) ? Math.min(2, volume.copies) : volume.copies;
+    const domains = mayHaveFragments(facts, volume) ? Math.min(2, volume.copies) : volume.copies;
     return bricks.length >= volume.copies && !areTogether(state, bricks, domains);
   });
+}
+
+/** Turning a code off sets `coldAtMs`. Fragments remain until no data have the wrong form. */
+function mayHaveFragments(facts: Facts, volume: VolumeRecord): boolean {
+  if (volume.dataFragments !== undefined) return true;
+  const coding = volume.coldAtMs === undefined ? undefined : codingOf(facts, volume);
+  return coding !== undefined && (!coding.counted || coding.waitingBytes > 0);
 }
 
 /** Reports data whose copies are, or may be, all on bricks that are down. */

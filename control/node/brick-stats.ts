@@ -18,7 +18,8 @@ import type { PinnedCopies } from "../../brick/upkeep/pin/pinned-copies.ts";
 import type { Heal } from "../../brick/upkeep/repair/heal.ts";
 import type { Repair } from "../../brick/upkeep/repair/repair.ts";
 import { addCounts, type CodeCounts, sumOfCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
-import { type Coder, codeGoal } from "../../brick/upkeep/rewrite/coder.ts";
+import { codeGoal } from "../../brick/upkeep/rewrite/code-goal.ts";
+import type { Coder } from "../../brick/upkeep/rewrite/coder.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
 import { projectBytes } from "./project-space.ts";
@@ -372,7 +373,7 @@ export function codeCounts(
     addCounts(branches, counts.branch, counts);
   }
   const shards = new Set(
-    all.flatMap(({ goal, shards }) => (goal === codeGoal(state) ? shards : [])),
+    all.flatMap(({ goal, shards }) => (goal === codeGoal(state).fingerprint ? shards : [])),
   );
   const bytesPerSecond = all.reduce((sum, coding) => sum + coding.bytesPerSecond, 0);
   const allDueBytes = sumOfCounts(branches.values()).dueBytes;

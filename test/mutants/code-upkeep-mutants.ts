@@ -2,6 +2,8 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 const rebuilt = "the fragments of a lost brick are rebuilt, also parity and those of snapshots";
 const crowding = "a rehint may not crowd a brick or a failure domain, and entries in flight count";
+const otherVolumes =
+  "other volumes neither restart the scans, nor repeat a request to code all data";
 const atRest = "a 4+2 volume with snapshots takes 1.6 times its data, and upkeep then ends";
 
 /** Each mutant breaks one rule of coding cold data, or of keeping their fragments. */
@@ -13,6 +15,20 @@ export const codeUpkeepMutants: readonly Mutant[] = [
       text: "entry.branch !== branch && !isPastBranch(entry.branch)",
       instead: "entry.branch !== branch",
       scenario: atRest,
+    },
+    {
+      name: "coding: a new volume restarts every scan",
+      file: "brick/upkeep/rewrite/code-goal.ts",
+      text: "isNew ? next.coldAtMs.has(branch)",
+      instead: "isNew ? true",
+      scenario: otherVolumes,
+    },
+    {
+      name: "coding: a restart repeats every request",
+      file: "brick/upkeep/rewrite/code-walk.ts",
+      text: "    this.counted = null;",
+      instead: "    this.counted = null;\n    this.metRequests = new Map();",
+      scenario: otherVolumes,
     },
     {
       name: "coding: no garbage collection follows",

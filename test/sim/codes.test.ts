@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { decodeChunkPut } from "../../brick/chunk/chunk-messages.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
+import type { Command } from "../../control/state/commands.ts";
 import { StoppedBricks } from "../../tools/endisk/rescue/stopped-bricks.ts";
 import { isCodingDone, misplacedFragment, readExtents, reportedCounts } from "./code-watch.ts";
 import { missingOnPin } from "./copies.ts";
@@ -130,6 +131,27 @@ test("data are coded once they are cold, and new writes stay in copies", async (
   );
   await codes.until(() => codes.forms.join() === "2 of 3");
   await codes.check();
+});
+
+test("other volumes neither restart the scans, nor repeat a request to code all data", async () => {
+  const codes = await CodeScene.begin({ defragOptions: { coldAfterMs: 3_600_000 } });
+  const { cluster, scene } = codes;
+  await codes.protect({ dataFragments: 2 });
+  await codes.write(0, grainBytes);
+  const name = "other";
+  const coded = { copies: 2, dataFragments: 2, degradedWrites: true, sizeBytes: MiB } as const;
+  const scanned = () => [...cluster.nodes.values()].flatMap(({ coder }) => coder.progress().shards);
+  const restarts = async (command: Command) => {
+    cluster.anyNode()!.control.submit(command);
+    const { clock } = cluster.world;
+    const until = () => !scanned().includes(0);
+    return (await clock.run({ until, untilMs: clock.nowMs + 2000 })) === "until";
+  };
+  assert.ok(!(await restarts({ type: "createVolume", name, uuid: "7".repeat(32), ...coded })));
+  assert.ok(await restarts({ type: "protectVolume", name, now: true }));
+  await scene.run(5000);
+  assert.ok(isCodingDone(cluster));
+  assert.deepEqual(codes.forms, ["1 of 2", "2 of 3"]);
 });
 
 test("small writes under a snapshot are packed and coded, and the snapshot keeps its data", async () => {

@@ -15,7 +15,7 @@ function pauseAfterPass(walk: CodeWalk, hasFailed: boolean): number {
 }
 
 test("a grain that keeps failing is retried ever less often, until a pass succeeds", () => {
-  const walk = new CodeWalk(0, 0, 3_600_000);
+  const walk = new CodeWalk(0, 0, 3_600_000, () => new Map());
   const failures = [true, true, true, true, true, true, false, true];
   assert.deepEqual(
     failures.map((hasFailed) => pauseAfterPass(walk, hasFailed) / 1000),

@@ -1,6 +1,9 @@
 import { nextCountMs } from "../gc/grain-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import type { CodeCounts } from "./code-counts.ts";
+import type { CodeGoal } from "./code-goal.ts";
+
+type Requests = CodeGoal["coldAtMs"];
 
 /** The delay after a pass in which a rewrite failed. It doubles, as a lost chunk fails for good. */
 const retryMsMin = 2000;
@@ -21,8 +24,10 @@ export class CodeWalk extends ShardWalk {
   counted: Map<number, CodeCounts> | null = null;
   /** What the running pass has found. */
   found = nothingFound();
-  /** Whether an operator's request to treat all data as cold has been carried out. */
-  isRequestMet = false;
+  /** The operators' requests to treat all data as cold that have been carried out. */
+  metRequests: Requests = new Map();
+  readonly #requests: () => Requests;
+  #requestsAtBegin: Requests = new Map();
   readonly #coldAfterMs: number;
   /** Ascending: each op had committed by that time. */
   readonly #ages: { op: number; readonly byMs: number }[];
@@ -32,8 +37,9 @@ export class CodeWalk extends ShardWalk {
   #nextScanMs = 0;
   #retryMs = 0;
 
-  constructor(nowMs: number, op: number, coldAfterMs: number) {
+  constructor(nowMs: number, op: number, coldAfterMs: number, requests: () => Requests) {
     super();
+    this.#requests = requests;
     this.#coldAfterMs = coldAfterMs;
     this.#ages = [{ op, byMs: nowMs }];
   }
@@ -62,7 +68,6 @@ export class CodeWalk extends ShardWalk {
   override restart(): void {
     super.restart();
     this.isRewriting = false;
-    this.isRequestMet = false;
     this.counted = null;
     this.rank = 0;
   }
@@ -71,6 +76,7 @@ export class CodeWalk extends ShardWalk {
     super.begin(nowMs);
     this.found = nothingFound();
     this.#begunMs = nowMs;
+    this.#requestsAtBegin = this.#requests();
     this.#isChanged = false;
   }
 
@@ -82,7 +88,7 @@ export class CodeWalk extends ShardWalk {
     // The other shards go first, and scans before all rewrites, so that the counts are complete.
     this.rank = this.isRewriting ? nowMs : 0;
     if (!wasRewriting) this.counted = counts;
-    if (!this.isRewriting && !hasFailed && !isBlocked) this.isRequestMet = true;
+    if (!this.isRewriting && !hasFailed && !isBlocked) this.metRequests = this.#requestsAtBegin;
     this.#nextScanMs = nextCountMs(this.#begunMs, nowMs, this.#coldAfterMs);
     if (hasFailed) this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs || retryMsMin);
     else if (!this.isRewriting) this.#retryMs = 0;

@@ -1,7 +1,6 @@
-import { chunkKey } from "../../chunk/key.ts";
 import { isPastBranch, ownBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
-import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
+import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isPinOpen } from "../../cluster/pins.ts";
 import { writingCount } from "../../cluster/redundancy.ts";
 import { growSlackMin, slackOf } from "../../cluster/slack.ts";
@@ -15,6 +14,7 @@ import { Throughput } from "../../metrics/throughput.ts";
 import { sectorBytes } from "../../sizes.ts";
 import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
 import { addCounts, type CodeCounts } from "./code-counts.ts";
+import { codeGoal, outdatesScans } from "./code-goal.ts";
 import { changesForm, planCoding } from "./code-plan.ts";
 import { CodeWalk } from "./code-walk.ts";
 import { type DefragOptions, defragOptionsDefault } from "./defrag-options.ts";
@@ -55,15 +55,19 @@ export class Coder {
   readonly #branches = new Branches();
   readonly #walkOf: WalkOf<CodeWalk>;
   readonly #rate = new Throughput();
+  /** The cluster state last seen, and the goal for which the scans last started over. */
+  #scans: { state: ClusterState; goal: string } | null = null;
 
   constructor(deps: CoderDeps) {
     this.#deps = deps;
     this.#options = { ...defragOptionsDefault, ...deps.options };
     this.#rewriter = new GrainRewriter(deps, "new");
     const { clock } = deps.host;
+    const requests = () => codeGoal(deps.state()).coldAtMs;
     this.#walkOf = deps.walk.add({
-      newWalk: ({ facts }) => new CodeWalk(clock.nowMs(), facts.lastOp, this.#options.coldAfterMs),
-      goalOf: () => codeGoal(deps.state()),
+      newWalk: ({ facts }) =>
+        new CodeWalk(clock.nowMs(), facts.lastOp, this.#options.coldAfterMs, requests),
+      goalOf: () => this.#scanGoal(),
       mayRun: (replica, walk) =>
         isLeadConfirmed(replica) && !(walk.isRewriting && deps.isRepairing()),
       visit: (page) => this.#visit(page),
@@ -92,11 +96,23 @@ export class Coder {
       for (const [branch, more] of this.#walkOf(replica)!.counted!) addCounts(all, branch, more);
     }
     return {
-      goal: codeGoal(state()),
+      goal: codeGoal(state()).fingerprint,
       shards: scanned.map(({ shard }) => shard),
       bytesPerSecond: this.#rate.bytesPerSecond(host.clock.nowMs()),
       branches: [...all].map(([branch, counts]) => ({ branch, ...counts })),
     };
+  }
+
+  #scanGoal(): string {
+    const state = this.#deps.state();
+    const scans = this.#scans ?? { state, goal: codeGoal(state).fingerprint };
+    // The version makes the goal differ also if the forms have returned to an earlier fingerprint.
+    if (scans.state !== state && outdatesScans(scans.state, state)) {
+      scans.goal = codeGoal(state).fingerprint && String(state.version);
+    }
+    scans.state = state;
+    this.#scans = scans;
+    return scans.goal;
   }
 
   #visit(page: Page<CodeWalk>): Promise<boolean> | boolean {
@@ -156,7 +172,7 @@ export class Coder {
     const records = readRecords(at);
     if (form === null || records.length === 0) return null;
     const isRequested = state.clusterTimeMs - (form.coldAtMs ?? -Infinity) < requestLastsMs;
-    const isAllCold = isRequested && !walk.isRequestMet;
+    const isAllCold = isRequested && walk.metRequests.get(at.branch) !== form.coldAtMs;
     const coldOp = isAllCold ? Infinity : walk.coldOp(this.#deps.host.clock.nowMs());
     const wanted = { ...this.#rewriter.redundancyOf(records), ...form };
     const { counts, chunks } = planCoding(records, wanted, coldOp, this.#options);
@@ -173,25 +189,4 @@ function canStore(state: ClusterState, task: RewriteTask): boolean {
   if (isGrowing && slackOf(state) < growSlackMin) return false;
   if (task.dataFragments !== undefined) return !fragmentBricks(state, task, zeroKey).includes(0);
   return task.copies <= writingCount(state) && task.pins.every((pin) => isPinOpen(state, pin));
-}
-
-const goals = new WeakMap<ClusterState, string>();
-
-/** A fingerprint of the forms that branches want. Empty if all want copies. */
-export function codeGoal(state: ClusterState): string {
-  let goal = goals.get(state);
-  if (goal !== undefined) return goal;
-  const branches = new Branches();
-  const wishes = keptVolumes(state)
-    .filter((volume) => changesForm(volume) || volume.coldAtMs !== undefined)
-    .flatMap(({ branch, origins }) => [branch, ...origins.map((origin) => origin.branch)])
-    .map((branch) => [
-      branch,
-      branches.copiesOf(state, branch),
-      branches.coldFormOf(state, branch),
-    ]);
-  const hash = chunkKey(Buffer.from(JSON.stringify(wishes)));
-  goal = wishes.length === 0 ? "" : hash.toString("hex", 0, 16);
-  goals.set(state, goal);
-  return goal;
 }
