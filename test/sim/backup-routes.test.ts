@@ -95,3 +95,43 @@ test("a value out of range is refused with the field's name and the allowed valu
     assert.match(message, expected);
   }
 });
+
+test("a restored volume gets the code and compression of its original, but no more", async () => {
+  const { cluster, world, operator, order } = await begin();
+  const made = await world.complete(operator.backup());
+  const { name } = Object.values(cluster.anyNode()!.control.state().volumes).at(-1)!;
+  await order("POST /v1/volumes/{name}/set", { name, code: "2+1", compress: true });
+  await order("POST /v1/volumes/{name}/limit", { name, iops: 100 });
+  await order("POST /v1/volumes/{name}/move", {
+    name,
+    project: await world.complete(operator.project()),
+  });
+  const { code, compress, limits, project } = await order("POST /v1/backups/{backup}/restore", {
+    ...made,
+    as: "old",
+  });
+  assert.deepEqual([code, compress, limits, project], ["2+1", true, undefined, undefined]);
+});
+
+test("a project that takes a destroyed volume's uuid cannot weaken its restore", async () => {
+  const { cluster, world, operator, order } = await begin();
+  const made = await world.complete(operator.backup());
+  const { name, uuid, sizeBytes } = Object.values(cluster.anyNode()!.control.state().volumes).at(
+    -1,
+  )!;
+  await order("POST /v1/volumes/{name}/delete", { name, now: true });
+  const project = await world.complete(operator.project());
+  await order("POST /v1/volumes", {
+    name: "bait",
+    uuid,
+    sizeBytes,
+    project,
+    copies: 1,
+    compress: true,
+  });
+  const { encrypted, copies, compress } = await order("POST /v1/backups/{backup}/restore", {
+    ...made,
+    as: "old",
+  });
+  assert.deepEqual([encrypted, copies, compress], [true, 2, undefined]);
+});

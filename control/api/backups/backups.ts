@@ -161,7 +161,7 @@ export async function restoreBackup(
   if (digest === "") {
     throw new Refusal("conflict", `cannot restore backup ${request.backup}: its record is damaged`);
   }
-  const original = volumeByUuid(admin.state, from);
+  const original = originalOf(admin.state, from, repository.id);
   // The new volume is encrypted like its original, or like the repository if there is none.
   const encrypt = original ? original.keyDomain !== undefined : repository.isEncrypted;
   const copies = original?.copies ?? copiesUsual;
@@ -170,6 +170,15 @@ export async function restoreBackup(
   const { project } = request;
   const form = original && inheritedForm(admin.state, original);
   return createVolume(admin, { name, uuid, sizeBytes, copies, ...form, project, restore }, encrypt);
+}
+
+/** A tenant can reuse a destroyed volume's uuid, so its volume counts only if it was backed up. */
+function originalOf(state: ClusterState, uuid: string, repository: string) {
+  const volume = volumeByUuid(state, uuid);
+  const isKnown = state.backedUp.some(
+    (done) => done.uuid === uuid && done.repository === repository,
+  );
+  return isKnown || volume?.project === undefined ? volume : undefined;
 }
 
 async function chosenBackup(admin: Admin, choice: BackupChoice, purpose: "restore" | "change") {
