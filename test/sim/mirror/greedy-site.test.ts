@@ -127,6 +127,45 @@ test("greetings that race for one name do not use up the cluster's key numbers",
   assert.ok(oslo.state.keyDomainNext - before <= 2, `${oslo.state.keyDomainNext - before} keys`);
 });
 
+test("a mirrored volume gets only a form that this site can carry, and no project or limits", async () => {
+  const { sites, bern, oslo } = await begin();
+  await oslo.order((api) => api("POST /v1/projects", { name: "lab" }));
+  const smuggled = { project: "lab", limits: { iops: 1 }, coldAtMs: 2 ** 50, pin: 1 };
+  const cases: [object, object | RegExp][] = [
+    [
+      { dataFragments: 2, compress: true },
+      { copies: 2, dataFragments: 2, compress: true },
+    ],
+    [
+      { dataFragments: 4, copies: 3, compress: true },
+      { copies: 3, compress: true },
+    ],
+    [smuggled, { copies: 2 }],
+    [{ dataFragments: 2, copies: 1 }, /its code would be 2\+0/],
+    [{ compress: true, isEncrypted: true }, /encrypted data cannot be compressed/],
+    [{ dataFragments: 3 }, /malformed/],
+  ];
+  const fields = ["copies", "dataFragments", "compress", ...Object.keys(smuggled)];
+  for (const [at, [form, expected]] of cases.entries()) {
+    const answer = await sites.complete(greet(bern, newMirror(bern, `m${at}`, form)));
+    const made = Object.entries(oslo.state.volumes[`m${at}`] ?? {});
+    const got = Object.fromEntries(made.filter(([field]) => fields.includes(field)));
+    assert.deepEqual(got, expected instanceof RegExp ? {} : expected);
+    if (expected instanceof RegExp) assert.match(String(answer), expected);
+  }
+});
+
+test("a mirror passes on the code and compression of its volumes", async () => {
+  const scene = await MirrorScene.prepare();
+  const form = { name: "log", code: "2+1", compress: true } as const;
+  await scene.bern.order((api) => api("POST /v1/volumes/{name}/set", form));
+  await scene.create("async", {});
+  await scene.untilInSync();
+  const { data, log } = scene.oslo.state.volumes;
+  assert.deepEqual([log!.dataFragments, log!.compress], [2, true]);
+  assert.deepEqual([data!.dataFragments, data!.compress], [undefined, undefined]);
+});
+
 test("a site writes nothing to a volume after its mirror was deleted", async () => {
   const { sites, bern, oslo } = await begin();
   sendChain((await sites.complete(greet(bern, newMirror(bern, "db")))) as MirrorSession, 10_000);
