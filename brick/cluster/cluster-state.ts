@@ -307,7 +307,10 @@ export interface VolumeRecord extends Owned {
   readonly dataFragments?: 2 | 4;
   /** Set if cold data are compressed. */
   readonly compress?: true;
-  /** The cluster time at which an operator last asked that all data so far count as cold. */
+  /**
+   * The cluster time at which an operator last asked that all data so far count as cold. It is set,
+   * if only to 0, once a code or compression was turned off, because data may still have that form.
+   */
   readonly coldAtMs?: number;
   /** The brick that holds the volume's pinned copy (pins.ts), if it has one. */
   readonly pin?: BrickNumber;

@@ -65,6 +65,14 @@ test("an encrypted volume is not compressed", () => {
   cluster.ok(protect({ compress: true }, "green"));
 });
 
+test("a volume remembers that it was compressed, but its data do not become cold by that", () => {
+  const cluster = clusterOn("abc");
+  for (const compress of [true, false]) cluster.ok(protect({ compress }));
+  const { coldAtMs, branch } = cluster.state.volumes.red!;
+  assert.equal(coldAtMs, 0);
+  assert.deepEqual(new Branches().coldFormOf(cluster.state, branch), {});
+});
+
 test("a drain that would leave too few bricks for a code is refused", () => {
   const cluster = clusterOn("aaabbcc");
   cluster.ok(protect(fourTwo));

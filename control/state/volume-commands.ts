@@ -198,6 +198,7 @@ function protectVolume(state: ClusterState, command: CommandOf<"protectVolume">)
     copies,
     ...(made < copies && { copiesMade: made }),
     ...coldFormOf({ dataFragments, compress }),
+    ...(was && !compress && { coldAtMs: volume.coldAtMs ?? 0 }),
     ...(now && { coldAtMs: Math.max(state.clusterTimeMs, (volume.coldAtMs ?? 0) + 1) }),
   };
   const isSameCode = codeName(changed) === codeName(volume);

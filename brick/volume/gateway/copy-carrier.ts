@@ -132,7 +132,8 @@ export class CopyCarrier {
 
 /** Whether a copy from `source` is likely to move data, so that it counts towards limits. */
 export function mayCarry(attached: AttachedVolume, source?: VolumeRecord): boolean {
-  return carriesAll(attached, source) || (source?.dataFragments ?? source?.compress) !== undefined;
+  const { dataFragments, compress, coldAtMs } = source ?? {};
+  return carriesAll(attached, source) || (dataFragments ?? compress ?? coldAtMs) !== undefined;
 }
 
 /** Whether a copy from `source` moves all its data, wherever the chunks are. */

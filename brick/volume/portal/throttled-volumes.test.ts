@@ -71,13 +71,14 @@ test("a command larger than the burst passes, and the next one pays its debt", a
   assertAbout(await bench.timeOf(bench.crowd(1)), 2000);
 });
 
-test("unmaps and copies by reference use no bandwidth, but encrypted copies do", async () => {
-  for (const keyDomain of [undefined, 1]) {
+test("unmaps and copies by reference use no bandwidth, but copies of data do", async () => {
+  // The last source once had a code or compression, and may still have chunks in that form.
+  for (const form of [null, { keyDomain: 1 }, { compress: true }, { coldAtMs: 0 }] as const) {
     const bench = await LimitBench.begin({ bytesPerSecond: 8 * MiB });
     const disk = bench.cluster.state.volumes.disk!;
     const other = { ...disk, name: "other", uuid: "cd".repeat(16), branch: 77 };
     bench.cluster.setState({
-      volumes: { disk, other: { ...other, ...(keyDomain && { keyDomain }) } },
+      volumes: { disk, other: { ...other, ...form } },
     });
     await bench.run(100);
     await bench.until(bench.at(1).unmap(0, 32 * MiB, task()));
@@ -85,7 +86,7 @@ test("unmaps and copies by reference use no bandwidth, but encrypted copies do",
     const copying = task();
     bench.at(1).copyFrom({ uuid: other.uuid, offsetBytes: 0 }, MiB, 16 * MiB, copying);
     copying.cancel();
-    assertAbout(await bench.timeOf(bench.crowd(1)), keyDomain === undefined ? 0 : 1000);
+    assertAbout(await bench.timeOf(bench.crowd(1)), form === null ? 0 : 1000);
   }
 });
 
