@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { decodeChunkPut } from "../../brick/chunk/chunk-messages.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
+import { rewriteChunksMax } from "../../brick/upkeep/rewrite/code-plan.ts";
 import type { Command } from "../../control/state/commands.ts";
 import { StoppedBricks } from "../../tools/endisk/rescue/stopped-bricks.ts";
 import { isCodingDone, misplacedFragment, readExtents, reportedCounts } from "./code-watch.ts";
@@ -171,6 +172,19 @@ test("small writes under a snapshot are packed and coded, and the snapshot keeps
   await codes.check();
   // The first write after a snapshot must still set the rewritten record aside.
   await codes.write(5 * grainBytes);
+  await codes.check();
+});
+
+test("a grain with many versions is coded in several rewrites of bounded size", async () => {
+  const codes = await CodeScene.begin();
+  for (let version = 0; version < rewriteChunksMax; version += 1) {
+    await codes.snapshot(`version-${version}`);
+    await codes.write(0, grainBytes);
+  }
+  await codes.protect({ dataFragments: 2 });
+  assert.deepEqual(codes.forms, ["2 of 3"]);
+  const rewrites = [...codes.cluster.nodes.values()].map(({ coder }) => coder.counters.grains);
+  assert.equal(Math.max(...rewrites), grainCount + 1);
   await codes.check();
 });
 

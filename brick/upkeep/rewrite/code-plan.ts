@@ -15,6 +15,8 @@ type Wanted = Code & ColdForm;
 
 /** Compression must save a quarter of the space, because it makes every small read a whole one. */
 const compressedShareMax = 3 / 4;
+/** A rewrite holds its chunks in memory, and a journal can keep thousands in one grain. */
+export const rewriteChunksMax = 16;
 
 /** Whether cold data get another form than the copies that they were written as. */
 export function changesForm(form: ColdForm | null): boolean {
@@ -54,6 +56,7 @@ function hasForm(code: Wanted, extent: Extent): boolean {
  * Counts the chunks of one grain's records, and plans the rewrite of the cold ones. A chunk is cold
  * if a cold record names it, or if it has been coded before. A cold present record in many pieces
  * is packed first, because each fragment costs an index entry. Any other chunk stays whole.
+ * Chunks beyond `rewriteChunksMax` are left for the next plan.
  */
 export function planCoding(
   records: readonly ReadRecord[],
@@ -88,6 +91,7 @@ export function planCoding(
   const chunks = (mayPack && planPack(present, sources, options)) || [];
   const packed = new Set(chunks.flatMap(({ parts }) => parts.map(({ source }) => source)));
   for (const source of sources.values()) {
+    if (chunks.length >= rewriteChunksMax) break;
     if (packed.has(source) || !due.has(keyName(source.key))) continue;
     // A chunk that keeps its key changes in all its places at once (`inNewForm`).
     if (!code.compress) due.delete(keyName(source.key));

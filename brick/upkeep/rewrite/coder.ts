@@ -15,7 +15,7 @@ import { sectorBytes } from "../../sizes.ts";
 import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
 import { addCounts, type CodeCounts } from "./code-counts.ts";
 import { codeGoal, outdatesScans } from "./code-goal.ts";
-import { changesForm, planCoding } from "./code-plan.ts";
+import { changesForm, planCoding, rewriteChunksMax } from "./code-plan.ts";
 import { CodeWalk } from "./code-walk.ts";
 import { type DefragOptions, defragOptionsDefault } from "./defrag-options.ts";
 import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
@@ -117,7 +117,7 @@ export class Coder {
 
   #visit(page: Page<CodeWalk>): Promise<boolean> | boolean {
     const { walk } = page;
-    const { host, share, state } = this.#deps;
+    const { share, state } = this.#deps;
     const { found } = walk;
     const plans: Plan[] = [];
     for (const entry of page.entries) {
@@ -134,20 +134,31 @@ export class Coder {
     if (!walk.isRewriting) return true;
     const isShort = Object.values(state().bricks).some(({ pressure }) => pressure?.short);
     const inFlightMax = isShort || share.areHostsBusy ? grainsInFlightBusyMax : grainsInFlightMax;
-    return runTasks(page, plans, inFlightMax, async ({ task, counts, lastOp }) => {
+    return runTasks(page, plans, inFlightMax, (plan) => this.#carryOut(page, plan));
+  }
+
+  /** Rewrites one grain, in several steps if it has many chunks. */
+  async #carryOut(page: Page<CodeWalk>, first: Plan): Promise<void> {
+    const { walk } = page;
+    const { found } = walk;
+    const { host, share, state } = this.#deps;
+    for (let plan: Plan | null = first; plan !== null; ) {
+      const { task, counts, lastOp }: Plan = plan;
       const begunMs = host.clock.nowMs();
       const isDone = await this.#rewriter.rewrite(task);
-      const after = page.mayGoOn() ? this.#plan(task.at, walk) : null;
+      const after: Plan | null = page.mayGoOn() ? this.#plan(task.at, walk) : null;
       // A grain that has changed meanwhile is warm, and hosts must not keep a pass from ending.
       if (!isDone) found.hasFailed ||= (after?.lastOp ?? lastOp) === lastOp;
       else if (after !== null && walk.counted !== null) {
-        this.#rate.add(host.clock.nowMs(), counts.dueBytes);
+        this.#rate.add(host.clock.nowMs(), Math.max(0, counts.dueBytes - after.counts.dueBytes));
         const sum = addCounts(walk.counted, task.at.branch, after.counts, counts);
         // The last scan has not counted what hosts wrote since. Only the next one can say "done".
         sum.dueBytes ||= sectorBytes;
       }
       await share.rest(host.clock.nowMs() - begunMs, share.usualUrgency);
-    });
+      const hasMore = isDone && task.chunks.length >= rewriteChunksMax && page.mayGoOn();
+      plan = hasMore && after?.task.chunks.length && canStore(state(), after.task) ? after : null;
+    }
   }
 
   /** The record's grain, unless it needs no coding, or the walk has met it at an earlier record. */
