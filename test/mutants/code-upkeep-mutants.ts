@@ -134,7 +134,7 @@ export const codeUpkeepMutants: readonly Mutant[] = [
     {
       name: "coding: status takes fragments for copies in as many failure domains",
       file: "control/health/safety.ts",
-      text: "codingOf(facts, volume) ? Math.min(2, volume.copies) : volume.copies",
+      text: "mayHaveFragments(facts, volume) ? Math.min(2, volume.copies) : volume.copies",
       instead: "volume.copies",
       scenario: "status does not call coded data safe while m + 1 bricks of two domains are down",
     },

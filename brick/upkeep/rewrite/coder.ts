@@ -143,7 +143,8 @@ export class Coder {
     const { found } = walk;
     const { host, share, state } = this.#deps;
     for (let plan: Plan | null = first; plan !== null; ) {
-      const { task, counts, lastOp }: Plan = plan;
+      const { counts, lastOp } = plan;
+      const task: RewriteTask = plan.task;
       const begunMs = host.clock.nowMs();
       const isDone = await this.#rewriter.rewrite(task);
       const after: Plan | null = page.mayGoOn() ? this.#plan(task.at, walk) : null;
@@ -156,7 +157,7 @@ export class Coder {
         sum.dueBytes ||= sectorBytes;
       }
       await share.rest(host.clock.nowMs() - begunMs, share.usualUrgency);
-      const hasMore = isDone && task.chunks.length >= rewriteChunksMax && page.mayGoOn();
+      const hasMore: boolean = isDone && task.chunks.length >= rewriteChunksMax && page.mayGoOn();
       plan = hasMore && after?.task.chunks.length && canStore(state(), after.task) ? after : null;
     }
   }
