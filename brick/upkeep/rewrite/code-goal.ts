@@ -4,9 +4,9 @@ import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
 import { changesForm } from "./code-plan.ts";
 
 /**
- * A primary's counts of what is coded hold only for the forms that were wanted when it scanned. The
- * *goal* records those forms, so that primaries know when to scan again, and status knows which
- * counts are current.
+ * A primary scans its shard, and counts the data that still need coding. The counts go out of date
+ * when an operator changes a volume's code. The *goal* records the settings of all volumes.
+ * Primaries use it to decide when to scan again, and status to tell which counts are current.
  */
 export interface CodeGoal {
   /** A hash of `forms`. Empty if all branches want plain copies. */

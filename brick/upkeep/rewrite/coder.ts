@@ -55,8 +55,9 @@ export class Coder {
   readonly #branches = new Branches();
   readonly #walkOf: WalkOf<CodeWalk>;
   readonly #rate = new Throughput();
-  /** The cluster state last seen, and the goal for which the scans last started over. */
-  #scans: { state: ClusterState; goal: string } | null = null;
+  #seenState: ClusterState | null = null;
+  /** The version of the state that last restarted the scans. Empty if all want plain copies. */
+  #scanVersion = "";
 
   constructor(deps: CoderDeps) {
     this.#deps = deps;
@@ -105,14 +106,12 @@ export class Coder {
 
   #scanGoal(): string {
     const state = this.#deps.state();
-    const scans = this.#scans ?? { state, goal: codeGoal(state).fingerprint };
-    // The version makes the goal differ also if the forms have returned to an earlier fingerprint.
-    if (scans.state !== state && outdatesScans(scans.state, state)) {
-      scans.goal = codeGoal(state).fingerprint && String(state.version);
+    const seen = this.#seenState;
+    if (seen === null || (seen !== state && outdatesScans(seen, state))) {
+      this.#scanVersion = codeGoal(state).forms.size === 0 ? "" : String(state.version);
     }
-    scans.state = state;
-    this.#scans = scans;
-    return scans.goal;
+    this.#seenState = state;
+    return this.#scanVersion;
   }
 
   #visit(page: Page<CodeWalk>): Promise<boolean> | boolean {
@@ -134,32 +133,31 @@ export class Coder {
     if (!walk.isRewriting) return true;
     const isShort = Object.values(state().bricks).some(({ pressure }) => pressure?.short);
     const inFlightMax = isShort || share.areHostsBusy ? grainsInFlightBusyMax : grainsInFlightMax;
-    return runTasks(page, plans, inFlightMax, (plan) => this.#carryOut(page, plan));
+    return runTasks(page, plans, inFlightMax, async (first) => {
+      let plan: Plan | null = first;
+      while (plan !== null) plan = await this.#carryOut(page, plan);
+    });
   }
 
-  /** Rewrites one grain, in several steps if it has many chunks. */
-  async #carryOut(page: Page<CodeWalk>, first: Plan): Promise<void> {
+  /** Carries out one rewrite. Returns the next plan if the grain has more chunks than one takes. */
+  async #carryOut(page: Page<CodeWalk>, { task, counts, lastOp }: Plan): Promise<Plan | null> {
     const { walk } = page;
     const { found } = walk;
     const { host, share, state } = this.#deps;
-    for (let plan: Plan | null = first; plan !== null; ) {
-      const { counts, lastOp } = plan;
-      const task: RewriteTask = plan.task;
-      const begunMs = host.clock.nowMs();
-      const isDone = await this.#rewriter.rewrite(task);
-      const after: Plan | null = page.mayGoOn() ? this.#plan(task.at, walk) : null;
-      // A grain that has changed meanwhile is warm, and hosts must not keep a pass from ending.
-      if (!isDone) found.hasFailed ||= (after?.lastOp ?? lastOp) === lastOp;
-      else if (after !== null && walk.counted !== null) {
-        this.#rate.add(host.clock.nowMs(), Math.max(0, counts.dueBytes - after.counts.dueBytes));
-        const sum = addCounts(walk.counted, task.at.branch, after.counts, counts);
-        // The last scan has not counted what hosts wrote since. Only the next one can say "done".
-        sum.dueBytes ||= sectorBytes;
-      }
-      await share.rest(host.clock.nowMs() - begunMs, share.usualUrgency);
-      const hasMore: boolean = isDone && task.chunks.length >= rewriteChunksMax && page.mayGoOn();
-      plan = hasMore && after?.task.chunks.length && canStore(state(), after.task) ? after : null;
+    const begunMs = host.clock.nowMs();
+    const isDone = await this.#rewriter.rewrite(task);
+    const after = page.mayGoOn() ? this.#plan(task.at, walk) : null;
+    // A grain that has changed meanwhile is warm, and hosts must not keep a pass from ending.
+    if (!isDone) found.hasFailed ||= (after?.lastOp ?? lastOp) === lastOp;
+    else if (after !== null && walk.counted !== null) {
+      this.#rate.add(host.clock.nowMs(), Math.max(0, counts.dueBytes - after.counts.dueBytes));
+      const sum = addCounts(walk.counted, task.at.branch, after.counts, counts);
+      // The last scan has not counted what hosts wrote since. Only the next one can say "done".
+      sum.dueBytes ||= sectorBytes;
     }
+    await share.rest(host.clock.nowMs() - begunMs, share.usualUrgency);
+    if (!isDone || task.chunks.length < rewriteChunksMax || !page.mayGoOn()) return null;
+    return after?.task.chunks.length && canStore(state(), after.task) ? after : null;
   }
 
   /** The record's grain, unless it needs no coding, or the walk has met it at an earlier record. */
