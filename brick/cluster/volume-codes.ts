@@ -47,6 +47,16 @@ export function costOf(code: Code): number {
   return widthOf(code) / (code.dataFragments ?? 1);
 }
 
+/** Whether cold data get another form than the copies that they were written as. */
+export function changesForm(form: ColdForm | null): boolean {
+  return (form?.dataFragments ?? form?.compress) !== undefined;
+}
+
+/** Whether some data may be coded or compressed, also by a setting that is turned off now. */
+export function mayBeConverted(form: ColdForm): boolean {
+  return changesForm(form) || form.coldAtMs !== undefined;
+}
+
 /** Whether `brick` may have a fragment of a chunk whose other fragments are on `others`. */
 export function mayTakeFragment(
   state: ClusterState,

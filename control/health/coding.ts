@@ -2,12 +2,16 @@ import { historyOf } from "../../brick/cluster/branches.ts";
 import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-state.ts";
 import { isLasting, takesNew } from "../../brick/cluster/placement.ts";
 import { growSlackMin, slackOf } from "../../brick/cluster/slack.ts";
-import { codeObstacle, fragmentBricks } from "../../brick/cluster/volume-codes.ts";
+import {
+  changesForm,
+  codeObstacle,
+  fragmentBricks,
+  mayBeConverted,
+} from "../../brick/cluster/volume-codes.ts";
 import { zeroKey } from "../../brick/map/table/grain.ts";
 import { progressOf } from "../../brick/metrics/progress.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { sumOfCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
-import { changesForm } from "../../brick/upkeep/rewrite/code-plan.ts";
 import type { Job, Volume } from "../api/resources/cluster-resources.ts";
 import { progressView } from "../api/resources/fields.ts";
 import { codeCounts } from "../node/brick-stats.ts";
@@ -24,16 +28,14 @@ const totals = new WeakMap<Facts, ReturnType<typeof codeCounts>>();
 /** The volume's progress, or undefined if all its data are, and stay, in plain copies. */
 export function codingOf(facts: Facts, volume: VolumeRecord): Volume["coding"] {
   const { state, stats } = facts;
-  const isWanted = changesForm(volume);
-  // A volume whose code was turned off has `coldAtMs`, and may still have fragments.
-  if (!isWanted && volume.coldAtMs === undefined) return undefined;
+  if (!mayBeConverted(volume)) return undefined;
   if (!totals.has(facts)) totals.set(facts, codeCounts(state, stats));
   const { branches, isComplete, bytesPerSecond, allDueBytes } = totals.get(facts)!;
   const points = historyOf(state, volume).flatMap((line) => [line, ...line.origins]);
   const read = [...new Set(points.map(({ branch }) => branch))];
   const counts = sumOfCounts(read.flatMap((branch) => branches.get(branch) ?? []));
   const { dataBytes, waitingBytes, dueBytes } = counts;
-  if (!isWanted && isComplete && waitingBytes === 0) return undefined;
+  if (!changesForm(volume) && isComplete && waitingBytes === 0) return undefined;
   const rate = dueBytes && (bytesPerSecond * dueBytes) / allDueBytes;
   const doneBytes = Math.max(0, dataBytes - waitingBytes);
   const progress = isComplete ? progressOf(doneBytes, dueBytes, rate) : progressOf(0, 0, 0);
@@ -47,7 +49,8 @@ function standstill({ state, stats }: Facts, volume: VolumeRecord): string {
   const isRepairing = [...stats.values()].some(({ repairPending }) => repairPending > 0);
   if (isRepairing) return "missing copies come first";
   if (volume.dataFragments === 4 || slackOf(state) >= growSlackMin) return "";
-  return "a brick is over 90 % full, so no data go to a form that takes more space: free some";
+  const full = `over ${100 - 100 * growSlackMin} % full`;
+  return `a brick is ${full}, so no data go to a form that takes more space: free some`;
 }
 
 function closedBricks({ bricks }: ClusterState) {

@@ -1,7 +1,7 @@
 import { chunkKey } from "../../chunk/key.ts";
 import { Branches } from "../../cluster/branches.ts";
 import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
-import { changesForm } from "./code-plan.ts";
+import { mayBeConverted } from "../../cluster/volume-codes.ts";
 
 /**
  * A primary scans its shard, and counts the data that still need coding. The counts go out of date
@@ -26,7 +26,7 @@ export function codeGoal(state: ClusterState): CodeGoal {
   const forms = new Map<number, string>();
   const coldAtMs = new Map<number, number>();
   for (const volume of keptVolumes(state)) {
-    if (!changesForm(volume) && volume.coldAtMs === undefined) continue;
+    if (!mayBeConverted(volume)) continue;
     for (const { branch } of [volume, ...volume.origins]) {
       const form = branches.coldFormOf(state, branch);
       forms.set(branch, JSON.stringify([branches.copiesOf(state, branch), form]));

@@ -1,7 +1,7 @@
 import { compressChunk } from "../../chunk/compression.ts";
 import { codedBytesMin } from "../../chunk/fragment.ts";
 import type { ColdForm } from "../../cluster/branches.ts";
-import { type Code, costOf, widthOf } from "../../cluster/volume-codes.ts";
+import { type Code, changesForm, costOf, widthOf } from "../../cluster/volume-codes.ts";
 import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
 import { copyBytesOf, formKeyOf, storedBytesOf } from "../../map/table/stored-parts.ts";
 import { sectorBytes } from "../../sizes.ts";
@@ -17,11 +17,6 @@ type Wanted = Code & ColdForm;
 const compressedShareMax = 3 / 4;
 /** A rewrite holds its chunks in memory, and a journal can keep thousands in one grain. */
 export const rewriteChunksMax = 16;
-
-/** Whether cold data get another form than the copies that they were written as. */
-export function changesForm(form: ColdForm | null): boolean {
-  return (form?.dataFragments ?? form?.compress) !== undefined;
-}
 
 /** The k that a chunk of this length gets; undefined for copies. */
 function dataFragmentsFor(code: Code, chunkBytes: number): number | undefined {

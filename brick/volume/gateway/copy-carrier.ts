@@ -1,5 +1,6 @@
 import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
 import { missingPin } from "../../cluster/redundancy.ts";
+import { mayBeConverted } from "../../cluster/volume-codes.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
@@ -132,8 +133,7 @@ export class CopyCarrier {
 
 /** Whether a copy from `source` is likely to move data, so that it counts towards limits. */
 export function mayCarry(attached: AttachedVolume, source?: VolumeRecord): boolean {
-  const { dataFragments, compress, coldAtMs } = source ?? {};
-  return carriesAll(attached, source) || (dataFragments ?? compress ?? coldAtMs) !== undefined;
+  return carriesAll(attached, source) || mayBeConverted(source ?? {});
 }
 
 /** Whether a copy from `source` moves all its data, wherever the chunks are. */
