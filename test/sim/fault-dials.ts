@@ -62,6 +62,7 @@ export const dialGroups = [
   "space",
   "machines",
   "codes",
+  "projects",
 ] as const;
 export type DialGroup = (typeof dialGroups)[number];
 

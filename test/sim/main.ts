@@ -69,6 +69,7 @@ function summary(report: SimulationReport): string {
     `status: ${report.status.answers} answers, ${report.status.judged} of them while a promise was broken`,
     `snapshots: ${JSON.stringify(report.snapshots)}`,
     ...(report.codes === null ? [] : [`codes: ${JSON.stringify(report.codes)}`]),
+    ...(report.tenant === null ? [] : [`project: ${JSON.stringify(report.tenant)}`]),
     `faults: ${report.reboots} reboots, ${happened.join(", ")}; loss ${dials.lossChance}, duplicates ${dials.duplicateChance}, reordering ${dials.reorderChance}`,
     ...(report.gc === null ? [] : [`garbage: ${JSON.stringify(report.gc)}`]),
     `chunk bytes copied after reboots ${report.copiedBytes}, settled ${report.settleBytes}; map bytes transferred ${report.transferBytes}; grains defragmented ${report.defraggedGrains}`,

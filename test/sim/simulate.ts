@@ -40,6 +40,7 @@ import { keepDoing, patienceMs, type Scene } from "./scene.ts";
 import { SimCluster, volumeName } from "./sim-cluster.ts";
 import { type ChainCounts, SnapshotChain } from "./snapshot-chain.ts";
 import { type StatusCounts, StatusWatch } from "./status-watch.ts";
+import { hasTenant, Tenant, type TenantCounts } from "./tenant.ts";
 import { Turnover, type TurnoverCounts } from "./turnover.ts";
 
 export interface SimulationOptions {
@@ -78,6 +79,8 @@ export interface SimulationReport {
   readonly snapshots: ChainCounts | null;
   /** Null if the run had no erasure codes. */
   readonly codes: CodeChangeCounts | null;
+  /** Null if the run had no project. */
+  readonly tenant: TenantCounts | null;
   readonly faults: FaultCounts &
     DiskCounts &
     TurnoverCounts &
@@ -155,6 +158,7 @@ class Run {
   readonly #failover: Failover;
   readonly #chain: SnapshotChain | null;
   readonly #codes: CodeChanges | null;
+  readonly #tenant: Tenant | null;
   readonly #turnover: Turnover;
   readonly #disks: DiskTrouble;
   readonly #olderCopies: OlderCopies;
@@ -229,6 +233,7 @@ class Run {
       : null;
     this.#occupancy = new Occupancy(scene, () => this.#counts().faults.no_space ?? 0);
     this.#codes = coldAfterMs === null ? null : new CodeChanges(scene, isHarmed);
+    this.#tenant = hasTenant(options) ? new Tenant(scene) : null;
     const atlas = new FaultAtlas(this.#cluster);
     this.#turnover = new Turnover(scene, this.#dials, atlas, volumeName);
     this.#olderCopies = new OlderCopies(scene, this.#dials, atlas);
@@ -262,6 +267,7 @@ class Run {
         await this.#cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
       }
       await this.#occupancy.prepare();
+      if (this.#tenant !== null) await this.#tenant.prepare();
       this.#startScene();
       for (let at = 0; at < this.#options.clients; at += 1) this.#startClient();
       this.#gc?.begin();
@@ -290,6 +296,7 @@ class Run {
         replicasThatDiffer(this.#cluster) ??
         this.#checkCopied() ??
         this.#checkHistories() ??
+        (this.#tenant && (await this.#tenant.check())) ??
         (await this.#occupancy.check()) ??
         this.#violation;
       if (found !== null || this.#gc === null) return found;
@@ -340,6 +347,7 @@ class Run {
       failovers: this.#failover.failovers,
       snapshots: this.#chain?.counts ?? null,
       codes: this.#codes?.counts ?? null,
+      tenant: this.#tenant?.counts ?? null,
       faults: {
         ...this.#misfortune.counts,
         ...this.#disks.counts,
@@ -402,6 +410,7 @@ class Run {
       this.#olderCopies.run(this.#morePrng.fork()),
       ...this.#occupancy.run(this.#options.hours * 3_600_000),
       ...(this.#codes?.run(this.#options.hours * 3_600_000) ?? []),
+      ...(this.#tenant?.run() ?? []),
     ];
     for (const trouble of running) {
       this.#active += 1;

@@ -116,7 +116,8 @@ export function drawRun(seed: number, given: Partial<SoakRun>): SoakRun {
 }
 
 export function runLine(run: SoakRun, report: SimulationReport): string {
-  const happened = Object.entries({ reboots: report.reboots, ...report.faults, ...report.codes })
+  const { reboots, faults, codes, tenant } = report;
+  const happened = Object.entries({ reboots, ...faults, ...codes, ...tenant })
     .filter(([, count]) => count > 0)
     .map(([name, count]) => `${name} ${count}`);
   const { seed, bricks, hours, pauseMsMax } = run;

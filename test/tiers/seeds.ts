@@ -1,4 +1,4 @@
-import { dialGroups } from "../sim/fault-dials.ts";
+import { type DialGroup, dialGroups } from "../sim/fault-dials.ts";
 
 /**
  * Regression seeds of the simulator. Add a seed that failed once its bug is fixed, with a line that
@@ -12,9 +12,12 @@ export interface SimRun {
   /** Which optional faults are enabled. A seed reproduces a run only with the same setting. */
   readonly dials: "all" | "none";
   readonly short?: true;
-  /** Set if the run may draw erasure codes. Older seeds failed without them. */
-  readonly codes?: true;
+  /** Those of `laterGroups` that the run may draw. */
+  readonly also?: readonly DialGroup[];
 }
+
+/** "all" leaves these out, because the older seeds failed without them. */
+const laterGroups: readonly DialGroup[] = ["codes", "projects"];
 
 /** The seeds of `npm test`. */
 export const quickSeeds: readonly SimRun[] = [
@@ -30,7 +33,7 @@ export const quickSeeds: readonly SimRun[] = [
 export const furtherSeeds: readonly SimRun[] = [
   { seed: 1, bricks: 4, dials: "all" },
   { seed: 2, bricks: 5, dials: "all" },
-  { seed: 7_100_005, bricks: 7, dials: "all", short: true, codes: true },
+  { seed: 7_100_005, bricks: 7, dials: "all", short: true, also: ["codes"] },
   // A new Raft leader started views without a brick that it had not heard from yet.
   { seed: 987_655, bricks: 4, dials: "none" },
   { seed: 555, bricks: 3, dials: "none" },
@@ -78,9 +81,9 @@ export const furtherSeeds: readonly SimRun[] = [
 ];
 
 /** The options of `npm run sim` that repeat a run. */
-export function simOptions({ seed, bricks, dials, short, codes }: SimRun): string[] {
+export function simOptions({ seed, bricks, dials, short, also = [] }: SimRun): string[] {
   const length = short ? ["--hours", "0.006", "--pause", "1100"] : ["--hours", "0.1"];
-  const groups =
-    dials === "all" && !codes ? dialGroups.filter((name) => name !== "codes") : [dials];
+  const isDrawn = (name: DialGroup) => !laterGroups.includes(name) || also.includes(name);
+  const groups = dials === "all" ? dialGroups.filter(isDrawn) : [dials];
   return ["--seed", String(seed), "--bricks", String(bricks), ...length, "--dials", groups.join()];
 }
