@@ -94,6 +94,8 @@ test("an invalid argument gives exit code 2, and a message that says what is val
     [["volume", "allow", "disk0", "iqn.2026-11.test:a", "--lun", "256"], /must be from 0 to 255/],
     [["events", "--since", "yesterday"], /--since "yesterday" is not the number of an event/],
     [["brick", "--data", "/nonexistent", "list"], /write --data after the subcommand/],
+    [["project", "set", "lab", "--quota", "100"], /--quota "100" is below 1MiB: write a number/],
+    [["project", "set", "lab", "--provisioned", "100"], /--provisioned "100" is below 1MiB/],
     [["frobnicate"], /unknown command/],
   ] as const) {
     const { code, output } = await endisk(...args);

@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import { z } from "zod";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { volumeBytesStep } from "../../../brick/sizes.ts";
 import type { Session } from "../../../control/api/resources/cluster-resources.ts";
 import type { Project } from "../../../control/api/resources/project-resources.ts";
 import { bricksText, limitsText } from "../../../control/state/counted-text.ts";
@@ -31,6 +32,11 @@ type SettingOptions = AdminOptions &
   };
 
 const countSchema = wholeNumberSchema(0, 1_000_000);
+// A size without a unit is in bytes, and such a quota would stop the project's writes at once.
+const quotaSchema = sizeSchema.refine(
+  (bytes) => bytes >= volumeBytesStep,
+  "is below 1MiB: write a number and a unit, as in 100GiB",
+);
 const creditSchema = z
   .string()
   .transform(Number)
@@ -89,13 +95,13 @@ function settings(options: SettingOptions) {
   const { iops, bytesPerSecond } = limitsIn(options);
   const number = (given: string) => parseOption("--brick", given, brickNumberSchema);
   return {
-    usedBytesMax: setting("--quota", options.quota, sizeSchema),
+    usedBytesMax: setting("--quota", options.quota, quotaSchema),
     iopsMax: iops === 0 ? null : iops,
     bytesPerSecondMax: bytesPerSecond === 0 ? null : bytesPerSecond,
     bricks: options.brick?.join() === "none" ? null : options.brick?.map(number),
     credit: setting("--credit", options.credit, creditSchema),
     bytesPerSecondPerTiB: setting("--bandwidth-per-tib", options.bandwidthPerTib, rateSchema),
-    provisionedBytesMax: setting("--provisioned", options.provisioned, sizeSchema),
+    provisionedBytesMax: setting("--provisioned", options.provisioned, quotaSchema),
     volumesMax: setting("--volumes", options.volumes, countSchema),
     snapshotsMax: setting("--snapshots", options.snapshots, countSchema),
   };
