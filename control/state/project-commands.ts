@@ -108,7 +108,9 @@ function deleteProject(state: ClusterState, { name }: CommandOf<"deleteProject">
     return count === 0 ? [] : counted(count, noun);
   });
   if (left.length > 0) {
-    const message = `cannot delete project ${name}: it has ${left.join(", ")}; remove those first`;
+    const hasDeleted = Object.values(state.deleted).some(({ project }) => project === name);
+    const how = hasDeleted ? " (`endisk volume delete NAME --now` destroys a deleted volume)" : "";
+    const message = `cannot delete project ${name}: it has ${left.join(", ")}; remove those first${how}`;
     return refuse(state, "not_now", message);
   }
   const { [name]: _deleted, ...projects } = state.projects;
