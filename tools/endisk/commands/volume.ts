@@ -109,7 +109,7 @@ export function addVolume(endisk: Command): void {
       .command("set <NAME>")
       .description("Change a volume's copies, erasure code or compression while it is in use"),
   )
-    .option("--copies <N>", "number of bricks that keep a copy of the data")
+    .option("--copies <N>", "number of bricks that keep a copy; a code K+M becomes K+(N-1)")
     .option("--code <K+M>", "erasure code for cold data, such as 4+2, or off")
     .option("--compress", "compress cold data")
     .option("--no-compress", "compress no further data")
