@@ -119,8 +119,8 @@ export class Coder {
     const { share, state } = this.#deps;
     const { found } = walk;
     const plans: Plan[] = [];
-    for (const entry of page.entries) {
-      const at = this.#grainBegunBy(page, entry);
+    for (const [nth, entry] of page.entries.entries()) {
+      const at = this.#grainBegunBy(page, entry, page.entries[nth - 1]);
       const plan = at && this.#plan(at, walk);
       if (!plan) continue;
       addCounts(found.counts, at.branch, plan.counts);
@@ -161,13 +161,16 @@ export class Coder {
   }
 
   /** The record's grain, unless it needs no coding, or the walk has met it at an earlier record. */
-  #grainBegunBy({ replica }: Page, entry: TableEntry): GrainInShard | null {
+  #grainBegunBy({ replica }: Page, entry: TableEntry, before?: TableEntry): GrainInShard | null {
     const branch = ownBranch(entry.branch);
     // Skip records of cross-shard writes that are about to move to their own shard.
     if (entry.branch !== branch && !isPastBranch(entry.branch)) return null;
     const isWanted = changesForm(this.#branches.coldFormOf(this.#deps.state(), branch));
     const isOfConcern = ({ value }: TableEntry) => isWanted || !value.extents.every(isAsWritten);
     if (!isOfConcern(entry)) return null;
+    // Reading all versions of a grain for each of them would take minutes under a long journal.
+    const isSameGrain = before?.branch === entry.branch && before.grain === entry.grain;
+    if (isSameGrain && isOfConcern(before)) return null;
     const isFirst =
       entry.branch === branch ||
       recordsOfGrain(replica, branch, entry.grain).find(isOfConcern)?.generation ===
