@@ -33,7 +33,7 @@ export const codeUpkeepMutants: readonly Mutant[] = [
     {
       name: "coding: no garbage collection follows",
       file: "brick/upkeep/rewrite/grain-rewriter.ts",
-      text: "releasedBytes += storedBytesOf(chunkOf(source));",
+      text: "releasedBytes += releasedBytesOf(source, stored);",
       instead: "releasedBytes += 0;",
       scenario: atRest,
     },

@@ -93,6 +93,8 @@ test("data that hardly shrink are tried once, and stay as and where they are", a
   const nodes = [...codes.cluster.nodes.values()];
   const triedCount = nodes.reduce((sum, { coder }) => sum + coder.counters.grains, 0);
   assert.equal(triedCount, grainCount);
+  const releasedBytes = Math.max(...nodes.map(({ map }) => map.counters.releasedBytes));
+  assert.equal(releasedBytes, grainBytes, "only the grain that was overwritten is garbage");
 });
 
 test("a host that writes the very bytes of a compressed chunk reads them back", async () => {

@@ -34,6 +34,7 @@ export const furtherSeeds: readonly SimRun[] = [
   { seed: 1, bricks: 4, dials: "all" },
   { seed: 2, bricks: 5, dials: "all" },
   { seed: 7_100_005, bricks: 7, dials: "all", short: true, also: ["codes"] },
+  { seed: 9_300_010, bricks: 6, dials: "all", short: true, also: ["codes", "projects"] },
   // A new Raft leader started views without a brick that it had not heard from yet.
   { seed: 987_655, bricks: 4, dials: "none" },
   { seed: 555, bricks: 3, dials: "none" },

@@ -11,7 +11,7 @@ import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeRewrite } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { plainKeyOf } from "../../map/table/grain.ts";
-import { storedBytesOf } from "../../map/table/stored-parts.ts";
+import { formKeyOf, storedBytesOf } from "../../map/table/stored-parts.ts";
 import { giveBack, LentMemory } from "../../memory/lent-memory.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
 import type { Calls } from "../../rpc/calls.ts";
@@ -151,9 +151,8 @@ export class GrainRewriter {
     }
     counters.grains += 1;
     for (const { sectorCount } of stored) counters.bytes += sectorCount * sectorBytes;
-    // Every copy of the old chunks is garbage now, like data that were overwritten.
     for (const source of sources.values()) {
-      this.#deps.map.counters.releasedBytes += storedBytesOf(chunkOf(source));
+      this.#deps.map.counters.releasedBytes += releasedBytesOf(source, stored);
     }
     this.#tellGateway(task.at);
     return "named";
@@ -274,4 +273,16 @@ export class GrainRewriter {
     const body = encodeMapForget({ branch, grain });
     this.#deps.calls.tell(attachment.brick, messageType.mapForget, body);
   }
+}
+
+/**
+ * What becomes garbage of an old chunk, like data that were overwritten. A chunk that did not
+ * shrink keeps its copies, and one that only lost parity keeps its other fragments.
+ */
+function releasedBytesOf(source: Source, stored: readonly StoredChunk[]): number {
+  const kept = stored.find((chunk) => formKeyOf(chunk).equals(formKeyOf(source)))?.holders ?? [];
+  const isKept = (brick: BrickNumber, at: number) =>
+    source.dataFragments === undefined ? kept.includes(brick) : kept[at] === brick;
+  const holders = source.holders.map((brick, at) => (isKept(brick, at) ? 0 : brick));
+  return storedBytesOf({ ...chunkOf(source), holders });
 }
