@@ -38,6 +38,7 @@ export class GcWatch {
   /** The last seen chunk store counters of each brick, kept per start because they reset. */
   readonly #counters = new Map<string, BrickNode["store"]["counters"]>();
   #working = true;
+  #isWriting = true;
 
   constructor(
     cluster: SimCluster,
@@ -57,8 +58,14 @@ export class GcWatch {
     this.#checkLater();
   }
 
+  /** Stops the client, so that coding can end and space can be counted. The checks go on. */
+  stopWriting(): void {
+    this.#isWriting = false;
+  }
+
   /** Runs the final checks. Call it once faults have stopped and the cluster has settled. */
   async end(): Promise<void> {
+    this.stopWriting();
     this.#working = false;
     const { world } = this.#cluster;
     const found = this.#checkHolders();
@@ -88,7 +95,7 @@ export class GcWatch {
   #operateLater(): void {
     const { world, nodes } = this.#cluster;
     world.after(this.#prng.unit() * operationPauseMsMax, () => {
-      if (!this.#working) return;
+      if (!this.#isWriting) return;
       this.#operateLater();
       const running = [...nodes.keys()];
       if (running.length === 0) return;

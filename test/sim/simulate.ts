@@ -284,6 +284,7 @@ class Run {
       await world.runUntil(() => this.#active === 0, endedMsMax);
       this.#convergence.end();
       await this.#cluster.settled();
+      if (this.#codes !== null || this.#tenant !== null) this.#gc?.stopWriting();
       if (this.#codes !== null) await this.#codes.finish();
       await this.#copiesMade();
       this.#status.end();
