@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { runTool } from "../../tools/harness/run-tool-io.ts";
 
 const cluster = new RealCluster({ bricks: 3, volumes: ["films:64MiB", "beside:64MiB"] });
 after(() => cluster.dispose());
+const besideCount = 100_000;
 
 /** Reads 4 KiB blocks with QEMU's initiator, 32 at a time, and returns the IOPS. */
 async function iopsOf(portal: number, volume: string, count: number): Promise<number> {
@@ -28,11 +30,13 @@ test("a real initiator gets no more than its limit, and no errors", async (conte
   const said = await cluster.endisk("volume", "limit", "films", "--iops", "1000");
   assert.match(said, /volume films is limited to 1000 IOPS/);
   assert.match(await cluster.endisk("volume", "show", "films"), /limited to 1000 IOPS/);
-  const alone = await iopsOf(1, "beside", 15_000);
+  await iopsOf(1, "beside", besideCount);
+  const alone = await iopsOf(1, "beside", besideCount);
   assert.equal(await total("endisk_throttled_total"), 0);
-  const both = [iopsOf(2, "films", 15_000), iopsOf(1, "beside", 15_000)] as const;
-  const [limited, beside] = await Promise.all(both);
-  const again = await iopsOf(1, "beside", 15_000);
+  // The other volume is read once the limited one has used up its burst.
+  const later = sleep(5000).then(() => iopsOf(1, "beside", besideCount));
+  const [limited, beside] = await Promise.all([iopsOf(2, "films", 15_000), later]);
+  const again = await iopsOf(1, "beside", besideCount);
   // How fast a machine is cannot be asserted, so the other figures are only reported.
   context.diagnostic(`IOPS: ${limited} limited; ${beside} beside it, and ${alone}, ${again} alone`);
   assert.ok(limited <= 1100, `${limited} IOPS`);
