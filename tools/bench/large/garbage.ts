@@ -1,49 +1,50 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { MiB } from "../../../brick/sizes.ts";
+import { epochsToWait } from "../../../brick/upkeep/gc/epoch-demand.ts";
+import { parseOption, wholeNumberSchema } from "../../endisk/command-line/options.ts";
 import { table } from "../../endisk/command-line/table.ts";
 import type { RealCluster } from "../../harness/real-cluster-io.ts";
 import { cpuSeconds, peakMemoryBytes, readCalls } from "../jobs/process-cost.ts";
-import { onLargeStore, waitUntilIdle } from "./large-bench.ts";
+import { onLargeStore } from "./large-bench.ts";
 import { bricks, holders, memoryBudgetOf } from "./large-cluster-io.ts";
 import type { SparseVolume } from "./sparse-volume.ts";
 
 /** Each poll costs the bricks some milliseconds, which count against the round. */
 const pollMs = 1000;
-/** From this size on, waiting five minutes for the next epoch is quicker than one more epoch. */
-const patientChunksMin = 2 ** 24;
 
 export function addGarbage(bench: Command): void {
   const garbage = bench
     .command("garbage")
-    .description("Measure a whole round of garbage collection on a large, sparsely built store");
-  onLargeStore(garbage, measureRound);
+    .description("Measure whole rounds of garbage collection on a large, sparsely built store")
+    .option("--rounds <N>", "rounds to measure; an epoch that is not measured precedes each", "1");
+  onLargeStore(garbage, async (cluster, volume, given: { rounds: string }) => {
+    const rounds = parseOption("--rounds", given.rounds, wholeNumberSchema(1, 100));
+    for (let round = 0; round < rounds; round += 1) await measureRound(cluster, volume);
+  });
 }
 
 /**
- * Bricks that have started ask for two epochs, and sweep after the second. This counts all that
- * they do from the start of that epoch to the end of its sweeps.
+ * Bricks ask for two epochs, and sweep after the second. This counts all that they do from the
+ * start of that epoch to the end of its sweeps. The walks that follow a start end during the first.
  */
 async function measureRound(cluster: RealCluster, volume: SparseVolume): Promise<void> {
   const pids = bricks.map((brick) => cluster.pid(brick));
   const sample = () => ({ ms: performance.now(), cpu: cpuSeconds(pids), reads: readCalls(pids) });
-  if (volume.chunks < patientChunksMin) {
-    await waitUntilIdle(cluster);
-    // Destroying a volume starts two epochs at once.
-    await cluster.endisk("volume", "create", "passing", "--size", `${MiB}`);
-    await cluster.endisk("volume", "delete", "passing", "--now");
-  }
-  let round = { epoch: -1, begun: sample() };
+  let round = { epoch: await cluster.metric(3, "endisk_gc_epoch"), begun: sample() };
+  const sweptMin = round.epoch + epochsToWait;
+  await cluster.hurryGarbageCollection();
   for (let before = sample(), sweptCount = 0; sweptCount < holders.length; await sleep(pollMs)) {
     const now = sample();
     const epoch = await cluster.metric(3, "endisk_gc_epoch");
     if (epoch > round.epoch) {
       round = { epoch, begun: before };
-      process.stderr.write(`epoch ${epoch} after ${Math.round(process.uptime())} s\n`);
+      const what = epoch < sweptMin ? "is not measured" : "is measured";
+      process.stderr.write(`epoch ${epoch}, after ${Math.round(process.uptime())} s, ${what}\n`);
     }
     before = now;
     const swept = await ofHolders(cluster, "endisk_gc_swept_epoch");
-    sweptCount = swept.filter((sweptEpoch) => sweptEpoch > 0 && sweptEpoch === epoch).length;
+    sweptCount = swept.filter((sweptEpoch) => sweptEpoch >= Math.max(sweptMin, epoch)).length;
   }
   const [{ begun }, ended] = [round, sample()];
   if ((await ofHolders(cluster, "endisk_gc_swept_chunks_total")).some((count) => count > 0)) {
