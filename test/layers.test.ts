@@ -126,6 +126,7 @@ const layers = [
   "control/dashboard/page",
   "tools/endisk/runtime",
   "tools/endisk/command-line",
+  "tools/endisk/system",
   "tools/endisk/data-folder",
   "tools/endisk/server/metrics",
   "tools/endisk/server",

@@ -103,7 +103,7 @@ export const reachableAddress = address.refine((text) => {
   // A malformed address already gets the error of `address`.
   const host = readAddress(text)?.host;
   return host === undefined || !isWildcard(host);
-}, "stands for every address of its machine: name the one that other machines reach, as in 10.0.0.1:3300");
+}, "stands for every address of its machine: name the one that other machines reach, as in 10.0.0.1:3320");
 
 /** A CHAP user name. RFC 7143 allows more than this, but not every initiator supports it. */
 export const chapUser = z

@@ -86,7 +86,7 @@ test("an invalid argument gives exit code 2, and a message that says what is val
       ["brick", "--data", "/nonexistent", "--listen", "0.0.0.0:1"],
       /name the one that other machine/,
     ],
-    [["up", "--listen", "[::]:3300"], /--listen "\[::\]:3300" stands for every address/],
+    [["up", "--listen", "[::]:3320"], /--listen "\[::\]:3320" stands for every address/],
     [["brick", "--data", "/nonexistent", "--join", "127.0.0.1:1"], /belong together/],
     [["host", "add", "host", "--no-auth"], /NAME "host" is not an iSCSI name: iqn/],
     [["volume", "allow", "disk0"], /give one of these: the iSCSI name of a HOST/],

@@ -157,7 +157,7 @@ function sampleBrick(number: number, used: number): Brick {
     machine: `node${number}`,
     portalAddress: `10.0.0.${number}:3260`,
     apiAddress: `10.0.0.${number}:3280`,
-    peerAddress: `10.0.0.${number}:3300`,
+    peerAddress: `10.0.0.${number}:3320`,
   };
 }
 

@@ -5,11 +5,13 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { addressHere, addressSchema, parseOption } from "../command-line/options.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { rememberedFolder } from "../data-folder/known-clusters-io.ts";
+import { installedBricks } from "../system/installed-bricks-io.ts";
 
 /**
  * How a command finds its cluster. Addresses come from --api, else from the folder given as --data,
- * else from ENDISK_API, else from the default data folder. The secret comes from the data folder,
- * or from the folder that a brick at that address used on this machine under this user.
+ * else from ENDISK_API, else from the default data folder, else from the installed bricks. The
+ * secret comes from the data folder, or from the folder that a brick at that address used on this
+ * machine under this user.
  */
 
 export const dataFolderDefault = "./endisk-data";
@@ -41,7 +43,7 @@ export function findCluster(options: ClusterOptions): FoundCluster {
     const addresses = given
       .split(",")
       .map((text) => addressHere(parseOption(from, text, addressSchema)));
-    const folders = [...bricksUnder(folder), ...addresses.flatMap(rememberedFolder)];
+    const folders = [...bricksHere(options), ...addresses.flatMap(rememberedFolder)];
     const ours = folders.filter((brick) => hasApiAt(brick, addresses));
     // The folder may contain only a copy of the secret. If the user named it, no other secret is
     // tried: an old copy would seem to work after a rotation.
@@ -56,7 +58,7 @@ export function findCluster(options: ClusterOptions): FoundCluster {
       `no cluster secret for ${given}: give the folder of one of its bricks with --data`,
     );
   }
-  const bricks = bricksUnder(folder);
+  const bricks = bricksHere(options);
   const found = secretIn(bricks);
   if (found === null) {
     throw new CommandError(
@@ -72,6 +74,12 @@ export function findCluster(options: ClusterOptions): FoundCluster {
   }
   const secrets = { ...found, ...othersIn(bricks, found) };
   return { addresses: [...addresses.values()], brickFolders: bricks, ...secrets };
+}
+
+/** The bricks in the folder that was given, else in the default folder, else the installed ones. */
+export function bricksHere({ data }: ClusterOptions): string[] {
+  const bricks = bricksUnder(data ?? dataFolderDefault);
+  return bricks.length > 0 || data !== undefined ? bricks : installedBricks().flatMap(bricksUnder);
 }
 
 /** The folder of a brick that was removed or left out keeps its old secret after a rotation. */

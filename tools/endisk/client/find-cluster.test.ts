@@ -42,7 +42,7 @@ function makeBrick(folder: string, api: string): void {
     uuid: "1".repeat(32),
     origin: "init",
     begun: true,
-    listen: "127.0.0.1:3300",
+    listen: "127.0.0.1:3320",
     portal: "127.0.0.1:3260",
     announce: "127.0.0.1:3260",
     api,

@@ -56,10 +56,10 @@ function check<T>(texts: fc.Arbitrary<string>, rule: z.ZodType<T>, taken: (value
 test("the cluster accepts every address that the command line accepts", () => {
   const joinBrick = exampleOf("joinBrick");
   const texts = fc.oneof(
-    textOf("n", "1", ".", "-", "_", ":", "[", "]", "::", "fe80", "%eth0", "3300", "x".repeat(60)),
+    textOf("n", "1", ".", "-", "_", ":", "[", "]", "::", "fe80", "%eth0", "3320", "x".repeat(60)),
     fc
       .constantFrom("n1", "vm", "a", "[::1]", "10.0.0.1", "x".repeat(255))
-      .map((host) => `${host}:3300`),
+      .map((host) => `${host}:3320`),
   );
   check(texts, addressSchema, (address) => {
     parseAddress(address);

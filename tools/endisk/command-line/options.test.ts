@@ -104,19 +104,19 @@ test("addresses are parsed as HOST:PORT, with IPv6 in brackets", () => {
 
 test("an address that other machines use must not be a wildcard", () => {
   const told = (text: string) => parseOption("--listen", text, reachedAddressSchema);
-  assert.equal(told("[fd00::1]:3300"), "[fd00::1]:3300");
-  for (const text of ["0.0.0.0:3300", "[::]:3300", "0:3300"]) {
-    assert.throws(() => told(text), /--listen .* stands for every address .* as in .*:3300$/, text);
+  assert.equal(told("[fd00::1]:3320"), "[fd00::1]:3320");
+  for (const text of ["0.0.0.0:3320", "[::]:3320", "0:3320"]) {
+    assert.throws(() => told(text), /--listen .* stands for every address .* as in .*:3320$/, text);
   }
 });
 
 test("traffic between bricks is encrypted by default, except on loopback", () => {
-  for (const listen of ["10.0.0.1:3300", "brick1.example:3300", "[fd00::1]:3300"]) {
+  for (const listen of ["10.0.0.1:3320", "brick1.example:3320", "[fd00::1]:3320"]) {
     assert.equal(encryptsTraffic({ encrypt: null }, listen), true, listen);
     assert.equal(encryptsTraffic({ encrypt: false }, listen), false, listen);
   }
-  assert.equal(encryptsTraffic({ encrypt: null }, "127.0.0.1:3300"), false);
-  assert.equal(encryptsTraffic({ encrypt: true }, "127.0.0.1:3300"), true);
+  assert.equal(encryptsTraffic({ encrypt: null }, "127.0.0.1:3320"), false);
+  assert.equal(encryptsTraffic({ encrypt: true }, "127.0.0.1:3320"), true);
   assert.throws(() => parseOption("--peer-encryption", "yes", switchSchema), {
     message: '--peer-encryption "yes" must be on or off',
   });

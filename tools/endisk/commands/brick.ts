@@ -152,7 +152,7 @@ Examples:
   endisk brick list                  lists the bricks of the cluster
 
 A new brick joins a cluster with a token that \`endisk join-token\` has printed there:
-  endisk brick --data /srv/endisk --listen 10.0.0.2:3300 --portal 10.0.0.2:3260 \\
+  endisk brick --data /srv/endisk --listen 10.0.0.2:3320 --portal 10.0.0.2:3260 \\
     --api 10.0.0.2:3280 --join 10.0.0.1:3280 --token-file join.token`;
 
 export function addBrick(endisk: Command): void {

@@ -7,7 +7,7 @@ import { type BrickCommandOptions, brickOptions, withBrickOptions } from "./bric
 
 const initHelp = `
 Example, for the first of several machines:
-  endisk init --data /srv/endisk --listen 10.0.0.1:3300 \\
+  endisk init --data /srv/endisk --listen 10.0.0.1:3320 \\
     --portal 10.0.0.1:3260 --api 10.0.0.1:3280
   endisk brick --data /srv/endisk`;
 

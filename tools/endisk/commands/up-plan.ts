@@ -32,7 +32,7 @@ import type { WantedVolume } from "../up/wanted-volumes-io.ts";
 
 export const bricksDefault = 3;
 /** Default distance between the ports of --listen and --api. */
-export const listenPortDistance = 20;
+export const listenPortDistance = 40;
 
 export interface UpCommandOptions extends ProxyOptions, SitePortOptions {
   data: string;

@@ -13,7 +13,7 @@ export function joinCommand({ host, api, token }: JoinFacts): string {
   return [
     `(umask 077; echo ${token} > join.token)`,
     "endisk brick --data /srv/endisk \\",
-    `  --listen ${outer}:3300 --portal ${outer}:3260 --api ${outer}:3280 \\`,
+    `  --listen ${outer}:3320 --portal ${outer}:3260 --api ${outer}:3280 \\`,
     `  --join ${api} --token-file join.token`,
   ].join("\n");
 }
