@@ -131,6 +131,7 @@ const layers = [
   "tools/endisk/server/metrics",
   "tools/endisk/server",
   "tools/endisk/client",
+  "tools/endisk/doctor",
   "tools/endisk/rescue",
   "tools/endisk/backup-server",
   "tools/endisk/up",

@@ -18,6 +18,7 @@ import {
   type RocksStore,
   writeBatch,
 } from "./kv-rocks.ts";
+import { chooseRocks } from "./rocks-binding-io.ts";
 import { startThread } from "./threads-io.ts";
 
 /**
@@ -61,9 +62,8 @@ interface RocksBinding extends RocksBatches, RocksReads {
   db_close(store: RocksStore, done: (error: Error | null) => void): void;
 }
 
-const requireHere = createRequire(import.meta.url);
-const bindingPath = requireHere.resolve("@nxtedition/rocksdb/binding");
-const rocks = requireHere(bindingPath) as RocksBinding;
+const bindingPath = chooseRocks().path;
+const rocks = createRequire(import.meta.url)(bindingPath) as RocksBinding;
 
 /** Opens, or makes, the store in the folder at this absolute path. */
 export async function openRealKv(

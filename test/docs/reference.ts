@@ -176,6 +176,6 @@ function exitCodesPage(): string {
     "Exit codes",
     table(["code", "meaning"], rows),
     "Code 8 comes from `endisk status --check`, `endisk repository test`, `endisk repository verify`,\n" +
-      "`endisk rescue` and `endisk backup restore --to`.",
+      "`endisk doctor`, `endisk rescue` and `endisk backup restore --to`.",
   );
 }

@@ -88,6 +88,8 @@ test(`any command line is carried out or refused with a reason: SEED=${seed}`, a
     const name = words.join(" ");
     // Skip the command that waits for standard input, and those that print shell completions.
     if (["repository confirm", "completion", "complete"].includes(name)) continue;
+    // Skip the commands that examine this machine, which takes a second each time.
+    if (["doctor", "report"].includes(name)) continue;
     for (let count = 0; count < linesEach; count += 1) {
       const endisk = endiskCommands();
       const reader = readersOnly[name];

@@ -9,6 +9,7 @@ const local: ReadonlySet<string> = new Set([
   "up",
   "init",
   "brick",
+  "doctor",
   "rescue",
   "backup-server open",
   "completion",

@@ -11,6 +11,7 @@ import { addCertificate } from "./commands/certificate.ts";
 import { addCluster } from "./commands/cluster.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addCredential } from "./commands/credential.ts";
+import { addDoctor } from "./commands/doctor.ts";
 import { addEvents } from "./commands/events.ts";
 import { addForceQuorum } from "./commands/force-quorum.ts";
 import { addDiscovery, addHost } from "./commands/host.ts";
@@ -58,6 +59,7 @@ export function endiskCommands(): Command {
   addStatus(endisk);
   addEvents(endisk);
   addJob(endisk);
+  addDoctor(endisk);
   endisk.commandsGroup("Manage volumes and who may use them:");
   addVolume(endisk);
   addSnapshot(endisk);

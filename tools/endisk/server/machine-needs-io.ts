@@ -1,35 +1,26 @@
-import { closeSync, existsSync, openSync, readSync } from "node:fs";
 import { createRequire } from "node:module";
-import { dirname, join } from "node:path";
+import { chooseRocks } from "../../../brick/machine/rocks-binding-io.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
-import { cpuFlagsIn, type Machine, missingOf } from "./machine-needs.ts";
+import { lackOf, type Machine } from "./machine-needs.ts";
 
 /** Throws an error for the operator if bricks cannot run on this machine. */
 export function requireMachine(): void {
-  const missing = missingOf(thisMachine());
-  if (missing !== null) throw new CommandError(exitCode.failed, missing);
+  const lack = lackOf(thisMachine());
+  if (lack !== null) throw new CommandError(exitCode.failed, `${lack.text}; run: ${lack.remedy}`);
 }
 
-function thisMachine(): Machine {
+export function thisMachine(): Machine {
   const { platform, arch } = process;
-  const manifest = createRequire(import.meta.url).resolve("@nxtedition/rocksdb/package.json");
-  const has = (path: string) => existsSync(join(dirname(manifest), path));
-  const isPackaged = has(`prebuilds/${platform}-${arch}`);
-  const store = has("build/Release/rocksdb.node") ? "own" : isPackaged ? "package" : "none";
-  return { platform, arch, store, cpuFlags: cpuFlagsIn(firstProcessor()) };
+  const { path, ...choice } = chooseRocks();
+  const loadFault = choice.origin === "system" ? loadFaultOf(path) : null;
+  return { platform, arch, ...choice, loadFault };
 }
 
-/** Reads the start of /proc/cpuinfo, which describes the first processor. */
-function firstProcessor(): string {
-  const bytes = Buffer.alloc(16 * 1024);
+function loadFaultOf(path: string): string | null {
   try {
-    const file = openSync("/proc/cpuinfo", "r");
-    try {
-      return bytes.toString("latin1", 0, readSync(file, bytes));
-    } finally {
-      closeSync(file);
-    }
-  } catch {
-    return "";
+    createRequire(import.meta.url)(path);
+    return null;
+  } catch (error) {
+    return (error as Error).message;
   }
 }

@@ -1,0 +1,64 @@
+import { parseAddress } from "../../../brick/rpc/address.ts";
+import { shellWord } from "../runtime/program-path-io.ts";
+import { unitOf } from "../system/brick-units.ts";
+import { error, type Finding, ok, warning } from "./findings.ts";
+
+/** Judges whether the bricks of this machine run, and whether they reach the others. */
+
+export interface BrickFacts {
+  readonly folder: string;
+  readonly number: number;
+  readonly isRunning: boolean;
+  /** Whether systemd starts it with the machine. */
+  readonly isInstalled: boolean;
+}
+
+/** What came of a TCP connection: "open", an errno, or "timeout". */
+export type PortAnswer = string;
+
+export interface PeerFacts {
+  readonly number: number;
+  readonly ports: readonly {
+    readonly role: "peer" | "API" | "portal";
+    readonly address: string;
+    readonly answer: PortAnswer;
+  }[];
+  /** Absent unless the peer answers small pings. `passes`: it answers those of the full MTU too. */
+  readonly path?: { readonly device: string; readonly mtu: number; readonly passes: boolean };
+}
+
+export function judgeBrick({ folder, number, isRunning, isInstalled }: BrickFacts): Finding {
+  const name = `brick ${number} in ${folder}`;
+  if (isRunning) return ok("brick", `${name} runs`);
+  const unit = shellWord(unitOf(folder));
+  const start = isInstalled
+    ? `systemctl restart ${unit}  # if it fails: journalctl -u ${unit}`
+    : `endisk brick --data ${shellWord(folder)}`;
+  return error("brick", `${name} does not run`, start);
+}
+
+export function judgePeer({ number, ports, path }: PeerFacts): Finding {
+  const closed = ports.filter(({ answer }) => answer !== "open");
+  if (closed.length > 0) {
+    const list = closed.map(({ role, address, answer }) => `${role} ${address} (${answer})`);
+    const text = `brick ${number} does not answer at ${list.join(", ")}`;
+    if (closed.length === ports.length && closed.every(({ answer }) => answer !== "timeout")) {
+      return error("network", text, "endisk doctor  # on that brick's machine");
+    }
+    const numbers = closed.map(({ address }) => parseAddress(address).port).join(",");
+    // Hosts may have a network of their own, which the bricks need not reach.
+    const finding = closed.every(({ role }) => role === "portal") ? warning : error;
+    return finding(
+      "network",
+      text,
+      `ufw allow ${numbers}/tcp  # there, or the like in its firewall`,
+    );
+  }
+  if (path?.passes === false) {
+    const text = `packets of ${path.mtu} bytes, the MTU of ${path.device}, do not reach brick ${number}`;
+    const remedy = `ip link set ${path.device} mtu ${path.mtu > 1500 ? 1500 : 1280}  # or raise it on the whole path`;
+    return error("network", text, remedy);
+  }
+  const mtu = path === undefined ? "" : `, and packets of ${path.mtu} bytes pass`;
+  return ok("network", `brick ${number} answers at ${ports.length} ports${mtu}`);
+}

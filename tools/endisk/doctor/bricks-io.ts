@@ -1,0 +1,105 @@
+import { connect } from "node:net";
+import { networkInterfaces } from "node:os";
+import { resolve } from "node:path";
+import { parseAddress, withHostFor } from "../../../brick/rpc/address.ts";
+import { apiClient } from "../../../control/api/client/api-client-io.ts";
+import { findCluster } from "../client/find-cluster-io.ts";
+import { failureOf } from "../command-line/failure.ts";
+import { readIdentity } from "../data-folder/brick-identity-io.ts";
+import { shellWord } from "../runtime/program-path-io.ts";
+import { pidFileHolder, pidFileIn } from "../server/pid-file-io.ts";
+import { installedBricks } from "../system/installed-bricks-io.ts";
+import { runProgram } from "../system/run-program-io.ts";
+import { judgeBrick, judgePeer, type PeerFacts, type PortAnswer } from "./brick-checks.ts";
+import { error, type Finding } from "./findings.ts";
+import { textAt } from "./optional-files-io.ts";
+
+const answerMsMax = 3000;
+
+interface Peer {
+  readonly number: number;
+  readonly peerAddress: string;
+  readonly apiAddress: string;
+  readonly portalAddress?: string;
+}
+
+/** Checks the bricks that exist in these folders, and the way to every brick of their clusters. */
+export async function examineBricks(folders: readonly string[]): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  const peersByCluster = new Map<string, readonly Peer[]>();
+  for (const folder of folders.map((given) => resolve(given))) {
+    const isInstalled = installedBricks().includes(folder);
+    const list = `ls -la ${shellWord(folder)}`;
+    try {
+      const identity = readIdentity(folder);
+      if (identity === null) {
+        const text = `${folder} holds no brick, though systemd is to start one there`;
+        if (isInstalled) findings.push(error("brick", text, `${list}  # is its disk mounted?`));
+        continue;
+      }
+      const { number, clusterId, peers } = identity;
+      const isRunning = pidFileHolder(pidFileIn(folder)) !== null;
+      findings.push(judgeBrick({ folder, number, isRunning, isInstalled }));
+      // The addresses in the identity are those of the day on which the brick joined.
+      const current = isRunning ? await currentPeers(folder) : null;
+      const others = peers.filter((peer) => peer.number !== number);
+      if (current !== null || !peersByCluster.has(clusterId)) {
+        peersByCluster.set(clusterId, current ?? others);
+      }
+    } catch (fault) {
+      findings.push(error("brick", failureOf(fault).text, `sudo ${list}`));
+    }
+  }
+  const peers = [...peersByCluster.values()].flat();
+  return [...findings, ...(await Promise.all(peers.map(peerFacts))).map(judgePeer)];
+}
+
+async function currentPeers(folder: string): Promise<readonly Peer[] | null> {
+  const api = apiClient({ ...findCluster({ data: folder }), deadlineMs: answerMsMax });
+  const reply = await api("GET /v1/status");
+  if (!reply.ok) return null;
+  return reply.value.bricks.filter(({ status }) => status !== "removed" && status !== "failed");
+}
+
+async function peerFacts(peer: Peer): Promise<PeerFacts> {
+  const { host } = parseAddress(peer.peerAddress);
+  const addresses = [
+    ["peer", peer.peerAddress],
+    ["API", peer.apiAddress],
+    ["portal", peer.portalAddress],
+  ] as const;
+  const ports = await Promise.all(
+    addresses
+      .flatMap(([role, given]) => (given ? [{ role, address: withHostFor(given, host) }] : []))
+      .map(async (port) => ({ ...port, ...(await probePort(port.address)) })),
+  );
+  const path = await pathFacts(host, ports[0]!.from);
+  return { number: peer.number, ports, ...(path && { path }) };
+}
+
+/** Connects, and closes at once. `from` is this machine's address on the way there. */
+export function probePort(address: string): Promise<{ answer: PortAnswer; from?: string }> {
+  const { promise, resolve } = Promise.withResolvers<{ answer: PortAnswer; from?: string }>();
+  const socket = connect({ ...parseAddress(address), timeout: answerMsMax });
+  socket.on("connect", () => resolve({ answer: "open", from: socket.localAddress! }));
+  socket.on("timeout", () => resolve({ answer: "timeout" }));
+  socket.on("error", ({ code }: NodeJS.ErrnoException) => resolve({ answer: code ?? "failed" }));
+  return promise.finally(() => socket.destroy());
+}
+
+/** A switch with a smaller MTU passes logins and heartbeats, but drops the data without a word. */
+async function pathFacts(host: string, from: string | undefined): Promise<PeerFacts["path"]> {
+  const [device] =
+    Object.entries(networkInterfaces()).find(([, own]) =>
+      own?.some(({ address, internal }) => address === from && !internal),
+    ) ?? [];
+  const mtu = Number(textAt(`/sys/class/net/${device}/mtu`));
+  if (device === undefined || from === host || mtu === 0) return undefined;
+  const answers = async (bytes: number) => {
+    const args = ["-c", "1", "-w", "2", "-i", "0.5", "-M", "do", "-s", String(bytes), host];
+    return (await runProgram("ping", args)).exit === 0;
+  };
+  if (!(await answers(56))) return undefined;
+  const headerBytes = from!.includes(":") ? 48 : 28;
+  return { device, mtu, passes: await answers(mtu - headerBytes) };
+}

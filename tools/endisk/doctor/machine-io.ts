@@ -1,0 +1,52 @@
+import { totalmem } from "node:os";
+import { join } from "node:path";
+import { openFilesMax } from "../runtime/open-files-io.ts";
+import { lackOf } from "../server/machine-needs.ts";
+import { thisMachine } from "../server/machine-needs-io.ts";
+import { runProgram } from "../system/run-program-io.ts";
+import type { Finding } from "./findings.ts";
+import { folderFacts, realPathOf } from "./folder-io.ts";
+import { hugePagesPath, judgeMachine } from "./machine-checks.ts";
+import { mountPointsIn } from "./mounts.ts";
+import { namesAt, textAt } from "./optional-files-io.ts";
+
+const unitsFolder = "/etc/systemd/system";
+const clockAnswerMsMax = 3000;
+
+/**
+ * Checks whether this machine can run a brick in each of the folders, which may be empty or not
+ * exist yet. It changes nothing, and takes up to a second for each folder on a slow disk.
+ */
+export async function examineMachine(folders: readonly string[]): Promise<Finding[]> {
+  const processor = thisMachine();
+  const mountUnits = namesAt(unitsFolder).filter((name) => name.endsWith(".mount"));
+  return judgeMachine({
+    processor,
+    // A library that needs a newer processor would kill this process.
+    libraryFault: lackOf(processor) === null ? await libraryFault() : null,
+    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
+    openFilesMax: openFilesMax(),
+    isClockSynchronized: await isClockSynchronized(),
+    hasHugePages: !textAt(hugePagesPath).includes("[never]"),
+    fstabPoints: mountPointsIn(textAt("/etc/fstab")).map(realPathOf),
+    unitPoints: mountUnits.flatMap(
+      (name) => /^Where=(.+)/m.exec(textAt(join(unitsFolder, name)))?.[1] ?? [],
+    ),
+    folders: folders.map(folderFacts),
+  });
+}
+
+async function libraryFault(): Promise<string | null> {
+  try {
+    await import("../../../brick/machine/host-io.ts");
+    return null;
+  } catch (error) {
+    return (error as Error).message.split("\n")[0]!;
+  }
+}
+
+async function isClockSynchronized(): Promise<boolean | null> {
+  const args = ["show", "--property=NTPSynchronized", "--value"];
+  const { exit, stdout } = await runProgram("timedatectl", args, { timeoutMs: clockAnswerMsMax });
+  return exit === 0 ? stdout.trim() === "yes" : null;
+}
