@@ -137,6 +137,7 @@ const layers = [
   "tools/endisk/up",
   "tools/endisk/commands",
   "tools/endisk",
+  "tools/packaging",
   "tools/harness",
   "tools/harness/load",
   "tools/bench/targets",

@@ -15,7 +15,9 @@ try {
   const names = process.argv.slice(2);
   const unknown = names.find((name) => !tiers.some((tier) => tier.name === name));
   if (unknown !== undefined) throw new Error(`there is no tier "${unknown}"`);
-  const chosen = tiers.filter(({ name }) => names.length === 0 || names.includes(name));
+  const chosen = tiers.filter(({ name, isOnRequest }) =>
+    names.length === 0 ? !isOnRequest : names.includes(name),
+  );
   const packages = [...new Set(chosen.flatMap(missingPackages))];
   if (packages.length > 0) {
     console.log(`installing with apt-get: ${packages.join(" ")}`);

@@ -40,7 +40,8 @@ export function tierJobs(tier: Tier, paths: readonly string[]): Job[] {
   const checks = tier.name === "quick" && paths.length === 0 ? [...typesAndLint, unusedCode] : [];
   const seeds = isChosen("test/sim/main.ts") ? (tier.seeds ?? []).map(seedJob) : [];
   const missing = missingPackages(tier).join(" ");
-  const obstacle = `missing Debian packages: ${missing}; run \`npm run test:install\``;
+  const install = `npm run test:install${tier.isOnRequest ? ` -- ${tier.name}` : ""}`;
+  const obstacle = `missing Debian packages: ${missing}; run \`${install}\``;
   return [...seeds, ...shared, ...checks, ...parallel, ...serial].map((job) => ({
     ...job,
     tier: tier.name,

@@ -9,12 +9,12 @@ import { root, tiers } from "./tiers.ts";
 
 const [name, ...args] = process.argv.slice(2);
 const paths = args.map((path) => relative(root, resolve(path)));
-const chosen = tiers.filter((tier) => name === "all" || name === tier.name);
+const chosen = tiers.filter((tier) => (name === "all" ? !tier.isOnRequest : name === tier.name));
 const jobs = name === "check" ? checkJobs() : chosen.flatMap((tier) => tierJobs(tier, paths));
 
 const unmatched = paths.filter((path) => chosen.every((tier) => !tierJobs(tier, [path]).length));
 if (jobs.length === 0 || unmatched.length > 0) {
-  console.error(`"${name}" has no tests in ${unmatched.join(" ")}; test:all looks in every tier`);
+  console.error(`"${name}" has no tests in ${unmatched.join(" ")}; see test/tiers/tiers.ts`);
   process.exit(2);
 }
 

@@ -10,7 +10,7 @@ const read = (path: string) => readFileSync(join(root, path), "utf8");
 const filesRunBy = (jobs: readonly Job[]) =>
   jobs.flatMap(({ command }) => command.filter((word) => /\.test\.[jt]s$/.test(word)));
 
-test("every test file is run exactly once by test:all", () => {
+test("every test file is run by exactly one tier, once", () => {
   const run = filesRunBy(tiers.flatMap((tier) => tierJobs(tier, [])));
   const all = codeFiles.map(({ path }) => path).filter((path) => /\.test\.[jt]s$/.test(path));
   assert.deepEqual(run.sort(), all.sort());

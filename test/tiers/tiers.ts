@@ -25,6 +25,8 @@ export interface Tier {
   readonly seeds?: readonly SimRun[];
   /** True if delays cannot fail these tests, so that they may run while other tiers wait. */
   readonly isBackground?: boolean;
+  /** True if `test:all` leaves these tests out, and `test:install` their packages. */
+  readonly isOnRequest?: boolean;
   /** The Debian packages that these tests need, each with a file that proves it is installed. */
   readonly packages?: Readonly<Record<string, string>>;
 }
@@ -98,6 +100,19 @@ export const tiers: readonly Tier[] = [
     name: "dashboard",
     serial: ["test/dashboard/*.test.ts"],
     packages: { chromium: "/usr/bin/chromium" },
+  },
+  {
+    name: "operators",
+    serial: ["test/operators/*.test.ts"],
+    isOnRequest: true,
+    packages: {
+      mmdebstrap: "/usr/bin/mmdebstrap",
+      "systemd-container": "/usr/bin/systemd-nspawn",
+      iproute2: "/usr/bin/ip",
+      e2fsprogs: "/usr/sbin/mkfs.ext4",
+      git: "/usr/bin/git",
+      lintian: "/usr/bin/lintian",
+    },
   },
 ];
 

@@ -1,7 +1,7 @@
 import { CommanderError } from "commander";
 import { exitCode } from "./command-line/exit-codes.ts";
 import { failureOf } from "./command-line/failure.ts";
-import { outliveReaders } from "./command-line/output-io.ts";
+import { logText, outliveReaders } from "./command-line/output-io.ts";
 import { endiskCommands } from "./command-tree.ts";
 
 /** The one executable: reads the command line and runs one command. */
@@ -11,7 +11,7 @@ function report(error: unknown): number {
   // Commander has already printed the reason, or the requested help.
   if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : exitCode.usage;
   const { text, exit } = failureOf(error);
-  process.stderr.write(`endisk: ${text}\n`);
+  process.stderr.write(`${logText(`endisk: ${text}`, "error")}\n`);
   return exit;
 }
 

@@ -51,6 +51,8 @@ export function encryptsTraffic({ encrypt }: Pick<BrickOptions, "encrypt">, list
 /** A running brick. */
 export interface RunningBrick {
   readonly number: number;
+  /** What the brick does now, in one line for `systemctl status`. */
+  statusLine(): string;
   /** Ends sessions and closes the store; resolves when nothing is left running. */
   stop(): Promise<void>;
 }

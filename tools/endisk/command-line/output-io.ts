@@ -1,3 +1,6 @@
+import { fstatSync } from "node:fs";
+import { type Severity, severityOf, withSeverity } from "./severity.ts";
+
 /**
  * Printing must never crash or block the program. The reader may have exited (`| grep -m1 ready`)
  * or paused (`| less`, Ctrl-S), or the log's disk may be full. Lines that cannot be written are
@@ -19,6 +22,19 @@ export function sayLine(line: string, stream: NodeJS.WriteStream = process.stdou
   // Make terminal writes non-blocking. Otherwise Ctrl-S would stop the whole brick.
   (stream as MaybeBlocking)._handle?.setBlocking?.(false);
   stream.write(`${line}\n`);
+}
+
+/** The text for standard error: with its severity, if that is systemd's journal. */
+export function logText(text: string, severity?: Severity): string {
+  return isJournal() ? withSeverity(text, severity ?? severityOf(text)) : text;
+}
+
+/** JOURNAL_STREAM is inherited even where standard error is redirected (systemd.exec(5)). */
+function isJournal(): boolean {
+  const journal = process.env.JOURNAL_STREAM;
+  if (journal === undefined) return false;
+  const { dev, ino } = fstatSync(process.stderr.fd);
+  return journal === `${dev}:${ino}`;
 }
 
 /** A stream's undocumented handle in Node.js. Streams that write to files have none. */

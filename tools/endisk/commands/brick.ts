@@ -17,7 +17,7 @@ import {
   switchSchema,
   UsageError,
 } from "../command-line/options.ts";
-import { ignoresHangup, sayLine } from "../command-line/output-io.ts";
+import { ignoresHangup, logText, sayLine } from "../command-line/output-io.ts";
 import {
   type ProxyOptions,
   publicUrlOption,
@@ -139,7 +139,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
     encrypt: parseOptional("--peer-encryption", given.peerEncryption, switchSchema),
     init: false,
     masterKeyFile: given.masterKeyFile ?? null,
-    log: (line) => sayLine(line, process.stderr),
+    log: (line) => sayLine(logText(line), process.stderr),
   };
 }
 
@@ -266,6 +266,8 @@ function detailText(brick: Brick): string {
 async function runBrick(options: BrickOptions, supervised: boolean): Promise<void> {
   requireMachine();
   beginWithin(options.memoryBytes);
+  const { reportToServiceManager } = await import("../system/service-manager-io.ts");
+  const service = reportToServiceManager();
   const { dataFolder, log } = options;
   if (readIdentity(dataFolder) === null) requireSpace(dataFolder, 1);
   const pidFile = await withStartSpace(dataFolder, log, () => takePidFile(pidFileIn(dataFolder)));
@@ -280,10 +282,12 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
     const started = await Promise.race([start(), stopAsked.then(() => null)]);
     if (started !== null) {
       const brick: RunningBrick = started;
+      service.ready(brick.statusLine);
       saveCompiledCode();
       collectWhenIdle();
       const why = await stopAsked;
       options.log(`brick ${brick.number} stops: ${why}`);
+      service.stopping();
       await brick.stop();
     }
   } finally {

@@ -226,6 +226,11 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   settleCompiler();
   return {
     number: self,
+    statusLine: () => {
+      if (!node.control.leaseValid(host.clock.nowMs())) return `brick ${self} waits for a quorum`;
+      const at = portal.opened?.address;
+      return `brick ${self} ${at ? `serves at ${at}` : "waits for its portal's address"}`;
+    },
     stop: async () => {
       isStopped = true;
       clearInterval(ticking);

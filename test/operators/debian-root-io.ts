@@ -1,0 +1,45 @@
+import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync } from "node:fs";
+import { homedir } from "node:os";
+import { join } from "node:path";
+
+/**
+ * The root file system of a bare Debian machine. Building one takes a minute, so it is kept in the
+ * user's cache folder, under a name that follows from its packages. Nothing changes it afterwards.
+ */
+
+const suite = "trixie";
+const basePackages = ["systemd", "systemd-sysv", "dbus", "iproute2", "nftables", "procps", "curl"];
+
+/** Runs under a lock. Its arguments are the root's path, and then those of mmdebstrap. */
+const buildScript = `
+root=$1; shift
+[ -d "$root" ] && exit
+rm -rf --one-file-system "$root.new"
+unshare --mount mmdebstrap "$@"
+rm -f "$root.new/etc/hostname" "$root.new/var/lib/dbus/machine-id"
+: >"$root.new/etc/machine-id"
+mv "$root.new" "$root"`;
+
+/** Returns the folder of a Debian 13 root with systemd and `packages`. Needs root. */
+export function debianRoot(packages: readonly string[] = []): string {
+  const include = [...new Set([...basePackages, ...packages])].sort().join(",");
+  const cache = join(process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache"), "endisk-tests");
+  const key = createHash("sha256").update(include).digest("hex").slice(0, 12);
+  const root = join(cache, `${suite}-${key}`);
+  if (existsSync(root)) return root;
+  mkdirSync(cache, { recursive: true });
+  const options = ["--quiet", "--variant=apt", `--include=${include}`];
+  const args = [root, ...options, suite, `${root}.new`, debianMirror()];
+  execFileSync("flock", [`${root}.lock`, "sh", "-ec", buildScript, "sh", ...args]);
+  return root;
+}
+
+/** The mirror from which this machine takes Debian's packages. */
+function debianMirror(): string {
+  const args = ["indextargets", "--format", "$(REPO_URI)", "Origin: Debian", "Label: Debian"];
+  const [mirror] = execFileSync("apt-get", args, { encoding: "utf8" }).split("\n");
+  if (!mirror) throw new Error("apt knows no Debian mirror: run `apt-get update` on Debian");
+  return mirror;
+}

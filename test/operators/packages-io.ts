@@ -1,0 +1,11 @@
+import { join } from "node:path";
+import { outputOf, runProgram } from "../../tools/endisk/system/run-program-io.ts";
+import { root } from "../tiers/tiers.ts";
+
+const buildMsMax = 300_000;
+
+/** Builds the Debian package of this checkout into `folder`, and returns its path. */
+export async function buildPackage(folder: string): Promise<string> {
+  const args = [join(root, "tools/packaging/main.ts"), "--out", folder];
+  return (await outputOf(runProgram, process.execPath, args, { timeoutMs: buildMsMax })).trim();
+}
