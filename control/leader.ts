@@ -57,6 +57,8 @@ const changesMax = 64;
 const pendingMax = 4096;
 /** In a large cluster, keepalives gather for this long between two quorum checks. */
 const gatherMs = 25;
+/** A witness leads for this long before it hands over, so that a failover is finished first. */
+const witnessLeadsMs = 10_000;
 
 interface LeaderDeps {
   host: Host;
@@ -111,10 +113,13 @@ export class Leadership {
   #timer: TimerHandle | null = null;
   /** The cluster time since which space has been short while deleted volumes exist; or null. */
   #shortSinceMs: number | null = null;
+  /** When this term began, or a witness last tried to end it. */
+  #ledSinceMs: number;
   #ended = false;
 
   constructor(deps: LeaderDeps) {
     this.#deps = deps;
+    this.#ledSinceMs = deps.host.clock.nowMs();
     this.#tracker = createTracker(deps.timing, deps.host.clock.nowMs(), deps.self);
     this.#snapshots = new SnapshotKeeper({
       host: deps.host,
@@ -276,6 +281,20 @@ export class Leadership {
     }
     if (this.#isReviewDue(state)) this.#review(state);
     this.#changeVoters();
+    if (state.bricks[this.#deps.self.brick]?.witness) this.#handOver(state);
+  }
+
+  /** A witness may be a small machine on a slow link, so it leads only until another voter can. */
+  #handOver(state: ClusterState): void {
+    if (this.#nowMs() - this.#ledSinceMs < witnessLeadsMs) return;
+    this.#ledSinceMs = this.#nowMs();
+    const raft = this.#deps.raft();
+    const heard = heardBricks(this.#tracker, state, this.#nowMs());
+    const to = raft.members().voters.find((voter) => {
+      const brick = state.bricks[voter];
+      return heard.has(voter) && brick?.status === "up" && !brick.witness;
+    });
+    if (to !== undefined) raft.transferLeadership(to);
   }
 
   /** Whether to plan again: an input has changed, or `reviewEveryMs` has passed. */

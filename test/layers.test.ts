@@ -135,6 +135,7 @@ const layers = [
   "tools/endisk/rescue",
   "tools/endisk/backup-server",
   "tools/endisk/up",
+  "tools/endisk/setup",
   "tools/endisk/commands",
   "tools/endisk",
   "tools/packaging",

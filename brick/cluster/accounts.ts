@@ -97,8 +97,10 @@ export interface JoinTokenRecord extends Made {
   readonly hash: string;
   /** In cluster time. */
   readonly endsMs: number;
-  /** The uuid of the brick that used the token. That brick may retry while it is `joining`. */
-  readonly usedBy?: string;
+  /** How many bricks it admits; one if absent. */
+  readonly uses?: number;
+  /** The uuids of the bricks that used the token. Each may retry while it is `joining`. */
+  readonly usedBy?: readonly string[];
 }
 
 export const noAccounts: Accounts = { users: {}, sessions: {}, tokens: {}, links: {} };

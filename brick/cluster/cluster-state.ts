@@ -160,6 +160,8 @@ export interface BrickRecord {
   readonly voter: boolean;
   /** A hot spare holds no data until it replaces a lost brick. */
   readonly spare: boolean;
+  /** A witness only votes: it is a spare that is never used, and has no portal. */
+  readonly witness?: true;
   /** The brick has far more free space than the others, and rebalancing fills it. */
   readonly growing: boolean;
   /**

@@ -34,6 +34,8 @@ export interface ApiFrontOptions {
   /** The metrics that anybody may see. */
   metrics: () => Promise<string>;
   health: () => Health;
+  /** Whether the next machine may stop, for /ready. Anybody may ask, so it must be cached. */
+  isRecovered?: () => Promise<boolean>;
   /** The cluster secret for the command line, and the certificate for browsers. */
   tls: Pick<TlsFrontOptions, "clusterSecret" | "certificate">;
   /** Answers every other request: the HTTP API and the dashboard. */
@@ -159,7 +161,9 @@ function serveHttp(
 ): void {
   const path = (request.url ?? "").split("?")[0];
   const isOpen =
-    path === "/health" || (path === "/metrics" && request.headers.authorization === undefined);
+    path === "/health" ||
+    path === "/ready" ||
+    (path === "/metrics" && request.headers.authorization === undefined);
   if (!isOpen) {
     options.http(request, reply, client);
   } else if (request.method !== "GET" && request.method !== "HEAD") {
@@ -169,14 +173,20 @@ function serveHttp(
     const body = JSON.stringify({ status: health.ready ? "ok" : "not ready", ...health.facts });
     end(reply, health.ready ? 200 : 503, `${body}\n`, "application/json");
   } else {
-    options.metrics().then(
-      (text) => endWithMetrics(reply, text),
-      (error) => {
-        options.log(`api: metrics failed: ${error?.stack ?? error}`);
-        end(reply, 500, "failed\n");
-      },
-    );
+    const answered =
+      path === "/ready"
+        ? endWithReadiness(reply, options)
+        : options.metrics().then((text) => endWithMetrics(reply, text));
+    answered.catch((error) => {
+      options.log(`api: ${path!.slice(1)} failed: ${error?.stack ?? error}`);
+      end(reply, 500, "failed\n");
+    });
   }
+}
+
+async function endWithReadiness(reply: ServerResponse, options: ApiFrontOptions): Promise<void> {
+  const isReady = options.health().ready && (await options.isRecovered?.());
+  end(reply, isReady ? 200 : 503, isReady ? "ready\n" : "not ready\n");
 }
 
 export function endWithMetrics(reply: ServerResponse, text: string): void {

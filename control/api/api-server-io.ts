@@ -4,8 +4,15 @@ import { z } from "zod";
 import { addressGroups, type Grouped, oldestOfBusiest } from "../../brick/rpc/eviction.ts";
 import { address, failureDomain, reachableAddress } from "../state/values.ts";
 import { wrongValuesText } from "../state/wrong-values.ts";
-import { type AdminReply, faultReply, type JoinDetails, type JoinGrant } from "./api.ts";
+import {
+  type AdminReply,
+  faultReply,
+  type JoinCheck,
+  type JoinDetails,
+  type JoinGrant,
+} from "./api.ts";
 import { type ApiFront, type ApiFrontOptions, listenApiFront } from "./api-front-io.ts";
+import { blockedAmong, checkedAddressesMax } from "./blocked-ports-io.ts";
 import { joinProof, proofEquals, sealGrant, tokenHash, tokenSecret } from "./join-token.ts";
 import { readBody } from "./read-body-io.ts";
 
@@ -25,6 +32,8 @@ export interface Joining {
     details: JoinDetails,
     from: string,
   ): Promise<AdminReply<Omit<JoinGrant, "secret">>>;
+  /** The peer addresses of the bricks that are up. */
+  peerAddresses(): string[];
   /** Records a request without a valid token in the audit log. */
   noteRefusal(from: string): void;
 }
@@ -39,7 +48,7 @@ interface ApiServerOptions extends Omit<ApiFrontOptions, "tls" | "http"> {
   http?: ApiFrontOptions["http"];
 }
 
-/** Everything on the API port: /join, the HTTP API, /metrics and /health. */
+/** Everything on the API port: /join, the HTTP API, /metrics, /health and /ready. */
 export function startApiServer(options: ApiServerOptions): Promise<ApiFront> {
   const { secret, certificate = () => null, http = noHttp } = options;
   const joins = new Joins(options);
@@ -119,16 +128,25 @@ class Joins {
     if (tokenHash(key) !== hash.value) return refused;
     const expected = joinProof(key, tokenId, nonce, text);
     if (!proofEquals(Buffer.from(proof, "hex"), expected)) return refused;
+    const seal = (answer: object): AdminReply<string> => {
+      const sealed = sealGrant(key, nonce, randomBytes(12), Buffer.from(JSON.stringify(answer)));
+      return { ok: true, value: sealed.toString("hex") };
+    };
+    const check = checkDetails.safeParse(jsonIn(text));
+    if (check.success) return seal(await this.#check(check.data.connectTo));
     const details = joinDetails.safeParse(jsonIn(text));
     if (!details.success) {
       const message = wrongValuesText(details.error, jsonIn(text), new Set());
       return faultReply("invalid", message);
     }
     const joined = await joining.join(tokenId, details.data, from);
-    if (!joined.ok) return joined;
-    const grant = { ...joined.value, secret: secret.toString("hex") };
-    const sealed = sealGrant(key, nonce, randomBytes(12), Buffer.from(JSON.stringify(grant)));
-    return { ok: true, value: sealed.toString("hex") };
+    return joined.ok ? seal({ ...joined.value, secret: secret.toString("hex") }) : joined;
+  }
+
+  /** Connects back to a machine that is about to join. This does not use the token up. */
+  async #check(addresses: readonly string[]): Promise<JoinCheck> {
+    const blocked = await blockedAmong(addresses);
+    return { blocked, peerAddresses: this.#options.joining.peerAddresses() };
   }
 }
 
@@ -151,7 +169,10 @@ const joinDetails: z.ZodType<JoinDetails> = z.object({
   domain: failureDomain,
   capacityBytes: z.int().min(1),
   spare: z.boolean(),
+  witness: z.literal(true).optional(),
 });
+
+const checkDetails = z.object({ connectTo: z.array(reachableAddress).max(checkedAddressesMax) });
 
 /** Returns undefined if the text is not JSON. */
 function jsonIn(text: Buffer | string | null): unknown {

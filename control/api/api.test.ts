@@ -9,7 +9,7 @@ import { startApiServer } from "./api-server-io.ts";
 import { joiningAt } from "./bricks/joining.ts";
 import { replyBytesMax } from "./call-limits.ts";
 import { apiClient } from "./client/api-client-io.ts";
-import { joinCluster } from "./client/join-client-io.ts";
+import { checkJoin, joinCluster } from "./client/join-client-io.ts";
 import { httpApi } from "./http/http-api-io.ts";
 import { openGrant, parseJoinToken, sealGrant } from "./join-token.ts";
 import { StubNode } from "./testing/stub-node.ts";
@@ -264,6 +264,20 @@ test("a join token admits one brick, and is refused afterwards", async () => {
     assert.partialDeepStrictEqual(cluster.state.bricks[4], details);
     const again = await joinCluster(address, token, { ...details, uuid: "34".repeat(16) });
     assert.equal(!again.ok && again.fault.code, "refused");
+  });
+});
+
+test("the cluster connects back only for a token, and that does not use the token up", async () => {
+  await withServer(async (address) => {
+    const made = await clientOf(address)("POST /v1/join-tokens");
+    assert.ok(made.ok);
+    const token = parseJoinToken(made.value.token)!;
+    const connectTo = [address, "127.0.0.1:1"];
+    const forged = await checkJoin(address, { ...token, secret: Buffer.alloc(32) }, connectTo);
+    assert.equal(!forged.ok && forged.fault.code, "refused");
+    const checked = await checkJoin(address, token, connectTo);
+    assert.deepEqual(checked.ok && checked.value.blocked, ["127.0.0.1:1"]);
+    assert.ok((await joinCluster(address, token, details)).ok);
   });
 });
 

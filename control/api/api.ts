@@ -51,6 +51,15 @@ export interface JoinDetails {
   domain: string;
   capacityBytes: number;
   spare: boolean;
+  witness?: true | undefined;
+}
+
+/** The answer to a machine that asks, before it joins, whether the network is ready for that. */
+export interface JoinCheck {
+  /** Those of its addresses that the asked brick could not connect to. */
+  blocked: string[];
+  /** The addresses at which the running bricks take traffic from other bricks. */
+  peerAddresses: string[];
 }
 
 /** What a new brick receives when the cluster has admitted it. */

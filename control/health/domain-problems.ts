@@ -63,7 +63,7 @@ function votesTogether(state: ClusterState, bricks: readonly BrickRecord[]): Fin
       const common = { subject: "cluster", what, sinceMs: 0 };
       if (spread !== rackOf && spread !== domainOf) {
         const doing = "votes are divided as soon as there are three failure domains";
-        const advice = "add a brick in a third one; a small spare is enough";
+        const advice = "add a brick in a third one; a witness is enough";
         return [{ ...common, code: "domain_decides", doing, advice }];
       }
       const doing = "votes move to other failure domains, once their bricks and all voters are up";

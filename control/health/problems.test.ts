@@ -385,7 +385,7 @@ const cases: readonly Case[] = [
     broken: (well) => withBrick(withBrick(well, 2, { voter: false }), 3, { voter: false }),
     what: /^brick 1 is the only voter of the control plane/,
     doing: /three voters/,
-    advice: /^add a brick$/,
+    advice: /^add a brick, or a witness/,
   },
   {
     code: "command_skipped",

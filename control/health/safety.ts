@@ -22,7 +22,7 @@ import type { ProblemCode } from "./problem-codes.ts";
  * this also uses the reports of repair and healing, and checks that they are up to date.
  */
 
-type Facts = Pick<HealthInput, "state" | "stats">;
+export type Facts = Pick<HealthInput, "state" | "stats">;
 
 const unsafeCodes: ReadonlySet<string> = new Set<ProblemCode>([
   "data_lost",
@@ -55,7 +55,7 @@ export function isDataSafe(facts: Facts, problems: readonly Problem[]): boolean 
  * The volumes for which all copies of a correctly placed chunk, or m + 1 of its fragments, could be
  * on just these bricks. A failure domain has up to m fragments, so two domains are enough for that.
  */
-function volumesNeeding(facts: Facts, bricks: readonly number[]): VolumeRecord[] {
+export function volumesNeeding(facts: Facts, bricks: readonly number[]): VolumeRecord[] {
   const { state } = facts;
   return Object.values(state.volumes).filter((volume) => {
     const domains = mayHaveFragments(facts, volume) ? Math.min(2, volume.copies) : volume.copies;
@@ -165,7 +165,8 @@ export function hasDamagedLog({ damagedRanges, logLoss }: BrickStats): boolean {
   return damagedRanges > 0 || logLoss;
 }
 
-function hasDataOnlyOn({ state, stats }: Facts, bricks: readonly number[]): boolean {
+/** Whether the reports name data that has no copy outside these bricks. */
+export function hasDataOnlyOn({ state, stats }: Facts, bricks: readonly number[]): boolean {
   const isAmongThem = (holders: readonly number[]) => {
     const left = holders.filter((holder) => !isGone(state, holder));
     // An empty list means that the chunk's location is unknown, so assume the worst.

@@ -43,7 +43,7 @@ function singleVoter({ bricks }: ClusterState, voters: readonly BrickRecord[]): 
       what: `brick ${number} is the only voter of the control plane: without it nothing is served`,
       sinceMs: 0,
       doing: "with three bricks there will be three voters",
-      advice: "add a brick",
+      advice: "add a brick, or a witness on a third machine",
     },
   ];
 }

@@ -82,7 +82,7 @@ export function isLoopback(host: string): boolean {
 export function redirectTarget(state: ClusterState, self: number): string | null {
   if (state.bricks[self]?.status !== "draining") return null;
   const serving = Object.values(state.bricks)
-    .filter((brick) => brick.status === "up" && brick.reachable)
+    .filter((brick) => brick.status === "up" && brick.reachable && !brick.witness)
     .sort((a, b) => a.number - b.number);
   // Take the next brick by number, so that several draining bricks choose different ones.
   const next = serving.find((brick) => brick.number > self) ?? serving[0];

@@ -99,6 +99,7 @@ export const brickCommands = {
     capacityBytes: counter,
     /** A spare stores no data until another brick is lost. */
     spare: z.boolean(),
+    witness: z.literal(true).optional(),
   }),
   /** Records that a brick has started and is up. Its earlier boot numbers become invalid. */
   announceBrick: leaderCommand(announceBrick, {
@@ -179,7 +180,18 @@ export function newBrick(number: BrickNumber, report: NewBrickReport): BrickReco
   };
 }
 
-/** A token works once. A brick that retries before its first start gets the same number. */
+const roleOptions = {
+  data: "without --spare and --witness",
+  spare: "with --spare",
+  witness: "with --witness",
+};
+
+function roleOf(brick: { spare: boolean; witness?: true | undefined }): keyof typeof roleOptions {
+  if (brick.witness) return "witness";
+  return brick.spare ? "spare" : "data";
+}
+
+/** Each brick uses a token once: if it retries before its first start, it gets the same number. */
 function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">): Applied {
   const { tokenId, tokenHash, uuid } = command;
   const token = state.joinTokens[tokenId];
@@ -188,13 +200,16 @@ function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">): Applie
     return refuse(state, "token_refused", message);
   }
   const known = Object.values(state.bricks).find((brick) => brick.uuid === uuid);
-  if (token.usedBy !== undefined) {
-    if (token.usedBy === uuid && known !== undefined) {
-      if (known.spare === command.spare) return done(state, known.number);
-      const message = `brick ${uuid} has joined already, as brick ${known.number}; repeat the command ${known.spare ? "with" : "without"} --spare`;
-      return refuse(state, "taken", message);
-    }
-    const message = `brick ${uuid} cannot join with token ${tokenId}: another brick has used it; make a new one`;
+  const { uses = 1, usedBy = [] } = token;
+  const role = roleOf(command);
+  if (usedBy.includes(uuid) && known?.status === "joining") {
+    if (roleOf(known) === role) return done(state, known.number);
+    const message = `brick ${uuid} has joined already, as brick ${known.number}; repeat the command ${roleOptions[roleOf(known)]}`;
+    return refuse(state, "taken", message);
+  }
+  if (usedBy.length >= uses) {
+    const who = uses === 1 ? "another brick has" : `${uses} other bricks have`;
+    const message = `brick ${uuid} cannot join with token ${tokenId}: ${who} used it; make a new one`;
     return refuse(state, "token_refused", message);
   }
   if (known !== undefined) {
@@ -207,13 +222,18 @@ function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">): Applie
     const message = `brick ${uuid} cannot join: a cluster has at most ${bricksMax} bricks, numbered to ${brickNumberMax}`;
     return refuse(state, "limit", message);
   }
-  const joined = { ...newBrick(number, command), spare: command.spare };
+  const { witness } = command;
+  const joined = {
+    ...newBrick(number, command),
+    spare: role !== "data",
+    ...(witness && { witness }),
+  };
   return done(
     {
       ...state,
       bricks: { ...bricks, [number]: withGrowth(state, joined) },
       brickNumberNext: number + 1,
-      joinTokens: { ...state.joinTokens, [tokenId]: { ...token, usedBy: uuid } },
+      joinTokens: { ...state.joinTokens, [tokenId]: { ...token, usedBy: [...usedBy, uuid] } },
     },
     number,
   );

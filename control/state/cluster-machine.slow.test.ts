@@ -97,6 +97,18 @@ test("a join token admits one brick, which gets the same number when it retries"
   assert.equal(cluster.state.bricks[2]?.status, "joining");
 });
 
+test("a join token with several uses ends when that many bricks have started", () => {
+  const cluster = new TestCluster(1);
+  cluster.ok({ ...token, uses: 2 } as Command);
+  for (const number of [2, 2, 3, 2]) assert.equal(cluster.ok(joining(number)), number);
+  assert.equal(cluster.refused(joining(4)), "token_refused");
+  cluster.announce(2, 1);
+  assert.equal(cluster.refused(joining(2)), "token_refused");
+  assert.equal(cluster.ok(joining(3)), 3);
+  cluster.announce(3, 1);
+  assert.deepEqual(cluster.state.joinTokens, {});
+});
+
 test("a join token expires by cluster time, which never goes back", () => {
   const cluster = new TestCluster(1);
   cluster.ok(token);

@@ -50,6 +50,7 @@ import { shardCommands, withShortage } from "./shard-commands.ts";
 import { siteCommands } from "./site-commands.ts";
 import { snapshotCommands } from "./snapshot-commands.ts";
 import { afterPowerLoss, unitCommands } from "./unit-commands.ts";
+import { joinTokenUses } from "./values.ts";
 import { volumeCommands } from "./volume-commands.ts";
 
 /**
@@ -120,6 +121,7 @@ const clusterCommands = {
     id: z.string().min(1).max(64),
     hash: z.string().regex(/^[0-9a-f]{64}$/, "64 lower-case hex digits (SHA-256)"),
     lifeMs: counter.max(365 * 24 * 3600 * 1000),
+    uses: joinTokenUses.optional(),
     maker,
   }),
 };
@@ -257,7 +259,7 @@ function initCluster(state: ClusterState, command: CommandOf<"initCluster">): Ap
 }
 
 function addJoinToken(state: ClusterState, command: CommandOf<"addJoinToken">): Applied {
-  const { id, hash, lifeMs, maker } = command;
+  const { id, hash, lifeMs, uses, maker } = command;
   const refusal = makerRefusal(state, maker);
   if (refusal !== null) return refusal;
   if (state.joinTokens[id] !== undefined) {
@@ -267,6 +269,7 @@ function addJoinToken(state: ClusterState, command: CommandOf<"addJoinToken">): 
     const message = `cannot add join token ${id}: there are ${joinTokensMax} already; wait until some have expired`;
     return refuse(state, "limit", message);
   }
-  const token = { hash, endsMs: state.clusterTimeMs + lifeMs, ...(maker && { maker }) };
+  const endsMs = state.clusterTimeMs + lifeMs;
+  const token = { hash, endsMs, ...(uses && { uses }), ...(maker && { maker }) };
   return done({ ...state, joinTokens: { ...state.joinTokens, [id]: token } });
 }

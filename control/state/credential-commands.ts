@@ -75,12 +75,15 @@ export function withoutExpiredTokens(state: ClusterState, nowMs: number): Cluste
   return { ...state, joinTokens, siteTokens };
 }
 
-/** A used join token serves only its brick's retries. It ends when that brick starts or leaves. */
+/** A used-up join token serves only retries. It ends when its bricks have started or left. */
 export function withoutUsedJoinTokens(state: ClusterState): ClusterState {
   if (Object.keys(state.joinTokens).length === 0) return state;
   const joining = Object.values(state.bricks).filter(({ status }) => status === "joining");
-  const uuids = new Set(joining.map(({ uuid }) => uuid));
-  const joinTokens = kept(state.joinTokens, ({ usedBy }) => !usedBy || uuids.has(usedBy));
+  const joinTokens = kept(
+    state.joinTokens,
+    ({ uses = 1, usedBy = [] }) =>
+      usedBy.length < uses || joining.some(({ uuid }) => usedBy.includes(uuid)),
+  );
   return joinTokens === state.joinTokens ? state : { ...state, joinTokens };
 }
 

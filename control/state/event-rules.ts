@@ -110,7 +110,8 @@ function sharedNameEvents(command: Command): EventDraft[] {
 
 function tokenEvents(before: ClusterState, after: ClusterState, command: Command): EventDraft[] {
   if (command.type !== "addJoinToken" || before.joinTokens === after.joinTokens) return [];
-  const text = "a join token was created for one brick";
+  const { uses = 1 } = command;
+  const text = `a join token was created for ${uses === 1 ? "one brick" : `${uses} bricks`}`;
   return [{ severity: "info", kind: "token_made", subject: "cluster", text }];
 }
 

@@ -26,6 +26,10 @@ function useSpare(state: ClusterState, { number }: CommandOf<"useSpare">): Appli
   if (brick.status === "failed" || brick.status === "removed") {
     return refuse(state, "not_now", `cannot use brick ${number}: it is ${brick.status}`);
   }
+  if (brick.witness) {
+    const message = `brick ${number} is a witness, which never stores data: add a brick instead`;
+    return refuse(state, "not_now", message);
+  }
   if (!brick.spare) {
     return refuse(state, "no_change", `brick ${number} is not a spare: it stores data`);
   }

@@ -30,7 +30,7 @@ export function bricksToGrow(state: ClusterState): BrickRecord[] {
 export function withSubstitute(state: ClusterState, lost: BrickRecord): ClusterState {
   if (lost.spare) return state;
   const spares = Object.values(state.bricks).filter(
-    (brick) => brick.spare && brick.status === "up" && isReachable(brick),
+    (brick) => brick.spare && !brick.witness && brick.status === "up" && isReachable(brick),
   );
   const [rackOf] = domainsOf(state).levels;
   const inPlace = spares.filter(({ number }) => rackOf(number) === rackOf(lost.number));

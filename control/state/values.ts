@@ -13,6 +13,9 @@ import { limitsText } from "./counted-text.ts";
 export const copiesMax = 4;
 /** The longest time for which a join token can be valid. */
 export const tokenValidMsMax = 7 * 24 * 3_600_000;
+export const joinTokenUsesMax = 256;
+/** How many bricks one join token admits. */
+export const joinTokenUses = z.int().min(1).max(joinTokenUsesMax);
 
 /** The uuid of a volume, or a snapshot's id, as a client chooses it. */
 export const clientId = z.string().regex(/^[0-9a-f]{32}$/, "is not 32 lower-case hex digits");

@@ -2,6 +2,30 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Bugs by which one machine would hold all copies, or most votes. */
 export const machineMutants: readonly Mutant[] = [
+  ...inFile("test/sim/witness.test.ts", [
+    {
+      name: "can-stop: data with one copy is overlooked",
+      file: "control/health/stopping.ts",
+      text: "    ...dataObstacles(facts, gone),\n",
+      instead: "",
+      scenario:
+        "two machines restart in turn as soon as can-stop allows it, and all data stay readable",
+    },
+    {
+      name: "witness: it takes the place of a lost brick",
+      file: "control/state/growth.ts",
+      text: " && !brick.witness",
+      instead: "",
+      scenario: "a witness hands the leadership on, offers no portal, and replaces no lost brick",
+    },
+    {
+      name: "witness: it keeps the leadership",
+      file: "control/leader.ts",
+      text: "?.witness) this.#handOver(state);",
+      instead: "?.full) this.#handOver(state);",
+      scenario: "a witness hands the leadership on, offers no portal, and replaces no lost brick",
+    },
+  ]),
   ...inFile("test/sim/rules/machines.test.ts", [
     {
       name: "machines: votes stay where they are",

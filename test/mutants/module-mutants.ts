@@ -268,8 +268,8 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "a token lets in any number of bricks",
       file: "control/state/brick-commands.ts",
-      text: "  if (token.usedBy !== undefined) {\n",
-      instead: "  if (token.usedBy === uuid) {\n",
+      text: "  if (usedBy.length >= uses) {\n",
+      instead: "  if (usedBy.includes(uuid)) {\n",
       scenario: "a join token admits one brick, which gets the same number when it retries",
     },
     {

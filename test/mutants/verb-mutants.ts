@@ -23,7 +23,7 @@ export const verbMutants: readonly Mutant[] = [
     {
       name: "a join token is used up by a lost answer",
       file: "control/state/brick-commands.ts",
-      text: "token.usedBy === uuid && known !== undefined",
+      text: 'usedBy.includes(uuid) && known?.status === "joining"',
       instead: "false",
       scenario: "a joining brick gets only one brick number, even if the reply is lost",
     },

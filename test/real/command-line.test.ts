@@ -322,6 +322,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     ["backup list --repository db", "GET /v1/backups", "/v1/backups?repository=db"],
     ["brick list", "GET /v1/bricks"],
     ["brick show 1", "GET /v1/bricks/{number}", "/v1/bricks/1"],
+    ["brick can-stop 1", "GET /v1/bricks/{number}/can-stop", "/v1/bricks/1/can-stop"],
     ["host list", "GET /v1/hosts"],
     [`host show ${host}`, "GET /v1/hosts/{name}", `/v1/hosts/${host}`],
     ["project list", "GET /v1/projects"],

@@ -180,6 +180,7 @@ const calls: readonly (readonly [
   ["POST /v1/deleted-volumes/{volume}/restore", { volume: "a", as: "b" }],
   ["GET /v1/bricks", {}],
   ["GET /v1/bricks/{number}", { number: 2 }],
+  ["GET /v1/bricks/{number}/can-stop", { number: 2, machine: true }],
   ["POST /v1/bricks/{number}/drain", { number: 3 }],
   ["POST /v1/bricks/{number}/drain", { number: 3, cancel: true }],
   ["POST /v1/bricks/{number}/use", { number: 3 }],

@@ -220,7 +220,7 @@ export class SimCluster {
   }
 
   /** Adds a brick, as `endisk brick --join` does. */
-  async join(as: { spare?: boolean } = {}): Promise<BrickNumber> {
+  async join(as: { spare?: boolean; witness?: true } = {}): Promise<BrickNumber> {
     const { brick, token, join } = this.joining(as);
     await this.submit(token);
     const value = await this.submit(join);
@@ -244,11 +244,12 @@ export class SimCluster {
   }
 
   /** The commands that register the next brick, or a `later` one. `admit` then starts it. */
-  joining({ spare = false, later = 0 }: { spare?: boolean; later?: number } = {}): {
+  joining(as: { spare?: boolean; witness?: true; later?: number } = {}): {
     brick: BrickNumber;
     token: Command;
     join: Command;
   } {
+    const { later = 0, ...role } = as;
     const brick = this.#numbers.length + 1 + later;
     const id = `token-${brick}`;
     const hash = String(brick).padStart(64, "0");
@@ -257,7 +258,8 @@ export class SimCluster {
       tokenId: id,
       tokenHash: hash,
       ...this.factsOf(brick),
-      spare,
+      spare: false,
+      ...role,
     };
     return { brick, token: { type: "addJoinToken", id, hash, lifeMs: 3_600_000 }, join };
   }

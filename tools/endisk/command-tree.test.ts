@@ -12,6 +12,7 @@ const local: ReadonlySet<string> = new Set([
   "doctor",
   "rescue",
   "backup-server open",
+  "setup",
   "completion",
   "complete",
 ]);

@@ -25,6 +25,7 @@ import { addRebalance } from "./commands/rebalance.ts";
 import { addRepository } from "./commands/repository.ts";
 import { addRescue } from "./commands/rescue.ts";
 import { addSecret } from "./commands/secret.ts";
+import { addSetup } from "./commands/setup.ts";
 import { addSite } from "./commands/site.ts";
 import { addSnapshot } from "./commands/snapshot.ts";
 import { addStatus } from "./commands/status.ts";
@@ -49,6 +50,7 @@ export function endiskCommands(): Command {
   ).addHelpText("after", exitCodeHelp);
   endisk.commandsGroup("Run a cluster:");
   addUp(endisk);
+  addSetup(endisk);
   addInit(endisk);
   addBrick(endisk);
   addJoinToken(endisk);

@@ -213,7 +213,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     const { bricks } = this.#deps.state();
     const here = bricks[this.#deps.self];
     return Object.values(bricks)
-      .filter((brick) => isReachable(brick))
+      .filter((brick) => isReachable(brick) && !brick.witness)
       .map((brick) => ({ address: portalAddressOf(brick, here), tag: brick.number }));
   }
 

@@ -94,7 +94,7 @@ export function projectOverview(
     counts: { volumes: volumes.length, bricks: bricks.length, hosts },
     jobs: jobsAt(reports, status.jobs),
     events: newestEvents(reports),
-    portals: bricks.map((brick) => portal.parse(brick)),
+    portals: bricks.filter(({ witness }) => !witness).map((brick) => portal.parse(brick)),
     bricks: [],
   };
 }

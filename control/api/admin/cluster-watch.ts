@@ -1,6 +1,7 @@
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { problemSeverity } from "../../health/problem-codes.ts";
 import { noQuorumText } from "../../health/quorum.ts";
+import { isRecovered } from "../../health/stopping.ts";
 import {
   askActivity,
   askHistory,
@@ -51,6 +52,12 @@ export class ClusterWatch {
   readonly #shared = this.#cached(async () => {
     const reports = await this.#reports();
     return clusterStatus(reports, reports.noLeader);
+  });
+
+  /** Whether the cluster has recovered from every stop so far. */
+  readonly isRecovered = this.#cached(async () => {
+    const { stats, noLeader } = await this.#reports();
+    return noLeader === undefined && isRecovered({ state: this.#node.control.state(), stats });
   });
 
   /** The whole cluster, or what a project may see of it. */

@@ -182,7 +182,8 @@ export function brickView(
     chunks: stats && chunksView((pick) => pick(stats)),
     machine: machineName(control.state(), brick) || undefined,
     domain: brick.domain || undefined,
-    portalAddress: portalAddressOf(brick, undefined),
+    witness: brick.witness === true,
+    portalAddress: brick.witness ? undefined : portalAddressOf(brick, undefined),
     apiAddress: brick.apiAddress,
     peerAddress: brick.peerAddress,
   };

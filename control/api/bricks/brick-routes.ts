@@ -1,8 +1,11 @@
 import { z } from "zod";
 import { brickOf } from "../../../brick/cluster/cluster-state.ts";
+import { domainsOf } from "../../../brick/cluster/failure-domain.ts";
 import { jobsOf } from "../../health/jobs.ts";
+import { stopObstacles } from "../../health/stopping.ts";
 import { forceQuorum } from "../../node/force-quorum.ts";
 import { bricksMax } from "../../state/brick-commands.ts";
+import { joinTokenUses } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { brickViews, healthInput } from "../admin/cluster-status.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
@@ -37,6 +40,32 @@ export const brickRoutes = {
     input: z.object({ number }),
     reply: brick,
     act: (admin, { number }) => showBrick(admin, number),
+  }),
+  "GET /v1/bricks/{number}/can-stop": route({
+    summary: "Say whether all volumes stay served if a brick stops now",
+    role: "viewer",
+    commands: ["brick can-stop"],
+    input: z.object({ number, machine: flag("together with all other bricks of its machine") }),
+    reply: z.object({
+      canStop: z.boolean(),
+      bricks: about(z.array(number), "the bricks that would stop"),
+      reasons: about(z.array(z.string()), "why not"),
+    }),
+    act: async (admin, { number, machine }) => {
+      await admin.fresh();
+      const stats = await admin.stats();
+      const { state } = admin;
+      const present = Object.values(state.bricks).filter(({ status }) => status !== "removed");
+      if (!present.some((brick) => brick.number === number)) {
+        throw new Refusal("not_found", `there is no brick ${number}`);
+      }
+      const [, machineOf] = domainsOf(state).levels;
+      const bricks = present
+        .map((brick) => brick.number)
+        .filter((other) => (machine ? machineOf(other) === machineOf(number) : other === number));
+      const reasons = stopObstacles({ state, stats }, bricks);
+      return { canStop: reasons.length === 0, bricks, reasons };
+    },
   }),
   "POST /v1/bricks/{number}/drain": route({
     summary: "Move all data off a brick, so that it can be removed",
@@ -92,18 +121,21 @@ export const brickRoutes = {
     },
   }),
   "POST /v1/join-tokens": route({
-    summary: "Make a token with which one new brick can join; only this reply has it",
+    summary: "Make a token with which new bricks can join; only this reply has it",
     role: "admin",
     commands: ["join-token"],
-    input: z.object({ minutes: tokenMinutes }),
+    input: z.object({
+      minutes: tokenMinutes,
+      uses: about(joinTokenUses.optional(), "how many bricks it admits (default: 1)"),
+    }),
     reply: z.object({ token: z.string(), minutes: z.int() }),
-    act: async (admin, { minutes }) => {
+    act: async (admin, { minutes, uses }) => {
       const id = admin.deps.random(8);
       const secret = tokenSecret(admin.clusterSecret, id.toString("hex"));
       const nowMs = admin.wallMs();
       const { maker, endsMs } = admin.madeByCaller(nowMs + minutes * 60_000);
       const lifeMs = Math.max(0, Math.round(endsMs - nowMs));
-      const token = { id: id.toString("hex"), hash: tokenHash(secret), lifeMs, maker };
+      const token = { id: id.toString("hex"), hash: tokenHash(secret), lifeMs, uses, maker };
       await admin.submit({ type: "addJoinToken", ...token });
       return { token: joinTokenText(id, secret), minutes: Math.floor(lifeMs / 60_000) };
     },

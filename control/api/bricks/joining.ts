@@ -14,6 +14,10 @@ export function joiningAt(node: BrickNode): Joining {
   };
   return {
     noteRefusal: (from) => void node.auditLog.record({ from, action, outcome: "refused" }),
+    peerAddresses: () =>
+      Object.values(node.control.state().bricks)
+        .filter(({ reachable }) => reachable)
+        .map(({ peerAddress }) => peerAddress),
     tokenHash: (tokenId) => replyOf(() => hashOf(tokenId)),
     join: (tokenId, details, from) =>
       replyOf(async () => {

@@ -1,7 +1,13 @@
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import { parseAddress } from "../../../brick/rpc/address.ts";
-import { type AdminReply, faultReply, type JoinDetails, type JoinGrant } from "../api.ts";
+import {
+  type AdminReply,
+  faultReply,
+  type JoinCheck,
+  type JoinDetails,
+  type JoinGrant,
+} from "../api.ts";
 import type { JoinRequest } from "../api-server-io.ts";
 import { requestBytesMax } from "../call-limits.ts";
 import { type JoinToken, joinProof, openGrant } from "../join-token.ts";
@@ -16,8 +22,29 @@ export async function joinCluster(
   token: JoinToken,
   joining: JoinDetails,
 ): Promise<AdminReply<JoinGrant>> {
+  type Sent = Omit<JoinGrant, "secret"> & { secret: string };
+  const reply = await askWithToken<Sent>(address, token, joining);
+  if (!reply.ok) return reply;
+  return { ok: true, value: { ...reply.value, secret: Buffer.from(reply.value.secret, "hex") } };
+}
+
+/** Asks the cluster to connect to addresses of this machine. The token is not used up. */
+export function checkJoin(
+  address: string,
+  token: JoinToken,
+  connectTo: readonly string[],
+): Promise<AdminReply<JoinCheck>> {
+  return askWithToken(address, token, { connectTo });
+}
+
+/** Only a holder of the token can make the answer, so its form is trusted. */
+async function askWithToken<Answer>(
+  address: string,
+  token: JoinToken,
+  asked: object,
+): Promise<AdminReply<Answer>> {
   const nonce = randomBytes(32);
-  const details = JSON.stringify(joining);
+  const details = JSON.stringify(asked);
   const proof = joinProof(token.secret, token.id, nonce, details).toString("hex");
   const request = { tokenId: token.id, nonce: nonce.toString("hex"), details, proof };
   let reply: AdminReply<string>;
@@ -36,8 +63,7 @@ export async function joinCluster(
   const grant = openGrant(token.secret, nonce, Buffer.from(reply.value, "hex"));
   if (grant === null)
     return faultReply("refused", `what answers at ${address} does not know the token`);
-  const { secret, ...granted } = JSON.parse(grant.toString("utf8"));
-  return { ok: true, value: { ...granted, secret: Buffer.from(secret, "hex") } };
+  return { ok: true, value: JSON.parse(grant.toString("utf8")) };
 }
 
 async function post(address: string, joining: JoinRequest): Promise<string> {

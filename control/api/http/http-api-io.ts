@@ -52,6 +52,8 @@ export interface HttpApiOptions extends Pick<AdminDeps, "node" | "random" | "pub
   isOurName(name: string): boolean;
   /** All metrics, including those that name volumes and repositories. */
   metrics(): Promise<string>;
+  /** Given if other parts of the brick share it. */
+  readonly watch?: ClusterWatch;
 }
 
 export function httpApi(options: HttpApiOptions): ApiFrontOptions["http"] {
@@ -90,7 +92,7 @@ class HttpApi {
 
   constructor(options: HttpApiOptions) {
     this.#options = options;
-    const watch = new ClusterWatch(options.node);
+    const { watch = new ClusterWatch(options.node) } = options;
     this.#deps = { ...options, watch, attempts: new Attempts() };
   }
 

@@ -296,6 +296,7 @@ export const brick = z
     boot: about(count, "how often it has started"),
     full: about(z.boolean(), "it takes no new data"),
     spare: about(z.boolean(), "it stays empty until another brick is lost"),
+    witness: about(z.boolean(), "it only votes: a spare that is never used"),
     rebalancing: about(z.boolean(), "data moves to it, because it is new"),
     capacityBytes: bytes,
     usedBytes: bytes,
@@ -308,7 +309,7 @@ export const brick = z
     chunks: chunks.optional(),
     machine: about(z.string().optional(), "the machine that it runs on"),
     domain: about(z.string().optional(), "its failure domain, if that is not its machine: a rack"),
-    portalAddress: about(z.string(), "where hosts log in"),
+    portalAddress: about(z.string().optional(), "where hosts log in; a witness has no portal"),
     apiAddress: about(z.string(), "where it serves this API and the dashboard"),
     peerAddress: about(z.string(), "where other bricks reach it"),
   })

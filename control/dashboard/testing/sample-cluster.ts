@@ -148,6 +148,7 @@ function sampleBrick(number: number, used: number): Brick {
     boot: 1,
     full: false,
     spare: false,
+    witness: false,
     rebalancing: false,
     capacityBytes: inTib(8),
     usedBytes: inTib(used),

@@ -171,6 +171,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/mirrors/{name}/delete": ofMirror({ force: false }),
   "GET /v1/bricks": none,
   "GET /v1/bricks/{number}": ofBrick(),
+  "GET /v1/bricks/{number}/can-stop": ofBrick({ machine: true }),
   "POST /v1/bricks/{number}/use": ofBrick(),
   "POST /v1/bricks/{number}/drain": ofBrick(),
   "POST /v1/bricks/{number}/remove": ofBrick({ lost: true }),

@@ -299,7 +299,7 @@ function erase(): Verb {
   };
 }
 
-function joins(name: string, spare: boolean): Verb {
+function joins(name: string, role: { spare: boolean; witness?: true }): Verb {
   return {
     name,
     prepare: async (scene) => {
@@ -315,7 +315,7 @@ function joins(name: string, spare: boolean): Verb {
     refusedWhenDone: "not_found",
     // Like `endisk brick --join`: the new brick runs once it has its number.
     ask: async ({ subject, cluster, asked }) => {
-      const details = { ...cluster.factsOf(subject), spare };
+      const details = { ...cluster.factsOf(subject), ...role };
       const told = await joiningAt(cluster.nodes.get(asked)!).join(tokenId, details, "10.0.0.9");
       if (told.ok && told.value.number !== subject) throw new Error("the brick has two numbers");
       if (told.ok && !cluster.bricks.includes(subject)) cluster.admit(subject);
@@ -325,7 +325,9 @@ function joins(name: string, spare: boolean): Verb {
       const brick = state.bricks[subject];
       if (brick === undefined) return "absent";
       if (brick.status === "joining" && !cluster.bricks.includes(subject)) return "begun";
-      if (brick.spare !== spare) return { half: "it forgot whether it is a spare" };
+      if (brick.spare !== role.spare || brick.witness !== role.witness) {
+        return { half: "it forgot whether it is a spare or a witness" };
+      }
       return isReachable(brick) ? "whole" : { half: `the new brick is ${brick.status}` };
     },
   };
@@ -408,8 +410,9 @@ async function addSpare(scene: VerbScene): Promise<BrickNumber> {
 }
 
 const bricks: readonly Verb[] = [
-  joins("brick --join", false),
-  joins("brick --join --spare", true),
+  joins("brick --join", { spare: false }),
+  joins("brick --join --spare", { spare: true }),
+  joins("brick --join --witness", { spare: true, witness: true }),
   {
     name: "brick use",
     prepare: async (scene) => {

@@ -1,4 +1,5 @@
 import { parseAddress } from "../../../brick/rpc/address.ts";
+import type { JoinToken } from "../../../control/api/join-token.ts";
 import { isLoopback } from "../../../control/state/access.ts";
 import type { ReverseProxy } from "./proxy-options.ts";
 import type { SitePort } from "./site-options.ts";
@@ -29,8 +30,8 @@ export interface BrickOptions {
   domain: string | null;
   /** The machine's name; detected if absent. It is not stored, because a disk may be moved. */
   machine?: string;
-  /** For a new brick: the API address of a brick of its cluster, and whether to join as a spare. */
-  join: { address: string; tokenFile: string; spare: boolean } | null;
+  /** How a new brick joins its cluster. */
+  join: JoinOptions | null;
   /** Current "HOST:PORT" of other bricks; overrides what the cluster state says. */
   peers: readonly string[];
   /** Whether to encrypt traffic between bricks; null leaves it to `encryptsTraffic`. */
@@ -41,6 +42,14 @@ export interface BrickOptions {
   masterKeyFile: string | null;
   /** Logs one line for the operator. */
   log(line: string): void;
+}
+
+export interface JoinOptions {
+  /** The API address of any brick of the cluster. */
+  address: string;
+  token: JoinToken | { file: string };
+  spare: boolean;
+  witness?: true;
 }
 
 /** By default, traffic is encrypted unless the brick listens on a loopback address. */

@@ -19,6 +19,7 @@ import { lunMax } from "../../../control/state/access-schema.ts";
 import {
   address,
   copiesMax,
+  joinTokenUsesMax,
   reachableAddress,
   tokenValidMsMax,
   volumeName,
@@ -120,13 +121,20 @@ export const endpointSchema = address.transform((text) => readAddress(text)!);
 /** Like `endpointSchema`, but refuses wildcards, because other machines connect to the address. */
 export const reachedEndpointSchema = reachableAddress.transform((text) => readAddress(text)!);
 
-/** An address at which other machines reach this one, IPv4 if possible; null if there is none. */
-export function outerHost(): string | null {
-  const all = Object.values(networkInterfaces()).flatMap((found) => found ?? []);
-  const outer = all.filter(
-    (candidate) => !candidate.internal && !candidate.address.startsWith("fe80"),
+/** The addresses at which other machines may reach this one: those of IPv4, if it has any. */
+export function outerHosts(): { host: string; device: string }[] {
+  const outer = Object.entries(networkInterfaces()).flatMap(([device, found = []]) =>
+    found
+      .filter(({ internal, address }) => !internal && !address.startsWith("fe80"))
+      .map(({ address }) => ({ host: address, device })),
   );
-  return (outer.find(({ family }) => family === "IPv4") ?? outer[0])?.address ?? null;
+  const ipv4 = outer.filter(({ host }) => !host.includes(":"));
+  return ipv4.length > 0 ? ipv4 : outer;
+}
+
+/** The first of `outerHosts`; null if there is none. */
+export function outerHost(): string | null {
+  return outerHosts()[0]?.host ?? null;
 }
 
 /** The same host, with the port increased by `by`. */
@@ -202,6 +210,7 @@ export const brickCountSchema = wholeNumberSchema(1, bricksMax);
 export const brickNumberSchema = wholeNumberSchema(1, 65_535);
 export const copiesSchema = wholeNumberSchema(1, copiesMax);
 export const tokenMinutesSchema = wholeNumberSchema(1, tokenValidMsMax / 60_000);
+export const tokenUsesSchema = wholeNumberSchema(1, joinTokenUsesMax);
 export const switchSchema = z
   .enum(["on", "off"], { error: "must be on or off" })
   .transform((value) => value === "on");

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { Brick } from "../../../control/api/resources/cluster-resources.ts";
+import { bricksText as bricksNamed } from "../../../control/state/counted-text.ts";
 import { failureDomain, machineName } from "../../../control/state/values.ts";
 import type { BrickOptions, RunningBrick } from "../command-line/brick-options.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
@@ -61,6 +62,7 @@ export interface BrickCommandOptions extends ProxyOptions, SitePortOptions {
   join?: string;
   tokenFile?: string;
   spare?: boolean;
+  witness?: true;
   supervised?: boolean;
 }
 
@@ -113,10 +115,14 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
   if ((given.join === undefined) !== (given.tokenFile === undefined)) {
     throw new UsageError("--join HOST:PORT and --token-file FILE belong together");
   }
+  const { witness } = given;
   const spare = given.spare === true;
-  if (spare && given.join === undefined) {
-    throw new UsageError("--spare belongs to --join: only a new brick can be one");
+  if (spare && witness) throw new UsageError("--spare and --witness exclude each other");
+  if ((spare || witness) && given.join === undefined) {
+    const option = spare ? "--spare" : "--witness";
+    throw new UsageError(`${option} belongs to --join: only a new brick can be one`);
   }
+  const role = { spare, ...(witness && { witness }) };
   const address = parseOptional("--join", given.join, reachedAddressSchema);
   const capacityBytes = parseOptional("--capacity", given.capacity, capacitySchema);
   return {
@@ -135,7 +141,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
       machine: parseOption("--machine", given.machine, machineName),
     }),
     peers: (given.peer ?? []).map((text) => parseOption("--peer", text, reachedAddressSchema)),
-    join: address === null ? null : { address, tokenFile: given.tokenFile!, spare },
+    join: address === null ? null : { address, token: { file: given.tokenFile! }, ...role },
     encrypt: parseOptional("--peer-encryption", given.peerEncryption, switchSchema),
     init: false,
     masterKeyFile: given.masterKeyFile ?? null,
@@ -143,6 +149,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
   };
 }
 
+type CanStopOptions = AdminOptions & { wholeMachine?: boolean };
 type DrainOptions = AdminOptions & { cancel?: boolean; wait?: boolean };
 type RemoveOptions = AdminOptions & { lost?: boolean; acceptLoss?: boolean; wait?: boolean };
 
@@ -160,7 +167,7 @@ export function addBrick(endisk: Command): void {
     endisk
       .command("brick")
       .description("Run one brick, or manage the bricks of a cluster")
-      .usage("--data DIR [options]\n       endisk brick list|show|use|drain|remove ...")
+      .usage("--data DIR [options]\n       endisk brick list|show|can-stop|use|drain|remove ...")
       .enablePositionalOptions(),
   )
     .option("--index <DIR>", "move the index to this folder, on flash; the brick remembers it")
@@ -176,6 +183,7 @@ export function addBrick(endisk: Command): void {
     .option("--join <HOST:PORT>", "API address of any brick of the cluster to join")
     .option("--token-file <FILE>", "file with a token that `endisk join-token` printed")
     .option("--spare", "stay empty until another brick is lost, then take its place")
+    .option("--witness", "only vote: never store data, and open no portal")
     .option(
       "--supervised",
       "for supervisors: wait for the token file, ignore Ctrl-C, stop when standard input ends",
@@ -195,6 +203,13 @@ export function addBrick(endisk: Command): void {
       await askAndPrint(options, "GET /v1/bricks/{number}", { number }, detailText);
     },
   );
+  withClusterOptions(
+    brick
+      .command("can-stop <NUMBER>")
+      .description("Say whether all volumes stay served if a brick stops now; exit code 8 if not"),
+  )
+    .option("--whole-machine", "together with all other bricks of its machine, as for a reboot")
+    .action(canStop);
   withClusterOptions(
     brick
       .command("drain <NUMBER>")
@@ -218,6 +233,16 @@ export function addBrick(endisk: Command): void {
     .option("--accept-loss", "with --lost: even if no other brick has some of its data")
     .option("--wait", "with --lost: show the progress, and end once its copies are rebuilt")
     .action(remove);
+}
+
+async function canStop(given: string, options: CanStopOptions): Promise<void> {
+  const number = parseOption("NUMBER", given, brickNumberSchema);
+  const machine = options.wholeMachine === true;
+  const reply = await ask(options, "GET /v1/bricks/{number}/can-stop", { number, machine });
+  const verdict = reply.canStop ? "can stop: all volumes stay served" : "cannot stop now:";
+  const reasons = reply.reasons.map((reason) => `\n  ${reason}`).join("");
+  print(options, reply, () => `${bricksNamed(reply.bricks)} ${verdict}${reasons}`);
+  if (!reply.canStop) process.exitCode = exitCode.unhealthy;
 }
 
 async function drain(given: string, options: DrainOptions): Promise<void> {
@@ -275,8 +300,8 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
     const stopAsked = stopRequest(supervised);
     const { startBrick } = await import("../server/brick-process.ts");
     const start = async () => {
-      const joins = options.join !== null && readIdentity(dataFolder) === null;
-      if (supervised && joins) await tokenGiven(options.join!.tokenFile);
+      const token = readIdentity(dataFolder) === null ? options.join?.token : undefined;
+      if (supervised && token !== undefined && "file" in token) await tokenGiven(token.file);
       return startBrick(options);
     };
     const started = await Promise.race([start(), stopAsked.then(() => null)]);

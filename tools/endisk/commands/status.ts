@@ -186,7 +186,7 @@ export function bricksText(bricks: readonly Brick[], all = false): string {
     ...(all ? [raft(brick), build(brick)] : []),
     brick.machine || "-",
     brick.domain || "-",
-    brick.portalAddress,
+    brick.portalAddress ?? "-",
     brick.apiAddress,
   ]);
   const heads = ["brick", "status", "used", "capacity", "memory"];
@@ -201,7 +201,8 @@ function memoryText({ memoryBytes, memoryBytesMax }: Brick): string {
   return memoryBytesMax === undefined ? takes : `${takes} of ${sizeText(memoryBytesMax)}`;
 }
 
-function statusWord({ status, full, spare, rebalancing }: Brick): string {
+function statusWord({ status, full, spare, witness, rebalancing }: Brick): string {
+  if (witness) return `${status}, witness`;
   if (full) return `${status}, full`;
   if (spare) return `${status}, spare`;
   return rebalancing ? `${status}, rebalancing` : status;

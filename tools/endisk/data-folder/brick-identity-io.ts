@@ -26,7 +26,7 @@ import {
   writeSecret,
 } from "../../../control/api/api-secret-io.ts";
 import { joinCluster } from "../../../control/api/client/join-client-io.ts";
-import { parseJoinToken } from "../../../control/api/join-token.ts";
+import { type JoinToken, parseJoinToken } from "../../../control/api/join-token.ts";
 import { type BrickOptions, BrickStartError } from "../command-line/brick-options.ts";
 import { schemaFault } from "../command-line/failure.ts";
 import { addressHere, addressSchema, brickCapacityMin } from "../command-line/options.ts";
@@ -59,6 +59,8 @@ const identitySchema = z.object({
   api: addressSchema,
   domain: z.string(),
   capacityBytes: z.int().min(1),
+  /** A witness only votes, and never opens its portal. */
+  witness: z.literal(true).optional(),
   /** The cluster's bricks at the time this one joined. It contacts them first. */
   peers: z.array(
     z.object({
@@ -244,16 +246,11 @@ function begin(options: BrickOptions): { identity: BrickIdentity; secret: Buffer
 async function joinOne(
   options: BrickOptions,
 ): Promise<{ identity: BrickIdentity; secret: Buffer }> {
-  const { address, tokenFile, spare } = options.join!;
-  const text = readPrivateFile(tokenFile);
-  if (text === null) throw new BrickStartError("invalid", `--token-file ${tokenFile} is missing`);
-  const token = parseJoinToken(text);
-  if (token === null) {
-    throw new BrickStartError("invalid", `--token-file ${tokenFile} does not hold a join token`);
-  }
-  const brick = newBrick(options);
+  const { address, token: given, spare, witness } = options.join!;
+  const token = "file" in given ? readJoinToken(given.file) : given;
+  const brick = { ...newBrick(options), ...(witness && { witness }) };
   // Check the ports first, or the brick would use up its token and join, but never run.
-  for (const address of [brick.listen, brick.portal, brick.api]) {
+  for (const address of [brick.listen, brick.api, ...(witness ? [] : [brick.portal])]) {
     await requireFree(parseAddress(address));
   }
   const told = advertisedAddresses(brick);
@@ -267,6 +264,7 @@ async function joinOne(
       domain: brick.domain,
       capacityBytes: brick.capacityBytes,
       spare,
+      witness,
     });
     if (reply.ok) {
       const { clusterId, number, secret, peers } = reply.value;
@@ -285,6 +283,15 @@ async function joinOne(
       `joining at ${address}: ${message}`,
     );
   }
+}
+
+/** @throws BrickStartError if the file is missing, or holds no join token. */
+export function readJoinToken(file: string): JoinToken {
+  const text = readPrivateFile(file);
+  if (text === null) throw new BrickStartError("invalid", `--token-file ${file} is missing`);
+  const token = parseJoinToken(text);
+  if (token !== null) return token;
+  throw new BrickStartError("invalid", `--token-file ${file} does not hold a join token`);
 }
 
 /** The capacity that a brick has, or would get as one of several new ones. */

@@ -100,6 +100,7 @@ async function joining(
   const key = tokenSecret(secret, tokenId.toString("hex"));
   const joining: JoinServer = {
     noteRefusal: () => {},
+    peerAddresses: () => [],
     tokenHash: async () => ({ ok: true, value: tokenHash(key) }),
     join: async (_, { uuid }) => answer(asked.push(uuid)),
   };
@@ -125,7 +126,7 @@ async function joining(
         peers: [],
         encrypt: null,
         init: false,
-        join: { address, tokenFile, spare: false },
+        join: { address, token: { file: tokenFile }, spare: false },
         listen: at(listen),
         portal: at(portal),
         announce: at(portal),

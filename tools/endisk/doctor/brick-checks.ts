@@ -14,7 +14,7 @@ export interface BrickFacts {
 }
 
 /** What came of a TCP connection: "open", an errno, or "timeout". */
-export type PortAnswer = string;
+type PortAnswer = string;
 
 export interface PeerFacts {
   readonly number: number;

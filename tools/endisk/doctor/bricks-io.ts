@@ -1,7 +1,7 @@
-import { connect } from "node:net";
 import { networkInterfaces } from "node:os";
 import { resolve } from "node:path";
 import { parseAddress, withHostFor } from "../../../brick/rpc/address.ts";
+import { probePort } from "../../../control/api/blocked-ports-io.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { findCluster } from "../client/find-cluster-io.ts";
 import { failureOf } from "../command-line/failure.ts";
@@ -10,7 +10,7 @@ import { shellWord } from "../runtime/program-path-io.ts";
 import { pidFileHolder, pidFileIn } from "../server/pid-file-io.ts";
 import { installedBricks } from "../system/installed-bricks-io.ts";
 import { runProgram } from "../system/run-program-io.ts";
-import { judgeBrick, judgePeer, type PeerFacts, type PortAnswer } from "./brick-checks.ts";
+import { judgeBrick, judgePeer, type PeerFacts } from "./brick-checks.ts";
 import { error, type Finding } from "./findings.ts";
 import { textAt } from "./optional-files-io.ts";
 
@@ -20,7 +20,7 @@ interface Peer {
   readonly number: number;
   readonly peerAddress: string;
   readonly apiAddress: string;
-  readonly portalAddress?: string;
+  readonly portalAddress?: string | undefined;
 }
 
 /** Checks the bricks that exist in these folders, and the way to every brick of their clusters. */
@@ -75,16 +75,6 @@ async function peerFacts(peer: Peer): Promise<PeerFacts> {
   );
   const path = await pathFacts(host, ports[0]!.from);
   return { number: peer.number, ports, ...(path && { path }) };
-}
-
-/** Connects, and closes at once. `from` is this machine's address on the way there. */
-export function probePort(address: string): Promise<{ answer: PortAnswer; from?: string }> {
-  const { promise, resolve } = Promise.withResolvers<{ answer: PortAnswer; from?: string }>();
-  const socket = connect({ ...parseAddress(address), timeout: answerMsMax });
-  socket.on("connect", () => resolve({ answer: "open", from: socket.localAddress! }));
-  socket.on("timeout", () => resolve({ answer: "timeout" }));
-  socket.on("error", ({ code }: NodeJS.ErrnoException) => resolve({ answer: code ?? "failed" }));
-  return promise.finally(() => socket.destroy());
 }
 
 /** A switch with a smaller MTU passes logins and heartbeats, but drops the data without a word. */

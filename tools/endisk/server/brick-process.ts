@@ -10,6 +10,7 @@ import { addressText, parseAddress } from "../../../brick/rpc/address.ts";
 import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts";
 import { RealSiteNetwork } from "../../../brick/site/site-network-io.ts";
 import { StoreOpenError } from "../../../brick/store/store-open.ts";
+import { ClusterWatch } from "../../../control/api/admin/cluster-watch.ts";
 import type { ApiFront } from "../../../control/api/api-front-io.ts";
 import { openSecrets } from "../../../control/api/api-secret-io.ts";
 import { startApiServer } from "../../../control/api/api-server-io.ts";
@@ -196,19 +197,22 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   });
   const limits = connectionLimitsFor({ memoryBytes: parts.connectionBytes, openFilesMax: files });
   const portalParts = { identity, node, authority, commands, limits, log };
-  const portal = await LateListener.open({
-    what: "--portal",
-    open: () => openPortal(portalParts),
-    opened: (opened) => {
-      const { boot } = node.store.superblock;
-      // After a restart, report a volume's sessions as unknown until hosts could reconnect.
-      const knownFromMs = boot === 1 ? 0 : performance.now() + hostsReturnMs;
-      node.usersOf = (uuid) => (performance.now() < knownFromMs ? null : opened.usersOf(uuid));
-      log(`brick ${self} (boot ${boot}): portal ${opened.address}`);
-    },
-    log,
-  });
-  serveActivity(node.calls, { meter, hosts: () => portal.opened?.hosts() ?? [] });
+  const portal = identity.witness
+    ? null
+    : await LateListener.open({
+        what: "--portal",
+        open: () => openPortal(portalParts),
+        opened: (opened) => {
+          const { boot } = node.store.superblock;
+          // After a restart, report a volume's sessions as unknown until hosts could reconnect.
+          const knownFromMs = boot === 1 ? 0 : performance.now() + hostsReturnMs;
+          node.usersOf = (uuid) => (performance.now() < knownFromMs ? null : opened.usersOf(uuid));
+          log(`brick ${self} (boot ${boot}): portal ${opened.address}`);
+        },
+        log,
+      });
+  if (portal === null) node.usersOf = () => [];
+  serveActivity(node.calls, { meter, hosts: () => portal?.opened?.hosts() ?? [] });
   const ticking = setInterval(() => meter.tick(Date.now()), tickMs);
   const sources = brickMetrics({ node, wire: () => wire, commands, latencies });
   const metrics = metricsText(self, sources);
@@ -219,7 +223,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
         metrics,
         proxy: options.proxy,
         log,
-        hasPortal: () => portal.isOpen,
+        hasPortal: () => portal?.isOpen ?? true,
       }),
     log,
   });
@@ -228,6 +232,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
     number: self,
     statusLine: () => {
       if (!node.control.leaseValid(host.clock.nowMs())) return `brick ${self} waits for a quorum`;
+      if (portal === null) return `brick ${self} votes as a witness`;
       const at = portal.opened?.address;
       return `brick ${self} ${at ? `serves at ${at}` : "waits for its portal's address"}`;
     },
@@ -235,7 +240,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
       isStopped = true;
       clearInterval(ticking);
       search.stop();
-      await portal.close();
+      await portal?.close();
       await api.close();
       await node.close();
       index?.release();
@@ -290,6 +295,7 @@ function openApi(
   const { metrics, proxy, log, hasPortal } = parts;
   const allMetrics = () => metrics({ withNames: true });
   const { host, port } = parseAddress(identity.api);
+  const watch = new ClusterWatch(node);
   return startApiServer({
     host,
     port,
@@ -297,7 +303,8 @@ function openApi(
     secret: () => node.secrets.current,
     metrics,
     certificate: certificateOf(node),
-    http: httpFront(node, { metrics: allMetrics, publicUrl: proxy?.publicUrl }),
+    http: httpFront(node, { metrics: allMetrics, publicUrl: proxy?.publicUrl, watch }),
+    isRecovered: () => watch.isRecovered(),
     trustedProxies: proxy?.trusted ?? [],
     health: () => {
       const { control, store } = node;

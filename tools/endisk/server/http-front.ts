@@ -15,7 +15,7 @@ import type { BrickNode } from "../../../control/node/brick-node.ts";
  */
 export function httpFront(
   node: BrickNode,
-  parts: Pick<HttpApiOptions, "metrics" | "publicUrl">,
+  parts: Pick<HttpApiOptions, "metrics" | "publicUrl" | "watch">,
 ): ApiFrontOptions["http"] {
   return httpApi({ ...parts, node, random: randomBytes, isOurName: isNameOf(node) });
 }

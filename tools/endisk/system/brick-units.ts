@@ -12,6 +12,12 @@ export function unitOf(folder: string): string {
   return `endisk-brick@${instance}.service`;
 }
 
+/** The unit's name as a word of a command for people to type. */
+export function shellUnit(folder: string): string {
+  const unit = unitOf(folder);
+  return unit.includes("\\") ? `'${unit}'` : unit;
+}
+
 /** The folder of a brick's unit, or null for any other unit. */
 export function folderOfUnit(unit: string): string | null {
   const instance = /^endisk-brick@(.+)\.service$/.exec(unit)?.[1];

@@ -8,7 +8,7 @@ import { html, typed } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { notice, refusalNotice } from "../parts/notice.ts";
 import { spanText } from "../text/date-time.ts";
-import { hostPattern, isLoopback, joinCommand } from "./join-command.ts";
+import { hostPattern, isLoopback, joinCommand, setupCommand } from "./join-command.ts";
 
 /** Shows the command that starts a new brick, and waits until the brick has joined. */
 export function AddBrick({ onClose }: { onClose: () => void }) {
@@ -46,10 +46,13 @@ export function AddBrick({ onClose }: { onClose: () => void }) {
       ${refusalNotice(refusal)}
       ${
         token !== null &&
-        html`<div><p><b>Run this there</b></p>
+        html`<div><p><b>Run this there, with the folders of its disks</b></p>
+            <${CodeBlock} text=${setupCommand({ host, api: apiAddress, token: token.token })}
+              label="Command that sets up the new machine" secret=${token.token} />
+            <p><b>Or, without the Debian package</b></p>
             <${CodeBlock} text=${joinCommand({ host, api: apiAddress, token: token.token })}
               label="Command that starts the new brick" secret=${token.token} />
-            <p class="hint">END must be installed on that machine. The token is shown only now. It admits one brick, and expires in ${spanText(token.minutes * 60)}.</p></div>
+            <p class="hint">END must be installed on that machine. The token is shown only now. It works once, and expires in ${spanText(token.minutes * 60)}.</p></div>
           <p class="waiting" role="status">${
             joined === undefined
               ? html`<i class="spinner" aria-hidden="true"></i><span>Waiting for the new brick</span>`

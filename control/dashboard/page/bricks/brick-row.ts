@@ -17,7 +17,9 @@ export function brickRow(
   ask: (verb: BrickVerb) => void,
 ) {
   const { number, memoryBytes, memoryBytesMax, job, machine, domain } = brick;
-  const place = [machine, hostOf(brick.portalAddress), domain].filter((part) => part !== undefined);
+  const place = [machine, hostOf(brick.portalAddress ?? brick.peerAddress), domain].filter(
+    (part) => part !== undefined,
+  );
   const { word, tone, picture } = stateOf(brick);
   const served = servedNames(brick, volumes);
   const memory =
@@ -46,7 +48,8 @@ function leftText(job: Job | undefined) {
 }
 
 /** The menu items for a brick, chosen by its status. The API refuses premature actions. */
-function itemsFor({ status, reachable, spare }: Brick, ask: (verb: BrickVerb) => void): MenuItem[] {
+function itemsFor(brick: Brick, ask: (verb: BrickVerb) => void): MenuItem[] {
+  const { status, reachable, spare, witness } = brick;
   if (status === "removed") return [];
   const lost = { text: "Remove as lost", isDanger: true, act: () => ask("lose") };
   if (status === "failed" || !reachable) return [lost];
@@ -55,5 +58,5 @@ function itemsFor({ status, reachable, spare }: Brick, ask: (verb: BrickVerb) =>
     return [keep, { text: "Remove", isDanger: true, act: () => ask("remove") }];
   }
   const drain = { text: "Drain", act: () => ask("drain") };
-  return spare ? [{ text: "Use it now", act: () => ask("use") }, drain] : [drain];
+  return spare && !witness ? [{ text: "Use it now", act: () => ask("use") }, drain] : [drain];
 }

@@ -28,6 +28,7 @@ export function stateOf(brick: Brick): BrickState {
     return unusual(brick.job === undefined ? "Drained" : "Draining", "plain", "empty");
   }
   if (brick.full) return unusual("Full", "warning", "warning");
+  if (brick.witness) return { word: "Witness", tone: "good", picture: "check", isUsual: true };
   if (brick.spare) return unusual("Spare", "plain", "away");
   if (brick.rebalancing) return unusual("Rebalancing", "plain", "fill");
   return { word: "Up", tone: "good", picture: "check", isUsual: true };

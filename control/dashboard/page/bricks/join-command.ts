@@ -1,4 +1,4 @@
-/** Builds the shell command that starts a new brick on another machine. */
+/** Builds the shell commands that start a new brick on another machine. */
 
 export interface JoinFacts {
   /** The new machine's address, without a port. */
@@ -8,6 +8,16 @@ export interface JoinFacts {
   readonly token: string;
 }
 
+/** For a machine with the Debian package. */
+export function setupCommand({ host, api, token }: JoinFacts): string {
+  return [
+    `(umask 077; echo ${token} > join.token)`,
+    `sudo endisk setup /srv/disk1 --address ${host} \\`,
+    `  --join ${api} --token-file join.token`,
+  ].join("\n");
+}
+
+/** Runs the brick in the foreground. */
 export function joinCommand({ host, api, token }: JoinFacts): string {
   const outer = host.includes(":") ? `[${host}]` : host;
   return [

@@ -1,0 +1,78 @@
+import { readdirSync, realpathSync, statSync } from "node:fs";
+import { dirname } from "node:path";
+import { secretFileName } from "../../../control/api/api-secret-io.ts";
+import { listText } from "../../../control/state/counted-text.ts";
+import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { UsageError } from "../command-line/options.ts";
+import { identityFileName, readIdentity } from "../data-folder/brick-identity-io.ts";
+import { joiningFileName } from "../data-folder/joining-io.ts";
+import { shellUnit } from "../system/brick-units.ts";
+
+/** `endisk setup` gives whole folders to another user, so it takes only those that are free. */
+
+/** What a new file system has, and what an interrupted setup leaves behind. */
+const harmlessNames = new Set([
+  ...["lost+found", "brick.pid"],
+  ...[joiningFileName, secretFileName, `${identityFileName}.new`],
+]);
+/** The brick's unit hides these, by ProtectHome and PrivateTmp. */
+const hiddenFolders = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
+const namesShownMax = 3;
+
+/**
+ * The real paths of the folders. Each is empty or holds a brick.
+ * @param installed The folders of the bricks that this machine has already.
+ * @throws UsageError or CommandError, with what is wrong with which folder.
+ */
+export function checkedFolders(given: readonly string[], installed: readonly string[]): string[] {
+  const folders = given.map(realFolder);
+  for (const [at, folder] of folders.entries()) {
+    if (folders.indexOf(folder) !== at) throw new UsageError(`${folder} is given twice`);
+    const outer = [...folders, ...installed].find((other) => isInside(folder, other));
+    if (outer !== undefined) {
+      throw new UsageError(`${folder} lies inside ${outer}: each brick needs a folder of its own`);
+    }
+    if (readIdentity(folder) !== null) continue;
+    if (installed.includes(folder)) {
+      const message = `${folder} had a brick, and now has none: mount its disk`;
+      const replace = `if the disk was replaced, run \`systemctl disable ${shellUnit(folder)}\` first`;
+      throw new CommandError(exitCode.conflict, `${message}; ${replace}`);
+    }
+    requireEmpty(folder);
+  }
+  return folders;
+}
+
+/** Throws unless the brick's service, which runs as its own user, can reach the folder. */
+export function requireReachable(folder: string): void {
+  const hidden = hiddenFolders.find((other) => folder === other || isInside(folder, other));
+  if (hidden !== undefined) {
+    const how = "mount the disk elsewhere, as on /srv/disk1";
+    throw new UsageError(
+      `${folder} cannot hold a brick, whose service cannot see ${hidden}: ${how}`,
+    );
+  }
+  for (let outer = dirname(folder); outer !== "/"; outer = dirname(outer)) {
+    if ((statSync(outer).mode & 0o001) !== 0) continue;
+    throw new UsageError(`the user endisk cannot reach ${folder}: run \`chmod o+x ${outer}\``);
+  }
+}
+
+function realFolder(given: string): string {
+  const found = statSync(given, { throwIfNoEntry: false });
+  if (found?.isDirectory()) return realpathSync(given);
+  const why = found === undefined ? "does not exist" : "is not a folder";
+  throw new UsageError(`${given} ${why}: give the folder on which a formatted disk is mounted`);
+}
+
+function requireEmpty(folder: string): void {
+  const names = readdirSync(folder).filter((name) => !harmlessNames.has(name));
+  if (names.length === 0) return;
+  const what = `${folder} holds other data (${listText(names.sort(), namesShownMax)})`;
+  const how = `make an empty folder, such as ${folder}/endisk, and give that`;
+  throw new CommandError(exitCode.conflict, `${what}: ${how}`);
+}
+
+function isInside(folder: string, outer: string): boolean {
+  return folder.startsWith(`${outer}/`);
+}
