@@ -381,7 +381,6 @@ export class Control {
       raft: () => this.#raft,
       state: () => this.state(),
       decide: (command) => this.#submitter.decide(command),
-      levels: this.#levels,
       recoveries: this.#recoveries,
       takeSnapshot: this.#options.takeSnapshot ?? (() => Promise.resolve(snapshotNotTaken)),
       foundingCommand: () => this.#foundingCommand(),

@@ -1,7 +1,6 @@
 import { type ClusterState, isRemoved } from "../brick/cluster/cluster-state.ts";
 import type { Host, TimerHandle } from "../brick/host/host.ts";
 import { pauseFor } from "../brick/host/pause.ts";
-import type { LevelRange } from "../brick/rpc/feature-level.ts";
 import { smallClusterBricksMax } from "../brick/rpc/relay.ts";
 import type { BrickNumber } from "../brick/sizes.ts";
 import { ClusterClock } from "./membership/cluster-clock.ts";
@@ -45,7 +44,6 @@ import { previewCommand } from "./state/committed-entry.ts";
 import { destructionsDue } from "./state/deletion-commands.ts";
 import { isShortOfSpace } from "./state/free-space.ts";
 import { bricksToGrow, grownBricks } from "./state/growth.ts";
-import { levelCommand } from "./state/levels.ts";
 import { restartsDue } from "./state/loss-commands.ts";
 
 const checkEveryMs = 100;
@@ -65,8 +63,6 @@ interface LeaderDeps {
   /** This brick's number, and its boot number, which increases at each start. */
   self: { readonly brick: BrickNumber; readonly boot: number };
   timing: MembershipTiming;
-  /** The range of feature levels (cluster format versions) that this brick's build supports. */
-  levels: LevelRange;
   raft(): RaftPort;
   state(): ClusterState;
   decide(command: Command): Promise<CommandResult>;
@@ -345,9 +341,6 @@ export class Leadership {
       garbage: garbageReports(this.#tracker, state),
     });
     if (gc !== null) this.#decideIfValid(gc);
-    const level =
-      this.#deps.levels.newest > state.level ? levelCommand(this.#tracker, state) : null;
-    if (level !== null) this.#decideIfValid(level);
     const toMs = this.timeMs();
     if (shouldCommitTime(state, toMs)) this.#decideIfValid({ type: "advanceTime", toMs });
     this.wake();

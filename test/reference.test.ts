@@ -49,7 +49,7 @@ test("documents use only commands and options that `endisk` has", () => {
 
 test("documents name only metrics that a brick exports", async () => {
   const names = (await scrapedMetrics()).map(({ name }) => name);
-  const named = handwritten.flatMap(({ text }) => text.match(/\bendisk_\w+/g) ?? []);
+  const named = handwritten.flatMap(({ text }) => text.match(/\bendisk_[a-z]\w*/g) ?? []);
   assert.ok(named.length > 10);
   assert.deepEqual(
     named.filter((name) => !names.includes(name)),

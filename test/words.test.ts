@@ -3,8 +3,9 @@ import { test } from "node:test";
 import { parseSync, Visitor } from "oxc-parser";
 import { openApi } from "../control/api/http/openapi.ts";
 import { routes } from "../control/api/http/routes.ts";
+import { commandsUnder, fullName, helpOf } from "../tools/endisk/command-line/help.ts";
 import { endiskCommands } from "../tools/endisk/command-tree.ts";
-import { commandsUnder, fullName, helpOf, scrapedMetrics } from "./docs/interfaces.ts";
+import { scrapedMetrics } from "./docs/interfaces.ts";
 import { documentFiles, readFolder, type SourceFile } from "./testing/source-files.ts";
 
 /** Keeps END's former jargon, now replaced by standard terms, out of all text that users read. */

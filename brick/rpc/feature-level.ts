@@ -1,8 +1,7 @@
 /**
  * A cluster is upgraded brick by brick, so two builds work side by side for a while. The cluster's
  * **feature level** says what bricks may send to each other and write into the cluster state: it is
- * the newest level that every brick knows. It rises by one as soon as every brick has announced the
- * next level, and it never falls.
+ * a level that every brick knows. It rises only by `endisk upgrade --finish`, and it never falls.
  *
  *     level  introduced
  *         1  everything so far

@@ -76,6 +76,8 @@ export const messageType = {
   keyGone: 42,
   /** control: the leader hands a new cluster secret to a brick. */
   secretHandover: 43,
+  /** control: asks a brick to restart into the build that is installed on its machine. */
+  brickRestart: 64,
 
   /** volume: host commands that a portal forwards to the gateway that serves the volume. */
   volumeRead: 48,

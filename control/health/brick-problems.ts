@@ -137,7 +137,7 @@ function differentBuilds({ stats, build }: HealthInput): Finding[] {
       what: `${named} ${others.length === 1 ? "runs" : "run"} build ${builds}, but another brick runs ${build}`,
       sinceMs: 0,
       doing: "bricks of both builds work together during an upgrade",
-      advice: "finish the upgrade: restart the older bricks with the newer build",
+      advice: "install the same build on every machine, and run `endisk upgrade`",
     },
   ];
 }

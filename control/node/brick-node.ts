@@ -51,6 +51,7 @@ import type { Command } from "../state/commands.ts";
 import type { applyEntry } from "../state/committed-entry.ts";
 import { askAllStats, askStats, mappedBytes, serveStats } from "./brick-stats.ts";
 import { serveForceQuorum } from "./force-quorum.ts";
+import { type Installation, serveRestart } from "./installed-build.ts";
 import { ProjectMeter } from "./project-meter.ts";
 import { SecretRotation } from "./secret-rotation.ts";
 import { StartedJobs } from "./started-jobs.ts";
@@ -103,6 +104,8 @@ export interface NodeOptions {
   readonly levels?: FeatureLevels;
   /** The version to report. The default omits the commit hash, to keep simulations reproducible. */
   readonly build?: string;
+  /** Set if a package runs the brick, so that `endisk upgrade` can restart it. */
+  readonly installation?: Installation | undefined;
   readonly defragOptions?: Partial<DefragOptions>;
   readonly hooks?: VolumeHooks;
   readonly applyEntry?: typeof applyEntry;
@@ -145,6 +148,7 @@ export interface BrickNode
   readonly number: BrickNumber;
   readonly control: Control;
   readonly secrets: ClusterSecrets;
+  readonly installation: Installation | undefined;
   readonly loopDelay: LoopDelay;
   readonly gc: Gc;
   readonly heal: Heal;
@@ -220,6 +224,7 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
     ...{ control, loopDelay, gc, heal, pins },
     number: store.superblock.brick,
     secrets: options.keys.secrets,
+    installation: options.installation,
     usersOf: () => null,
     close: async () => {
       for (const part of closeOrder) await part.close();
@@ -227,6 +232,7 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
   };
   serveStats(node);
   serveForceQuorum(node);
+  if (node.installation) serveRestart(calls, host.clock, node.installation);
   serveVolumeUsers(calls, (uuid) => node.usersOf(uuid));
   return node;
 }

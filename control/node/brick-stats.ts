@@ -22,6 +22,7 @@ import { codeGoal } from "../../brick/upkeep/rewrite/code-goal.ts";
 import type { Coder } from "../../brick/upkeep/rewrite/coder.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
+import { type Installation, installedBuild } from "./installed-build.ts";
 import { projectBytes } from "./project-space.ts";
 import { type StartedJobs, startedJobsMax } from "./started-jobs.ts";
 
@@ -118,6 +119,8 @@ const statsSchema = z.object({
   wallMs: count,
   /** The range of feature levels (cluster format versions) that the build supports. */
   levels: z.object({ oldest: count, newest: count }),
+  /** The build that a restart would run. It is absent unless a package runs the brick. */
+  installed: installedBuild.optional(),
   /** The memory budget of the process (0 means no limit), and its resident size. */
   memoryBytes: count,
   residentBytes: count,
@@ -211,6 +214,7 @@ interface StatsSources {
   readonly loopDelay: { readonly isStarved: boolean };
   readonly levels: LevelRange;
   readonly build: string;
+  readonly installation: Installation | undefined;
   readonly memory: { readonly budgetBytes: number; residentBytes(): number };
 }
 
@@ -261,6 +265,7 @@ export function brickStats(node: StatsSources): BrickStats {
     isStarved: node.loopDelay.isStarved,
     build: node.build,
     levels: { oldest, newest },
+    installed: node.installation?.build(),
     memoryBytes: node.memory.budgetBytes,
     residentBytes: node.memory.residentBytes(),
     wallMs: Math.max(0, node.host.clock.wallMs()),

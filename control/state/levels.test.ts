@@ -2,14 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { levelRefusal } from "../../brick/rpc/feature-level.ts";
 import type { Keepalive } from "../membership/keepalive.ts";
-import {
-  createTracker,
-  defaultTiming,
-  identityMismatch,
-  recordKeepalive,
-} from "../membership/membership.ts";
+import { identityMismatch } from "../membership/membership.ts";
 import { noHealth } from "./brick-commands.ts";
-import { levelCommand, levelTooLow } from "./levels.ts";
+import { bricksBelowLevel, levelTooLow } from "./levels.ts";
 import { facts, TestCluster, uuid } from "./testing/test-cluster.ts";
 
 function keepalive(number: number, boot: number, newest: number, oldest = 1): Keepalive {
@@ -18,44 +13,33 @@ function keepalive(number: number, boot: number, newest: number, oldest = 1): Ke
   return { ...base, ...facts(number, boot), clusterId: uuid(999), levels, health: noHealth };
 }
 
-function scene() {
-  const cluster = new TestCluster(3);
-  const tracker = createTracker(defaultTiming, 0, { brick: 99, boot: 1 });
-  const say = (number: number, newest: number, boot = 1) =>
-    recordKeepalive(tracker, number, keepalive(number, boot, newest), 0);
-  return { cluster, tracker, say, next: () => levelCommand(tracker, cluster.state) };
-}
-
 const raise = { type: "raiseLevel", expect: 1 } as const;
 
+/** The bricks that keep the cluster from level 2, if bricks 1, 2... report these newest levels. */
+function blockers({ state }: TestCluster, ...newest: number[]) {
+  const reports = newest.map((level, at) => [at + 1, keepalive(at + 1, 1, level)] as const);
+  return bricksBelowLevel(state, new Map(reports), 2);
+}
+
 test("the feature level rises once every brick has reported support for the next", () => {
-  const { say, next, cluster } = scene();
-  say(1, 2);
-  say(2, 2);
-  assert.equal(next(), null, "brick 3 was not heard");
-  say(3, 1);
-  assert.equal(next(), null, "brick 3 does not know it");
-  cluster.announce(3, 2);
-  assert.equal(next(), null, "brick 3 has started anew, and was not heard since");
-  say(3, 2, 2);
-  assert.deepEqual(next(), raise);
+  const cluster = new TestCluster(3);
+  assert.deepEqual(blockers(cluster, 2, 2, 1), [3]);
+  assert.deepEqual(blockers(cluster, 2, 2, 2), []);
   cluster.ok(raise);
   assert.equal(cluster.state.level, 2);
-  assert.equal(next(), null);
   assert.equal(cluster.refused(raise), "stale");
 });
 
 test("a brick that is down blocks a feature level upgrade until it is declared lost", () => {
-  const { say, next, cluster } = scene();
-  for (const number of [1, 2, 3]) say(number, 2);
+  const cluster = new TestCluster(3);
   cluster.down(3);
-  assert.equal(next(), null);
+  assert.deepEqual(blockers(cluster, 2, 2), [3]);
   cluster.ok({ type: "brickFailed", number: 3 });
-  assert.deepEqual(next(), raise);
+  assert.deepEqual(blockers(cluster, 2, 2), []);
 });
 
 test("a brick that does not support the cluster's feature level is refused with advice", () => {
-  const { cluster } = scene();
+  const cluster = new TestCluster(3);
   assert.equal(identityMismatch(cluster.state, 1, keepalive(1, 1, 1)), null);
   cluster.ok(raise);
   assert.equal(identityMismatch(cluster.state, 1, keepalive(1, 1, 2)), null);
@@ -67,7 +51,7 @@ test("a brick that does not support the cluster's feature level is refused with 
 });
 
 test("a command is refused until the cluster has reached its feature level", () => {
-  const { cluster } = scene();
+  const cluster = new TestCluster(3);
   const later = new Map([["setRebalance", 2]]);
   const command = { type: "setRebalance", mode: "on" } as const;
   assert.match(levelTooLow(cluster.state, command, later)!, /^setRebalance needs feature level 2/);

@@ -1,12 +1,12 @@
-import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import type { FeatureLevels, LevelRange } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
-import { type CommandIn, counter, leaderCommand } from "./command-row.ts";
+import { type CommandIn, counter, plainCommand } from "./command-row.ts";
 
 export const levelCommands = {
   /** Raises the feature level to `expect + 1`, which every brick has reported that it supports. */
-  raiseLevel: leaderCommand(raiseLevel, { expect: counter }),
+  raiseLevel: plainCommand(raiseLevel, { expect: counter }),
 };
 type CommandOf<Type> = CommandIn<typeof levelCommands, Type>;
 
@@ -27,29 +27,18 @@ function raiseLevel(state: ClusterState, { expect }: CommandOf<"raiseLevel">): A
   return done({ ...state, level: level + 1 });
 }
 
-/** The feature levels that the bricks have reported to the leader. */
-interface HeardLevels {
-  readonly heard: ReadonlyMap<
-    BrickNumber,
-    { readonly boot: number; readonly keepalive: { readonly levels: LevelRange } }
-  >;
-}
-
 /**
- * The command to raise the cluster's feature level, once every brick that is not failed or removed
- * has reported since its last start that it supports the next one. A brick that is downgraded right
- * afterwards stops when it reaches this command.
+ * The bricks that keep the cluster from `level`: all that are not failed or removed, unless they
+ * have just reported that they support it. A brick that is downgraded right after its report stops
+ * when it reaches the command that raises the level.
  */
-export function levelCommand(
-  { heard }: HeardLevels,
+export function bricksBelowLevel(
   state: ClusterState,
-): CommandOf<"raiseLevel"> | null {
-  const { level } = state;
-  for (const brick of Object.values(state.bricks)) {
-    if (brick.status === "failed" || brick.status === "removed") continue;
-    const report = heard.get(brick.number);
-    if (!isReachable(brick) || report?.boot !== brick.boot) return null;
-    if (report.keepalive.levels.newest <= level) return null;
-  }
-  return { type: "raiseLevel", expect: level };
+  reports: ReadonlyMap<BrickNumber, { readonly levels: LevelRange }>,
+  level: number,
+): BrickNumber[] {
+  return Object.values(state.bricks)
+    .filter(({ status }) => status !== "failed" && status !== "removed")
+    .map(({ number }) => number)
+    .filter((number) => (reports.get(number)?.levels.newest ?? 0) < level);
 }

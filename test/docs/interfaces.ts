@@ -1,39 +1,10 @@
-import type { Command } from "commander";
 import { LatencyHistogram } from "../../brick/metrics/latency-histogram.ts";
 import { StageTimes } from "../../brick/metrics/stage-times.ts";
 import { newLinkCounts } from "../../brick/mirror/mirror-report.ts";
 import { sampleMirrors } from "../../control/dashboard/testing/sample-mirrors.ts";
 import { metricsText } from "../../tools/endisk/server/metrics/metrics.ts";
 
-/** Lists END's commands and metrics as users see them, to generate and test the reference docs. */
-
-/** The command and all its subcommands, except hidden ones. */
-export function commandsUnder(command: Command): Command[] {
-  const visible = command.createHelp().visibleCommands(command);
-  return [
-    command,
-    ...command.commands.filter((sub) => visible.includes(sub)).flatMap(commandsUnder),
-  ];
-}
-
-/** The command's full name, such as "endisk volume pin". */
-export function fullName(command: Command): string {
-  return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`;
-}
-
-/** What `--help` prints in a terminal of 100 columns. */
-export function helpOf(command: Command): string {
-  let text = "";
-  command.configureOutput({
-    writeOut: (part) => {
-      text += part;
-    },
-    getOutHelpWidth: () => 100,
-    getOutHasColors: () => false,
-  });
-  command.outputHelp();
-  return text.trimEnd();
-}
+/** Lists END's metrics as users see them, to generate and test the reference docs. */
 
 /** END's own metrics in a scrape of `/metrics`, by name. */
 export async function scrapedMetrics() {

@@ -5,9 +5,14 @@ import { routes } from "../../control/api/http/routes.ts";
 import { problemTable } from "../../control/health/problem-codes.ts";
 import { eventKinds } from "../../control/state/event-kinds.ts";
 import { exitCode, exitCodeMeanings } from "../../tools/endisk/command-line/exit-codes.ts";
-import { clusterOptionsHeading } from "../../tools/endisk/command-line/help.ts";
+import {
+  clusterOptionsHeading,
+  commandsUnder,
+  fullName,
+  helpOf,
+} from "../../tools/endisk/command-line/help.ts";
 import { endiskCommands } from "../../tools/endisk/command-tree.ts";
-import { commandsUnder, fullName, helpOf, scrapedMetrics } from "./interfaces.ts";
+import { scrapedMetrics } from "./interfaces.ts";
 
 /**
  * A reference that is written by hand goes stale. So these pages are generated from the product's
@@ -50,6 +55,7 @@ const subjects = [
     "hosts, users and tokens",
     /^(?:host|discovery|login|session|user|api-token|credential|audit|certif)/,
   ],
+  ["machines", "setting up and upgrading machines", /^(?:setup|upgrade|doctor|report)/],
   ["cluster", "the cluster and its bricks", /^/],
 ] as const;
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { buildVersion } from "../../brick/build-version-io.ts";
+import { MiB } from "../../brick/sizes.ts";
 import { Lab } from "./machines-io.ts";
 import { buildPackage } from "./packages-io.ts";
 
@@ -51,6 +52,43 @@ test("the installed brick serves the dashboard", async () => {
   const page = await a.sh("curl -fsS --compressed http://127.0.0.1:3280/");
   const script = /page\/\w+\/main\.ts/.exec(page)![0];
   assert.match(await a.sh(`curl -fsS --compressed http://127.0.0.1:3280/${script}`), /preact/);
+});
+
+test("a brick takes its options from endisk.conf, and refuses a wrong line", async () => {
+  const configure = (text: string) => a.sh("cat >/etc/endisk/endisk.conf", { input: text });
+  for (const [line, why] of [
+    ["memroy = 300MiB", "endisk.conf, line 1: .memroy. is none of"],
+    ["memory = plenty", "plenty.*see /etc/endisk/endisk.conf"],
+  ] as const) {
+    await configure(line);
+    assert.notEqual((await a.run("systemctl", ["restart", unit])).exit, 0);
+    await until(`journalctl -p err -t endisk | grep -q '${why}'`);
+  }
+  await configure("memory = 300MiB\n[/srv/disk1]\nmemory = 400MiB\n");
+  await a.sh(`systemctl start ${unit}`);
+  await untilServing();
+  assert.equal(JSON.parse(await a.sh("endisk brick show 1 --json")).memoryBytesMax, 400 * MiB);
+});
+
+test("a backup folder is read-only to the brick until the line in the error is added", async () => {
+  const create = "endisk repository create usb --at /srv/usb --brick 1 --no-encrypt";
+  await a.sh("install -d -o endisk /srv/usb");
+  await assert.rejects(a.sh(create), /ReadWritePaths=-FOLDER .* `systemctl edit endisk-brick@`/);
+  await a.sh("systemctl edit --runtime --stdin endisk-brick@", {
+    input: "[Service]\nReadWritePaths=-/srv/usb\n",
+  });
+  await a.sh(`systemctl restart ${unit}`);
+  await untilServing();
+  await a.sh(`${create}; test -s /srv/usb/repository.json`);
+});
+
+test("bash completes commands, and the man pages have subcommands, options and keys", async () => {
+  const complete = `. /usr/share/bash-completion/completions/endisk
+    COMP_LINE="endisk upg" COMP_POINT=10; _endisk; echo $COMPREPLY`;
+  assert.equal((await a.run("bash", ["-c", complete])).stdout, "upgrade\n");
+  const page = (path: string) => a.sh(`zcat /usr/share/man/${path}.gz | tr -d '\\\\'`);
+  assert.match(await page("man1/endisk-volume.1"), /^.SH ENDISK VOLUME CREATE$.*--size/ms);
+  assert.match(await page("man5/endisk.conf.5"), /peer-encryption = on\|off/);
 });
 
 test("the watchdog leaves a running brick alone, and replaces a frozen one", async () => {

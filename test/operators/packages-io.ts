@@ -6,6 +6,6 @@ const buildMsMax = 300_000;
 
 /** Builds the Debian package of this checkout into `folder`, and returns its path. */
 export async function buildPackage(folder: string): Promise<string> {
-  const args = [join(root, "tools/packaging/main.ts"), "--out", folder];
+  const args = [join(root, "tools/packaging/main.ts"), "--deb-only", "--out", folder];
   return (await outputOf(runProgram, process.execPath, args, { timeoutMs: buildMsMax })).trim();
 }

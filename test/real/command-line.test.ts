@@ -41,6 +41,7 @@ test("every command has help", async () => {
     ["brick", "drain"],
     ["brick", "remove"],
     ["join-token"],
+    ["upgrade"],
     ["status"],
     ["events"],
     ["volume"],

@@ -186,6 +186,8 @@ const calls: readonly (readonly [
   ["POST /v1/bricks/{number}/use", { number: 3 }],
   ["POST /v1/bricks/{number}/remove", { number: 3 }, 409],
   ["POST /v1/join-tokens", { minutes: 5 }],
+  ["POST /v1/bricks/{number}/upgrade", { number: 3 }],
+  ["POST /v1/upgrade/finish", {}],
   ["GET /v1/secret", {}],
   ["POST /v1/secret/rotate", { without: [2] }, 409],
   ["POST /v1/force-quorum", { lost: [2] }, 409],

@@ -5,6 +5,7 @@ import type { FeatureLevels } from "../../brick/rpc/feature-level.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../brick/sizes.ts";
 import { nextBuild, previousBuild } from "./next-build.ts";
 import { SimCluster } from "./sim-cluster.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
 const pieceBytes = 4 * KiB;
 const answerMsMax = 120_000;
@@ -105,6 +106,12 @@ class UpgradeScene {
     await this.cluster.world.runFor(5000);
   }
 
+  /** Does what `endisk upgrade --finish` does. */
+  finish() {
+    const reply = apiAt(this.cluster.anyNode()!)("POST /v1/upgrade/finish");
+    return this.cluster.world.complete(reply, answerMsMax);
+  }
+
   setBuild(brick: BrickNumber, build: FeatureLevels): void {
     this.#builds.set(brick, build);
   }
@@ -134,7 +141,11 @@ test("a rolling upgrade under load enables new features once all bricks have the
     const before = scene.writes;
     await scene.restart(brick, nextBuild);
     assert.ok(scene.writes > before, "initiators were served all along");
+    if (brick !== 1)
+      assert.match(JSON.stringify(await scene.finish()), /level 2 needs bricks? 1\b/);
   }
+  assert.equal(scene.level, previousBuild.newest, "the way back is open until the operator's word");
+  assert.deepEqual(await scene.finish(), { ok: true, value: { level: 2, levelBefore: 1 } });
   await scene.cluster.world.runUntil(() => scene.level === nextBuild.newest, 60_000);
   const compacted = () =>
     [...scene.cluster.nodes.values()].reduce((sum, node) => sum + node.defrag.counters.grains, 0);

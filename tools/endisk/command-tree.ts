@@ -30,6 +30,7 @@ import { addSite } from "./commands/site.ts";
 import { addSnapshot } from "./commands/snapshot.ts";
 import { addStatus } from "./commands/status.ts";
 import { addUp } from "./commands/up.ts";
+import { addUpgrade } from "./commands/upgrade.ts";
 import { addApiToken, addUser } from "./commands/user.ts";
 import { addVolume } from "./commands/volume.ts";
 
@@ -57,6 +58,7 @@ export function endiskCommands(): Command {
   addCluster(endisk);
   addRebalance(endisk);
   addSecret(endisk);
+  addUpgrade(endisk);
   endisk.commandsGroup("See how it is:");
   addStatus(endisk);
   addEvents(endisk);

@@ -2,7 +2,11 @@ import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
 import { cpSync, mkdirSync, readFileSync, statSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { type Architecture, checksumLines, filesUnder, writeFile } from "./program-tree.ts";
+import { gzipSync } from "node:zlib";
+import { completionScript } from "../endisk/command-line/shell-scripts.ts";
+import { endiskCommands } from "../endisk/command-tree.ts";
+import { manPages } from "./manual.ts";
+import { type Architecture, checksumLines, filesUnder, root, writeFile } from "./program-tree.ts";
 
 /** Lays out the Debian package (deb(5)) around the program, and packs it with `dpkg-deb`. */
 
@@ -13,6 +17,10 @@ export interface DebianPackage {
   readonly stage: string;
   readonly version: string;
   readonly architecture: Architecture;
+  /** The time of the commit. No file in the package is newer, so that a build can be repeated. */
+  readonly time: Date;
+  /** The list of components, as JSON. */
+  readonly components: string;
 }
 
 /** Where this folder's files and folders are installed. */
@@ -20,15 +28,22 @@ const installedAt = {
   systemd: "usr/lib/systemd/system",
   "debian/sysusers.conf": "usr/lib/sysusers.d/endisk.conf",
   "debian/prune-builds": "usr/lib/endisk/prune-builds",
+  "debian/endisk.conf": "etc/endisk/endisk.conf",
+  "debian/copyright": "usr/share/doc/endisk/copyright",
+  "debian/lintian-overrides": "usr/share/lintian/overrides/endisk",
 };
 
-const controlFiles = ["control", "postinst", "prerm", "postrm"];
+const controlFiles = ["control", "conffiles", "postinst", "prerm", "postrm"];
 
 export function writeDebianPackage(file: string, deb: DebianPackage): void {
   const { program, stage, version, architecture } = deb;
   cpSync(program, join(stage, "usr/lib/endisk/package"), { recursive: true });
   for (const [name, path] of Object.entries(installedAt)) {
     cpSync(join(import.meta.dirname, name), join(stage, path), { recursive: true });
+  }
+  for (const [path, text] of generatedFiles(deb)) {
+    const content = path.endsWith(".gz") ? gzipSync(text, { level: 9 }) : text;
+    writeFile(join(stage, "usr/share", path), content);
   }
   mkdirSync(join(stage, "usr/bin"));
   // debian/postinst makes `current`.
@@ -46,11 +61,38 @@ export function writeDebianPackage(file: string, deb: DebianPackage): void {
   };
   writeFile(join(stage, "DEBIAN/md5sums"), sums);
   for (const name of controlFiles) {
-    const template = readFileSync(join(import.meta.dirname, "debian", name), "utf8");
-    const text = template.replaceAll(/@([A-Z_]+)@/g, (_, key: string) => values[key]!);
+    const text = debianFile(name).replaceAll(/@([A-Z_]+)@/g, (_, key: string) => values[key]!);
     writeFile(join(stage, "DEBIAN", name), text, text.startsWith("#!") ? 0o755 : 0o644);
   }
   // The modes of copied files depend on the umask of the checkout.
   execFileSync("chmod", ["-R", "u+w,go=u-w", stage]);
-  execFileSync("dpkg-deb", ["--root-owner-group", "-Zzstd", "--build", stage, file]);
+  // Debian does not admit zstd, and xz takes many times as long.
+  execFileSync("dpkg-deb", ["--root-owner-group", "-Zgzip", "-z3", "--build", stage, file], {
+    env: { ...process.env, SOURCE_DATE_EPOCH: `${deb.time.getTime() / 1000}` },
+  });
+}
+
+/** Man pages, completions and documents, by their paths below /usr/share. */
+function generatedFiles({ version, time, components }: DebianPackage): [string, string][] {
+  const pages = manPages(endiskCommands(), debianFile("endisk.conf"));
+  const maintainer = /^Maintainer: (.*)/m.exec(debianFile("control"))![1];
+  const changelog = [
+    `endisk (${version}) unstable; urgency=medium`,
+    "  * NEWS.gz lists the changes.",
+    ` -- ${maintainer}  ${time.toUTCString().replace("GMT", "+0000")}\n`,
+  ];
+  return [
+    ...[...pages].map(([path, text]): [string, string] => [`man/${path}.gz`, text]),
+    ["bash-completion/completions/endisk", `${completionScript("bash", "endisk")}\n`],
+    // zsh runs this file as the function itself, at the first completion.
+    ["zsh/vendor-completions/_endisk", `${completionScript("zsh", "endisk")}\n_endisk\n`],
+    ["fish/vendor_completions.d/endisk.fish", `${completionScript("fish", "endisk")}\n`],
+    ["doc/endisk/changelog.gz", changelog.join("\n\n")],
+    ["doc/endisk/NEWS.gz", readFileSync(join(root, "CHANGELOG.md"), "utf8")],
+    ["doc/endisk/components.cdx.json.gz", components],
+  ];
+}
+
+function debianFile(name: string): string {
+  return readFileSync(join(import.meta.dirname, "debian", name), "utf8");
 }

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { Command, Option } from "commander";
@@ -9,7 +9,9 @@ import {
   type Architecture,
   addRuntime,
   architectures,
+  checksumLines,
   root,
+  writeFile,
   writeProgram,
 } from "./program-tree.ts";
 
@@ -22,25 +24,62 @@ const options = new Command("npm run package --")
       .default(process.arch === "arm64" ? "arm64" : "amd64"),
   )
   .option("--out <DIR>", "folder for the packages", join(root, "dist"))
+  .option("--deb-only", "build only the Debian package")
   .parse()
-  .opts<{ arch: Architecture; out: string }>();
+  .opts<{ arch: Architecture; out: string; debOnly?: true }>();
 
-const head = execFileSync("git", ["log", "-1", "--format=%H %ct"], { cwd: root, encoding: "utf8" });
-const [commit, commitSeconds] = head.trim().split(" ") as [string, string];
-const commitTime = new Date(Number(commitSeconds) * 1000).toISOString().replaceAll(/\D/g, "");
+const outputOf = (folder: string, program: string, ...args: string[]) =>
+  execFileSync(program, args, { cwd: folder, encoding: "utf8" }).trim();
+
+const [commit = "", seconds] = outputOf(root, "git", "log", "-1", "--format=%H %ct").split(" ");
+const time = new Date(Number(seconds) * 1000);
+const timeDigits = time.toISOString().replaceAll(/\D/g, "").slice(0, 14);
 /** The commit's time comes before its hash, so that apt sees a later commit as an upgrade. */
-const version = `${releaseVersion}+${commitTime.slice(0, 14)}.${commit.slice(0, 7)}`;
+const version = `${releaseVersion}+${timeDigits}.${commit.slice(0, 7)}`;
 
 const architecture = options.arch;
+const out = resolve(options.out);
 const scratch = mkdtempSync(join(tmpdir(), "endisk-package-"));
+const program = join(scratch, "endisk");
+
+/** Has `write` make the file of this name among the packages. */
+function make(name: string, write: (path: string) => void): void {
+  write(join(out, name));
+  console.log(join(out, name));
+}
+
+/** The libraries and Node.js, as a CycloneDX bill of materials without a random serial number. */
+function componentList(): string {
+  const args = ["sbom", "--sbom-format=cyclonedx", "--omit=dev", "--package-lock-only"];
+  const { serialNumber, ...list } = JSON.parse(outputOf(root, "npm", ...args));
+  list.metadata.timestamp = time;
+  Object.assign(list.metadata.component, { name: "endisk", version });
+  return `${JSON.stringify(list, null, 2)}\n`;
+}
+
 try {
-  mkdirSync(options.out, { recursive: true });
-  const program = join(scratch, "endisk");
+  mkdirSync(out, { recursive: true });
   writeProgram(program, commit);
+  if (!options.debOnly) {
+    make(`endisk-${releaseVersion}.tgz`, () => {
+      outputOf(program, "npm", "pack", "--silent", `--pack-destination=${out}`);
+    });
+  }
   addRuntime(program, architecture, join(scratch, "libraries"));
-  const file = resolve(options.out, `endisk_${version}_${architecture}.deb`);
-  writeDebianPackage(file, { program, stage: join(scratch, "debian"), version, architecture });
-  console.log(file);
+  const components = componentList();
+  make(`endisk_${version}_${architecture}.deb`, (path) => {
+    const stage = join(scratch, "debian");
+    writeDebianPackage(path, { program, stage, version, architecture, time, components });
+  });
+  if (!options.debOnly) {
+    make(`endisk_${version}_${architecture}.tar.gz`, (path) => {
+      const plain = ["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mode=go=u-w"];
+      outputOf(scratch, "tar", ...plain, `--mtime=@${seconds}`, "-czf", path, "endisk");
+    });
+    make(`endisk_${version}.cdx.json`, (path) => writeFile(path, components));
+    const names = readdirSync(out).filter((name) => /^endisk[-_].*\.(?:deb|t?gz|json)$/.test(name));
+    make("SHA256SUMS", (path) => writeFile(path, checksumLines("sha256", out, names)));
+  }
 } finally {
   rmSync(scratch, { recursive: true, force: true });
 }

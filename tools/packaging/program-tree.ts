@@ -1,9 +1,20 @@
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { cpSync, existsSync, globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  readFileSync,
+  writeFileSync,
+} from "node:fs";
 import { stripTypeScriptTypes } from "node:module";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
+import { buildName } from "../../brick/build-version.ts";
+import { ownLevels } from "../../brick/rpc/feature-level.ts";
+import type { InstalledBuild } from "../../control/node/installed-build.ts";
 
 /**
  * The files that every package contains. Node.js refuses to strip types below `node_modules`, and
@@ -39,6 +50,9 @@ export function writeProgram(folder: string, commit: string): void {
   }
   const { scripts, devDependencies, private: _, ...manifest } = readJson("package.json");
   writeFile(join(folder, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
+  const { oldest, newest } = ownLevels;
+  const build: InstalledBuild = { build: buildName(commit), levels: { oldest, newest } };
+  writeFile(join(folder, "build.json"), `${JSON.stringify(build)}\n`);
 }
 
 /** What the libraries need only to be compiled, tested or read, or on other systems. */
@@ -66,9 +80,11 @@ export function addRuntime(folder: string, architecture: Architecture, scratchFo
     const filter = (file: string) => !unusedLibraryFiles.test(relative(source, file));
     cpSync(join(source, path), join(folder, path), { recursive: true, filter });
   }
-  if (!existsSync(join(folder, `node_modules/node-linux-${cpu}/bin/node`))) {
-    throw new Error(`node_modules has no Node.js for ${architecture}: run \`npm ci\``);
-  }
+  const libraries = join(folder, "node_modules");
+  const node = join(libraries, `node-linux-${cpu}/bin/node`);
+  if (!existsSync(node)) throw new Error(`node_modules has no Node.js for ${cpu}: run \`npm ci\``);
+  for (const path of filesUnder(libraries)) chmodSync(join(libraries, path), 0o644);
+  chmodSync(node, 0o755);
 }
 
 function installedFor(cpu: string, folder: string): string {

@@ -6,7 +6,10 @@ const faults: Readonly<Record<string, readonly [StoreFault, string]>> = {
   EDQUOT: ["full", "the disk quota is used up: free some space, or raise the quota"],
   EACCES: ["denied", "permission denied: change the owner or mode of the folder"],
   EPERM: ["denied", "permission denied: change the owner or mode of the folder"],
-  EROFS: ["denied", "its file system is read-only: mount it for writing"],
+  EROFS: [
+    "denied",
+    "its file system is read-only: mount it for writing; for bricks that systemd runs, add ReadWritePaths=-FOLDER under [Service] with `systemctl edit endisk-brick@`, and restart them",
+  ],
   ENOTDIR: ["wrong", "a part of the path is a file or a symbolic link, where a folder belongs"],
   ELOOP: ["wrong", "it is a symbolic link, which END does not follow: remove it"],
   EISDIR: ["wrong", "there is a folder of that name"],

@@ -173,6 +173,7 @@ export function brickView(
     memoryBytes: stats?.residentBytes || undefined,
     memoryBytesMax: stats?.memoryBytes || undefined,
     build: stats?.build,
+    installedBuild: stats?.installed?.build,
     level: stats?.levels.newest,
     shards: stats && {
       led: stats.shardsLed,

@@ -5,6 +5,7 @@ import { auditRoutes } from "../audit/audit-routes.ts";
 import { backupRoutes, repositoryRoutes } from "../backups/backup-routes.ts";
 import { brickRoutes } from "../bricks/brick-routes.ts";
 import { secretRoutes } from "../bricks/secret-routes.ts";
+import { upgradeRoutes } from "../bricks/upgrade-routes.ts";
 import { clusterRoutes } from "../cluster/cluster-routes.ts";
 import { hostRoutes } from "../hosts/host-routes.ts";
 import { mirrorRoutes } from "../mirrors/mirror-routes.ts";
@@ -28,6 +29,7 @@ export const routes = {
   ...siteRoutes,
   ...mirrorRoutes,
   ...brickRoutes,
+  ...upgradeRoutes,
   ...secretRoutes,
   ...hostRoutes,
   ...projectRoutes,

@@ -304,6 +304,7 @@ export const brick = z
     memoryBytes: about(bytes.optional(), "resident memory of its process"),
     memoryBytesMax: bytes.optional(),
     build: z.string().optional(),
+    installedBuild: about(z.string().optional(), "the build of its machine's Debian package"),
     level: about(count.optional(), "the newest feature level that its build supports"),
     shards: z.object({ led: count, replicas: count, candidates: count }).optional(),
     chunks: chunks.optional(),

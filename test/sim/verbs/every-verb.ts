@@ -175,6 +175,8 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/bricks/{number}/use": ofBrick(),
   "POST /v1/bricks/{number}/drain": ofBrick(),
   "POST /v1/bricks/{number}/remove": ofBrick({ lost: true }),
+  "POST /v1/bricks/{number}/upgrade": ofBrick(),
+  "POST /v1/upgrade/finish": none,
   "POST /v1/force-quorum": async (has) => ({ lost: [has.absent], acceptLoss: true }),
   "POST /v1/join-tokens": async () => ({ minutes: 1 }),
   "GET /v1/secret": none,

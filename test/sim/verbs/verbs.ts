@@ -490,7 +490,7 @@ const bricks: readonly Verb[] = [
   },
 ];
 
-/** Restarts the last old brick with the next build, which raises the cluster's feature level. */
+/** Raises the cluster's feature level, after all bricks have restarted with the next build. */
 function upgrade(): Verb {
   const builds = new Map<BrickNumber, FeatureLevels>();
   const restart = ({ cluster }: VerbScene, brick: BrickNumber) => {
@@ -502,19 +502,13 @@ function upgrade(): Verb {
     name: "upgrade",
     cluster: { levelsOf: (brick) => builds.get(brick) ?? previousBuild },
     prepare: async (scene) => {
-      scene.subject = scene.asked;
-      for (const brick of [scene.gateway, scene.leader]) {
+      for (const brick of [...scene.cluster.nodes.keys()]) {
         restart(scene, brick);
         await scene.calm();
       }
-      scene.asked = scene.gateway;
     },
-    ask: async (scene) => {
-      if (builds.get(scene.subject) === undefined) restart(scene, scene.subject);
-      return { ok: true, value: null };
-    },
+    ask: (_scene, api) => api("POST /v1/upgrade/finish"),
     effect: ({ state }) => (state.level === nextBuild.newest ? "whole" : "absent"),
-    isInFlight: ({ state }) => state.level < nextBuild.newest && builds.size === 3,
   };
 }
 

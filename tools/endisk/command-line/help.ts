@@ -31,3 +31,31 @@ export function withExamples(
   const lines = examples.map(([line, meaning]) => `  ${line.padEnd(width)}  ${meaning}`.trimEnd());
   return command.addHelpText("after", ["", "Examples:", ...lines].join("\n"));
 }
+
+/** The command and all its subcommands, except hidden ones. */
+export function commandsUnder(command: Command): Command[] {
+  const visible = command.createHelp().visibleCommands(command);
+  return [
+    command,
+    ...command.commands.filter((sub) => visible.includes(sub)).flatMap(commandsUnder),
+  ];
+}
+
+/** The command's full name, such as "endisk volume pin". */
+export function fullName(command: Command): string {
+  return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`;
+}
+
+/** What `--help` prints in a terminal of 100 columns. */
+export function helpOf(command: Command): string {
+  let text = "";
+  command.configureOutput({
+    writeOut: (part) => {
+      text += part;
+    },
+    getOutHelpWidth: () => 100,
+    getOutHasColors: () => false,
+  });
+  command.outputHelp();
+  return text.trimEnd();
+}

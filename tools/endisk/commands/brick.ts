@@ -1,4 +1,4 @@
-import { statSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
@@ -6,6 +6,7 @@ import type { Brick } from "../../../control/api/resources/cluster-resources.ts"
 import { bricksText as bricksNamed } from "../../../control/state/counted-text.ts";
 import { failureDomain, machineName } from "../../../control/state/values.ts";
 import type { BrickOptions, RunningBrick } from "../command-line/brick-options.ts";
+import { configuredOptions } from "../command-line/configuration.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import {
   addressSchema,
@@ -44,9 +45,12 @@ import { pinsEndedText } from "./volume-pin.ts";
 import { waitForJob } from "./wait-for-job.ts";
 
 const tokenLookEveryMs = 20;
+/** The package's unit starts a brick again that exits with this code, EX_TEMPFAIL. */
+const exitToRestart = 75;
 
 export interface BrickCommandOptions extends ProxyOptions, SitePortOptions {
   data?: string;
+  config?: string;
   index?: string;
   listen?: string;
   portal?: string;
@@ -149,6 +153,18 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
   };
 }
 
+/** Options on the command line override those in the file of --config. */
+function configuredBrickOptions(given: BrickCommandOptions): BrickOptions {
+  const { config: path, data } = given;
+  if (path === undefined || data === undefined) return brickOptions(given);
+  const configured = configuredOptions({ path, text: readFileSync(path, "utf8") }, data);
+  try {
+    return brickOptions({ ...configured, ...given });
+  } catch (error) {
+    throw error instanceof UsageError ? new UsageError(`${error.message} (see ${path})`) : error;
+  }
+}
+
 type CanStopOptions = AdminOptions & { wholeMachine?: boolean };
 type DrainOptions = AdminOptions & { cancel?: boolean; wait?: boolean };
 type RemoveOptions = AdminOptions & { lost?: boolean; acceptLoss?: boolean; wait?: boolean };
@@ -170,6 +186,7 @@ export function addBrick(endisk: Command): void {
       .usage("--data DIR [options]\n       endisk brick list|show|can-stop|use|drain|remove ...")
       .enablePositionalOptions(),
   )
+    .option("--config <FILE>", "file with further options, such as /etc/endisk/endisk.conf")
     .option("--index <DIR>", "move the index to this folder, on flash; the brick remembers it")
     .option(
       "--peer <HOST:PORT...>",
@@ -190,7 +207,7 @@ export function addBrick(endisk: Command): void {
     )
     .addHelpText("after", brickHelp)
     .action(async (given: BrickCommandOptions) => {
-      await runBrick(brickOptions(given), given.supervised === true);
+      await runBrick(configuredBrickOptions(given), given.supervised === true);
     });
 
   withClusterOptions(brick.command("list").description("List the bricks")).action(
@@ -296,13 +313,19 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
   const { dataFolder, log } = options;
   if (readIdentity(dataFolder) === null) requireSpace(dataFolder, 1);
   const pidFile = await withStartSpace(dataFolder, log, () => takePidFile(pidFileIn(dataFolder)));
+  let exit: number = exitCode.done;
   try {
-    const stopAsked = stopRequest(supervised);
+    const upgrade = Promise.withResolvers<string>();
+    const stopAsked = Promise.race([stopRequest(supervised), upgrade.promise]);
+    const restart = () => {
+      exit = exitToRestart;
+      upgrade.resolve("it restarts into the installed build");
+    };
     const { startBrick } = await import("../server/brick-process.ts");
     const start = async () => {
       const token = readIdentity(dataFolder) === null ? options.join?.token : undefined;
       if (supervised && token !== undefined && "file" in token) await tokenGiven(token.file);
-      return startBrick(options);
+      return startBrick(options, restart);
     };
     const started = await Promise.race([start(), stopAsked.then(() => null)]);
     if (started !== null) {
@@ -321,7 +344,7 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
   }
   // Exit explicitly, or open connections or an interrupted start-up could keep the process alive.
   // Aborting a start-up is safe, because it is no worse than a crash.
-  process.exit(0);
+  process.exit(exit);
 }
 
 /** Waits for the join token. The supervisor writes it when it is this brick's turn to join. */

@@ -16,7 +16,7 @@ test("status lists the bricks whose older software holds back the feature level"
     text(1, 2, 0, 1),
     "1, until every brick supports 2: older builds on brick 3; no answer from brick 2",
   );
-  assert.equal(text(1, 2, 2), "1, until every brick supports 2");
+  assert.equal(text(1, 2, 2), "1; `endisk upgrade --finish` raises it to 2");
 });
 
 test("status says that garbage is counted as free only if free space is at least as large", () => {

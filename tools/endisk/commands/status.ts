@@ -169,7 +169,8 @@ export function levelText({ level, bricks }: Pick<Status, "level" | "bricks">): 
   const old = behind.length > 0 ? `older builds on brick ${behind.join(", ")}` : "";
   const away = silent.length > 0 ? `no answer from brick ${silent.join(", ")}` : "";
   const why = [old, away].filter((text) => text !== "").join("; ");
-  return `${level}, until every brick supports ${newest}${why === "" ? "" : `: ${why}`}`;
+  if (why === "") return `${level}; \`endisk upgrade --finish\` raises it to ${newest}`;
+  return `${level}, until every brick supports ${newest}: ${why}`;
 }
 
 /** Formats the table of bricks. `all` adds internal details. */

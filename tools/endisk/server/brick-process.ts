@@ -48,6 +48,7 @@ import { ownMachine } from "../runtime/machine-io.ts";
 import { replaceProcess } from "../runtime/memory-exec-io.ts";
 import { settleCollector } from "../runtime/memory-settings.ts";
 import { openFilesMax } from "../runtime/open-files-io.ts";
+import { installationHere } from "../system/installation-io.ts";
 import { ClusterAuthority } from "./authority.ts";
 import { certificateOf, httpFront } from "./http-front.ts";
 import { LateListener } from "./late-listener-io.ts";
@@ -67,9 +68,12 @@ const segmentFilesMax = 65_536;
 
 /**
  * Starts a brick on a real machine: builds the node on the real disk and network, then opens the
- * iSCSI portal and the admin API, and connects the metrics.
+ * iSCSI portal and the admin API, and connects the metrics. `restart` is called for an upgrade.
  */
-export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
+export async function startBrick(
+  options: BrickOptions,
+  restart: () => void,
+): Promise<RunningBrick> {
   const { log, memoryBytes } = options;
   // No other user may read the files of this process or its workers, whatever the folder's mode.
   process.umask(0o077);
@@ -116,6 +120,7 @@ export async function startBrick(options: BrickOptions): Promise<RunningBrick> {
   const node = await openBrickNode(host, {
     self,
     build: buildVersion,
+    installation: installationHere(restart),
     capacityBytes: identity.capacityBytes,
     memory: {
       budgetBytes: memoryBytes,
