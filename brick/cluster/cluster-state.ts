@@ -17,6 +17,7 @@ import type { MachineRecord } from "./machine-record.ts";
 import type { MirrorRecord } from "./mirrors.ts";
 import type { OrphanedSession } from "./orphans.ts";
 import type { Owned, ProjectRecord } from "./projects.ts";
+import type { ReceiverRecord } from "./receivers.ts";
 import type { RestoreRecord } from "./restore.ts";
 import type { SecretRecord } from "./secret-record.ts";
 import type { ClusterSettings, RebalanceMode } from "./settings.ts";
@@ -105,8 +106,9 @@ export interface ClusterState {
   readonly journalSpaceFreed?: SpaceFreedRecord;
   /** When data is rebalanced onto newly added bricks. */
   readonly rebalance: RebalanceMode;
-  /** Absent until an operator sets one. */
+  /** These two are absent until an operator sets one. */
   readonly settings?: ClusterSettings;
+  readonly receivers?: readonly ReceiverRecord[];
   /** The rotation of the cluster's secret. Absent until it matters: read it with `secretOf`. */
   readonly secret?: SecretRecord;
   /** Who may administer the cluster by its HTTP API. */

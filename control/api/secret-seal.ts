@@ -2,6 +2,7 @@ import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:cry
 import type { CertificateRecord } from "../../brick/cluster/accounts.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import type { ChapRecord, SealedSecret } from "../../brick/cluster/initiator-records.ts";
+import type { ReceiverSettings } from "../../brick/cluster/receivers.ts";
 import { secretOf } from "../../brick/cluster/secret-record.ts";
 import type { SiteRecord } from "../../brick/cluster/sites.ts";
 import {
@@ -84,6 +85,23 @@ export function openSiteSecret(clusterSecret: Buffer, { id, sealed }: SiteRecord
   return open(clusterSecret, "site", Buffer.from(id), sealed);
 }
 
+/** Encrypts the URL or password of the receiver of notifications with this id. */
+export function sealReceiverSecret(
+  clusterSecret: Buffer,
+  id: string,
+  secret: string,
+  iv: Buffer,
+): string {
+  return seal(clusterSecret, "receiver", Buffer.from(id), Buffer.from(secret), iv);
+}
+
+export function openReceiverSecret(
+  clusterSecret: Buffer,
+  { id, sealed }: ReceiverSettings,
+): string | null {
+  return open(clusterSecret, "receiver", Buffer.from(id), sealed)?.toString("utf8") ?? null;
+}
+
 /** Encrypts the previous cluster secret under the one that replaces it. */
 export function sealPrevious(clusterSecret: Buffer, previous: Buffer, iv: Buffer): string {
   return seal(clusterSecret, "previous", Buffer.alloc(0), previous, iv);
@@ -144,12 +162,21 @@ export function resealSiteSecret({ from, to, random }: Resealing, site: SiteReco
   return sealSiteSecret(to, site.id, secret, random(sealIvBytes));
 }
 
+export function resealReceiverSecret(
+  { from, to, random }: Resealing,
+  receiver: ReceiverSettings,
+): string {
+  const secret = openReceiverSecret(from, receiver);
+  if (secret === null) return relabelled(to, receiver.sealed);
+  return sealReceiverSecret(to, receiver.id, secret, random(sealIvBytes));
+}
+
 /** A text that could not be opened stays unusable, but must not hold up the rotation. */
 function relabelled(clusterSecret: Buffer, sealed: string): string {
   return secretIdOf(clusterSecret) + sealed.slice(secretIdDigits);
 }
 
-type Purpose = "seal" | "fingerprint" | "certificate" | "previous" | "site";
+type Purpose = "seal" | "fingerprint" | "certificate" | "previous" | "site" | "receiver";
 
 /** Encrypts the secret with `about` as associated data, and returns the result in hex. */
 function seal(

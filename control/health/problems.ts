@@ -16,6 +16,7 @@ import { memoryProblems } from "./memory-problems.ts";
 import { mirrorProblems } from "./mirror-problems.ts";
 import { problemSeverity } from "./problem-codes.ts";
 import { projectProblems } from "./project-problems.ts";
+import { receiverProblems } from "./receiver-problems.ts";
 import { unreachableProblems } from "./safety.ts";
 import { secretProblems } from "./secret-problems.ts";
 import { serviceProblems } from "./service-problems.ts";
@@ -56,6 +57,7 @@ export function problemsOf(facts: HealthInput): Problem[] {
     ...mirrorProblems(facts),
     ...secretProblems(facts),
     ...certificateProblems(facts),
+    ...receiverProblems(facts),
     ...skippedProblems(facts),
   ]);
   const named = (text: string) => withMachineNames(facts.state, text);

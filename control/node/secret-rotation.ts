@@ -17,6 +17,7 @@ import {
   previousSecret,
   resealCertificateKey,
   resealChap,
+  resealReceiverSecret,
   resealSiteSecret,
   sealIvBytes,
   sealPrevious,
@@ -42,8 +43,8 @@ import {
  *    (crypt/secret-handover.ts), which stores it as its next one and accepts both from then on.
  * 2. Once all have stored it, one Raft entry brings it into force. A brick that applies the entry
  *    forgets the old secret, closes the connections that proved it, and confirms.
- * 3. The leader seals the secrets of hosts and sites, and the TLS key, anew. Until it is done, the
- *    cluster state keeps the old secret, sealed under the new one.
+ * 3. The leader seals the secrets of hosts, sites and receivers, and the TLS key, anew. Until it is
+ *    done, the cluster state keeps the old secret, sealed under the new one.
  *
  * So any two bricks that take part share a secret at all times: the old one before the entry, and
  * the new one after it. A new leader draws again in step 1, and continues in step 3.
@@ -234,6 +235,9 @@ export class SecretRotation {
     const sites = Object.values(state.sites)
       .filter(({ sealed }) => isSealedBefore(state, sealed))
       .map((site) => ({ id: site.id, sealed: resealSiteSecret(resealing, site) }));
-    await control.submit({ type: "reseal", id, credentials, sealedKey, sites });
+    // A receiver's secret can be long, so each command carries one.
+    const old = state.receivers?.find(({ sealed }) => isSealedBefore(state, sealed));
+    const receiver = old && { id: old.id, sealed: resealReceiverSecret(resealing, old) };
+    await control.submit({ type: "reseal", id, credentials, sealedKey, sites, receiver });
   }
 }

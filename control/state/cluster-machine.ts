@@ -42,6 +42,7 @@ import { projectCommands, unknownProject } from "./project-commands.ts";
 import { exceededQuota } from "./project-quotas.ts";
 import { applyScoped } from "./project-scope.ts";
 import { shareCommands } from "./project-shares.ts";
+import { receiverCommands } from "./receiver-commands.ts";
 import { restoreCommands } from "./restore-commands.ts";
 import { scheduleCommands } from "./schedule-commands.ts";
 import { secretCommands } from "./secret-commands.ts";
@@ -149,6 +150,7 @@ export const commandTable = {
   ...mirrorSessionCommands,
   ...pinCommands,
   ...projectCommands,
+  ...receiverCommands,
   ...restoreCommands,
   ...scheduleCommands,
   ...secretCommands,

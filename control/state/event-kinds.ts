@@ -107,6 +107,7 @@ export const eventKinds = {
     "sanitize_ended",
     "initiator_name_shared",
   ],
+  notifications: ["receiver_added", "receiver_removed", "receiver_failing", "receiver_reached"],
   keys: ["key_missing", "key_found", "key_retired", "key_destroyed"],
   secret: ["rotation_begun", "secret_rotated", "secret_copied"],
   people: [

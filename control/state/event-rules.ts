@@ -19,6 +19,7 @@ import { brickEvents } from "./event-rules-bricks.ts";
 import { lossEvents } from "./event-rules-losses.ts";
 import { mirrorEvents } from "./event-rules-mirrors.ts";
 import { projectEvents, quotaEvents } from "./event-rules-projects.ts";
+import { receiverEvents } from "./event-rules-receivers.ts";
 import { secretEvents } from "./event-rules-secret.ts";
 import { shardEvents } from "./event-rules-shards.ts";
 import { siteEvents } from "./event-rules-sites.ts";
@@ -45,6 +46,7 @@ export function eventsOf(
     ...settingsEvents(command),
     ...secretEvents(before, after, command),
     ...siteEvents(before, after, command),
+    ...receiverEvents(before, after),
     ...tokenEvents(before, after, command),
     ...accountEvents(before, after, command),
     ...projectEvents(command),

@@ -54,6 +54,7 @@ function filtered(state: ClusterState, project: string): ClusterState {
     accounts: { ...noAccounts, users, sessions, tokens: kept(state.accounts.tokens, isOwn) },
     ...{ repositories: {}, backupSchedules: [], backupRuns: {}, backedUp: [], backupsGivenUp: [] },
     ...{ sites: {}, siteTokens: {}, joinTokens: {}, discoveryChap: null, certificate: null },
+    ...(state.receivers && { receivers: [] }),
   };
 }
 

@@ -28,6 +28,12 @@ const listedBricksMax = 1024;
 const secretId = z.string().regex(/^[0-9a-f]{16}$/, "16 lower-case hex digits");
 /** A sealed secret of 32 bytes (api/secret-seal.ts). */
 export const sealedSecret = z.string().regex(/^[0-9a-f]{136}$/, "136 lower-case hex digits");
+/** The longest URL or password of a receiver of notifications. */
+export const receiverSecretBytesMax = 2048;
+export const sealedReceiverSecret = z
+  .string()
+  .max(2 * receiverSecretBytesMax + 72)
+  .regex(/^[0-9a-f]+$/, "lower-case hex digits");
 const bricks = z.array(brickNumber).max(listedBricksMax).readonly();
 
 export const secretCommands = {
@@ -56,6 +62,7 @@ export const secretCommands = {
       .max(resealedMax)
       .readonly()
       .optional(),
+    receiver: z.object({ id: id128, sealed: sealedReceiverSecret }).optional(),
   }),
   /** Records that a brick has the secret in force, and accepts no older one. */
   confirmSecret: plainCommand(confirmSecret, { id: secretId, number: brickNumber }),
@@ -130,7 +137,12 @@ function reseal(state: ClusterState, command: CommandOf<"reseal">): Applied {
   for (const { id, sealed } of command.sites ?? []) {
     if (isSealedBefore(state, sites[id]?.sealed)) sites[id] = { ...sites[id]!, sealed };
   }
-  return done(withoutUnusedPrevious({ ...state, initiators, discoveryChap, certificate, sites }));
+  const receivers = state.receivers?.map((known) => {
+    const isMeant = known.id === command.receiver?.id && isSealedBefore(state, known.sealed);
+    return isMeant ? { ...known, ...command.receiver } : known;
+  });
+  const resealed = { initiators, discoveryChap, certificate, sites };
+  return done(withoutUnusedPrevious({ ...state, ...resealed, ...(receivers && { receivers }) }));
 }
 
 function confirmSecret(state: ClusterState, { id, number }: CommandOf<"confirmSecret">): Applied {
@@ -219,6 +231,7 @@ function withoutUnusedPrevious(state: ClusterState): ClusterState {
   const isUsed =
     credentialsToReseal(state).length > 0 ||
     isSealedBefore(state, state.certificate?.sealedKey) ||
+    state.receivers?.some(({ sealed }) => isSealedBefore(state, sealed)) ||
     Object.values(state.sites).some(({ sealed }) => isSealedBefore(state, sealed));
   return isUsed ? state : withSecret(state, { previous: null });
 }

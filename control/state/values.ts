@@ -69,7 +69,7 @@ export const recoveryKey = z
       ),
   );
 
-export function shortName(kind: "site" | "mirror" | "project") {
+export function shortName(kind: "site" | "mirror" | "project" | "receiver") {
   const rule = "1 to 32 of a-z, 0-9, '-' and '.', beginning and ending with a letter or digit";
   const pattern = /^[a-z0-9](?:[a-z0-9.-]{0,30}[a-z0-9])?$/;
   return z.string().regex(pattern, `is not a ${kind} name: ${rule}`);

@@ -49,6 +49,7 @@ const subjects = [
   ["volumes", "volumes and snapshots", /^(?:volume|deleted-volume|snapshot|schedule|journal)/],
   ["backups", "backups", /^(?:backup|repositor)/],
   ["mirrors", "sites and mirrors", /^(?:site|mirror)/],
+  ["monitoring", "notifications and monitoring", /^(?:notify|receiver|disk-health|scrape)/],
   ["projects", "projects", /^project/],
   [
     "access",

@@ -298,6 +298,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
   await cluster.endisk("volume", "move", "db", "--project", "lab");
   assert.match(await cluster.endisk("project", "list"), /lab +\S+ +64MiB of 1TiB +1 +4 of 9/);
   await cluster.callApi("POST /v1/certificate/make");
+  await cluster.endisk("notify", "add", "ops", "--smtp", "127.0.0.1:1", "--to", "ops@example.org");
   const { id } = await cluster.callApi("POST /v1/snapshots/{name}/digests", { name: "noon" });
   const { token } = await cluster.callApi("POST /v1/api-tokens", { name: "reader", role: "admin" });
   const code = (await cluster.callApi("POST /v1/login-links")).links[0]!.split("#")[1]!;
@@ -332,6 +333,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     ["api-token list", "GET /v1/api-tokens"],
     ["credential list", "GET /v1/credentials"],
     ["certificate show", "GET /v1/certificate"],
+    ["notify list", "GET /v1/receivers"],
     ["secret status", "GET /v1/secret"],
     ["cluster show", "GET /v1/settings"],
   ];

@@ -20,6 +20,7 @@ import { addJob } from "./commands/job.ts";
 import { addJoinToken } from "./commands/join-token.ts";
 import { addLogin } from "./commands/login.ts";
 import { addMirror } from "./commands/mirror.ts";
+import { addNotify } from "./commands/notify.ts";
 import { addProject } from "./commands/project.ts";
 import { addRebalance } from "./commands/rebalance.ts";
 import { addRepository } from "./commands/repository.ts";
@@ -64,6 +65,7 @@ export function endiskCommands(): Command {
   addEvents(endisk);
   addJob(endisk);
   addDoctor(endisk);
+  addNotify(endisk);
   endisk.commandsGroup("Manage volumes and who may use them:");
   addVolume(endisk);
   addSnapshot(endisk);

@@ -11,6 +11,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllStats } from "../../node/brick-stats.ts";
+import type { Deliver } from "../../notify/message.ts";
 import type { Command } from "../../state/commands.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
 import { secretInForce } from "../secret-seal.ts";
@@ -25,6 +26,7 @@ export interface AdminDeps {
   readonly node: BrickNode;
   readonly watch: ClusterWatch;
   readonly attempts: Attempts;
+  readonly deliver: Deliver;
   /** Where browsers reach this brick through a reverse proxy. Its path ends in a slash. */
   readonly publicUrl?: URL | undefined;
   /** Returns unpredictable bytes; in the simulator they come from the seed. */

@@ -99,7 +99,7 @@ export class ClusterWatch {
 }
 
 /** Returns a problem if this brick has no lease, since it may then be partitioned and stale. */
-async function noLeaderProblem(node: BrickNode): Promise<Problem | undefined> {
+export async function noLeaderProblem(node: BrickNode): Promise<Problem | undefined> {
   if (node.control.leaseValid(node.host.clock.nowMs())) return undefined;
   return {
     code: "no_leader",

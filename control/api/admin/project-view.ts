@@ -64,7 +64,7 @@ export function problemsAt(viewpoint: Viewpoint, problems: Problem[]): Problem[]
       advice: "ask an admin",
     };
     if (kind === "project") return name === project ? [{ ...problem, effects }] : [];
-    if (kind === "repository" || kind === "mirror") return [];
+    if (kind === "repository" || kind === "mirror" || kind === "receiver") return [];
     if (kind !== "volume")
       return problem.severity === "info" ? [] : [{ ...told, subject: "cluster" }];
     // A deleted volume of another project may have had the same name.

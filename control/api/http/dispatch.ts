@@ -208,4 +208,5 @@ const hiddenFields: ReadonlySet<unknown> = new Set([
   "token",
   "key",
   "secretAccessKey",
+  "url",
 ]);

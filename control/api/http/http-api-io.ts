@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { type PageFile, pageFile, plainBytes } from "../../dashboard/page-files-io.ts";
+import { deliver } from "../../notify/sending/deliver-io.ts";
 import { isLoopback } from "../../state/access.ts";
 import { Admin, type AdminDeps, type Caller, type Requester } from "../admin/admin.ts";
 import { Attempts } from "../admin/attempts.ts";
@@ -93,7 +94,7 @@ class HttpApi {
   constructor(options: HttpApiOptions) {
     this.#options = options;
     const { watch = new ClusterWatch(options.node) } = options;
-    this.#deps = { ...options, watch, attempts: new Attempts() };
+    this.#deps = { ...options, watch, deliver, attempts: new Attempts() };
   }
 
   async serve(request: IncomingMessage, reply: ServerResponse, client: Client): Promise<void> {

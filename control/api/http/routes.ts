@@ -10,6 +10,7 @@ import { clusterRoutes } from "../cluster/cluster-routes.ts";
 import { hostRoutes } from "../hosts/host-routes.ts";
 import { mirrorRoutes } from "../mirrors/mirror-routes.ts";
 import { projectRoutes } from "../projects/project-routes.ts";
+import { receiverRoutes } from "../receivers/receiver-routes.ts";
 import { siteRoutes } from "../sites/site-routes.ts";
 import { snapshotDataRoutes } from "../snapshots/snapshot-data-routes.ts";
 import { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
@@ -36,5 +37,6 @@ export const routes = {
   ...accountRoutes,
   ...credentialRoutes,
   ...auditRoutes,
+  ...receiverRoutes,
   ...certificateRoutes,
 };

@@ -122,6 +122,28 @@ const examples: Examples = {
     { type: "changeSite", id: uuid(81), name: "bern", quotaBytes: 2 ** 30, mayTakeOver: false },
   ],
   removeSite: [{ type: "removeSite", id: uuid(81) }],
+  addReceiver: [
+    {
+      type: "addReceiver",
+      id: uuid(90),
+      name: "ops",
+      kind: "slack",
+      afterMs: 120_000,
+      sealed: site.sealed,
+    },
+  ],
+  removeReceiver: [{ type: "removeReceiver", name: "ops" }],
+  noteMessage: [
+    {
+      type: "noteMessage",
+      id: uuid(90),
+      sentCount: 1,
+      announced: [
+        { code: "brick_down", subject: "brick 2", severity: "warning", what: "brick 2 is down" },
+      ],
+    },
+  ],
+  noteDelivery: [{ type: "noteDelivery", id: uuid(90), why: "it answered HTTP 500" }],
   useSpare: [{ type: "useSpare", number: 3 }],
   growBrick: [{ type: "growBrick", number: 3 }],
   brickGrown: [{ type: "brickGrown", number: 3 }],

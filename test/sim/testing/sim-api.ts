@@ -9,11 +9,14 @@ import { carryOut, findRoute, mayCall } from "../../../control/api/http/dispatch
 import { routes } from "../../../control/api/http/routes.ts";
 import type { Job } from "../../../control/api/resources/cluster-resources.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
+import type { Deliver } from "../../../control/notify/message.ts";
 
 interface SimApiOptions {
   /** Generates ids and secrets. The default is seeded from the brick's clock and number. */
   readonly prng?: Prng;
   readonly requester?: Requester;
+  /** Takes the test messages to receivers of notifications. By default they all succeed. */
+  readonly deliver?: Deliver;
   /** Set if the brick has iSCSI portals that list their hosts. Most simulated bricks have none. */
   readonly hasPortals?: true;
 }
@@ -31,12 +34,12 @@ const prngs = new WeakMap<BrickNode, Prng>();
 export function apiAt(node: BrickNode, options: SimApiOptions = {}): Api {
   const seed = 1000 * Math.floor(node.host.clock.nowMs()) + node.number;
   if (!prngs.has(node)) prngs.set(node, new Prng(seed % 2 ** 31));
-  const { prng = prngs.get(node)!, requester = anyAdmin } = options;
+  const { prng = prngs.get(node)!, requester = anyAdmin, deliver = async () => null } = options;
   const watch = new ClusterWatch(node);
   const idle = { traffic: new Map(), connected: new Map() };
   if (options.hasPortals !== true) Object.assign(watch, { activity: async () => idle });
   const random = (bytes: number) => prng.fill(Buffer.alloc(bytes));
-  const deps = { node, watch, attempts: new Attempts(), random };
+  const deps = { node, watch, attempts: new Attempts(), random, deliver };
   return apiOver(async ({ method, path: target, body }) => {
     const [path = "", query] = target.split("?");
     const request = { method, path, query: new URLSearchParams(query), body: Buffer.from(body) };

@@ -51,6 +51,11 @@ const schedule: Fields = async (has) => ({ volumes: [await has.volume()], keep }
 const newBackup: Fields = async (has) => {
   return { volumes: [await has.volume()], repository: await has.repository() };
 };
+const newReceiver = (has: Operator) =>
+  ({ name: has.name(), kind: "json", url: "https://example.org/hook", afterSeconds: 60 }) as const;
+const ofReceiver: Fields = async (has) => {
+  return { name: (await has.order("POST /v1/receivers", newReceiver(has))).name };
+};
 
 const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "GET /v1/status": none,
@@ -215,6 +220,10 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "GET /v1/credentials": none,
   "POST /v1/credentials/{id}/revoke": async (has) => ({ id: await has.credential() }),
   "GET /v1/audit": async () => ({ since: "2026-01-01T00:00:00Z", limit: 10, newestFirst: true }),
+  "GET /v1/receivers": none,
+  "POST /v1/receivers": async (has) => newReceiver(has),
+  "POST /v1/receivers/{name}/test": ofReceiver,
+  "POST /v1/receivers/{name}/remove": ofReceiver,
   "GET /v1/certificate": async (has) => {
     await has.order("POST /v1/certificate/make", {});
     return {};

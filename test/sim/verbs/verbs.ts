@@ -11,6 +11,7 @@ import { slowCopies, volumeName } from "../sim-cluster.ts";
 import { accountVerbs } from "./account-verbs.ts";
 import { backupVerbs } from "./backup-verbs.ts";
 import { projectVerbs } from "./project-verbs.ts";
+import { receiverVerbs } from "./receiver-verbs.ts";
 import { restoreVerb } from "./restore-verb.ts";
 import { rotationVerb } from "./rotation-verb.ts";
 import { snapshotVerbs } from "./snapshot-verbs.ts";
@@ -516,7 +517,7 @@ function upgrade(): Verb {
 function verbs(): readonly Verb[] {
   const backups = [...backupVerbs(), restoreVerb()];
   const ofCluster = [...bricks, rotationVerb, upgrade()];
-  const ofAccess = [...access, ...accountVerbs, ...projectVerbs, joinToken()];
+  const ofAccess = [...access, ...accountVerbs, ...projectVerbs, ...receiverVerbs, joinToken()];
   return [...ofAccess, ...volumes, ...snapshotVerbs, ...backups, ...ofCluster];
 }
 

@@ -1,8 +1,9 @@
+import { readFileSync } from "node:fs";
 import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
 import { UsageError } from "../command-line/options.ts";
 import { credentialsIn, type S3Credentials } from "./s3-credentials.ts";
 
-/** Reads S3 credentials from a file that only its owner can read. */
+/** Reads the secrets of other services from files that only their owner can read. */
 
 export function readCredentials(option: string, path: string): S3Credentials {
   const found = credentialsIn(readSecrets(option, path));
@@ -29,6 +30,16 @@ export function dependsOnOneServer(accessTokens: string): boolean {
   const lines = accessTokens.split("\n");
   const servers = lines.filter((line) => !line.startsWith("code "));
   return servers.length === 1 || lines.includes("code 1+0");
+}
+
+/** Reads one secret, such as a URL or a password, from a private file or ("-") standard input. */
+export function readSecretLine(option: string, path: string): string {
+  // A secret that was given in the place of its file must not be repeated in an error.
+  if (path.includes("://")) throw new UsageError(`${option} takes a file that holds the URL`);
+  const text = path === "-" ? readFileSync(0, "utf8") : readSecrets(option, path);
+  const line = text.replace(/[\r\n]+$/, "");
+  if (/^.+$/.test(line)) return line;
+  throw new UsageError(`${option} ${path} must have exactly one line`);
 }
 
 function readSecrets(option: string, path: string): string {

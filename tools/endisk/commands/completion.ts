@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import { z } from "zod";
 import { roles } from "../../../brick/cluster/accounts.ts";
 import { chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
+import { mailTlsModes } from "../../../brick/cluster/receivers.ts";
 import { rebalanceModes } from "../../../brick/cluster/settings.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
@@ -59,6 +60,7 @@ const fixed: Readonly<Record<string, readonly string[]>> = {
   "--weakest": chapAlgorithms,
   "--role": roles,
   "--mode": mirrorModeNames,
+  "--tls": mailTlsModes,
   "rebalance MODE": rebalanceModes,
   "completion SHELL": shells,
 };
@@ -134,6 +136,11 @@ const sources: Readonly<Record<string, Source | null>> = {
   SITE: siteNames,
   "site NAME": siteNames,
   "site add NAME": null,
+  "notify NAME": source(
+    (api) => api("GET /v1/receivers"),
+    ({ name, kind }) => [name, kind],
+  ),
+  "notify add NAME": null,
   PROJECT: projectNames,
   "project NAME": projectNames,
   "project create NAME": null,

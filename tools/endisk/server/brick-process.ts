@@ -22,6 +22,8 @@ import { serveActivity } from "../../../control/node/activity.ts";
 import { type BrickNode, openBrickNode } from "../../../control/node/brick-node.ts";
 import { TrafficMeter, tickMs } from "../../../control/node/traffic.ts";
 import { hostsReturnMs } from "../../../control/node/volume-users.ts";
+import { deliver } from "../../../control/notify/sending/deliver-io.ts";
+import { runNotifier } from "../../../control/notify/sending/notifier.ts";
 import { isLoopback } from "../../../control/state/access.ts";
 import { type Portal, startPortal } from "../../../iscsi/portal.ts";
 import {
@@ -187,6 +189,7 @@ export async function startBrick(
   });
   let isStopped = false;
   void watchQuorum(node, () => isStopped);
+  void runNotifier(node, deliver, () => isStopped);
   const commands = new CommandCounters(node.store.stages);
   authority = new ClusterAuthority({
     self,
