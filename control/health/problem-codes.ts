@@ -18,6 +18,8 @@ export const problemTable = {
   commands_stalled: ["warning", "Commands to a volume have waited for more than 5 s."],
   link_broken: ["warning", "Two running bricks cannot reach each other; a third one relays."],
   brick_full: ["warning", "A brick takes no new data, or its file system is full."],
+  disk_failing: ["warning", "SMART says that a disk under a brick is failing."],
+  disk_worn: ["warning", "An SSD under a brick has used 90 % of its rated endurance."],
   chunks_damaged: ["warning", "A brick has found damaged data, and searches for good copies."],
   log_damaged: ["warning", "A brick's log is damaged; what it lost may not be restored yet."],
   older_copy: ["warning", "A brick runs on an older copy of its folder, and needs repair."],

@@ -7,6 +7,7 @@ import { backupProblems } from "./backup-problems.ts";
 import { brickProblems } from "./brick-problems.ts";
 import { certificateProblems } from "./certificate-problems.ts";
 import { codeProblems } from "./coding.ts";
+import { diskProblems } from "./disk-problems.ts";
 import { domainProblems } from "./domain-problems.ts";
 import type { Finding, HealthInput } from "./health-input.ts";
 import { linkProblems } from "./link-problems.ts";
@@ -42,6 +43,7 @@ export function problemsOf(facts: HealthInput): Problem[] {
     ...linkProblems(facts),
     ...absenceProblems(facts),
     ...spaceProblems(facts),
+    ...diskProblems(facts),
     ...brickProblems(facts),
     ...memoryProblems(facts),
     ...doubtProblems(facts),

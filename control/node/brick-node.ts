@@ -50,6 +50,7 @@ import { snapshotNotTaken } from "../snapshots.ts";
 import type { Command } from "../state/commands.ts";
 import type { applyEntry } from "../state/committed-entry.ts";
 import { askAllStats, askStats, mappedBytes, serveStats } from "./brick-stats.ts";
+import type { DiskReport } from "./disk-report.ts";
 import { serveForceQuorum } from "./force-quorum.ts";
 import { type Installation, serveRestart } from "./installed-build.ts";
 import { ProjectMeter } from "./project-meter.ts";
@@ -155,6 +156,8 @@ export interface BrickNode
   readonly pins: PinnedCopies;
   /** Returns the initiator ports that use a volume at this brick's portal; null while unknown. */
   usersOf: (uuid: string) => readonly string[] | null;
+  /** Returns the health of the disks under this brick; undefined if nothing checks it. */
+  disks: () => DiskReport[] | undefined;
   /** Stops serving, then closes the log cleanly. */
   close(): Promise<void>;
 }
@@ -226,6 +229,7 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
     secrets: options.keys.secrets,
     installation: options.installation,
     usersOf: () => null,
+    disks: () => undefined,
     close: async () => {
       for (const part of closeOrder) await part.close();
     },

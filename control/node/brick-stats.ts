@@ -23,6 +23,7 @@ import type { Coder } from "../../brick/upkeep/rewrite/coder.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
 import { type Installation, installedBuild } from "./installed-build.ts";
+import { type DiskReport, diskReports } from "./disk-report.ts";
 import { projectBytes } from "./project-space.ts";
 import { type StartedJobs, startedJobsMax } from "./started-jobs.ts";
 
@@ -112,6 +113,8 @@ const statsSchema = z.object({
   unleasedMs: count,
   /** The uuids of volumes that have stalled commands on this brick. */
   stalledVolumes: z.array(z.string()),
+  /** The health of the brick's disks. Absent if nothing checks it. */
+  disks: diskReports.optional(),
   /** The process gets too little CPU time. */
   isStarved: z.boolean(),
   /** The running build, and the wall clock at the time of the report. */
@@ -215,6 +218,7 @@ interface StatsSources {
   readonly levels: LevelRange;
   readonly build: string;
   readonly installation: Installation | undefined;
+  disks(): DiskReport[] | undefined;
   readonly memory: { readonly budgetBytes: number; residentBytes(): number };
 }
 
@@ -263,6 +267,7 @@ export function brickStats(node: StatsSources): BrickStats {
     unleasedMs: node.control.unleasedMs(nowMs),
     stalledVolumes: node.volumes.stalledVolumes(nowMs),
     isStarved: node.loopDelay.isStarved,
+    disks: node.disks(),
     build: node.build,
     levels: { oldest, newest },
     installed: node.installation?.build(),

@@ -22,6 +22,16 @@ export interface Sums {
 
 const noSums = (): Sums => ({ readBytes: 0, writeBytes: 0, reads: 0, writes: 0, busyMs: 0 });
 
+export function addedSums(a: Sums, b: Sums): Sums {
+  return {
+    readBytes: a.readBytes + b.readBytes,
+    writeBytes: a.writeBytes + b.writeBytes,
+    reads: a.reads + b.reads,
+    writes: a.writes + b.writes,
+    busyMs: a.busyMs + b.busyMs,
+  };
+}
+
 /** A history of I/O totals in 10 s slots, aligned to the wall clock so that all bricks match. */
 export interface SlotSums {
   /** The number of the newest complete slot. */
@@ -38,6 +48,8 @@ class VolumeMeter {
   sums = noSums();
   /** The totals of the last complete tick. */
   last = noSums();
+  /** The totals of all complete ticks. */
+  total = noSums();
   /** A ring buffer with four totals per slot; slot n is at n modulo `ringSlots`. */
   readonly #ring = new Float32Array(4 * ringSlots);
   #slot: number;
@@ -61,6 +73,7 @@ class VolumeMeter {
       this.busySlot = slot;
     }
     this.last = this.sums;
+    this.total = addedSums(this.total, this.sums);
     this.sums = noSums();
   }
 
@@ -126,6 +139,11 @@ export class TrafficMeter {
     for (const [volume, { last }] of this.#volumes) {
       if (last.reads + last.writes > 0) yield [volume, last];
     }
+  }
+
+  /** Returns a volume's totals since its meter was made. They begin anew after an eviction. */
+  total(volume: string): Sums {
+    return this.#volumes.get(volume)?.total ?? noSums();
   }
 
   /** Returns the history of one volume, or the sum of all volumes if `volume` is null. */

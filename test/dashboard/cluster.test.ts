@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import type { Browser, Locator, Page } from "playwright-core";
+import { mailPassword, startMailServer } from "../../control/notify/testing/receivers-io.ts";
 import { freePort } from "../../tools/harness/free-port-io.ts";
 import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { desk, launchBrowser, movedParts, visit } from "./browser-io.ts";
@@ -73,6 +74,30 @@ test("the link that `endisk up` prints signs in without a question, once", async
   await other.getByRole("heading", { name: "Sign in" }).waitFor();
   await other.getByText("link was used already").waitFor();
   await context.close();
+});
+
+test("a receiver of mail is added, tested and removed", async () => {
+  const { address, ca, mails } = await startMailServer();
+  await page.goto(at(1, "/notifications"));
+  await button("Add receiver").click();
+  await page.getByLabel("Kind").selectOption("mail");
+  const login = { User: "end", Password: mailPassword, "CA certificate": ca };
+  const fields = { Name: "ops", "Mail server": address, Recipients: "ops@example.org", ...login };
+  for (const [label, text] of Object.entries(fields)) {
+    await page.getByLabel(label, { exact: true }).fill(text);
+  }
+  await button("Add").click();
+  for (const [item, verb, said] of [
+    ["Test", "Send", "ops has got a test message"],
+    ["Remove", "Remove", "Nobody is told of problems yet."],
+  ] as const) {
+    await button("More for ops").click();
+    await page.getByText(item, { exact: true }).click();
+    await page.getByRole("dialog").getByRole("button", { name: verb }).click();
+    await page.getByText(said).waitFor();
+  }
+  assert.equal(mails.length, 1);
+  await page.goto(at(1));
 });
 
 test("under a proxy's path, the page loads, links, streams and calls the API there", async (t) => {

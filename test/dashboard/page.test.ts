@@ -39,6 +39,7 @@ const places = [
   "/projects",
   "/access",
   "/audit",
+  "/notifications",
   "/nowhere",
 ] as const;
 

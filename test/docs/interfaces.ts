@@ -19,6 +19,15 @@ export async function scrapedMetrics() {
     projects: () => [
       { name: "lab", provisionedBytes: 1, volumes: 1, snapshots: 1, ...quotas, ...space },
     ],
+    status: async () => ({
+      problems: [{ code: "brick_down", severity: "warning" }],
+      volumes: [{ name: "disk0", sizeBytes: 1, usedBytes: 1 }],
+    }),
+    traffic: () => [{ name: "disk0", readBytes: 1, writeBytes: 1, reads: 1, writes: 1, busyMs: 1 }],
+    diskHealth: () => ({
+      checkedMs: 1,
+      disks: [{ device: "/dev/sda", model: "", health: "ok", why: "", wearPercent: 1 }],
+    }),
     mirrors: () => [{ ...sampleMirrors[1]!, counts: newLinkCounts() }],
   })({ withNames: true });
   return [...text.matchAll(/^# HELP (endisk_\w+) (.*)\n# TYPE \w+ (\w+)\n(.*)/gm)]

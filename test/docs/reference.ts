@@ -144,8 +144,8 @@ async function metricsPage(): Promise<string> {
   ]);
   return page(
     "Metrics",
-    "Each brick serves these at `/metrics`, with the label `brick`, beside the metrics of Node.js.\n" +
-      "Those with the label `volume` need an API token.\n" +
+    "Each brick serves these at `/metrics`, with the labels `cluster` and `brick`, beside the metrics\n" +
+      "of Node.js. Those with the label `volume` need an API token.\n" +
       "The [guide](../guides/monitoring.md#metrics-and-alerts) says which to watch.",
     table(["metric", "type", "meaning"], rows),
   );

@@ -14,6 +14,7 @@ import { mirrorLinkMutants } from "./mirror-link-mutants.ts";
 import { mirrorMutants } from "./mirror-mutants.ts";
 import { moduleMutants } from "./module-mutants.ts";
 import type { Mutant } from "./mutant.ts";
+import { notifyMutants } from "./notify-mutants.ts";
 import { oldDataMutants } from "./old-data-mutants.ts";
 import { operatorMutants } from "./operator-mutants.ts";
 import { pastRecordMutants } from "./past-record-mutants.ts";
@@ -83,6 +84,7 @@ export const mutants: readonly Mutant[] = [
   ...operatorMutants,
   ...accessMutants,
   ...projectMutants,
+  ...notifyMutants,
   ...scaleMutants,
   ...walkMutants,
   ...secretMutants,

@@ -112,6 +112,9 @@ export const tiers: readonly Tier[] = [
       e2fsprogs: "/usr/sbin/mkfs.ext4",
       git: "/usr/bin/git",
       lintian: "/usr/bin/lintian",
+      prometheus: "/usr/bin/promtool",
+      "qemu-utils": "/usr/bin/qemu-img",
+      "qemu-block-extra": `/usr/lib/${machine()}-linux-gnu/qemu/block-iscsi.so`,
     },
   },
 ];

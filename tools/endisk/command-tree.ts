@@ -11,6 +11,7 @@ import { addCertificate } from "./commands/certificate.ts";
 import { addCluster } from "./commands/cluster.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addCredential } from "./commands/credential.ts";
+import { addDiskHealth } from "./commands/disk-health.ts";
 import { addDoctor } from "./commands/doctor.ts";
 import { addEvents } from "./commands/events.ts";
 import { addForceQuorum } from "./commands/force-quorum.ts";
@@ -66,6 +67,7 @@ export function endiskCommands(): Command {
   addJob(endisk);
   addDoctor(endisk);
   addNotify(endisk);
+  addDiskHealth(endisk);
   endisk.commandsGroup("Manage volumes and who may use them:");
   addVolume(endisk);
   addSnapshot(endisk);

@@ -10,7 +10,7 @@ import {
 } from "../../node/activity.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllStats } from "../../node/brick-stats.ts";
-import { type Sums, slotCount, slotMs, tickMs } from "../../node/traffic.ts";
+import { addedSums, type Sums, slotCount, slotMs, tickMs } from "../../node/traffic.ts";
 import {
   type History,
   type Live,
@@ -119,7 +119,7 @@ function activityOf(answers: readonly (readonly [number, BrickActivity | null])[
   for (const [brick, answer] of answers) {
     for (const [volume, more] of answer?.traffic ?? []) {
       const known = sums.get(volume);
-      sums.set(volume, known === undefined ? more : added(known, more));
+      sums.set(volume, known === undefined ? more : addedSums(known, more));
     }
     for (const { name: host, alias, volumes } of answer?.hosts ?? []) {
       for (const volume of volumes) {
@@ -131,16 +131,6 @@ function activityOf(answers: readonly (readonly [number, BrickActivity | null])[
   }
   const traffic = new Map([...sums].map(([volume, sum]) => [volume, trafficOf(sum)]));
   return { traffic, connected };
-}
-
-function added(a: Sums, b: Sums): Sums {
-  return {
-    readBytes: a.readBytes + b.readBytes,
-    writeBytes: a.writeBytes + b.writeBytes,
-    reads: a.reads + b.reads,
-    writes: a.writes + b.writes,
-    busyMs: a.busyMs + b.busyMs,
-  };
 }
 
 function trafficOf({ readBytes, writeBytes, reads, writes, busyMs }: Sums): Traffic {

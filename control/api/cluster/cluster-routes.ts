@@ -45,6 +45,23 @@ export const clusterRoutes = {
       return clusterStatus(await admin.reports());
     },
   }),
+  "GET /v1/scrape-targets": route({
+    summary: "List the bricks for Prometheus' HTTP service discovery, even without a quorum",
+    role: "viewer",
+    input: z.object({}),
+    reply: z.array(
+      z.object({ targets: z.array(z.string()), labels: z.record(z.string(), z.string()) }),
+    ),
+    act: async ({ node }) => {
+      const { bricks } = node.control.loggedState();
+      return Object.values(bricks)
+        .filter(({ status }) => status !== "removed")
+        .map(({ apiAddress, number }) => ({
+          targets: [apiAddress],
+          labels: { __meta_endisk_brick: String(number) },
+        }));
+    },
+  }),
   "GET /v1/overview": route({
     summary: "Show health, space, traffic and jobs; up to a second old, and even without a quorum",
     role: "viewer",

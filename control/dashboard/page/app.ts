@@ -20,6 +20,7 @@ import { OverviewPage } from "./overview/overview-page.ts";
 import { emptyPanel, loadingRows } from "./parts/empty.ts";
 import { html } from "./parts/html.ts";
 import { ProjectsPage } from "./projects/projects-page.ts";
+import { ReceiversPage } from "./receivers/receivers-page.ts";
 import { sentence } from "./text/words.ts";
 import { AttachPage } from "./volumes/attach-page.ts";
 import { CreateVolumePage } from "./volumes/create-volume-page.ts";
@@ -108,6 +109,8 @@ function shown(place: Place, { newHost }: Carried) {
       return html`<${ProjectsPage} />`;
     case "access":
       return html`<${AccessPage} />`;
+    case "notifications":
+      return html`<${ReceiversPage} />`;
     case "audit":
       return html`<${AuditPage} />`;
     case "unknown":

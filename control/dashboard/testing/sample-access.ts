@@ -1,3 +1,4 @@
+import type { Receiver } from "../../api/receivers/receiver-routes.ts";
 import type { AuditEntry } from "../../api/resources/audit-resources.ts";
 import type { Credential } from "../../api/resources/cluster-resources.ts";
 import type { Project } from "../../api/resources/project-resources.ts";
@@ -13,6 +14,11 @@ export const sampleCredentials: readonly Credential[] = [
     from: "10.0.0.31",
     validUntil: timeBefore(-600),
   },
+];
+
+export const sampleReceivers: readonly Receiver[] = [
+  { name: "alive", kind: "heartbeat", messages: 0, open: [] },
+  { name: "ops", kind: "slack", messages: 4, open: [], fault: "it answered HTTP 404" },
 ];
 
 export const sampleAuditEntries: readonly AuditEntry[] = [

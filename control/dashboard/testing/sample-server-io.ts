@@ -1,7 +1,12 @@
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { pageFile } from "../page-files-io.ts";
-import { sampleAuditEntries, sampleCredentials, sampleProject } from "./sample-access.ts";
+import {
+  sampleAuditEntries,
+  sampleCredentials,
+  sampleProject,
+  sampleReceivers,
+} from "./sample-access.ts";
 import {
   sampleBackupSchedules,
   sampleBackupStatuses,
@@ -89,6 +94,7 @@ async function answer(
     "/v1/users": () => ({ items: sampleUsers }),
     "/v1/api-tokens": () => ({ items: sampleTokens }),
     "/v1/credentials": () => ({ items: sampleCredentials }),
+    "/v1/receivers": () => ({ items: sampleReceivers }),
     "/v1/audit": () => ({ items: sampleAuditEntries }),
   };
   const resource =

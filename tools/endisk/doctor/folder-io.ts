@@ -53,6 +53,12 @@ function timeSync(folder: string): FolderFacts["sync"] {
   }
 }
 
+/** The whole disks that hold a folder, through partitions, LVM, md and LUKS. */
+export function disksUnder(folder: string): FolderFacts["disks"] {
+  const mount = mountOf(realPathOf(folder), mountsIn(textAt("/proc/self/mountinfo")));
+  return mount ? disksOf(mount) : [];
+}
+
 function disksOf({ device, source }: Mount): FolderFacts["disks"] {
   // Btrfs makes up a device number, so its disk is found by name.
   const named = source.startsWith("/dev/")

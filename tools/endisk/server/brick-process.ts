@@ -45,6 +45,7 @@ import {
 } from "../data-folder/brick-identity-io.ts";
 import { holdIndex } from "../data-folder/index-folder-io.ts";
 import { namesIn } from "../data-folder/index-link-io.ts";
+import { diskHealthReader } from "../disk-health/health-file-io.ts";
 import { settleCompiler } from "../runtime/compiler-settings.ts";
 import { ownMachine } from "../runtime/machine-io.ts";
 import { replaceProcess } from "../runtime/memory-exec-io.ts";
@@ -222,8 +223,10 @@ export async function startBrick(
   if (portal === null) node.usersOf = () => [];
   serveActivity(node.calls, { meter, hosts: () => portal?.opened?.hosts() ?? [] });
   const ticking = setInterval(() => meter.tick(Date.now()), tickMs);
-  const sources = brickMetrics({ node, wire: () => wire, commands, latencies });
-  const metrics = metricsText(self, sources);
+  const diskHealth = diskHealthReader(dataFolder);
+  node.disks = () => diskHealth()?.disks;
+  const sources = brickMetrics({ node, wire: () => wire, commands, latencies, meter });
+  const metrics = metricsText(self, { ...sources, diskHealth });
   const api = await LateListener.open({
     what: "--api",
     open: () =>

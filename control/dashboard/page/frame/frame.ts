@@ -35,7 +35,10 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
     { text: "Change password", act: () => show("password") },
     { text: "Sign out", act: onSignOut },
   ];
-  if (session.role === "admin") items.splice(2, 0, { text: "Audit log", act: () => go("/audit") });
+  if (session.role === "admin") {
+    const notifications = { text: "Notifications", act: () => go("/notifications") };
+    items.splice(2, 0, notifications, { text: "Audit log", act: () => go("/audit") });
+  }
   if (project === undefined) {
     const projects = { text: "Projects", act: () => go("/projects") };
     items.splice(2, 0, projects, { text: "Users and tokens", act: () => go("/access") });

@@ -16,6 +16,7 @@ export type Place =
         | "events"
         | "projects"
         | "access"
+        | "notifications"
         | "audit";
     }
   | { readonly at: "volume" | "attach"; readonly volume: string }
@@ -41,6 +42,7 @@ export function placeOf(path: string): Place {
     "events",
     "projects",
     "access",
+    "notifications",
     "audit",
   ] as const;
   const found = known.find((name) => name === first);
@@ -49,7 +51,10 @@ export function placeOf(path: string): Place {
 
 /** Whether the user has the page. Those of the whole cluster are closed to a project's users. */
 export function isOpenTo({ project }: Pick<Session, "project">, at: Place["at"]): boolean {
-  return project === undefined || !["bricks", "backups", "mirrors", "access", "audit"].includes(at);
+  return (
+    project === undefined ||
+    !["bricks", "backups", "mirrors", "access", "audit", "notifications"].includes(at)
+  );
 }
 
 export const volumePath = (name: string) => `/volumes/${encodeURIComponent(name)}`;
@@ -85,6 +90,7 @@ export function subjectPath(subject: string): string | null {
   if (kind === "volume" && name !== undefined) return volumePath(name);
   if (kind === "brick") return "/bricks";
   if (kind === "repository") return "/backups";
+  if (kind === "receiver") return "/notifications";
   if (kind === "mirror") return "/mirrors";
   return kind === "initiator" || kind === "host" ? "/hosts" : null;
 }

@@ -55,10 +55,11 @@ test("every alert has an expression, a severity, a summary and an action", () =>
   assert.ok(rules.length >= 10);
   assert.equal(new Set(rules.map(({ alert }) => alert)).size, rules.length);
   for (const { alert, fields } of rules) {
-    for (const key of ["expr", "labels", "severity", "annotations", "summary", "action"]) {
+    for (const key of ["expr", "annotations", "summary", "action"]) {
       assert.ok(fields.has(key), `${alert} has no ${key}`);
     }
-    assert.match(fields.get("severity")!, /^(warning|critical)$/, alert);
+    if (alert === "EndiskProblem") assert.match(fields.get("expr")!, /by \(.*severity\)/);
+    else assert.match(fields.get("severity")!, /^(warning|critical)$/, alert);
     if (fields.has("for")) assert.match(fields.get("for")!, /^\d+[smh]$/, alert);
     const expr = fields.get("expr")!;
     assert.notEqual(expr.trim(), "", alert);
@@ -86,7 +87,9 @@ test("alerts use only metrics that a brick exports", async () => {
   const stages = new StageTimes({ nowMs: () => 0 });
   const sources = { values: () => ({}), commands, latencies, stages };
   const exported = await metricsText(1, sources)({ withNames: true });
-  const names = new Set([...exported.matchAll(/^(endisk_\w+)\{/gm)].map(([, name]) => name!));
+  const names = new Set(
+    [...exported.matchAll(/^(?:# TYPE )?(endisk_\w+)[{ ]/gm)].map(([, name]) => name!),
+  );
   const named = rules.flatMap(({ alert, fields }) =>
     [...fields.get("expr")!.matchAll(/\bendisk_\w+/g)].map(([name]) => ({ alert, name })),
   );

@@ -7,10 +7,12 @@ import type { RealNetwork } from "../../../../brick/rpc/network-io.ts";
 import { projectViews } from "../../../../control/api/projects/project-routes.ts";
 import { backupStatusesOf, oldBackups } from "../../../../control/health/backup-status.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
+import type { TrafficMeter } from "../../../../control/node/traffic.ts";
 import { liveMembers, replicasNow } from "../../../../control/state/shard-commands.ts";
 import type { CommandCounters } from "./command-counters.ts";
 import type { BackupFigures, MetricName, MetricSources } from "./metrics.ts";
 import { mirrorFigures, mirrorGauges } from "./mirror-metrics.ts";
+import { statusFigures } from "./status-metrics.ts";
 
 /** Metrics of the whole cluster, from this brick's copy of the cluster state. */
 export function clusterGauges(state: ClusterState) {
@@ -51,8 +53,9 @@ export function brickMetrics(parts: {
   wire: () => RealNetwork | null;
   commands: CommandCounters;
   latencies: ReadonlyMap<string, LatencyHistogram>;
+  meter: TrafficMeter;
 }): MetricSources {
-  const { node, wire, commands, latencies } = parts;
+  const { node, wire, commands, latencies, meter } = parts;
   const { store, map, volumes, repair, heal, control, gc, defrag, splitter, coder } = node;
   return {
     // This return type makes the compiler reject a missing metric.
@@ -157,6 +160,14 @@ export function brickMetrics(parts: {
         endisk_raft_leader: control.leader() === node.number ? 1 : 0,
         endisk_boot: store.superblock.boot,
       };
+    },
+    identity: { clusterId: store.superblock.clusterId, build: node.build },
+    status: statusFigures(node),
+    traffic: () => {
+      const { volumes, attachments } = control.state();
+      return Object.values(volumes)
+        .map(({ name, uuid }) => ({ name, uuid, ...meter.total(uuid) }))
+        .filter((of) => of.reads + of.writes > 0 || attachments[of.uuid]?.brick === node.number);
     },
     backupStatuses: () => backupFigures(node),
     mirrors: () => mirrorFigures(node),

@@ -2,6 +2,7 @@ import { collectDefaultMetrics, type Metric, Registry } from "@prometheus-io/cli
 import type { LatencyHistogram } from "../../../../brick/metrics/latency-histogram.ts";
 import { type StageTimes, stageTable } from "../../../../brick/metrics/stage-times.ts";
 import type { Project } from "../../../../control/api/resources/project-resources.ts";
+import { type Figures, labelledMetricTable } from "./labelled-metrics.ts";
 import { type MirrorFigures, mirrorMetricTable } from "./mirror-metrics.ts";
 
 /**
@@ -152,6 +153,11 @@ export interface MetricSources {
   backupStatuses?(): BackupFigures[];
   mirrors?(): MirrorFigures[];
   projects?(): Project[];
+  /** If omitted, no metric has the label `cluster`. */
+  identity?: { readonly clusterId: string; readonly build: string };
+  status?(): Promise<Figures["status"]>;
+  traffic?(): Figures["traffic"];
+  diskHealth?(): Figures["diskHealth"];
 }
 
 /** Each is a field of a project. A setting that is absent has no sample. */
@@ -186,7 +192,10 @@ export type MetricsText = (shown?: { withNames: boolean }) => Promise<string>;
 
 export function metricsText(brick: number, sources: MetricSources): MetricsText {
   const registry = new Registry();
-  registry.setDefaultLabels({ brick: String(brick) });
+  // The cluster's label is the short id that its common target and its notifications have.
+  const cluster = sources.identity?.clusterId.slice(0, 8);
+  const ownLabels = { brick: String(brick), ...(cluster && { cluster }) };
+  registry.setDefaultLabels(ownLabels);
   collectDefaultMetrics({
     register: registry,
     eventLoopMonitoringPrecision: loopDelayEveryMs,
@@ -205,7 +214,13 @@ export function metricsText(brick: number, sources: MetricSources): MetricsText 
     })),
   );
   const named = new Registry();
-  named.setDefaultLabels({ brick: String(brick) });
+  named.setDefaultLabels(ownLabels);
+  let figures: Figures;
+  for (const [name, [help, samples]] of Object.entries(labelledMetricTable)) {
+    const type = name.endsWith("_total") ? "counter" : "gauge";
+    const isNamed = name.startsWith("endisk_volume_");
+    register(isNamed ? named : registry, name, type, help, () => samples(figures));
+  }
   registerBackups(named, () => sources.backupStatuses?.() ?? []);
   let mirrors: MirrorFigures[] = [];
   for (const [name, [help, pick]] of Object.entries(mirrorMetricTable)) {
@@ -237,11 +252,21 @@ export function metricsText(brick: number, sources: MetricSources): MetricsText 
     ),
   );
   return async (shown) => {
+    figures = await figuresOf(sources, shown?.withNames === true);
     values = sources.values();
     mirrors = sources.mirrors?.() ?? [];
     projects = shown?.withNames ? (sources.projects?.() ?? []) : [];
     const text = await registry.metrics();
     return shown?.withNames ? `${text}\n${await named.metrics()}` : text;
+  };
+}
+
+async function figuresOf(sources: MetricSources, withNames: boolean): Promise<Figures> {
+  return {
+    status: (await sources.status?.()) ?? { problems: [], volumes: [] },
+    build: sources.identity?.build ?? "",
+    traffic: (withNames && sources.traffic?.()) || [],
+    diskHealth: sources.diskHealth?.() ?? null,
   };
 }
 

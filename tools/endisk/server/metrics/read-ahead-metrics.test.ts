@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../../../brick/host/prng.ts";
 import { grainBytes, MiB } from "../../../../brick/sizes.ts";
+import { TrafficMeter } from "../../../../control/node/traffic.ts";
 import { SimCluster } from "../../../../test/sim/sim-cluster.ts";
 import { brickMetrics } from "./brick-metrics.ts";
 import { CommandCounters } from "./command-counters.ts";
@@ -27,7 +28,13 @@ test("read-ahead stays within its memory budget and is exported as a metric", as
   assert.ok(written.ok);
   const node = cluster.nodes.get(1)!;
   const commands = new CommandCounters(node.store.stages);
-  const metrics = brickMetrics({ node, wire: () => null, commands, latencies: new Map() });
+  const metrics = brickMetrics({
+    node,
+    wire: () => null,
+    commands,
+    latencies: new Map(),
+    meter: new TrafficMeter(),
+  });
   const ahead = () => {
     const values = metrics.values();
     return {
