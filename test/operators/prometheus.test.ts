@@ -70,8 +70,8 @@ before(async () => {
   const fast = "global: { scrape_interval: 2s, evaluation_interval: 2s }";
   writeFileSync(join(folder, "prometheus.yml"), `${fast}\n${config}`);
   const args = ["--config.file=prometheus.yml", "--storage.tsdb.path=data"];
-  const options = { cwd: folder, stdio: "ignore" } as const;
-  prometheus = spawn("prometheus", [...args, `--web.listen-address=${address}`], options);
+  args.push(`--web.listen-address=${address}`, "--log.level=warn");
+  prometheus = spawn("prometheus", args, { cwd: folder, stdio: ["ignore", "ignore", "inherit"] });
 });
 after(async () => {
   if (prometheus) await endProcess(prometheus, "SIGKILL");
