@@ -53,10 +53,7 @@ export interface ClusterState {
   readonly volumes: { readonly [name: string]: VolumeRecord };
   /** Deleted volumes that can still be restored, by uuid. */
   readonly deleted: { readonly [uuid: string]: DeletedVolume };
-  /**
-   * All snapshots, oldest first. They are removed when their volume is destroyed for good. This is
-   * an array because there may be thousands, and an array is faster to copy than an object.
-   */
+  /** Oldest first, until their volume is destroyed. An array, as thousands copy faster in one. */
   readonly snapshots: readonly SnapshotRecord[];
   /** Pending snapshots, by id. They cannot be read yet, and may still fail. */
   readonly cuts: { readonly [id: string]: PendingSnapshot };
