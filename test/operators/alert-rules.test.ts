@@ -123,6 +123,9 @@ test("every rule fires for each ill cluster, and for no cluster that is well", a
       ]),
   );
   const file = join(folder, "tests.json");
-  writeFileSync(file, JSON.stringify({ rule_files: [rulesFile], tests }));
+  writeFileSync(
+    file,
+    JSON.stringify({ rule_files: [rulesFile], evaluation_interval: "5m", tests }),
+  );
   await promtool("test", "rules", file);
 });

@@ -10,6 +10,7 @@ const local: ReadonlySet<string> = new Set([
   "init",
   "brick",
   "doctor",
+  "disk-health",
   "rescue",
   "backup-server open",
   "setup",
