@@ -22,8 +22,8 @@ import { codeGoal } from "../../brick/upkeep/rewrite/code-goal.ts";
 import type { Coder } from "../../brick/upkeep/rewrite/coder.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
-import { type Installation, installedBuild } from "./installed-build.ts";
 import { type DiskReport, diskReports } from "./disk-report.ts";
+import { type Installation, installedBuild } from "./installed-build.ts";
 import { projectBytes } from "./project-space.ts";
 import { type StartedJobs, startedJobsMax } from "./started-jobs.ts";
 
