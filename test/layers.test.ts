@@ -137,6 +137,8 @@ const layers = [
   "tools/endisk/server",
   "tools/endisk/client",
   "tools/endisk/doctor",
+  "tools/endisk/report",
+  "tools/endisk/transfer",
   "tools/endisk/rescue",
   "tools/endisk/backup-server",
   "tools/endisk/up",

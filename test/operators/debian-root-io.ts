@@ -3,13 +3,13 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
+import { debianMirror, suite } from "../../tools/packaging/debian-archive.ts";
 
 /**
  * The root file system of a bare Debian machine. Building one takes a minute, so it is kept in the
  * user's cache folder, under a name that follows from its packages. Nothing changes it afterwards.
  */
 
-const suite = "trixie";
 const basePackages = ["systemd", "systemd-sysv", "dbus", "iproute2", "nftables", "procps", "curl"];
 
 /** Runs under a lock. Its arguments are the root's path, and then those of mmdebstrap. */
@@ -34,12 +34,4 @@ export function debianRoot(packages: readonly string[] = []): string {
   const args = [root, ...options, suite, `${root}.new`, debianMirror()];
   execFileSync("flock", [`${root}.lock`, "sh", "-ec", buildScript, "sh", ...args]);
   return root;
-}
-
-/** The mirror from which this machine takes Debian's packages. */
-function debianMirror(): string {
-  const args = ["indextargets", "--format", "$(REPO_URI)", "Origin: Debian", "Label: Debian"];
-  const [mirror] = execFileSync("apt-get", args, { encoding: "utf8" }).split("\n");
-  if (!mirror) throw new Error("apt knows no Debian mirror: run `apt-get update` on Debian");
-  return mirror;
 }

@@ -11,6 +11,7 @@ const local: ReadonlySet<string> = new Set([
   "brick",
   "doctor",
   "disk-health",
+  "report",
   "rescue",
   "backup-server open",
   "setup",

@@ -24,6 +24,7 @@ import { addMirror } from "./commands/mirror.ts";
 import { addNotify } from "./commands/notify.ts";
 import { addProject } from "./commands/project.ts";
 import { addRebalance } from "./commands/rebalance.ts";
+import { addReport } from "./commands/report.ts";
 import { addRepository } from "./commands/repository.ts";
 import { addRescue } from "./commands/rescue.ts";
 import { addSecret } from "./commands/secret.ts";
@@ -68,6 +69,7 @@ export function endiskCommands(): Command {
   addDoctor(endisk);
   addNotify(endisk);
   addDiskHealth(endisk);
+  addReport(endisk);
   endisk.commandsGroup("Manage volumes and who may use them:");
   addVolume(endisk);
   addSnapshot(endisk);

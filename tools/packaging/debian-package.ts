@@ -3,6 +3,7 @@ import { hash } from "node:crypto";
 import { cpSync, mkdirSync, readFileSync, statSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
+import { systemRocksPackage } from "../../brick/machine/rocks-binding-io.ts";
 import { completionScript } from "../endisk/command-line/shell-scripts.ts";
 import { endiskCommands } from "../endisk/command-tree.ts";
 import { manPages } from "./manual.ts";
@@ -57,6 +58,8 @@ export function writeDebianPackage(file: string, deb: DebianPackage): void {
   const values: Record<string, string> = {
     VERSION: version,
     ARCHITECTURE: architecture,
+    // Most x86-64 processors do without the system's RocksDB, which only Debian 13 has.
+    ROCKSDB: `${architecture === "amd64" ? "\nRecommends:" : ","} ${systemRocksPackage}`,
     INSTALLED_KIB: `${sizesKib.reduce((sum, size) => sum + size)}`,
     // Uncommitted changes give two builds the same version, so the name also covers the content.
     BUILD: `${version}-${hash("sha256", sums).slice(0, 8)}`,

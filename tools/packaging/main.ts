@@ -14,6 +14,7 @@ import {
   writeFile,
   writeProgram,
 } from "./program-tree.ts";
+import { addSystemBinding } from "./system-binding.ts";
 
 /** `npm run package`: builds the packages from this checkout, and prints their paths. */
 
@@ -62,10 +63,15 @@ try {
   writeProgram(program, commit);
   if (!options.debOnly) {
     make(`endisk-${releaseVersion}.tgz`, () => {
+      // The npm package is the same for all processors.
+      const all = Object.keys(architectures) as Architecture[];
+      const bindings = all.map((each) => addSystemBinding(program, each));
       outputOf(program, "npm", "pack", "--silent", `--pack-destination=${out}`);
+      for (const path of bindings) rmSync(path);
     });
   }
   addRuntime(program, architecture, join(scratch, "libraries"));
+  addSystemBinding(program, architecture);
   const components = componentList();
   make(`endisk_${version}_${architecture}.deb`, (path) => {
     const stage = join(scratch, "debian");

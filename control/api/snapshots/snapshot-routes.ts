@@ -201,7 +201,7 @@ export const snapshotRoutes = {
     summary: "Clone a volume from a snapshot or recovery point; no data is copied",
     role: "operator",
     forProjects: true,
-    commands: ["volume clone"],
+    commands: ["volume clone", "volume export"],
     input: z.object({
       ...point,
       as: about(volumeName, "the name of the new volume"),

@@ -55,7 +55,7 @@ export const volumeRoutes = {
     summary: "Create a thin volume",
     role: "operator",
     forProjects: true,
-    commands: ["volume create"],
+    commands: ["volume create", "volume import"],
     input: z.object({
       name,
       sizeBytes,
@@ -174,7 +174,7 @@ export const volumeRoutes = {
     summary: "Delete a volume; it can be restored for a day",
     role: "operator",
     forProjects: true,
-    commands: ["volume delete"],
+    commands: ["volume delete", "volume prune"],
     input: z.object({
       name,
       force: forceField,

@@ -14,8 +14,13 @@ import {
 import { sayNote } from "../command-line/output-io.ts";
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "./admin.ts";
+import {
+  type NewVolumeOptions,
+  newVolumeFields,
+  withNewVolumeOptions,
+} from "./new-volume-options.ts";
 import { addPointInTime } from "./point-in-time.ts";
-import { addMove, givenProject } from "./project.ts";
+import { addMove } from "./project.ts";
 import { volumesText } from "./status.ts";
 import {
   addVolumeCodes,
@@ -25,14 +30,9 @@ import {
 } from "./volume-codes.ts";
 import { addVolumeLimit, limitText } from "./volume-limit.ts";
 import { addVolumePin, pinText } from "./volume-pin.ts";
+import { addVolumeTransfer } from "./volume-transfer.ts";
 import { waitForCoding, waitForCopies } from "./wait-for-job.ts";
 
-type CreateOptions = AdminOptions &
-  ProtectionOptions & {
-    size: string;
-    encrypt?: boolean;
-    project?: string;
-  };
 type ResizeOptions = AdminOptions & { size?: string; shrink?: boolean; force?: boolean };
 
 export function addVolume(endisk: Command): void {
@@ -40,23 +40,16 @@ export function addVolume(endisk: Command): void {
     .command("volume")
     .description("Manage volumes and the hosts that may use them");
 
-  withClusterOptions(volume.command("create <NAME>").description("Create a thin volume"))
-    .option("--size <SIZE>", "size that hosts see", "1TiB")
-    .option("--copies <N>", "number of bricks that keep a copy of the data (default: 2)")
-    .option("--code <K+M>", "erasure code for cold data, such as 4+2; see `endisk volume codes`")
-    .option("--compress", "compress cold data")
-    .option("--encrypt", "encrypt the data; this cannot be changed later")
-    .option("--project <PROJECT>", "its project; it is then closed to all hosts at first")
-    .action(async (given: string, options: CreateOptions) => {
-      const fields = {
-        name: parseOption("NAME", given, volumeName),
-        sizeBytes: volumeSizeOption("--size", options.size, sayNote),
-        ...protectionFields(options),
-        encrypt: options.encrypt,
-        project: givenProject(options),
-      };
-      await askAndPrint(options, "POST /v1/volumes", fields, protectionText);
-    });
+  const create = withClusterOptions(
+    volume.command("create <NAME>").description("Create a thin volume"),
+  ).option("--size <SIZE>", "size that hosts see", "1TiB");
+  withNewVolumeOptions(create).action(async (given: string, options: NewVolumeOptions) => {
+    const fields = {
+      ...newVolumeFields(given, options),
+      sizeBytes: volumeSizeOption("--size", options.size, sayNote),
+    };
+    await askAndPrint(options, "POST /v1/volumes", fields, protectionText);
+  });
 
   withClusterOptions(volume.command("list").description("List the volumes"))
     .option("--deleted", "list deleted volumes that can still be restored")
@@ -122,6 +115,7 @@ export function addVolume(endisk: Command): void {
   addVolumePin(volume);
   addVolumeLimit(volume);
   addPointInTime(volume);
+  addVolumeTransfer(volume);
   addDeletion(volume);
   addAccess(volume);
 }

@@ -13,15 +13,13 @@ export interface BrickFacts {
   readonly isInstalled: boolean;
 }
 
-/** What came of a TCP connection: "open", an errno, or "timeout". */
-type PortAnswer = string;
-
 export interface PeerFacts {
   readonly number: number;
   readonly ports: readonly {
     readonly role: "peer" | "API" | "portal";
     readonly address: string;
-    readonly answer: PortAnswer;
+    /** "open", "timeout" or an errno. */
+    readonly answer: string;
   }[];
   /** Absent unless the peer answers small pings. `passes`: it answers those of the full MTU too. */
   readonly path?: { readonly device: string; readonly mtu: number; readonly passes: boolean };

@@ -12,7 +12,6 @@ import { installedBricks } from "../system/installed-bricks-io.ts";
 import { runProgram } from "../system/run-program-io.ts";
 import { judgeBrick, judgePeer, type PeerFacts } from "./brick-checks.ts";
 import { error, type Finding } from "./findings.ts";
-import { textAt } from "./optional-files-io.ts";
 
 const answerMsMax = 3000;
 
@@ -83,13 +82,15 @@ async function pathFacts(host: string, from: string | undefined): Promise<PeerFa
     Object.entries(networkInterfaces()).find(([, own]) =>
       own?.some(({ address, internal }) => address === from && !internal),
     ) ?? [];
-  const mtu = Number(textAt(`/sys/class/net/${device}/mtu`));
-  if (device === undefined || from === host || mtu === 0) return undefined;
+  if (device === undefined || from === host) return undefined;
+  // In a container, /sys may show the devices of another network namespace.
+  const link = await runProgram("ip", ["link", "show", "dev", device]);
+  const mtu = Number(/ mtu (\d+)/.exec(link.stdout)?.[1]);
   const answers = async (bytes: number) => {
     const args = ["-c", "1", "-w", "2", "-i", "0.5", "-M", "do", "-s", String(bytes), host];
     return (await runProgram("ping", args)).exit === 0;
   };
-  if (!(await answers(56))) return undefined;
+  if (!mtu || !(await answers(56))) return undefined;
   const headerBytes = from!.includes(":") ? 48 : 28;
   return { device, mtu, passes: await answers(mtu - headerBytes) };
 }

@@ -1,0 +1,231 @@
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import fs from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { Prng } from "../../brick/host/prng.ts";
+import { MiB } from "../../brick/sizes.ts";
+import { failureOf } from "../../tools/endisk/command-line/failure.ts";
+import { ask } from "../../tools/endisk/commands/admin.ts";
+import { exportImage } from "../../tools/endisk/transfer/export-io.ts";
+import { type ImageFormat, imageFormats } from "../../tools/endisk/transfer/image-checks.ts";
+import { importImage } from "../../tools/endisk/transfer/import-io.ts";
+import type { TransferDeps } from "../../tools/endisk/transfer/transfer-io.ts";
+import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { runTool } from "../../tools/harness/run-tool-io.ts";
+
+/** Imports and exports with the real `qemu-img`. Most calls skip the start of a new process. */
+
+const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
+const cluster = new RealCluster({ bricks: 3, restart: false, volumes: ["disk0:64MiB"] });
+const at = (name: string) => join(cluster.folder, name);
+const deps: TransferDeps = {
+  ask: (route, ...fields) => ask({ data: cluster.data }, route, ...fields),
+  signal: new AbortController().signal,
+  progress: () => {},
+  note: assert.fail,
+  brickDownMsMax: 60_000,
+};
+
+before(async () => {
+  await cluster.start();
+  // Data at the start, and at an unaligned place far behind a hole.
+  const file = fs.openSync(at("source.raw"), "w");
+  for (const offset of [0, 200 * MiB + 512]) {
+    fs.writeSync(file, new Prng(offset).fill(Buffer.alloc(2 * MiB)), 0, 2 * MiB, offset);
+  }
+  fs.ftruncateSync(file, 256 * MiB);
+  fs.closeSync(file);
+});
+after(() => cluster.dispose());
+
+async function run(tool: string, ...args: readonly string[]): Promise<void> {
+  const { code, output } = await runTool(tool, args);
+  assert.equal(code, 0, `${tool} ${args.join(" ")}: ${output}`);
+}
+
+const importAs = (name: string, file: string, sizeBytes: number | null = null) =>
+  importImage(deps, { file: at(file), format: null, sizeBytes, volume: { name } });
+const exportTo = (
+  name: string,
+  file: string,
+  format: ImageFormat,
+  snapshot: string | null = null,
+) => exportImage(deps, { name, file: at(file), format, snapshot });
+
+async function assertFails(call: Promise<unknown>, exit: number, pattern: RegExp): Promise<void> {
+  const failure = await call.then(() => assert.fail("it succeeded"), failureOf);
+  assert.match(failure.text, pattern);
+  assert.equal(failure.exit, exit);
+}
+
+/** The names of all that a transfer makes for itself, in the cluster and in the test's folder. */
+async function temporaries(): Promise<string[]> {
+  const lists = ["volumes", "deleted-volumes", "hosts", "snapshots"] as const;
+  const replies = await Promise.all(lists.map((list) => cluster.callApi(`GET /v1/${list}`)));
+  const names = replies.flatMap(({ items }) => items.map(({ name }) => name));
+  return [...names, ...fs.readdirSync(cluster.folder)].filter((name) =>
+    /port-|transfer|\.part$/.test(name),
+  );
+}
+
+test("an image goes in and out in every format, and stays identical and sparse", async () => {
+  let file = "source.raw";
+  for (const format of imageFormats) {
+    const volume = await importAs(`to-${format}`, file);
+    assert.deepEqual([volume.sizeBytes, volume.access], [256 * MiB, "loopback"]);
+    file = `out,1:x.${format}`;
+    await exportTo(volume.name, file, format);
+    await run("qemu-img", "compare", "-f", "raw", "-F", format, at("source.raw"), at(file));
+    const { blocks, mode } = fs.statSync(at(file));
+    assert.ok(blocks * 512 < 32 * MiB, `${format} takes ${blocks} blocks`);
+    assert.equal(mode & 0o777, 0o600);
+  }
+  const options = ["--encrypt", "--size", "300MiB", "--copies", "3"];
+  await cluster.endisk("volume", "import", "last", at(file), ...options);
+  await run(
+    "qemu-img",
+    "compare",
+    "-f",
+    "raw",
+    "-F",
+    "raw",
+    at("source.raw"),
+    cluster.url(2, "last"),
+  );
+  const last = await cluster.callApi("GET /v1/volumes/{name}", { name: "last" });
+  assert.deepEqual([last.sizeBytes, last.encrypted, last.copies], [300 * MiB, true, 3]);
+  assert.ok(last.usedBytes < 8 * MiB, `${last.usedBytes}`);
+  assert.deepEqual(await temporaries(), []);
+});
+
+test("an export has the snapshot's state, or else the present one", async () => {
+  const io = (command: string, target: string) =>
+    run("qemu-io", "-f", "raw", "-c", command, target);
+  await io("write -P 1 0 1M", cluster.url(1));
+  await cluster.callApi("POST /v1/snapshots", { name: "monday", volumes: ["disk0"] });
+  await io("write -P 2 0 1M", cluster.url(1));
+  await cluster.endisk("volume", "export", "disk0", at("monday.raw"), "--snapshot", "monday");
+  await exportTo("disk0", "now.raw", "raw");
+  await io("read -P 1 0 1M", at("monday.raw"));
+  await io("read -P 2 0 1M", at("now.raw"));
+  await cluster.callApi("GET /v1/snapshots/{name}", { name: "monday" });
+  await assertFails(exportTo("disk0", "none.raw", "raw", "sunday"), 4, /sunday/);
+  assert.deepEqual(await temporaries(), []);
+});
+
+test("neither a volume nor a file is ever overwritten", async () => {
+  await assertFails(importAs("disk0", "source.raw"), 5, /there is a volume disk0 already/);
+  await assertFails(importAs("small", "source.raw", MiB), 2, /--size 1MiB is less than the 256MiB/);
+  fs.writeFileSync(at("taken.raw"), "mine");
+  await assertFails(exportTo("disk0", "taken.raw", "raw"), 5, /taken\.raw exists/);
+  const late = { name: "disk0", file: at("late.raw"), format: "raw", snapshot: null } as const;
+  const progress = () => fs.writeFileSync(late.file, "mine");
+  await assertFails(exportImage({ ...deps, progress }, late), 5, /has appeared/);
+  for (const name of ["taken.raw", "late.raw"])
+    assert.equal(fs.readFileSync(at(name), "utf8"), "mine");
+  assert.deepEqual(await temporaries(), []);
+});
+
+test("an image that names other files, is cut short or is packed is refused", async () => {
+  const create = (name: string, options: string) =>
+    run("qemu-img", "create", "-f", name.split(".")[1]!, "-o", options, at(name), "1M");
+  await create("backed.qcow2", `backing_file=${at("source.raw")},backing_fmt=raw`);
+  await assertFails(importAs("bad", "backed.qcow2"), 2, /has the backing file ".*source\.raw"/);
+  fs.renameSync(at("backed.qcow2"), at("backed.img"));
+  await assertFails(importAs("bad", "backed.img"), 2, /has the backing file/);
+  await create("split.qcow2", `data_file=${at("elsewhere")}`);
+  await assertFails(importAs("bad", "split.qcow2"), 2, /its data are in ".*elsewhere"/);
+
+  await create("esx.vmdk", "subformat=monolithicFlat");
+  assert.equal((await importAs("esx", "esx.vmdk")).sizeBytes, MiB);
+  const descriptor = fs.readFileSync(at("esx.vmdk"), "utf8");
+  fs.symlinkSync("/etc/passwd", at("link.vmdk"));
+  for (const extent of ["/etc/passwd", "data/brick-1/cluster.secret", "source.raw", "link.vmdk"]) {
+    fs.writeFileSync(at("thief.vmdk"), descriptor.replace("esx-flat.vmdk", extent));
+    await assertFails(
+      importAs("bad", "thief.vmdk"),
+      2,
+      /its extent .* is not a \.vmdk file beside/,
+    );
+  }
+
+  await run("qemu-img", "convert", "-O", "qcow2", at("source.raw"), at("cut.qcow2"));
+  fs.truncateSync(at("cut.qcow2"), 3 * MiB);
+  await assertFails(importAs("bad", "cut.qcow2"), 2, /damaged or incomplete/);
+  fs.renameSync(at("cut.qcow2"), at("cut.qcow2.xz"));
+  await assertFails(importAs("bad", "cut.qcow2.xz"), 2, /unpack it/);
+});
+
+/** Starts an import, and freezes its qemu-img as soon as that has logged in. */
+async function frozenImport() {
+  if (!fs.existsSync(at("large.raw"))) {
+    fs.writeFileSync(at("large.raw"), Buffer.alloc(96 * MiB, "endisk"));
+  }
+  const args = ["volume", "import", "slow", at("large.raw"), "--data", cluster.data];
+  const child = spawn(endisk, args, { stdio: ["ignore", "ignore", "pipe"] });
+  let output = "";
+  child.stderr.on("data", (text) => {
+    output += text;
+  });
+  await cluster.waitFor(
+    "progress",
+    60_000,
+    async () => /import: [1-9]/.test(output),
+    () => output,
+  );
+  const pid = Number(fs.readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8"));
+  process.kill(pid, "SIGSTOP");
+  const isGone = async () => !fs.existsSync(`/proc/${pid}/fd/3`);
+  const end = async (signal: NodeJS.Signals) => {
+    child.kill(signal);
+    await once(child, "close");
+    await cluster.waitFor("the end of qemu-img", 10_000, isGone);
+    return output;
+  };
+  return { pid, end };
+}
+
+test("Ctrl-C removes the half-made volume and its host, whose secret no process shows", async () => {
+  const { pid, end } = await frozenImport();
+  const [secret, ...shown] = ["fd/3", "cmdline", "environ"].map((name) =>
+    fs.readFileSync(`/proc/${pid}/${name}`, "utf8"),
+  );
+  const during = await temporaries();
+  assert.match(await end("SIGINT"), /the import was interrupted/);
+  assert.equal(secret!.length, 16);
+  assert.ok(!shown.join().includes(secret!));
+  assert.equal(during.length, 2);
+  assert.deepEqual(await temporaries(), []);
+});
+
+test("after kill -9 no volume has the name, and prune removes the rest, but no running import", async () => {
+  const { end } = await frozenImport();
+  const isLoggedIn = async () =>
+    (await cluster.callApi("GET /v1/volumes")).items.some(({ connected }) => connected.length > 0);
+  let during: string;
+  try {
+    await cluster.waitFor("the session", 10_000, isLoggedIn);
+    during = await cluster.endisk("volume", "prune");
+  } finally {
+    await end("SIGKILL");
+  }
+  assert.equal(during, "nothing is left behind\n");
+  await assert.rejects(cluster.callApi("GET /v1/volumes/{name}", { name: "slow" }), /not_found/);
+  await cluster.waitFor("the end of the session", 10_000, async () => !(await isLoggedIn()));
+  assert.match(
+    await cluster.endisk("volume", "prune"),
+    /^removed volume slow\.import-.*\nremoved host/,
+  );
+  assert.deepEqual(await temporaries(), []);
+});
+
+test("an import whose brick stays down gives up, and cleans up at another brick", async () => {
+  const progress = (share: number) => void (share > 0 && cluster.isRunning(1) && cluster.kill(1));
+  const request = { file: at("large.raw"), format: null, sizeBytes: null, volume: { name: "cut" } };
+  const call = importImage({ ...deps, progress, brickDownMsMax: 500 }, request);
+  await assertFails(call, 3, /brick 1, whose portal was in use, has been down/);
+  assert.deepEqual(await temporaries(), []);
+});

@@ -1,0 +1,108 @@
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { buildVersion } from "../../../brick/build-version-io.ts";
+import type { AdminReply } from "../../../control/api/api.ts";
+import { apiClient } from "../../../control/api/client/api-client-io.ts";
+import { sendWithSecret } from "../../../control/api/client/http-client-io.ts";
+import { type ClusterOptions, findCluster } from "../client/find-cluster-io.ts";
+import { identityFileName } from "../data-folder/brick-identity-io.ts";
+import { examine, foldersToExamine } from "../doctor/examine-io.ts";
+import { verdictText } from "../doctor/findings.ts";
+import { outputOf, runProgram } from "../system/run-program-io.ts";
+
+/** Everything that a report contains is listed here. redaction.ts says what must stay out. */
+
+/** Adds one file to the report. If `read` fails, the report says so instead, and this is false. */
+export type Collect = (name: string, read: () => Promise<unknown>) => Promise<boolean>;
+
+const answerMsMax = 10_000;
+const logLinesMax = 50_000;
+const page = { limit: 10_000 };
+
+const journal = ["journalctl", "--no-pager", "--output=short-iso-precise", `-n${logLinesMax}`];
+const commands = {
+  "logs/endisk.log": [...journal, "--unit=endisk*"],
+  "logs/initiator.log": [...journal, "--unit=iscsid", "--unit=multipathd"],
+  "logs/kernel.log": [...journal, "--dmesg", "--priority=warning"],
+  "machine/units.txt": ["systemctl", "list-units", "--all", "--no-pager", "endisk*"],
+  "machine/unit-files.txt": ["systemctl", "cat", "endisk*"],
+  "machine/routes.txt": ["ip", "route"],
+  "host/sessions.txt": ["iscsiadm", "--mode=session", "--print=1"],
+  "host/multipath.txt": ["multipath", "-ll"],
+};
+
+export async function collectMachine(collect: Collect, { data }: ClusterOptions): Promise<void> {
+  const folders = foldersToExamine(data === undefined ? [] : [data]);
+  await collect("versions.json", async () => ({ endisk: buildVersion, ...process.versions }));
+  await collect("doctor.txt", async () => verdictText(await examine(folders)));
+  await collect("machine/inventory.json", inventory);
+  await collect("machine/endisk.conf", () => readFile("/etc/endisk/endisk.conf", "utf8"));
+  for (const [name, [program, ...args]] of Object.entries(commands)) {
+    await collect(name, () => outputOf(runProgram, program!, args));
+  }
+  for (const [index, folder] of folders.entries()) {
+    const name = `machine/folder-${index + 1}`;
+    await collect(`${name}.json`, () => readFile(join(folder, identityFileName), "utf8"));
+    await collect(`${name}.txt`, () =>
+      outputOf(runProgram, "ls", ["-la", "--", folder, `${folder}/store`]),
+    );
+  }
+}
+
+/** The library runs shell commands, so it gets no arguments. Serial numbers are left out. */
+async function inventory(): Promise<string> {
+  const library = await import("systeminformation");
+  const found = {
+    system: await library.system(),
+    os: await library.osInfo(),
+    cpu: await library.cpu(),
+    memory: await library.mem(),
+    disks: await library.diskLayout(),
+    blockDevices: await library.blockDevices(),
+    fileSystems: await library.fsSize(),
+    network: await library.networkInterfaces(),
+  };
+  return JSON.stringify(found, (key, value) => (/serial|^uuid$/i.test(key) ? undefined : value), 2);
+}
+
+/** Rejects if this machine knows no cluster. */
+export async function collectCluster(collect: Collect, options: ClusterOptions): Promise<void> {
+  const cluster = findCluster(options);
+  const api = apiClient({ ...cluster, deadlineMs: answerMsMax });
+  const addresses = new Set(cluster.addresses);
+  const hasStatus = await collect("cluster/status.json", async () => {
+    const status = required(await api("GET /v1/status"));
+    for (const { apiAddress, reachable } of status.bricks) if (reachable) addresses.add(apiAddress);
+    return status;
+  });
+  const calls = {
+    events: () => api("GET /v1/events", { ...page, internal: true }),
+    settings: () => api("GET /v1/settings"),
+    jobs: () => api("GET /v1/jobs"),
+    hosts: () => api("GET /v1/hosts", page),
+    snapshots: () => api("GET /v1/snapshots", page),
+    projects: () => api("GET /v1/projects", page),
+    repositories: () => api("GET /v1/repositories"),
+    backups: () => api("GET /v1/backup-status"),
+    mirrors: () => api("GET /v1/mirrors"),
+  };
+  // Without a status, each further call would only wait for its timeout.
+  for (const [name, call] of hasStatus ? Object.entries(calls) : []) {
+    await collect(`cluster/${name}.json`, async () => required<unknown>(await call()));
+  }
+  // A brick answers these also without a quorum.
+  const link = { clusterSecret: cluster.secret, by: "", body: "", timeoutMs: answerMsMax };
+  const pages = [...addresses].flatMap((address) =>
+    ["health", "metrics"].map((name) =>
+      collect(`bricks/${address.replace(/[^\w.]/g, "_")}-${name}.txt`, async () => {
+        return (await sendWithSecret({ ...link, address, method: "GET", path: `/${name}` })).body;
+      }),
+    ),
+  );
+  await Promise.all(pages);
+}
+
+function required<Value>(reply: AdminReply<Value>): Value {
+  if (reply.ok) return reply.value;
+  throw new Error(reply.fault.message);
+}

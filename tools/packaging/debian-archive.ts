@@ -1,0 +1,43 @@
+import { execFileSync } from "node:child_process";
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+/** Takes files from Debian 13, on any release of Debian and without root. */
+
+export const suite = "trixie";
+
+/** The mirror from which this machine takes Debian's packages. */
+export function debianMirror(): string {
+  const args = ["indextargets", "--format", "$(REPO_URI)", "Origin: Debian", "Label: Debian"];
+  const [mirror] = execFileSync("apt-get", args, { encoding: "utf8" }).split("\n");
+  if (!mirror) throw new Error("apt knows no Debian mirror: run `apt-get update` on Debian");
+  return mirror;
+}
+
+/**
+ * Unpacks `packages`, without their dependencies, into the empty `folder`. apt checks the
+ * signatures, and keeps its state in that folder too.
+ */
+export function unpackPackages(folder: string, architecture: string, packages: readonly string[]) {
+  const state = join(folder, "apt");
+  mkdirSync(join(state, "lists/partial"), { recursive: true });
+  const keys = "signed-by=/usr/share/keyrings/debian-archive-keyring.gpg";
+  writeFileSync(join(state, "sources.list"), `deb [${keys}] ${debianMirror()} ${suite} main\n`);
+  const settings = Object.entries({
+    "Dir::State": state,
+    "Dir::State::status": "/dev/null",
+    "Dir::Cache": state,
+    "Dir::Etc::SourceList": join(state, "sources.list"),
+    "Dir::Etc::SourceParts": "-",
+    "APT::Architecture": architecture,
+    "APT::Architectures": architecture,
+    "APT::Sandbox::User": "root",
+    "Acquire::Languages": "none",
+  }).map(([name, value]) => `--option=${name}=${value}`);
+  for (const command of [["update"], ["download", ...packages]]) {
+    execFileSync("apt-get", ["-qq", ...settings, ...command], { cwd: state });
+  }
+  for (const name of readdirSync(state).filter((file) => file.endsWith(".deb"))) {
+    execFileSync("dpkg-deb", ["--extract", join(state, name), folder]);
+  }
+}
