@@ -1,0 +1,123 @@
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { after, test } from "node:test";
+import { buildVersion } from "../../brick/build-version-io.ts";
+import type { Brick } from "../../control/api/resources/cluster-resources.ts";
+import type { LoadReport } from "../../tools/harness/load/verified-load-io.ts";
+import { root } from "../tiers/tiers.ts";
+import { Lab, type Machine } from "./machines-io.ts";
+import { buildPackage } from "./packages-io.ts";
+import { previousPackage } from "./previous-package-io.ts";
+
+/**
+ * An upgrade from the package of an earlier commit, while a host writes and checks what it reads.
+ * Each test goes on where the last one ended.
+ */
+
+const patient = { timeoutMs: 300_000 };
+/** Linux's SCSI layer aborts a command after this time. */
+const hostTimeoutMs = 30_000;
+
+const lab = await Lab.open();
+after(() => lab.close());
+const [a, b, c, oldPackage, newPackage] = await Promise.all([
+  lab.addMachine("a", { disks: ["/srv/disk1"] }),
+  lab.addMachine("b", { disks: ["/srv/disk1", "/srv/disk2"] }),
+  lab.addMachine("c", { disks: ["/srv/disk1"] }),
+  previousPackage(lab.folder),
+  buildPackage(lab.folder),
+]);
+const machines = [a, b, c];
+await Promise.all(machines.map((machine) => machine.install(oldPackage)));
+const oldBuild = await a.sh("endisk --version");
+assert.notEqual(oldBuild, buildVersion);
+
+await a.sh("endisk setup /srv/disk1", patient);
+for (const machine of [b, c]) {
+  const input = await a.sh("endisk join-token");
+  await machine.sh("umask 077; cat >token", { input });
+  await machine.sh(`endisk setup /srv/disk* --join ${a.address} --token-file token`, patient);
+}
+await a.sh("endisk volume create db --size 1GiB --encrypt; endisk volume allow db --no-auth");
+const { target } = JSON.parse(await a.sh("endisk volume show db --json"));
+
+const portals = machines.map(({ address }) => `${address}:3260`);
+const loadArgs = [target, "--seconds=3600", "--depth=4", "--rate=100", "--portal", ...portals];
+const load = spawn(
+  ...lab.onBridge(process.execPath, [join(root, "tools/harness/load/main.ts"), ...loadArgs]),
+  { stdio: ["ignore", "pipe", "ignore"] },
+);
+after(() => load.kill());
+
+const bricks = async (): Promise<Brick[]> =>
+  JSON.parse(await a.sh("endisk brick list --json")).items;
+/** Each brick's machine, whether it runs the old build, and how often it has started. */
+const overview = async () =>
+  (await bricks()).map(({ machine, build, boot }) => {
+    const age = build === undefined ? "down" : build === oldBuild ? "old" : "new";
+    return `${machine} ${age} ${boot}`;
+  });
+const buildCount = async (machine: Machine) =>
+  Number(await machine.sh("ls /usr/lib/endisk/builds | wc -l"));
+
+test("installing restarts nothing, and running bricks keep all files of their build", async () => {
+  const ownFiles = `cd "$(readlink /proc/$(pgrep -ou endisk)/exe | sed 's,/node_modules/.*,,')"
+    find . -type f | sort | xargs cat | md5sum`;
+  const before = await b.sh(ownFiles);
+  await a.sh("endisk snapshot create before --volume db");
+  const printed = await Promise.all(machines.map((machine) => machine.install(newPackage)));
+  assert.match(printed[0]!, /run: endisk upgrade/);
+  assert.equal(await b.sh("endisk --version"), buildVersion);
+  assert.equal(await b.sh(ownFiles), before);
+  assert.deepEqual(await overview(), ["a old 1", "b old 1", "b old 1", "c old 1"]);
+  await assert.rejects(a.sh("endisk upgrade --finish"), /must first restart.*exit code 5/s);
+});
+
+test("the upgrade waits for a volume that has no copy elsewhere, and restarts nothing", async () => {
+  await a.sh("endisk volume create single --size 1GiB --copies 1");
+  await assert.rejects(a.sh("endisk upgrade --timeout 2s"), /cannot stop: .*--allow-pause/);
+  await a.sh("endisk volume delete single --now");
+  assert.deepEqual(await overview(), ["a old 1", "b old 1", "b old 1", "c old 1"]);
+});
+
+test("the upgrade stops at a brick that does not come back, and spares the others", async () => {
+  await b.sh("printf '[/srv/disk2]\nmemory = plenty\n' >/etc/endisk/endisk.conf");
+  const stopped = /the upgrade stops at b: there is no answer from brick 3.*exit code 1/s;
+  await assert.rejects(c.sh("endisk upgrade --timeout 30s", patient), stopped);
+  assert.deepEqual(await overview(), ["a old 1", "b new 2", "b down 1", "c old 1"]);
+  await assert.rejects(c.sh("endisk upgrade"), /brick 3; nothing was restarted/);
+});
+
+test("run again, it upgrades the rest, and the old build is deleted", async () => {
+  await b.sh(": >/etc/endisk/endisk.conf; systemctl start endisk-brick@srv-disk2");
+  await a.sh("until endisk brick show 3 --json | grep -q installedBuild; do sleep 1; done");
+  assert.deepEqual(await Promise.all(machines.map(buildCount)), [2, 1, 2]);
+  assert.equal(await a.sh("endisk upgrade", patient), `${buildVersion} runs on bricks 1, 2, 3, 4`);
+  assert.deepEqual(await overview(), ["a new 2", "b new 2", "b new 2", "c new 2"]);
+  assert.deepEqual(await Promise.all(machines.map(buildCount)), [1, 1, 1]);
+  assert.match(await a.sh("endisk upgrade"), /^no brick had to restart/);
+});
+
+test("one machine goes back to the older package", async () => {
+  await b.install(oldPackage);
+  assert.match(await b.sh("endisk upgrade", patient), /install the same package on every machine/);
+  assert.deepEqual(await overview(), ["a new 2", "b old 3", "b old 3", "c new 2"]);
+  assert.equal(await buildCount(b), 1);
+});
+
+test("the host was served throughout, and all its writes are there", async (t) => {
+  load.kill("SIGINT");
+  const [printed] = await Promise.all([text(load.stdout), once(load, "exit")]);
+  const report: LoadReport = JSON.parse(printed);
+  t.diagnostic(JSON.stringify(report));
+  assert.deepEqual(report.violations, []);
+  assert.ok(report.writes > 1000 && report.disconnects > 0);
+  assert.ok(Math.max(report.longestPauseMs, report.longestCommandMs) < hostTimeoutMs);
+  await a.sh("endisk volume clone db copy --from before");
+  for (const machine of machines) {
+    assert.equal(await machine.sh("journalctl -q -t endisk -p err | grep -v plenty || true"), "");
+  }
+});
