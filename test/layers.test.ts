@@ -136,6 +136,7 @@ const layers = [
   "tools/endisk/server/metrics",
   "tools/endisk/server",
   "tools/endisk/client",
+  "tools/endisk/attach",
   "tools/endisk/doctor",
   "tools/endisk/report",
   "tools/endisk/transfer",

@@ -9,7 +9,7 @@ import type {
   RepositoryRecord,
 } from "./backups.ts";
 import type { GcRecord, SpaceFreedRecord } from "./gc-records.ts";
-import type { ChapRecord, InitiatorRecord } from "./initiator-records.ts";
+import type { AttachTokenRecord, ChapRecord, InitiatorRecord } from "./initiator-records.ts";
 import type { IoLimits } from "./io-limits.ts";
 import type { KeepRule } from "./keep-rule.ts";
 import type { AuditRecord } from "./loss-records.ts";
@@ -76,6 +76,7 @@ export interface ClusterState {
   readonly mirrors: { readonly [id: string]: MirrorRecord };
   /** One-time tokens for pairing, by the id that the pairing will have. */
   readonly siteTokens: { readonly [id: string]: SiteTokenRecord };
+  readonly attachTokens: { readonly [id: string]: AttachTokenRecord };
   /** The results of audits for lost data. Absent if no loss was ever suspected. */
   readonly audit?: AuditRecord;
   /** iSCSI sessions whose volume was deleted or renamed while they used it, oldest first. */

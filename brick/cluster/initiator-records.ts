@@ -1,3 +1,4 @@
+import type { Made } from "./accounts.ts";
 import type { Owned } from "./projects.ts";
 
 /** What the cluster state knows about initiators and their credentials. */
@@ -8,6 +9,14 @@ export interface InitiatorRecord extends Owned {
   readonly name: string;
   /** Null if the initiator is identified by its name alone. */
   readonly chap: ChapRecord | null;
+}
+
+/** It lets one host register itself for a volume. Its secret follows from the cluster secret. */
+export interface AttachTokenRecord extends Made, Owned {
+  /** The volume. The token is void if the volume has left `project`. */
+  readonly uuid: string;
+  /** In cluster time. */
+  readonly endsMs: number;
 }
 
 export interface ChapRecord {

@@ -12,6 +12,7 @@ import {
   type JoinGrant,
 } from "./api.ts";
 import { type ApiFront, type ApiFrontOptions, listenApiFront } from "./api-front-io.ts";
+import { attachPath } from "./attach-protocol.ts";
 import { blockedAmong, checkedAddressesMax } from "./blocked-ports-io.ts";
 import { joinProof, proofEquals, sealGrant, tokenHash, tokenSecret } from "./join-token.ts";
 import { readBody } from "./read-body-io.ts";
@@ -40,6 +41,8 @@ export interface Joining {
 
 interface ApiServerOptions extends Omit<ApiFrontOptions, "tls" | "http"> {
   joining: Joining;
+  /** Answers the JSON body of a POST /attach (hosts/attaching.ts). */
+  attaching?: (body: unknown, from: string) => Promise<AdminReply<string>>;
   /** The cluster's current secret: 32 bytes. */
   secret(): Buffer;
   /** The certificate for browsers. Without it, they can use only plain HTTP. */
@@ -48,9 +51,9 @@ interface ApiServerOptions extends Omit<ApiFrontOptions, "tls" | "http"> {
   http?: ApiFrontOptions["http"];
 }
 
-/** Everything on the API port: /join, the HTTP API, /metrics, /health and /ready. */
+/** Everything on the API port: /join, /attach, the HTTP API, /metrics, /health and /ready. */
 export function startApiServer(options: ApiServerOptions): Promise<ApiFront> {
-  const { secret, certificate = () => null, http = noHttp } = options;
+  const { secret, attaching, certificate = () => null, http = noHttp } = options;
   const joins = new Joins(options);
   return listenApiFront({
     ...options,
@@ -58,13 +61,39 @@ export function startApiServer(options: ApiServerOptions): Promise<ApiFront> {
     http: (request, reply, client) => {
       const isJoin = request.method === "POST" && request.url === "/join";
       if (isJoin) joins.serve(request, reply, client.address);
-      else http(request, reply, client);
+      else if (attaching && request.method === "POST" && request.url === attachPath) {
+        const read = readBody(request, joinBytesMax);
+        const answer = read.then((body) => attaching(jsonIn(body), client.address));
+        void sendAnswer(request, reply, answer, options.log);
+      } else http(request, reply, client);
     },
   });
 }
 
 /** The reply to a caller without a valid token, which reveals nothing. */
 const refused = { ok: false, fault: { code: "refused", message: "" } } as const;
+
+/** Sends the answer as JSON, or a fault if it throws. Returns what was sent. */
+async function sendAnswer(
+  request: IncomingMessage,
+  reply: ServerResponse,
+  pending: Promise<AdminReply<string>>,
+  log: (line: string) => void,
+): Promise<AdminReply<string>> {
+  const answer = await pending.catch((error: unknown): AdminReply<never> => {
+    if (error === request.errored) return refused;
+    log(`api: ${request.url} failed: ${error instanceof Error ? error.stack : String(error)}`);
+    return faultReply("failed", "this is a fault in END; the log of the brick says more");
+  });
+  const bytes = Buffer.from(JSON.stringify(answer));
+  reply.writeHead(200, {
+    "content-type": "application/json",
+    "content-length": bytes.length,
+    "cache-control": "no-store",
+  });
+  reply.end(bytes);
+  return answer;
+}
 
 class Joins {
   readonly #options: ApiServerOptions;
@@ -75,24 +104,10 @@ class Joins {
   }
 
   serve(request: IncomingMessage, reply: ServerResponse, from: string): void {
-    void this.#join(request, from)
-      .catch((error: unknown): AdminReply<never> => {
-        if (error === request.errored) return refused;
-        const why = error instanceof Error ? error.stack : String(error);
-        this.#options.log(`api: ${request.url} failed: ${why}`);
-        const message = "this is a fault in END; the log of the brick says more";
-        return { ok: false, fault: { code: "failed", message } };
-      })
-      .then((answer) => {
-        if (answer === refused) this.#options.joining.noteRefusal(from);
-        const bytes = Buffer.from(JSON.stringify(answer));
-        reply.writeHead(200, {
-          "content-type": "application/json",
-          "content-length": bytes.length,
-          "cache-control": "no-store",
-        });
-        reply.end(bytes);
-      });
+    const { log, joining } = this.#options;
+    void sendAnswer(request, reply, this.#join(request, from), log).then((answer) => {
+      if (answer === refused) joining.noteRefusal(from);
+    });
   }
 
   /** Looks a token up, which waits for the leader. The caller has proven nothing yet. */

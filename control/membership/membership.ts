@@ -314,7 +314,8 @@ function hasWitness(tracker: BrickTracker, state: ClusterState): boolean {
 export function shouldCommitTime(state: ClusterState, clusterNowMs: number): boolean {
   const { clusterTimeMs, deleted, orphans, pendingKeys } = state;
   const sinceMs = clusterNowMs - clusterTimeMs;
-  const ending = [...Object.values(deleted), ...orphans, ...Object.values(pendingKeys)];
+  const tables = [deleted, orphans, pendingKeys, state.attachTokens];
+  const ending = tables.flatMap((table) => Object.values<{ endsMs: number }>(table));
   if (sinceMs >= slowTimeStepMs && (ending.length > 0 || countsTime(state))) return true;
   // Commit at once when a deadline has passed, because only committed time expires records.
   if (ending.some(({ endsMs }) => clusterTimeMs < endsMs && endsMs <= clusterNowMs)) return true;

@@ -6,6 +6,7 @@ import { machineAtStart } from "../../brick/cluster/machines.ts";
 import { accessCommands } from "./access-commands.ts";
 import { accountCommands } from "./account-commands.ts";
 import { maker } from "./account-schema.ts";
+import { attachCommands } from "./attach-commands.ts";
 import { backupCommands } from "./backup-commands.ts";
 import { brickCommands, brickFacts, newBrick } from "./brick-commands.ts";
 import { cloneCommands } from "./clone-commands.ts";
@@ -85,6 +86,7 @@ export const emptyClusterState: ClusterState = {
   sites: {},
   mirrors: {},
   siteTokens: {},
+  attachTokens: {},
   orphans: [],
   branchNext: 1,
   attachments: {},
@@ -132,6 +134,7 @@ type CommandOf<Type> = CommandIn<typeof clusterCommands, Type>;
 export const commandTable = {
   ...accessCommands,
   ...accountCommands,
+  ...attachCommands,
   ...backupCommands,
   ...brickCommands,
   ...cloneCommands,

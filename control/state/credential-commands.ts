@@ -2,10 +2,13 @@ import {
   type Account,
   type Accounts,
   accountText,
+  includesRole,
   type Made,
   own,
+  tokenNamed,
 } from "../../brick/cluster/accounts.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import type { AttachTokenRecord } from "../../brick/cluster/initiator-records.ts";
 import { credentialId } from "./account-schema.ts";
 import { type Applied, done, refuse } from "./command-result.ts";
 import { type CommandIn, plainCommand } from "./command-row.ts";
@@ -14,7 +17,7 @@ import { type CommandIn, plainCommand } from "./command-row.ts";
  * Removing an account must end its access, including all that it has handed out. Only admins make
  * API tokens, login links and join tokens, and each records its maker. Every command that removes
  * or demotes an account passes its result through `withoutOrphanedCredentials`, so the state never
- * holds a credential whose maker is no admin.
+ * holds a credential whose maker is no admin. Attach tokens need only an operator.
  */
 
 export const credentialCommands = {
@@ -29,7 +32,8 @@ export function credentialIdOf(key: string): string {
 }
 
 function revokeCredential(state: ClusterState, { id }: CommandOf<"revokeCredential">): Applied {
-  const after = withCredentials(state, (_record, key) => credentialIdOf(key) !== id);
+  const isKept = (_record: object, key: string) => credentialIdOf(key) !== id;
+  const after = withAttachTokens(withCredentials(state, isKept), isKept);
   if (after !== state) return done(withoutOrphanedCredentials(after));
   return refuse(state, "unknown", `there is no credential ${id}: it was revoked, used or expired`);
 }
@@ -38,6 +42,14 @@ function revokeCredential(state: ClusterState, { id }: CommandOf<"revokeCredenti
 export function makerRefusal(state: ClusterState, maker: Account | undefined): Applied | null {
   if (maker === undefined || adminsOf(state.accounts).has(accountText(maker))) return null;
   return refuse(state, "token_refused", `${accountText(maker)} is no longer an admin`);
+}
+
+/** Whether the maker still may manage volumes. A holder of the cluster secret always may. */
+export function isOperator(accounts: Accounts, maker: Account | undefined): boolean {
+  if (maker === undefined) return true;
+  const { kind, name } = maker;
+  const account = kind === "user" ? own(accounts.users, name) : tokenNamed(accounts, name);
+  return account !== undefined && includesRole(account.role, "operator");
 }
 
 /** Drops the credentials whose maker is no admin, or whose user is gone, and all that they made. */
@@ -52,13 +64,14 @@ export function withoutOrphanedCredentials(state: ClusterState): ClusterState {
   }
   const hasUser = ({ user }: Credential) =>
     user === undefined || own(state.accounts.users, user) !== undefined;
-  return withCredentials(state, (record) => hasMaker(record) && hasUser(record));
+  const after = withCredentials(state, (record) => hasMaker(record) && hasUser(record));
+  return withAttachTokens(after, ({ maker }) => isOperator(after.accounts, maker));
 }
 
 /**
  * Anybody who had the old cluster secret could make credentials. Login links are easy to make
- * again, and join and site tokens are derived from the secret, so all of them end. Programs depend
- * on API tokens, so those that were made with the secret end only on request.
+ * again, and join, site and attach tokens are derived from the secret, so all of them end. Programs
+ * depend on API tokens, so those that were made with the secret end only on request.
  */
 export function withoutOldSecretCredentials(
   state: ClusterState,
@@ -66,13 +79,14 @@ export function withoutOldSecretCredentials(
 ): ClusterState {
   const tokens = kept(state.accounts.tokens, ({ maker }) => !revokesTokens || maker !== undefined);
   const accounts = { ...state.accounts, tokens, links: {} };
-  return withoutOrphanedCredentials({ ...state, accounts, joinTokens: {}, siteTokens: {} });
+  const derived = { joinTokens: {}, siteTokens: {}, attachTokens: {} };
+  return withoutOrphanedCredentials({ ...state, accounts, ...derived });
 }
 
 export function withoutExpiredTokens(state: ClusterState, nowMs: number): ClusterState {
   const joinTokens = kept(state.joinTokens, ({ endsMs }) => endsMs > nowMs);
   const siteTokens = kept(state.siteTokens, ({ endsMs }) => endsMs > nowMs);
-  return { ...state, joinTokens, siteTokens };
+  return withAttachTokens({ ...state, joinTokens, siteTokens }, ({ endsMs }) => endsMs > nowMs);
 }
 
 /** A used-up join token serves only retries. It ends when its bricks have started or left. */
@@ -97,6 +111,7 @@ export function revokedBetween(before: ClusterState, after: ClusterState): strin
     ...gone(({ accounts }) => accounts.links).map((key) => `login link ${credentialIdOf(key)}`),
     ...gone(({ joinTokens }) => joinTokens).map((key) => `join token ${key}`),
     ...gone(({ siteTokens }) => siteTokens).map((key) => `site token ${credentialIdOf(key)}`),
+    ...gone(({ attachTokens }) => attachTokens).map((key) => `attach token ${key}`),
   ];
 }
 
@@ -125,6 +140,14 @@ function withCredentials(
   const isSame = tokens === old.tokens && links === old.links && sessions === old.sessions;
   if (isSame && joinTokens === state.joinTokens && siteTokens === state.siteTokens) return state;
   return { ...state, accounts: { ...old, tokens, links, sessions }, joinTokens, siteTokens };
+}
+
+function withAttachTokens(
+  state: ClusterState,
+  isKept: (token: AttachTokenRecord, id: string) => boolean,
+): ClusterState {
+  const attachTokens = kept(state.attachTokens, isKept);
+  return attachTokens === state.attachTokens ? state : { ...state, attachTokens };
 }
 
 /** The records that pass the test, or the same table if all of them do. */

@@ -19,7 +19,8 @@ export function accountEvents(
     const text = "a new TLS certificate is installed for browsers";
     return [{ severity: "info", kind: "certificate_set", subject: "cluster", text }];
   }
-  if (before.accounts === after.accounts && before.joinTokens === after.joinTokens) return [];
+  const tables = ["accounts", "joinTokens", "attachTokens"] as const;
+  if (tables.every((table) => before[table] === after[table])) return [];
   const event = eventOf(before, command);
   return [...(event === null ? [] : [event]), ...revocationEvents(before, after, command)];
 }

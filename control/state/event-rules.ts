@@ -267,6 +267,15 @@ function accessEvents(before: ClusterState, after: ClusterState, command: Comman
       const how = chap === null ? "without CHAP" : "with CHAP";
       return [onInitiator(after.initiators[name]!, `host ${name} ${done}, ${how}`)];
     }
+    case "addAttachToken": {
+      const volume = volumeByUuid(after, command.uuid)!;
+      const text = `an attach token was created for one host of volume ${volume.name}`;
+      return [onVolume(volume, "token_made", text)];
+    }
+    case "useAttachToken":
+      return [
+        onInitiator(after.initiators[command.name]!, `host ${command.name} added, with CHAP`),
+      ];
     case "removeInitiator":
       return [onInitiator(before.initiators[command.name]!, `host ${command.name} removed`)];
     case "setDiscoveryChap": {

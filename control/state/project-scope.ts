@@ -44,6 +44,7 @@ function filtered(state: ClusterState, project: string): ClusterState {
     ...owned,
     projects: kept(state.projects, ({ name }) => name === project),
     initiators: kept(state.initiators, isOwn),
+    attachTokens: kept(state.attachTokens, isOwn),
     snapshots: state.snapshots.filter(hasAll),
     cuts: kept(state.cuts, hasAll),
     schedules: state.schedules.filter((schedule) => schedule.uuids.every(has)),
@@ -64,7 +65,7 @@ const scopedCommands: ReadonlySet<string> = new Set([
   ...["deleteVolume", "restoreVolume", "destroyVolume", "rollbackVolume"],
   ...["beginSnapshot", "deleteSnapshots", "lockSnapshot", "setSchedule", "setJournal"],
   ...["setInitiator", "removeInitiator", "allowVolume", "denyVolume", "openVolume"],
-  ...["setPassword", "endSession"],
+  ...["addAttachToken", "useAttachToken", "setPassword", "endSession"],
 ]);
 
 /** The fields of commands on which a project's rights depend. */
@@ -120,7 +121,8 @@ function forbiddenAction(state: ClusterState, command: Scoped, scope: string): s
   if (isNewJournal && Object.keys(journals).length >= projectJournalsMax) {
     return `keep more than ${projectJournalsMax} journals, counting those of deleted volumes`;
   }
-  const isAdding = type === "setInitiator" && own(initiators, name!) === undefined;
+  const isHost = type === "setInitiator" || type === "useAttachToken";
+  const isAdding = isHost && own(initiators, name!) === undefined;
   const isFull = isAdding && Object.keys(initiators).length >= projectHostsMax;
   return isFull ? `add more than ${projectHostsMax} hosts` : null;
 }

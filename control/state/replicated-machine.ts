@@ -129,7 +129,7 @@ function refused(code: CommandFault["code"], message: string): { result: Command
 }
 
 /** Older snapshots lack these tables, so an empty one is stored as an absent one. */
-const laterTables = { sites: {}, mirrors: {}, siteTokens: {}, projects: {} };
+const laterTables = { sites: {}, mirrors: {}, siteTokens: {}, attachTokens: {}, projects: {} };
 
 export function encodeSnapshot(machine: ReplicatedMachine): Buffer {
   const stored = Object.entries(machine.cluster).filter(

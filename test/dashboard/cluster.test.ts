@@ -200,6 +200,16 @@ test("a volume is created, attached with the copied commands, and shown as conne
   end(started.at(-1)!.pid!);
 });
 
+test("for Linux, the page shows `endisk attach`, and makes its token", async () => {
+  await page.goto(at(1, "/volumes/projects/attach"));
+  const command = await copied(button("Copy: Command that attaches the volume"));
+  assert.match(command, /^sudo endisk attach projects --from 127\.0\.0\.1:\d+$/);
+  await button("Make a token").click();
+  const id = (await copied(button("Copy: Attach token"))).split("-")[2]!;
+  assert.match(await cluster.endisk("credential", "list"), RegExp(`${id} +attach token +projects`));
+  await cluster.endisk("credential", "revoke", id);
+});
+
 test("a volume gets an erasure code in its dialog, which offers only what fits", async () => {
   await cluster.endisk("volume", "create", "cold");
   await page.goto(at(1, "/volumes/cold"));

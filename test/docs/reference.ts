@@ -54,7 +54,7 @@ const subjects = [
   [
     "access",
     "hosts, users and tokens",
-    /^(?:host|discovery|login|session|user|api-token|credential|audit|certif)/,
+    /^(?:attach|detach|host|discovery|login|session|user|api-token|credential|audit|certif)/,
   ],
   ["machines", "setting up and upgrading machines", /^(?:setup|upgrade|doctor|report)/],
   ["cluster", "the cluster and its bricks", /^/],

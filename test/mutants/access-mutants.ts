@@ -32,6 +32,15 @@ export const accessMutants: readonly Mutant[] = [
       scenario: "the audit log says who did what, and neither it nor a refusal shows a secret",
     },
   ]),
+  ...inFile("tools/endisk/attach/attach-volume.test.ts", [
+    {
+      name: "access: a host attaches without proving its token",
+      file: "control/api/hosts/attaching.ts",
+      text: 'proofEquals(Buffer.from(request.proof, "hex"), expected)',
+      instead: "expected.length > 0",
+      scenario: "a wrong token, or one for another volume, is refused and leaves nothing behind",
+    },
+  ]),
   ...inFile("control/state/account-commands.test.ts", [
     {
       name: "access: the tokens of a revoked token live on",

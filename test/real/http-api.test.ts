@@ -140,6 +140,7 @@ const calls: readonly (readonly [
   ["GET /v1/hosts", {}],
   ["GET /v1/hosts/{name}", { name: host }],
   ["POST /v1/volumes/{name}/allow", { name: "a", to: host, lun: 3 }],
+  ["POST /v1/volumes/{name}/attach-tokens", { name: "a" }],
   ["POST /v1/volumes/{name}/deny", { name: "a", to: host }],
   ["POST /v1/projects", { name: "lab", volumesMax: 0 }],
   ["POST /v1/volumes/{name}/move", { name: "a", project: "lab" }, 403],

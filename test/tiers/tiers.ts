@@ -112,6 +112,7 @@ export const tiers: readonly Tier[] = [
       e2fsprogs: "/usr/sbin/mkfs.ext4",
       git: "/usr/bin/git",
       lintian: "/usr/bin/lintian",
+      "qemu-system-x86": "/usr/bin/qemu-system-x86_64",
       prometheus: "/usr/bin/promtool",
       "g++": "/usr/bin/g++",
       "g++-aarch64-linux-gnu": "/usr/bin/aarch64-linux-gnu-g++",

@@ -13,6 +13,7 @@ const local: ReadonlySet<string> = new Set([
   "disk-health",
   "report",
   "rescue",
+  "detach",
   "backup-server open",
   "setup",
   "completion",

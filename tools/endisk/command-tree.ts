@@ -3,6 +3,7 @@ import { buildVersion } from "../../brick/build-version-io.ts";
 import { exitCodeHelp } from "./command-line/exit-codes.ts";
 import { helpStyle, withExamples } from "./command-line/help.ts";
 import { UsageError } from "./command-line/options.ts";
+import { addAttach } from "./commands/attach.ts";
 import { addAudit } from "./commands/audit.ts";
 import { addBackup } from "./commands/backup.ts";
 import { addBackupServer } from "./commands/backup-server.ts";
@@ -73,6 +74,7 @@ export function endiskCommands(): Command {
   endisk.commandsGroup("Manage volumes and who may use them:");
   addVolume(endisk);
   addSnapshot(endisk);
+  addAttach(endisk);
   addHost(endisk);
   addDiscovery(endisk);
   addProject(endisk);

@@ -7,6 +7,7 @@ import {
   own,
   sessionEndMs,
 } from "../../../brick/cluster/accounts.ts";
+import { volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { credentialId } from "../../state/account-schema.ts";
 import type { Command } from "../../state/commands.ts";
 import { credentialIdOf, revokedBetween } from "../../state/credential-commands.ts";
@@ -85,6 +86,10 @@ function credentialsOf(admin: Admin): Credential[] {
     const shown = view(key, token, wallMsAt(token.endsMs));
     return { ...shown, kind: "site token", name: token.name, role: "operator" };
   });
+  const attaches = Object.entries(admin.state.attachTokens).map(([key, token]): Credential => {
+    const shown = { name: volumeByUuid(admin.state, token.uuid)?.name, project: token.project };
+    return { ...view(key, token, wallMsAt(token.endsMs)), kind: "attach token", ...shown };
+  });
   const sessions = Object.entries(accounts.sessions)
     .filter(([, session]) => isSessionLive(session, nowMs))
     .map(([key, session]): Credential => {
@@ -93,5 +98,5 @@ function credentialsOf(admin: Admin): Credential[] {
       const shown = { name, role, project, from, validUntil: timeOf(sessionEndMs(session)) };
       return { id: credentialIdOf(key), kind: "session", madeBy: `user ${name}`, ...shown };
     });
-  return [...tokens, ...links, ...joins, ...sites, ...sessions];
+  return [...tokens, ...links, ...joins, ...sites, ...attaches, ...sessions];
 }

@@ -49,7 +49,7 @@ async function askWithToken<Answer>(
   const request = { tokenId: token.id, nonce: nonce.toString("hex"), details, proof };
   let reply: AdminReply<string>;
   try {
-    reply = JSON.parse(await post(address, request));
+    reply = JSON.parse(await postToBrick(address, "/join", request satisfies JoinRequest));
   } catch (error) {
     const message = unreachedText([{ address, why: whyUnreached(String(error)) }]);
     return faultReply("unavailable", message);
@@ -66,15 +66,16 @@ async function askWithToken<Answer>(
   return { ok: true, value: JSON.parse(grant.toString("utf8")) };
 }
 
-async function post(address: string, joining: JoinRequest): Promise<string> {
+/** Posts JSON without TLS or credentials, and returns the reply's text. Throws if there is none. */
+export async function postToBrick(address: string, path: string, body: object): Promise<string> {
   // An `import` would also load 6 MiB of node:http's unused exports.
   const { request } = process.getBuiltinModule("node:http");
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   const signal = AbortSignal.timeout(joinTimeoutMs);
-  const options = { ...parseAddress(address), method: "POST", path: "/join", signal, agent: false };
+  const options = { ...parseAddress(address), method: "POST", path, signal, agent: false };
   const asked = request(options, resolve);
   asked.on("error", reject);
-  asked.end(JSON.stringify(joining));
+  asked.end(JSON.stringify(body));
   const reply = await promise;
   return String(await readBody(reply, requestBytesMax));
 }

@@ -392,9 +392,19 @@ const madeBy = about(z.string().optional(), "it ends with this account; absent: 
 export const credential = z
   .object({
     id: z.string(),
-    kind: z.enum(["API token", "login link", "join token", "site token", "session"]),
-    name: about(z.string().optional(), "the API token's name, or the user that it is for"),
-    role: about(z.enum(roles), "what its holder can do"),
+    kind: z.enum([
+      "API token",
+      "login link",
+      "join token",
+      "site token",
+      "attach token",
+      "session",
+    ]),
+    name: about(
+      z.string().optional(),
+      "the API token's name, or the user or volume that it is for",
+    ),
+    role: about(z.enum(roles).optional(), "what its holder can do; an attach token has none"),
     project: projectField,
     madeBy,
     from: about(z.string().optional(), "the address from which a session's user signed in"),

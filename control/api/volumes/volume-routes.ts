@@ -13,8 +13,9 @@ import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { deletedVolumeViews, volumeViews } from "../admin/views.ts";
+import { attachTokenText } from "../attach-protocol.ts";
 import { deletedVolume, history, protection, volume } from "../resources/cluster-resources.ts";
-import { about, brickNumber, listOf } from "../resources/fields.ts";
+import { about, brickNumber, listOf, tokenMinutes } from "../resources/fields.ts";
 import { projectField } from "../resources/project-resources.ts";
 import { protections } from "./protections.ts";
 import { createVolume, protectionAskedFor, renameVolume, resizeVolume } from "./volume-changes.ts";
@@ -236,6 +237,24 @@ export const volumeRoutes = {
       if (lun !== null) throw new Refusal("invalid", `lun ${lun} needs a host, not ${to}`);
       if (to === "loopback") return admin.changeVolume({ type: "allowLoopback", name });
       return admin.changeVolume({ type: "openVolume", name, open: true });
+    },
+  }),
+  "POST /v1/volumes/{name}/attach-tokens": route({
+    summary: "Make a token with which one Linux host can attach a volume; only this reply has it",
+    role: "operator",
+    forProjects: true,
+    commands: ["volume attach-token", "attach"],
+    input: z.object({ name, minutes: tokenMinutes }),
+    reply: z.object({ token: z.string(), minutes: z.int() }),
+    act: async (admin, { name, minutes }) => {
+      const { uuid } = await admin.freshVolume(name);
+      const id = admin.deps.random(8).toString("hex");
+      const nowMs = admin.wallMs();
+      const { maker, endsMs } = admin.madeByCaller(nowMs + minutes * 60_000);
+      const lifeMs = Math.max(0, Math.round(endsMs - nowMs));
+      await admin.submit({ type: "addAttachToken", id, uuid, lifeMs, maker });
+      const token = attachTokenText(admin.clusterSecret, id);
+      return { token, minutes: Math.floor(lifeMs / 60_000) };
     },
   }),
   "POST /v1/volumes/{name}/deny": route({

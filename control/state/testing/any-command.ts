@@ -427,6 +427,17 @@ const examples: Examples = {
     change,
   })),
   setInitiator: [{ type: "setInitiator", name: host, chap }],
+  addAttachToken: [
+    { type: "addAttachToken", id: "c".repeat(16), uuid: exampleVolume.uuid, lifeMs: 60_000 },
+  ],
+  useAttachToken: [
+    {
+      type: "useAttachToken",
+      id: "c".repeat(16),
+      name: `${host}:attached`,
+      chap: { ...chap, mutual: null, secret: { ...chap.secret, fingerprint: "c".repeat(32) } },
+    },
+  ],
   moveHost: [{ type: "moveHost", name: host, project: "lab" }],
   removeInitiator: [{ type: "removeInitiator", name: host }],
   allowVolume: [{ type: "allowVolume", name: exampleVolume.name, initiator: host, lun: 1 }],

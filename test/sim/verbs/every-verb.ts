@@ -93,6 +93,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
     ofVolume({ to: "loopback" }),
     async (has) => ({ name: await has.volume(), to: await has.host(), lun: 1 }),
   ],
+  "POST /v1/volumes/{name}/attach-tokens": ofVolume({ minutes: 1 }),
   "POST /v1/volumes/{name}/deny": (has) => has.access(),
   "GET /v1/snapshots": none,
   "POST /v1/snapshots": newSnapshot,

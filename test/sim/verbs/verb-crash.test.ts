@@ -10,6 +10,7 @@ const seed = 1;
 const changes = [
   "host add",
   "volume allow",
+  "volume attach-token",
   "volume deny",
   "volume allow --no-auth",
   "host remove",

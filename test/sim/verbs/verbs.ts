@@ -58,6 +58,10 @@ const access: readonly Verb[] = [
       api("POST /v1/volumes/{name}/allow", { name: volumeName, to: host, lun: 3 }),
     isDone: ({ volumes }) => volumes[volumeName]!.access[host]?.lun === 3,
   }),
+  change("volume attach-token", {
+    ask: (_scene, api) => api("POST /v1/volumes/{name}/attach-tokens", { name: volumeName }),
+    isDone: ({ attachTokens }) => Object.keys(attachTokens).length > 0,
+  }),
   change("volume deny", {
     prepare: withAccess,
     ask: (_scene, api) => api("POST /v1/volumes/{name}/deny", { name: volumeName, to: host }),

@@ -16,11 +16,11 @@ export function addCredential(endisk: Command): void {
   ).action((options: AdminOptions) =>
     askAndPrint(options, "GET /v1/credentials", {}, ({ items }) => {
       if (items.length === 0) return "no API tokens, login links, join tokens or sessions";
-      const rows = items.map(({ id, kind, name = "", madeBy, from, validUntil, ...rights }) => [
+      const rows = items.map(({ id, kind, name = "", role, project, madeBy, from, validUntil }) => [
         id,
         kind,
         name,
-        roleText(rights),
+        role === undefined ? "-" : roleText({ role, project }),
         from === undefined ? (madeBy ?? commandLine) : `${madeBy} from ${from}`,
         timeText(validUntil),
       ]);

@@ -14,6 +14,7 @@ import {
 import { sayNote } from "../command-line/output-io.ts";
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "./admin.ts";
+import { addAttachToken } from "./attach.ts";
 import {
   type NewVolumeOptions,
   newVolumeFields,
@@ -117,6 +118,7 @@ export function addVolume(endisk: Command): void {
   addPointInTime(volume);
   addVolumeTransfer(volume);
   addDeletion(volume);
+  addAttachToken(volume);
   addAccess(volume);
 }
 

@@ -15,6 +15,7 @@ import type { ApiFront } from "../../../control/api/api-front-io.ts";
 import { openSecrets } from "../../../control/api/api-secret-io.ts";
 import { startApiServer } from "../../../control/api/api-server-io.ts";
 import { joiningAt } from "../../../control/api/bricks/joining.ts";
+import { attachingAt } from "../../../control/api/hosts/attaching.ts";
 import { bootstrapDefault } from "../../../control/control.ts";
 import { watchQuorum } from "../../../control/health/quorum.ts";
 import { ExpelledError } from "../../../control/membership/expulsion.ts";
@@ -311,6 +312,7 @@ function openApi(
     host,
     port,
     joining: joiningAt(node),
+    attaching: attachingAt({ node, random: randomBytes }),
     secret: () => node.secrets.current,
     metrics,
     certificate: certificateOf(node),

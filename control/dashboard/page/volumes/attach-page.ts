@@ -12,6 +12,7 @@ import { loadingRows } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { notice } from "../parts/notice.ts";
+import { AttachCommand } from "./attach-command.ts";
 import { type Attachment, stepsFor } from "./attach-steps.ts";
 import { useVolume } from "./use-volume.ts";
 
@@ -41,15 +42,21 @@ export function AttachPage({ name, newHost }: AttachPageProps) {
     (allowed?.chapUser === undefined
       ? undefined
       : { user: allowed.chapUser, secret: hiddenSecret });
+  const brick = brickOf(live);
   const attachment: Attachment = {
     volume: name,
     target: volume.target,
     wwn: volume.wwn,
-    portal: portalOf(live),
+    portal: brick.portalAddress,
     proof,
     host: newHost?.name ?? allowed?.name,
   };
   const title = newHost?.user ?? (allowed && hostTitle(allowed));
+  const steps = html`${secretNotice(volume, newHost, proof !== undefined)}
+      <ol class="steps">${stepsFor[system](attachment).map(
+        ({ text, code }) => html`<li key=${text}><p>${text}</p>
+          ${code !== "" && html`<${CodeBlock} text=${code} label=${`${text} (${system})`} secret=${proof?.secret} />`}</li>`,
+      )}</ol>`;
   return html`<div class="page">
     <header class="title"><div>
       <a class="crumb" href=${volumePath(name)}>${icon("left")}${name}</a>
@@ -57,20 +64,22 @@ export function AttachPage({ name, newHost }: AttachPageProps) {
     ${connection(volume, newHost)}
     <section class="panel pad stack">
       ${systemChoice(system, setSystem)}
-      ${secretNotice(volume, newHost, proof !== undefined)}
-      <ol class="steps">${stepsFor[system](attachment).map(
-        ({ text, code }) => html`<li key=${text}><p>${text}</p>
-          ${code !== "" && html`<${CodeBlock} text=${code} label=${`${text} (${system})`} secret=${proof?.secret} />`}</li>`,
-      )}</ol>
+      ${
+        system !== "Linux" || newHost !== undefined
+          ? steps
+          : html`<${AttachCommand} key=${name} name=${name} from=${brick.apiAddress} />
+            <details class="command"><summary>${icon("right")}Without END's package</summary>
+              <div class="stack">${steps}</div></details>`
+      }
     </section>
   </div>`;
 }
 
 /** Every portal serves every volume, so any brick that is up will do. */
-function portalOf(live: Live): string {
+function brickOf(live: Live) {
   const bricks = portalsOf(live);
   const up = bricks.find(({ reachable, status }) => reachable && status === "up");
-  return (up ?? bricks[0]!).portalAddress;
+  return up ?? bricks[0]!;
 }
 
 function secretNotice({ access, name }: Volume, newHost: NewHost | undefined, hasProof: boolean) {

@@ -30,10 +30,7 @@ export const stepsFor: Readonly<Record<HostSystem, (attachment: Attachment) => S
 };
 
 /** Makes multipathd use the ALUA-optimized path, and queue I/O while no path works. */
-const multipathFile = `defaults {
-  find_multipaths yes
-}
-devices {
+const multipathFile = `devices {
   device {
     vendor "ENDISK"
     product ".*"
@@ -57,6 +54,10 @@ const multipathStep: Step = {
   ].join("\n"),
 };
 
+/** multipath's name for the disk, and the link that never names a single path. */
+const wwidOf = (wwn: string) => wwn.replace("0x", "3");
+const multipathDevice = (wwn: string) => `/dev/disk/by-id/dm-uuid-mpath-${wwidOf(wwn)}`;
+
 function linuxSteps({ target, portal, wwn, proof }: Attachment): Step[] {
   const settings = (prefix: string) => [
     `${prefix}.authmethod = CHAP`,
@@ -74,13 +75,14 @@ function linuxSteps({ target, portal, wwn, proof }: Attachment): Step[] {
     ].join("\n"),
   };
   const node = `sudo iscsiadm -m node -T ${target}`;
-  const disk = `/dev/disk/by-id/wwn-${wwn}`;
+  const disk = multipathDevice(wwn);
   return [
     multipathStep,
     ...(prove ? [prove] : []),
     {
       text: "Connect, now and after each start:",
       code: [
+        `sudo multipath -a ${wwidOf(wwn)}`,
         `sudo iscsiadm -m discovery -t sendtargets -p ${portal}`,
         `${node} -o update -n node.startup -v automatic`,
         `${node} -o update -n node.session.timeo.replacement_timeout -v 15`,
@@ -150,7 +152,7 @@ function esxiSteps({ portal, proof }: Attachment): Step[] {
   ];
 }
 
-function qemuSteps({ volume, target, portal, proof, host }: Attachment): Step[] {
+function qemuSteps({ volume, target, portal, wwn, proof, host }: Attachment): Step[] {
   const user = proof
     ? [
         `export LIBISCSI_CHAP_USERNAME=${shellWord(proof.user)} LIBISCSI_CHAP_PASSWORD=${proof.secret}`,
@@ -167,8 +169,11 @@ function qemuSteps({ volume, target, portal, proof, host }: Attachment): Step[] 
       ].join("\n"),
     },
     {
-      text: "Proxmox: do what Linux needs before “Connect” on every node, then once:",
-      code: `pvesm add iscsi ${volume} --portal ${partsOf(portal).host} --target ${target} --content images`,
+      text: "Proxmox: attach the volume on every node as under Linux. Then once, only if it is new:",
+      code: [
+        `vgcreate ${volume} ${multipathDevice(wwn)}`,
+        `pvesm add lvm ${volume} --vgname ${volume} --shared 1 --content images,rootdir`,
+      ].join("\n"),
     },
   ];
 }

@@ -1,0 +1,166 @@
+import { own } from "../../../brick/cluster/accounts.ts";
+import {
+  type ClusterState,
+  isReachable,
+  type VolumeRecord,
+  volumeCalled,
+} from "../../../brick/cluster/cluster-state.ts";
+import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
+import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
+import type { BrickNode } from "../../node/brick-node.ts";
+import { endedTokenText, volumeOfToken } from "../../state/attach-commands.ts";
+import type { Command } from "../../state/commands.ts";
+import { Refusal, refresh, refusalOf, replyOf } from "../admin/refusal.ts";
+import { type AdminReply, faultReply } from "../api.ts";
+import {
+  type AttachDetails,
+  type AttachGrant,
+  attachDetails,
+  attachPath,
+  attachRequest,
+  attachTokenSecret,
+} from "../attach-protocol.ts";
+import { sealedChap, wrongSecret } from "../chap-secret.ts";
+import { joinProof, openGrant, proofEquals, sealGrant } from "../join-token.ts";
+import { openSecret, sealIvBytes, secretFor, secretInForce } from "../secret-seal.ts";
+
+/**
+ * The cluster's side of attach-protocol.ts. The proof is checked against this brick's own copy of
+ * the state, so a stranger's request never waits for the leader. Once the caller has proven its
+ * key, faults are encrypted too, and the host can rely on them.
+ */
+
+/** Answers the JSON body of a request. The value is an encrypted `AdminReply`, in hex. */
+export type Attaching = (body: unknown, from: string) => Promise<AdminReply<string>>;
+
+interface AttachingDeps {
+  readonly node: BrickNode;
+  random(bytes: number): Buffer;
+}
+
+const action = `POST ${attachPath}`;
+
+export function attachingAt(deps: AttachingDeps): Attaching {
+  const { node } = deps;
+  return async (body, from) => {
+    const proven = provenRequest(node, body);
+    if (proven === null) {
+      // Without a lease, this brick may not know yet of a new host or a new cluster secret.
+      if (!node.control.leaseValid(node.host.clock.nowMs())) {
+        return faultReply("unavailable", "this brick has no contact with the cluster; try again");
+      }
+      void node.auditLog.record({ from, action, outcome: "refused" });
+      return faultReply("refused", "");
+    }
+    const { details, key, nonce } = proven;
+    const reply = await replyOf(() => answer(deps, proven));
+    if (details.action !== "show") {
+      const { host } = details;
+      const who = "tokenId" in details ? `attach token ${details.tokenId}` : `host ${host}`;
+      const fields = { action: details.action, host };
+      const outcome = reply.ok ? "ok" : reply.fault.code;
+      await node.auditLog.record({ who, from, action, fields, outcome });
+    }
+    const text = Buffer.from(JSON.stringify(reply));
+    const sealed = sealGrant(key, nonce, deps.random(sealIvBytes), text);
+    return { ok: true, value: sealed.toString("hex") };
+  };
+}
+
+interface ProvenRequest {
+  readonly details: AttachDetails;
+  readonly key: Buffer;
+  readonly nonce: Buffer;
+}
+
+/** Null unless the request is well-formed, and proves the key that its action needs. */
+function provenRequest(node: BrickNode, body: unknown): ProvenRequest | null {
+  const request = attachRequest.safeParse(body).data;
+  const details = request && detailsIn(request.details);
+  const key = details && keyOf(node, details);
+  if (!key) return null;
+  const nonce = Buffer.from(request.nonce, "hex");
+  const expected = joinProof(key, attachPath, nonce, request.details);
+  return proofEquals(Buffer.from(request.proof, "hex"), expected) ? { details, key, nonce } : null;
+}
+
+function detailsIn(text: string): AttachDetails | undefined {
+  try {
+    return attachDetails.parse(JSON.parse(text));
+  } catch {
+    return undefined;
+  }
+}
+
+function keyOf({ control, secrets }: BrickNode, details: AttachDetails): Buffer | null {
+  const state = control.state();
+  if (details.action === "register") {
+    return attachTokenSecret(secretInForce(secrets, state), details.tokenId);
+  }
+  const chap = own(state.initiators, details.host)?.chap;
+  if (!chap) return null;
+  const owner = { initiator: details.host, prover: "initiator", user: chap.user } as const;
+  return openSecret(secretFor(secrets, state, chap.secret.sealed), owner, chap.secret);
+}
+
+async function answer(deps: AttachingDeps, request: ProvenRequest): Promise<AttachGrant | null> {
+  const { node } = deps;
+  const { details } = request;
+  await refresh(node);
+  if (details.action === "leave") return leave(node, details.host);
+  if (details.action === "register") return register(deps, details, request);
+  const state = node.control.state();
+  const volume = volumeCalled(state, details.volume);
+  if (volume?.access[details.host] !== undefined) return grantOf(state, volume);
+  const message = `this host's access to volume ${details.volume} was revoked, or the volume was renamed or deleted`;
+  throw new Refusal("forbidden", message);
+}
+
+async function register(
+  { node, random }: AttachingDeps,
+  details: Extract<AttachDetails, { action: "register" }>,
+  { key, nonce }: ProvenRequest,
+): Promise<AttachGrant> {
+  const { host: name, tokenId: id } = details;
+  const state = node.control.state();
+  const volume = volumeOfToken(state, id);
+  if (volume === undefined) throw new Refusal("refused", endedTokenText);
+  if (volume.name !== details.volume) {
+    throw new Refusal("refused", `the token is for volume ${volume.name}, not ${details.volume}`);
+  }
+  const secret = openGrant(key, nonce, Buffer.from(details.secret, "hex")) ?? Buffer.alloc(0);
+  const wrong = wrongSecret(secret.toString("latin1"));
+  if (wrong !== null) throw new Refusal("invalid", wrong);
+  const given = { initiator: name, user: name, secret, weakest: "sha256", mutual: null } as const;
+  const chap = sealedChap(secretInForce(node.secrets, state), given, random);
+  const command = { type: "useAttachToken", id, name, chap, scope: volume.project } as const;
+  await submit(node, command, `attach token ${id}`);
+  return grantOf(state, volume);
+}
+
+async function leave(node: BrickNode, host: string): Promise<null> {
+  for (const { uuid, access } of Object.values(node.control.state().volumes)) {
+    if (access[host] === undefined) continue;
+    await submit(node, { type: "denyVolume", name: uuid, initiator: host }, "endisk detach");
+  }
+  await submit(node, { type: "removeInitiator", name: host }, "endisk detach");
+  return null;
+}
+
+async function submit({ control }: BrickNode, command: Command, by: string): Promise<void> {
+  const result = await control.submit(command, by);
+  if (!result.ok) throw refusalOf(result.fault);
+}
+
+function grantOf({ bricks }: ClusterState, { name, wwn }: VolumeRecord): AttachGrant {
+  const portals = Object.values(bricks)
+    .filter(({ status, spare }) => !spare && !["draining", "failed", "removed"].includes(status))
+    .map((brick) => ({
+      brick: brick.number,
+      machine: brick.machine?.id ?? brick.uuid,
+      isUp: isReachable(brick),
+      portalAddress: portalAddressOf(brick, undefined),
+      apiAddress: brick.apiAddress,
+    }));
+  return { target: targetNameOf(name), wwn, portals };
+}

@@ -1,0 +1,47 @@
+import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { syncFolder } from "../data-folder/sync-folder-io.ts";
+import type { RunProgram } from "../system/run-program-io.ts";
+
+/** A Linux machine that uses volumes. A container reaches it through nsenter and /proc/1/root. */
+export interface HostMachine {
+  readonly run: RunProgram;
+  /** Where its root file system is visible to this process: "/" on the machine itself. */
+  readonly root: string;
+}
+
+/** A file's trimmed text, or "" if it cannot be read. Files in /sys vanish at any time. */
+export function textAt({ root }: HostMachine, path: string): string {
+  try {
+    return readFileSync(join(root, path), "utf8").trim();
+  } catch {
+    return "";
+  }
+}
+
+/** The names in a folder, or none if it cannot be read. */
+export function namesAt({ root }: HostMachine, path: string): string[] {
+  try {
+    return readdirSync(join(root, path)).sort();
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * Replaces a file atomically and durably, and makes its folder if necessary. `draftFolder` is for
+ * folders in which another program would read the draft as well.
+ */
+export function replaceFile(
+  { root }: HostMachine,
+  path: string,
+  text: string,
+  { mode = 0o644, draftFolder = dirname(path) } = {},
+): void {
+  const folder = join(root, dirname(path));
+  const draft = join(root, draftFolder, `.${basename(path)}.new`);
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(draft, text, { mode, flush: true });
+  renameSync(draft, join(root, path));
+  syncFolder(folder);
+}
