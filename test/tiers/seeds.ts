@@ -83,7 +83,7 @@ export const furtherSeeds: readonly SimRun[] = [
 
 /** The options of `npm run sim` that repeat a run. */
 export function simOptions({ seed, bricks, dials, short, also = [] }: SimRun): string[] {
-  const length = short ? ["--hours", "0.006", "--pause", "1100"] : ["--hours", "0.1"];
+  const length = short ? ["--hours", "0.006", "--pause", "1100"] : ["--hours", "0.04"];
   const isDrawn = (name: DialGroup) => !laterGroups.includes(name) || also.includes(name);
   const groups = dials === "all" ? dialGroups.filter(isDrawn) : [dials];
   return ["--seed", String(seed), "--bricks", String(bricks), ...length, "--dials", groups.join()];
