@@ -48,3 +48,8 @@ test("a volume with one copy keeps every brick from stopping, though nothing is 
   assert.deepEqual(stopObstacles(facts, [3]), ["some data of disk0 may be only on brick 3"]);
   assert.ok(isRecovered(facts));
 });
+
+test("a volume that takes no writes with fewer copies needs that many bricks to remain", () => {
+  const disk0 = { ...well.state.volumes.disk0!, copies: 3, degradedWrites: false };
+  assert.match(stopObstacles(withState(well, { volumes: { disk0 } }), [3])[0]!, /^writes to disk0/);
+});

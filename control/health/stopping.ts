@@ -27,6 +27,7 @@ export function stopObstacles(facts: Facts, bricks: readonly BrickNumber[]): str
     ...quorumObstacles(facts, gone),
     ...mapObstacles(facts, gone),
     ...dataObstacles(facts, gone),
+    ...writeObstacles(facts, gone),
   ];
 }
 
@@ -92,4 +93,15 @@ function dataObstacles(facts: Facts, gone: readonly BrickNumber[]): string[] {
   const keyless = left.filter(([, report]) => report.keysLacking.length > 0).map(([at]) => at);
   if (keyless.length === 0) return [];
   return [`${bricksText(keyless)} ${isAre(keyless.length)} without the key of an encrypted volume`];
+}
+
+function writeObstacles({ state }: Facts, gone: readonly BrickNumber[]): string[] {
+  const left = Object.values(state.bricks).filter(
+    (brick) => isReachable(brick) && !brick.spare && !gone.includes(brick.number),
+  );
+  const names = Object.values(state.volumes)
+    .filter(({ degradedWrites, copies }) => !degradedWrites && copies > left.length)
+    .map(({ name }) => name);
+  if (names.length === 0) return [];
+  return [`writes to ${listText(names, namesMax)} need all their copies, and would wait`];
 }

@@ -134,6 +134,7 @@ test("a machine adds a disk without a token, but not a brick of another cluster"
 });
 
 test("a witness votes, and has no portal", async () => {
+  await refused([b, "--witness --join 10.0.0.1"], exitCode.usage, /needs a machine of its own/);
   assert.match(await succeeds(witness, "--witness --join 10.0.0.2"), /The witness runs/);
   assert.doesNotMatch(await witness.sh("ss -Hltn"), /:3260/);
   await a.sh("endisk volume create db --size 1GiB; endisk volume allow db --no-auth");

@@ -90,6 +90,11 @@ export async function setUpMachine(given: readonly string[], options: SetupOptio
   folders.forEach(requireReachable);
   const members = [...new Set([...installedBricks(), ...folders])].filter(hasBrick);
   await requireOneCluster(members, join);
+  if (options.witness && members.some((folder) => !readIdentity(folder)!.witness)) {
+    throw new UsageError(
+      "a witness needs a machine of its own, and this one has a brick with data",
+    );
+  }
   await requireFitMachine(folders, options);
   const old = folders.filter(hasBrick);
   for (const folder of old)
