@@ -1,6 +1,7 @@
-import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { syncFolder } from "../data-folder/sync-folder-io.ts";
+import * as optional from "../system/optional-files-io.ts";
 import type { RunProgram } from "../system/run-program-io.ts";
 
 /** A Linux machine that uses volumes. A container reaches it through nsenter and /proc/1/root. */
@@ -12,20 +13,12 @@ export interface HostMachine {
 
 /** A file's trimmed text, or "" if it cannot be read. Files in /sys vanish at any time. */
 export function textAt({ root }: HostMachine, path: string): string {
-  try {
-    return readFileSync(join(root, path), "utf8").trim();
-  } catch {
-    return "";
-  }
+  return optional.textAt(join(root, path));
 }
 
 /** The names in a folder, or none if it cannot be read. */
 export function namesAt({ root }: HostMachine, path: string): string[] {
-  try {
-    return readdirSync(join(root, path)).sort();
-  } catch {
-    return [];
-  }
+  return optional.namesAt(join(root, path)).sort();
 }
 
 /**

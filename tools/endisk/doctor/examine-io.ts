@@ -3,6 +3,7 @@ import { brickNumbersUnder, bricksUnder, dataFolderDefault } from "../client/fin
 import { installedBricks } from "../system/installed-bricks-io.ts";
 import { examineBricks } from "./bricks-io.ts";
 import type { Finding } from "./findings.ts";
+import { examineHost, isHost } from "./host-io.ts";
 import { examineMachine } from "./machine-io.ts";
 
 /** The folders of the bricks in `given`, or else of all bricks that this machine is to run. */
@@ -26,7 +27,14 @@ function bricksIn(folder: string): string[] {
   }
 }
 
-/** Every check that applies to this machine and to the bricks in `folders`. */
-export async function examine(folders: readonly string[]): Promise<Finding[]> {
-  return [...(await examineMachine(folders)), ...(await examineBricks(folders))];
+/**
+ * Every check that applies to this machine: as a host, and for bricks in `folders`. A machine that
+ * is neither yet is examined for bricks, unless `asHost` is set.
+ */
+export async function examine(folders: readonly string[], asHost = isHost()): Promise<Finding[]> {
+  const forBricks = folders.length > 0 || !asHost;
+  return [
+    ...(forBricks ? [...(await examineMachine(folders)), ...(await examineBricks(folders))] : []),
+    ...(asHost ? await examineHost() : []),
+  ];
 }

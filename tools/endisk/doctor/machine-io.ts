@@ -3,12 +3,12 @@ import { join } from "node:path";
 import { openFilesMax } from "../runtime/open-files-io.ts";
 import { lackOf } from "../server/machine-needs.ts";
 import { thisMachine } from "../server/machine-needs-io.ts";
+import { namesAt, textAt } from "../system/optional-files-io.ts";
 import { runProgram } from "../system/run-program-io.ts";
 import type { Finding } from "./findings.ts";
 import { folderFacts, realPathOf } from "./folder-io.ts";
 import { hugePagesPath, judgeMachine } from "./machine-checks.ts";
 import { mountPointsIn } from "./mounts.ts";
-import { namesAt, textAt } from "./optional-files-io.ts";
 
 const unitsFolder = "/etc/systemd/system";
 const clockAnswerMsMax = 3000;

@@ -10,6 +10,7 @@ test("secrets are removed by their form, and the text around them stays", () => 
     [`Bearer ${bytes.toString("base64url")} refused`]: "Bearer [removed] refused",
     [`key ${bytes.toString("hex")}.`]: "key [removed].",
     "open https://a:3280/#code now": "open https://a:3280/[removed] now",
+    "endisk-session-key: 0123456789abcdefghijk": "endisk-session-key: [removed]",
     "iscsi://me%pass@a/iqn/0": "iscsi://[removed]@a/iqn/0",
     "auth.password_in = two words\nnext": "auth.password_in = [removed]\nnext",
     "a -----BEGIN EC PRIVATE KEY-----\nb\n-----END EC PRIVATE KEY----- c": "a [removed] c",

@@ -22,8 +22,10 @@ const rules: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/\bAGE-SECRET-KEY-1\w+/gi, removed],
   // The cluster secret, master keys and volume keys. Digests have the same form.
   [/[0-9a-f]{64,}/gi, removed],
-  // API tokens, sessions and login codes: 32 bytes in base64url. Names of metrics have no capitals.
+  // API tokens and login codes: 32 bytes in base64url. Names of metrics have no capitals.
   [/(?<![\w-])(?=[\w-]*[A-Z])[\w-]{43}(?![\w-])/g, removed],
+  // The two halves of a session's secret: a cookie, and a header.
+  [/(\bendisk[\w-]{0,64}=|endisk-session-key: ?)[\w-]{20,}/gi, `$1${removed}`],
   // Settings such as node.session.auth.password = VALUE.
   [/((?:password|secret|token|access_?key)\w{0,16} ?= ?)[^\n"\\]+/gi, `$1${removed}`],
 ];

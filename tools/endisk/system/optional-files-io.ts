@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from "node:fs";
 
-/** Much of what a check reads may be absent or forbidden, which is a fact and not a failure. */
+/** Reads files that may be absent or forbidden, such as those in /sys, which vanish at any time. */
 
 /** The trimmed text of a file; "" if it cannot be read. */
 export function textAt(path: string): string {

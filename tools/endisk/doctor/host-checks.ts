@@ -1,0 +1,92 @@
+import { parseAddress } from "../../../brick/rpc/address.ts";
+import { counted } from "../../../control/state/counted-text.ts";
+import { multipathConfigPath, wwidOf } from "../attach/multipath-config.ts";
+import { error, type Finding, ok, warning } from "./findings.ts";
+
+/** Judges whether a Linux host can attach volumes, and how those are that it has attached. */
+
+export interface HostFacts {
+  readonly missingPackages: readonly string[];
+  /** The kernel modules that are neither loaded nor loadable. */
+  readonly missingModules: readonly string[];
+  readonly stoppedServices: readonly string[];
+  /** Whether multipathd has END's `device` section. */
+  readonly isConfigured: boolean;
+  /** Whether libvirt or Proxmox is installed. */
+  readonly runsGuests: boolean;
+  readonly volumes: readonly VolumeFacts[];
+}
+
+export interface VolumeFacts {
+  readonly name: string;
+  readonly wwn: string;
+  readonly paths: readonly {
+    readonly portal: string;
+    /** "open", "timeout" or an errno. */
+    readonly answer: string;
+    readonly isLoggedIn: boolean;
+  }[];
+  readonly hasMap: boolean;
+  /** The line in which multipath says that its blacklist hides a path. */
+  readonly blacklisted: string | undefined;
+  /** Whether the host's LVM has activated a volume inside a partition of the disk. */
+  readonly hasLvmInPartition: boolean;
+}
+
+export function judgeHost(facts: HostFacts): Finding[] {
+  const { missingPackages, missingModules, stoppedServices, volumes } = facts;
+  if (missingPackages.length > 0) {
+    const text = `this host lacks ${missingPackages.join(" and ")}`;
+    return [error("initiator", text, `apt install ${missingPackages.join(" ")}`)];
+  }
+  const faults = [
+    ...missingModules.map((name) => {
+      const remedy = `modprobe ${name}  # after an upgrade of the kernel, reboot first`;
+      return error("initiator", `the kernel module ${name} does not load`, remedy);
+    }),
+    ...stoppedServices.map((name) =>
+      error("initiator", `${name} does not run`, `systemctl enable --now ${name}`),
+    ),
+  ];
+  if (faults.length > 0) return faults;
+  const findings = [ok("initiator", "iscsid and multipathd run, and their modules load")];
+  if (volumes.length > 0 && !facts.isConfigured) {
+    const text = "multipathd lacks END's settings, so I/O fails while no path works";
+    const remedy = `rm -f ${multipathConfigPath}; endisk attach ${volumes[0]!.name}`;
+    findings.push(error("multipath", text, remedy));
+  }
+  const guarded = volumes.filter((volume) => facts.runsGuests && volume.hasLvmInPartition);
+  return [...findings, ...volumes.flatMap(judgeVolume), ...guarded.map(judgeLvm)];
+}
+
+function judgeVolume({ name, wwn, paths, hasMap, blacklisted }: VolumeFacts): Finding[] {
+  const working = paths.filter(({ isLoggedIn }) => isLoggedIn).length;
+  const attach = `endisk attach ${name}`;
+  const lost = paths
+    .filter(({ isLoggedIn }) => !isLoggedIn)
+    .map(({ portal, answer }) => {
+      const finding = working === 0 ? error : warning;
+      const head = `${name} has no path through ${portal}`;
+      if (answer === "open") return finding("volume", `${head}, though it answers`, attach);
+      const remedy = `endisk doctor  # on that machine; its firewall must pass TCP port ${parseAddress(portal).port}`;
+      return finding("volume", `${head}, which does not answer (${answer})`, remedy);
+    });
+  if (working === 0) return lost;
+  if (hasMap) return [ok("volume", `${name} has ${counted(working, "working path")}`), ...lost];
+  if (blacklisted === undefined) {
+    return [error("volume", `${name} has no multipath device`, attach), ...lost];
+  }
+  // multipath.conf(5): an exception lifts only a rule of its own kind.
+  const exceptions = `blacklist_exceptions {\\n wwid "${wwidOf(wwn)}"\\n device {\\n  vendor "ENDISK"\\n }\\n}\\n`;
+  const mend = /wwid|vendor/.test(blacklisted)
+    ? `printf '${exceptions}' > /etc/multipath/conf.d/endisk-${name}.conf; multipathd reconfigure`
+    : "grep -rnE 'devnode|property|protocol' /etc/multipath*  # narrow it; multipathd reconfigure";
+  return [error("volume", `multipath's blacklist hides ${name} (${blacklisted})`, mend), ...lost];
+}
+
+/** A guest's installer makes partitions. The host's own LVM, as on Proxmox, takes a whole disk. */
+function judgeLvm({ name, wwn }: VolumeFacts): Finding {
+  const text = `this host's LVM is active in a partition of ${name}, which may be a guest's disk`;
+  const remedy = `editor /etc/lvm/lvm.conf  # if so, put "r|${wwidOf(wwn)}|" first in global_filter`;
+  return warning("LVM", text, remedy);
+}
