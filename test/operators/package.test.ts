@@ -54,6 +54,17 @@ test("the installed brick serves the dashboard", async () => {
   assert.match(await a.sh(`curl -fsS --compressed http://127.0.0.1:3280/${script}`), /preact/);
 });
 
+test("a brick starts the timer for its disks, reports what that finds, and can load its mailer", async () => {
+  await a.sh("systemctl is-active endisk-disk-health.timer; systemctl start endisk-disk-health");
+  await until("curl -fsS http://127.0.0.1:3280/metrics | grep -q ^endisk_disk_checked_seconds");
+  await a.sh("cd /usr/share/endisk; ls alerts.yml grafana.json");
+  // The library is loaded before the connection is made.
+  await a.sh("endisk notify add mail --smtp 127.0.0.1:25 --to ops@example.org");
+  const { stderr } = await a.run("endisk", ["notify", "test", "mail"]);
+  assert.match(stderr, /the connection was refused/);
+  await a.sh("endisk notify remove mail");
+});
+
 test("a brick takes its options from endisk.conf, and refuses a wrong line", async () => {
   const configure = (text: string) => a.sh("cat >/etc/endisk/endisk.conf", { input: text });
   for (const [line, why] of [

@@ -252,20 +252,21 @@ export function metricsText(brick: number, sources: MetricSources): MetricsText 
     ),
   );
   return async (shown) => {
-    figures = await figuresOf(sources, shown?.withNames === true);
+    figures = await figuresOf(sources);
     values = sources.values();
     mirrors = sources.mirrors?.() ?? [];
-    projects = shown?.withNames ? (sources.projects?.() ?? []) : [];
+    // A scrape without names may run at the same time, and must not empty this list.
+    if (shown?.withNames) projects = sources.projects?.() ?? [];
     const text = await registry.metrics();
     return shown?.withNames ? `${text}\n${await named.metrics()}` : text;
   };
 }
 
-async function figuresOf(sources: MetricSources, withNames: boolean): Promise<Figures> {
+async function figuresOf(sources: MetricSources): Promise<Figures> {
   return {
     status: (await sources.status?.()) ?? { problems: [], volumes: [] },
     build: sources.identity?.build ?? "",
-    traffic: (withNames && sources.traffic?.()) || [],
+    traffic: sources.traffic?.() ?? [],
     diskHealth: sources.diskHealth?.() ?? null,
   };
 }
