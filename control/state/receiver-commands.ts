@@ -8,7 +8,7 @@ import { reachableAddress, shortName } from "./values.ts";
 
 /** The commands about receivers of notifications. control/notify/ sends the messages. */
 
-export const receiversMax = 16;
+const receiversMax = 16;
 const recipientsMax = 16;
 const announcedMax = 1024;
 /** The longest text in an announcement or a failure. */

@@ -25,7 +25,7 @@ export interface DiskHealth {
   readonly disks: DiskReport[];
 }
 
-export function healthFilePath(): string {
+function healthFilePath(): string {
   return process.env.ENDISK_DISK_HEALTH_FILE ?? "/var/lib/endisk-disk-health/disks.json";
 }
 
