@@ -227,6 +227,7 @@ test("a used join token serves retries only until its brick starts, or is remove
     if (ending === "starts") people.announce(4, 1);
     else people.ok(removal);
     assert.equal(people.refused(join), "token_refused", ending);
+    assert.deepEqual(people.state.joinTokens, {}, ending);
   }
 });
 

@@ -18,7 +18,7 @@ import { devicePathOf } from "./multipath-config.ts";
 
 const unitFolder = "/etc/systemd/system";
 
-export function bootUnitOf(volume: string): string {
+function bootUnitOf(volume: string): string {
   return `endisk-attach-${volume}.service`;
 }
 

@@ -35,7 +35,7 @@ const mapMsMax = 120_000;
 const otherPathsMsMax = 10_000;
 const pollMs = 500;
 
-export const installAdvice =
+const installAdvice =
   "install open-iscsi and multipath-tools (on RHEL: iscsi-initiator-utils and device-mapper-multipath)";
 
 /** Throws unless open-iscsi is installed and multipathd runs. It changes nothing. */

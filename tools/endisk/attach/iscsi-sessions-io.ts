@@ -61,7 +61,7 @@ const nodeSettings = {
   "node.session.reopen_max": 0,
 };
 
-export function ifaceOf({ wwn }: Pick<Disk, "wwn">): string {
+function ifaceOf({ wwn }: Pick<Disk, "wwn">): string {
   return `endisk-${wwn}`;
 }
 
