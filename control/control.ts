@@ -33,7 +33,7 @@ import type { CommandResult } from "./state/command-result.ts";
 import type { Command, CommandId } from "./state/commands.ts";
 import { applyEntry } from "./state/committed-entry.ts";
 import type { EventLog } from "./state/events.ts";
-import { levelTooLow } from "./state/levels.ts";
+import { levelTooLow, levelUnknown } from "./state/levels.ts";
 import { decodeSnapshot, emptyMachine, encodeSnapshot } from "./state/replicated-machine.ts";
 import { spaceRefusal } from "./state/state-size.ts";
 import { earlyRefusal } from "./state/unit-commands.ts";
@@ -159,7 +159,8 @@ export class Control {
     this.#proposals = new Proposals(host, raft);
     const proposals = this.#proposals;
     const refusal = (id: CommandId, command: Command) => {
-      const message = levelTooLow(this.state(), command, this.#levels.commands);
+      const { commands, newest } = this.#levels;
+      const message = levelTooLow(this.state(), command, commands) ?? levelUnknown(command, newest);
       if (message !== null) return { code: "not_now", message } as const;
       return spaceRefusal(this.#stateBytes, command) ?? earlyRefusal(this.state(), id, command);
     };

@@ -21,6 +21,15 @@ export function levelTooLow(
   return `${type} needs feature level ${needed}, and the cluster is at ${level}: upgrade every brick first`;
 }
 
+/** No brick proposes a level above `newest`, that of its own build: it would stop at that entry. */
+export function levelUnknown(
+  { type, expect }: { readonly type: string; readonly expect?: unknown },
+  newest: number,
+): string | null {
+  if (type !== "raiseLevel" || Number(expect) < newest) return null;
+  return `this build knows feature levels up to ${newest}: upgrade every brick first`;
+}
+
 function raiseLevel(state: ClusterState, { expect }: CommandOf<"raiseLevel">): Applied {
   const { level } = state;
   if (level !== expect) return refuse(state, "stale", `the feature level is ${level} already`);
