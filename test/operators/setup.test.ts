@@ -129,7 +129,9 @@ test("a machine adds a disk without a token, but not a brick of another cluster"
     `mkdir /srv/other; endisk init --data /srv/other ${addresses.replaceAll(".2:", ".3:")}`,
   );
   await refused([witness, "/srv/other --join 10.0.0.1"], exitCode.conflict, /than 10.0.0.1:3280/);
-  await b.sh("rm -r /srv/disk2/*");
+  await b.sh("rm -r /srv/disk2/*; ln -s /etc/hostname /srv/disk2/brick.pid");
+  await refused([b, "/srv/disk2"], exitCode.conflict, /brick.pid was not left by an earlier setup/);
+  await b.sh("rm /srv/disk2/brick.pid; chown endisk: /srv/disk2");
   assert.match(await succeeds(b, "/srv/disk2", ""), /4 bricks on 2 machines/);
 });
 

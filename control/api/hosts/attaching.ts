@@ -59,7 +59,9 @@ export function attachingAt(deps: AttachingDeps): Attaching {
       const who = "tokenId" in details ? `attach token ${details.tokenId}` : `host ${host}`;
       const fields = { action: details.action, host };
       const outcome = reply.ok ? "ok" : reply.fault.code;
-      await node.auditLog.record({ who, from, action, fields, outcome });
+      // With a role, the entry is outside the share of the log that strangers can use up.
+      const role = reply.ok ? ({ role: "operator" } as const) : {};
+      await node.auditLog.record({ who, ...role, from, action, fields, outcome });
     }
     const text = Buffer.from(JSON.stringify(reply));
     const sealed = sealGrant(key, nonce, deps.random(sealIvBytes), text);

@@ -1,4 +1,4 @@
-import { readdirSync } from "node:fs";
+import { lstatSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { readSecret } from "../../../control/api/api-secret-io.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
@@ -78,8 +78,12 @@ export function findCluster(options: ClusterOptions): FoundCluster {
 
 /** The bricks in the folder that was given, else in the default folder, else the installed ones. */
 export function bricksHere({ data }: ClusterOptions): string[] {
-  const bricks = bricksUnder(data ?? dataFolderDefault);
-  return bricks.length > 0 || data !== undefined ? bricks : installedBricks().flatMap(bricksUnder);
+  if (data !== undefined) return bricksUnder(data);
+  const bricks = bricksUnder(dataFolderDefault);
+  const installed = installedBricks();
+  // Another user's ./endisk-data must not divert root's commands from the machine's own cluster.
+  const isOwn = bricks.length > 0 && lstatSync(dataFolderDefault).uid === process.getuid?.();
+  return isOwn || installed.length === 0 ? bricks : installed.flatMap(bricksUnder);
 }
 
 /** The folder of a brick that was removed or left out keeps its old secret after a rotation. */

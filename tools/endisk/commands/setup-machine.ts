@@ -9,6 +9,7 @@ import { failureDomain } from "../../../control/state/values.ts";
 import { askLine } from "../client/ask-line-io.ts";
 import type { JoinOptions } from "../command-line/brick-options.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { failureOf } from "../command-line/failure.ts";
 import {
   brickCapacityMin,
   capacitySchema,
@@ -26,7 +27,7 @@ import {
 } from "../data-folder/brick-identity-io.ts";
 import { findingsText } from "../doctor/findings.ts";
 import { examineMachine } from "../doctor/machine-io.ts";
-import { pidFileIn, takePidFile } from "../server/pid-file-io.ts";
+import { pidFileHolder, pidFileIn, takePidFile } from "../server/pid-file-io.ts";
 import { requireSpace } from "../server/start-space-io.ts";
 import {
   type Addresses,
@@ -36,7 +37,7 @@ import {
   nextAddresses,
   requireOpenPorts,
 } from "../setup/addresses-io.ts";
-import { checkedFolders, requireReachable } from "../setup/folders-io.ts";
+import { checkedFolders, claimFolder, requireReachable } from "../setup/folders-io.ts";
 import {
   installBrick,
   requireNotFailed,
@@ -88,7 +89,7 @@ export async function setUpMachine(given: readonly string[], options: SetupOptio
   if (given.length === 0) mkdirSync(witnessFolder, { recursive: true, mode: 0o755 });
   const folders = checkedFolders(given.length === 0 ? [witnessFolder] : given, installedBricks());
   folders.forEach(requireReachable);
-  const members = [...new Set([...installedBricks(), ...folders])].filter(hasBrick);
+  const members = [...new Set([...otherBricks(), ...folders.filter(hasBrick)])];
   await requireOneCluster(members, join);
   if (options.witness && members.some((folder) => !readIdentity(folder)!.witness)) {
     throw new UsageError(
@@ -134,15 +135,30 @@ function withPort(option: string, given: string, port: number): string {
 const hasBrick = (folder: string) => readIdentity(folder) !== null;
 const numberIn = (folder: string) => readIdentity(folder)!.number;
 
+/** The installed bricks, running ones first: others may have been removed, or have a dead disk. */
+function otherBricks(): string[] {
+  const readable = installedBricks().filter((folder) => {
+    try {
+      return hasBrick(folder);
+    } catch (error) {
+      sayNote(`the brick in ${folder} is left out: ${failureOf(error).text}`);
+      return false;
+    }
+  });
+  const running = readable.filter((folder) => pidFileHolder(pidFileIn(folder)) !== null);
+  return [...new Set([...running, ...readable])];
+}
+
 /** Throws if the machine's bricks are of several clusters, or not of the one at `join`. */
 async function requireOneCluster(members: readonly string[], join: string | null): Promise<void> {
   const [first] = members;
   if (first === undefined) return;
-  const { clusterId } = readIdentity(first)!;
+  const { clusterId, peers } = readIdentity(first)!;
   const stranger = members.find((folder) => readIdentity(folder)!.clusterId !== clusterId);
   if (stranger !== undefined) throw otherCluster(stranger, `the brick in ${first}`);
-  if (join === null) return;
-  await askPatiently({ data: first, api: join }, "GET /v1/bricks").catch((error: unknown) => {
+  // A brick that is known to be of this cluster need not answer: it may be waiting for this machine.
+  if (join === null || peers.some(({ apiAddress }) => apiAddress === join)) return;
+  await ask({ data: first, api: join }, "GET /v1/bricks").catch((error: unknown) => {
     const isRefused = error instanceof CommandError && error.exit === exitCode.refused;
     throw isRefused ? otherCluster(first, join) : error;
   });
@@ -243,7 +259,11 @@ function givenToken({ tokenFile }: SetupOptions): JoinToken {
 async function ownInvitation(data: string, uses: number): Promise<Invitation> {
   const { token } = await ask({ data }, "POST /v1/join-tokens", { uses, minutes: 10 });
   const { items } = await ask({ data }, "GET /v1/bricks");
-  const own = items.find(({ number }) => number === numberIn(data))!;
+  const own = items.find(({ number }) => number === numberIn(data));
+  if (own === undefined) {
+    const how = `run \`systemctl disable --now ${shellUnit(data)}\`, and repeat this with --join`;
+    throw new CommandError(exitCode.conflict, `the brick in ${data} was removed: ${how}`);
+  }
   const up = items.filter(({ reachable }) => reachable);
   const remote = up
     .filter(({ machine }) => machine !== own.machine)
@@ -263,6 +283,7 @@ async function makeBrick(brick: NewBrick, invitation: Invitation | null, options
     ...(witness && { witness }),
   };
   const usual = brickOptions({ data, ...addresses, ...(domain !== undefined && { domain }) });
+  claimFolder(data);
   const pidFile = await takePidFile(pidFileIn(data));
   try {
     await establishIdentity({ ...usual, capacityBytes, join, init: join === null, log: () => {} });

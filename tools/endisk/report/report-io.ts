@@ -49,7 +49,8 @@ export async function writeReport(file: string, options: ClusterOptions): Promis
 }
 
 async function pack(texts: ReadonlyMap<string, string>, path: string): Promise<void> {
-  fs.writeFileSync(path, "", { flag: "wx", mode: 0o600 });
+  // It is opened only once, because the owner of its folder could replace it by a link.
+  const output = fs.openSync(path, "wx", 0o600);
   let scratch: string | undefined;
   try {
     scratch = fs.mkdtempSync(join(tmpdir(), "endisk-report-"));
@@ -58,11 +59,14 @@ async function pack(texts: ReadonlyMap<string, string>, path: string): Promise<v
       fs.mkdirSync(dirname(file), { recursive: true });
       fs.writeFileSync(file, `${text.trimEnd()}\n`);
     }
-    await outputOf(runProgram, "tar", ["-czf", path, "-C", scratch, topFolder]);
+    const archive = join(scratch, "archive");
+    await outputOf(runProgram, "tar", ["-czf", archive, "-C", scratch, topFolder]);
+    fs.writeFileSync(output, fs.readFileSync(archive));
   } catch (error) {
     fs.rmSync(path);
     throw error;
   } finally {
+    fs.closeSync(output);
     if (scratch !== undefined) fs.rmSync(scratch, { recursive: true });
   }
 }

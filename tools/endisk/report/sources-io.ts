@@ -1,11 +1,10 @@
 import { readFile } from "node:fs/promises";
-import { join } from "node:path";
 import { buildVersion } from "../../../brick/build-version-io.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { sendWithSecret } from "../../../control/api/client/http-client-io.ts";
 import { type ClusterOptions, findCluster } from "../client/find-cluster-io.ts";
-import { identityFileName } from "../data-folder/brick-identity-io.ts";
+import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { examine, foldersToExamine } from "../doctor/examine-io.ts";
 import { verdictText } from "../doctor/findings.ts";
 import { outputOf, runProgram } from "../system/run-program-io.ts";
@@ -42,11 +41,22 @@ export async function collectMachine(collect: Collect, { data }: ClusterOptions)
   }
   for (const [index, folder] of folders.entries()) {
     const name = `machine/folder-${index + 1}`;
-    await collect(`${name}.json`, () => readFile(join(folder, identityFileName), "utf8"));
+    await collect(`${name}.json`, async () => identityIn(folder));
     await collect(`${name}.txt`, () =>
       outputOf(runProgram, "ls", ["-la", "--", folder, `${folder}/store`]),
     );
   }
+}
+
+/** Never the file's own text, or an error that quotes it: it could be a link to a secret. */
+function identityIn(folder: string): object {
+  try {
+    const identity = readIdentity(folder);
+    if (identity !== null) return identity;
+  } catch {
+    throw new Error(`the brick's identity in ${folder} is damaged, or cannot be read`);
+  }
+  throw new Error(`${folder} holds no brick`);
 }
 
 /** The library runs shell commands, so it gets no arguments. Serial numbers are left out. */

@@ -1,5 +1,5 @@
-import { readdirSync, realpathSync, statSync } from "node:fs";
-import { dirname } from "node:path";
+import { chmodSync, chownSync, lstatSync, readdirSync, realpathSync, statSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { secretFileName } from "../../../control/api/api-secret-io.ts";
 import { listText } from "../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
@@ -55,6 +55,25 @@ export function requireReachable(folder: string): void {
   for (let outer = dirname(folder); outer !== "/"; outer = dirname(outer)) {
     if ((statSync(outer).mode & 0o001) !== 0) continue;
     throw new UsageError(`the user endisk cannot reach ${folder}: run \`chmod o+x ${outer}\``);
+  }
+}
+
+/**
+ * Makes an empty folder root's alone, before root writes a new brick's files there. Its earlier
+ * owner may have left a link to another file, or a cluster secret of that owner's choice.
+ */
+export function claimFolder(folder: string): void {
+  chownSync(folder, 0, 0);
+  chmodSync(folder, 0o700);
+  requireEmpty(folder);
+  for (const name of readdirSync(folder).filter((found) => found !== "lost+found")) {
+    const path = join(folder, name);
+    const file = lstatSync(path);
+    if (file.isFile() && file.uid === 0 && file.nlink === 1) continue;
+    throw new CommandError(
+      exitCode.conflict,
+      `${path} was not left by an earlier setup: remove it`,
+    );
   }
 }
 
