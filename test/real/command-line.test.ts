@@ -343,7 +343,15 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
   const headers = { authorization: `Bearer ${token}` };
   for (const [command, route, path = route.slice("GET ".length)] of listings) {
     const compare = async () => {
-      const printed = parseSteady(await cluster.endisk(...command.split(" "), "--json"));
+      const { code, output } = await endisk(
+        ...command.split(" "),
+        "--json",
+        "--data",
+        cluster.data,
+      );
+      // The only brick can never stop.
+      assert.equal(code, command.includes("can-stop") ? 8 : 0, output);
+      const printed = parseSteady(output);
       const reply = await fetch(`http://${cluster.api(1)}${path}`, { headers });
       assert.deepEqual(printed, parseSteady(await reply.text()));
       assert.notEqual(printed.items?.length, 0, command);

@@ -90,6 +90,8 @@ test(`any command line is carried out or refused with a reason: SEED=${seed}`, a
     if (["repository confirm", "completion", "complete"].includes(name)) continue;
     // Skip the commands that examine this machine, which takes a second each time.
     if (["doctor", "report"].includes(name)) continue;
+    // These would change this machine, so test/operators runs them in machines of their own.
+    if (["setup", "attach", "detach", "disk-health"].includes(name)) continue;
     for (let count = 0; count < linesEach; count += 1) {
       const endisk = endiskCommands();
       const reader = readersOnly[name];
