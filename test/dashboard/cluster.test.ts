@@ -156,6 +156,7 @@ test("an admin makes a project and its user, who manages that project and sees n
     await own.getByRole("button", { name: "Create volume" }).click();
   };
   await create("films");
+  await own.getByText("Without END's package").click();
   await own.getByText("No host may use films yet").waitFor();
   for (const place of ["/", "/volumes", "/volumes/films", "/hosts", "/events", "/bricks"]) {
     await own.goto(at(1, place));
