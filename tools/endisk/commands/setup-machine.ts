@@ -156,7 +156,7 @@ async function requireOneCluster(members: readonly string[], join: string | null
   const { clusterId, peers } = readIdentity(first)!;
   const stranger = members.find((folder) => readIdentity(folder)!.clusterId !== clusterId);
   if (stranger !== undefined) throw otherCluster(stranger, `the brick in ${first}`);
-  // A brick that is known to be of this cluster need not answer: it may be waiting for this machine.
+  // A known brick of this cluster need not answer: it may be waiting for this machine.
   if (join === null || peers.some(({ apiAddress }) => apiAddress === join)) return;
   await ask({ data: first, api: join }, "GET /v1/bricks").catch((error: unknown) => {
     const isRefused = error instanceof CommandError && error.exit === exitCode.refused;
