@@ -129,12 +129,17 @@ const uncounted = {
   isFinal: false,
 };
 
+/** The bricks that may hold chunks. Spares and bricks that have never started hold none. */
+export function dataBricks({ bricks }: ClusterState): BrickRecord[] {
+  return Object.values(bricks).filter(
+    (brick) => mayHoldChunks(brick) && brick.status !== "joining" && !brick.spare,
+  );
+}
+
 /** Bricks that may hold chunks, but do not answer. */
-export function downBricks({ bricks }: ClusterState): number[] {
-  const holds = (brick: BrickRecord) =>
-    mayHoldChunks(brick) && brick.status !== "joining" && !brick.spare;
-  return Object.values(bricks)
-    .filter((brick) => holds(brick) && !isReachable(brick))
+export function downBricks(state: ClusterState): number[] {
+  return dataBricks(state)
+    .filter((brick) => !isReachable(brick))
     .map(({ number }) => number);
 }
 

@@ -1,9 +1,9 @@
 import { isReachable } from "../../brick/cluster/cluster-state.ts";
-import { mayHoldChunks } from "../../brick/cluster/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { bricksText, counted, isAre, listText } from "../state/counted-text.ts";
 import { liveMembers, replicasNow } from "../state/shard-commands.ts";
 import {
+  dataBricks,
   downBricks,
   type Facts,
   hasDataOnlyOn,
@@ -14,8 +14,8 @@ import {
 
 /**
  * A rolling restart is safe only if each stop waits until the cluster has recovered from the one
- * before. That all bricks are up is not enough: one that has just returned may still lack the map
- * records and the copies of what was written meanwhile.
+ * before. A brick counts as up as soon as it returns. But it may still lack the map records and
+ * chunks that hosts wrote while it was down.
  */
 
 const namesMax = 8;
@@ -73,9 +73,7 @@ function mapObstacles({ state }: Facts, gone: readonly BrickNumber[]): string[] 
 
 function dataObstacles(facts: Facts, gone: readonly BrickNumber[]): string[] {
   const { state, stats } = facts;
-  const holders = Object.values(state.bricks).filter(
-    (brick) => mayHoldChunks(brick) && !brick.spare && brick.status !== "joining",
-  );
+  const holders = dataBricks(state);
   if (!holders.some(({ number }) => gone.includes(number))) return [];
   const lacking = holders.filter((brick) => !isReachable(brick) || mayLackChunks(facts, brick));
   const weak = holders

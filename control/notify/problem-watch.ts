@@ -7,8 +7,8 @@ import { noteCharactersMax } from "../state/receiver-commands.ts";
  * decides when a receiver gets a message. It compares the problems of `endisk status` with those
  * that the receiver was told of, so a failed delivery needs no queue: the difference remains.
  *
- *     seen ──lasts afterMs──▶ announced ──absent for the settling time──▶ resolved
- *       └──absent for the settling time──▶ forgotten
+ * A problem is announced when it has lasted for `afterMs`. It ends when it has been absent for the
+ * settling time. The receiver hears of that end only if the problem was announced.
  *
  * The settling time is a quarter of `afterMs`. A shorter absence changes nothing, so a problem
  * that flaps is announced once. Changes that happen together share one message.

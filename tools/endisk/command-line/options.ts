@@ -152,6 +152,14 @@ export function addressHere(text: string): string {
   return addressText(endpointHere(parseAddress(text)));
 }
 
+export const apiPortDefault = 3280;
+
+/** Adds `port` to a host that has none. An IPv6 address may come without brackets. */
+export function withDefaultPort(given: string, port: number): string {
+  const whole = [given, `${given}:${port}`, `[${given}]:${port}`];
+  return whole.find((candidate) => readAddress(candidate) !== null) ?? given;
+}
+
 /** Like the endpoint schemas, but these return normalised text. */
 export const addressSchema = endpointSchema.transform(addressText);
 export const reachedAddressSchema = reachedEndpointSchema.transform(addressText);

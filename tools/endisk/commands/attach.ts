@@ -1,5 +1,4 @@
 import type { Command } from "commander";
-import { readAddress } from "../../../brick/rpc/address.ts";
 import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
 import { parseAttachToken } from "../../../control/api/attach-protocol.ts";
 import { counted } from "../../../control/state/counted-text.ts";
@@ -12,17 +11,17 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import {
   addressHere,
   addressSchema,
+  apiPortDefault,
   parseOption,
   tokenMinutesSchema,
   UsageError,
+  withDefaultPort,
 } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { runProgram } from "../system/run-program-io.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 
 type AttachOptions = AdminOptions & { from?: string; tokenFile?: string };
-
-const apiPortDefault = 3280;
 
 const attachHelp = `
 It needs root, systemd, open-iscsi and multipath-tools. Example:
@@ -110,8 +109,7 @@ async function attach(given: string, options: AttachOptions): Promise<void> {
 
 /** Accepts HOST, HOST:PORT, and an IPv6 address with or without brackets. */
 function apiAddressOf(given: string): string {
-  const whole = [given, `${given}:${apiPortDefault}`, `[${given}]:${apiPortDefault}`];
-  const text = whole.find((candidate) => readAddress(candidate) !== null) ?? given;
+  const text = withDefaultPort(given, apiPortDefault);
   return addressHere(parseOption("--from", text, addressSchema));
 }
 

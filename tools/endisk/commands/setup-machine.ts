@@ -1,6 +1,6 @@
 import { mkdirSync, statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { addressText, parseAddress, readAddress } from "../../../brick/rpc/address.ts";
+import { parseAddress } from "../../../brick/rpc/address.ts";
 import { blockedAmong } from "../../../control/api/blocked-ports-io.ts";
 import { type JoinToken, parseJoinToken } from "../../../control/api/join-token.ts";
 import { isLoopback } from "../../../control/state/access.ts";
@@ -17,6 +17,7 @@ import {
   parseOptional,
   reachedAddressSchema,
   UsageError,
+  withDefaultPort,
 } from "../command-line/options.ts";
 import { sayLine, sayNote } from "../command-line/output-io.ts";
 import {
@@ -127,9 +128,7 @@ function checkedJoin(folders: readonly string[], options: SetupOptions): string 
 
 /** Parses HOST:PORT, or a host alone. */
 function withPort(option: string, given: string, port: number): string {
-  const host = given.replace(/^\[(.*)\]$/, "$1");
-  const text = readAddress(given) === null ? addressText({ host, port }) : given;
-  return parseOption(option, readAddress(text) === null ? given : text, reachedAddressSchema);
+  return parseOption(option, withDefaultPort(given, port), reachedAddressSchema);
 }
 
 const hasBrick = (folder: string) => readIdentity(folder) !== null;

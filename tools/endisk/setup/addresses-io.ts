@@ -11,7 +11,7 @@ import { whyUnreached } from "../../../control/api/client/unreached.ts";
 import type { JoinToken } from "../../../control/api/join-token.ts";
 import { askLine } from "../client/ask-line-io.ts";
 import { CommandError, exitCode, exitOfFault } from "../command-line/exit-codes.ts";
-import { outerHosts, UsageError } from "../command-line/options.ts";
+import { apiPortDefault, outerHosts, UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { requireFree } from "../data-folder/free-address-io.ts";
 
@@ -20,7 +20,7 @@ import { requireFree } from "../data-folder/free-address-io.ts";
 /** Each HOST:PORT. */
 export type Addresses = Record<"listen" | "portal" | "api", string>;
 
-export const defaultPorts = { listen: 3320, portal: 3260, api: 3280 } as const;
+export const defaultPorts = { listen: 3320, portal: 3260, api: apiPortDefault } as const;
 
 /** The address of the first machine. If it has several, a person has to choose. */
 export function chooseHost(): string {
