@@ -7,7 +7,7 @@ import { ClusterClock } from "./membership/cluster-clock.ts";
 import type { Keepalive, KeepaliveAnswer } from "./membership/keepalive.ts";
 import {
   arrivalCommand,
-  awaitsWitness,
+  awaitsSurvivor,
   type BrickTracker,
   changedVolumes,
   completedVolumes,
@@ -200,7 +200,7 @@ export class Leadership {
     }
     const { reportsVersion } = this.#tracker;
     if (!recordKeepalive(this.#tracker, from, keepalive, this.#nowMs())) return;
-    this.#clusterTime.witness(from, keepalive, this.#nowMs());
+    this.#clusterTime.noteReading(from, keepalive, this.#nowMs());
     for (const command of shortageCommands(this.#tracker, this.#deps.state(), from)) {
       this.#decideIfValid(command);
     }
@@ -217,7 +217,7 @@ export class Leadership {
   async #admitBrick(from: BrickNumber, command: Command): Promise<KeepaliveAnswer | null> {
     const nowMs = this.#nowMs();
     const starts = command.type === "announceBrick";
-    if (starts && awaitsWitness(this.#tracker, this.#deps.state(), nowMs)) {
+    if (starts && awaitsSurvivor(this.#tracker, this.#deps.state(), nowMs)) {
       return refusal("coming_up", "bricks that ran before are to be heard first");
     }
     if (this.#tracker.goingDown.has(from) || this.#admitting.has(from)) {

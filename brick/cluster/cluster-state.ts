@@ -182,7 +182,7 @@ export interface BrickRecord {
    * True if this brick has restarted and no brick that stayed up has been heard from since, which
    * means that the whole cluster may have lost power.
    */
-  readonly unwitnessed: boolean;
+  readonly isPowerInDoubt: boolean;
   /** Set if the brick started from an old copy of its folder. It may lack chunks until refilled. */
   readonly setBack?: { readonly boot: number; readonly isRefilled: boolean };
 }

@@ -14,7 +14,7 @@ export const unconfirmedMsMax = 2000;
 /** How far a reading may be behind the majority's. It exceeds the usual delay of a keepalive. */
 const laggingMsMax = 1000;
 
-interface Witness {
+interface Reading {
   readonly boot: number;
   /** The cluster time minus the brick's clock. */
   readonly offsetMs: number;
@@ -26,7 +26,7 @@ interface Witness {
 export class ClusterClock {
   readonly #self: BrickNumber;
   readonly #voters: () => readonly BrickNumber[];
-  readonly #witnesses = new Map<BrickNumber, Witness>();
+  readonly #readings = new Map<BrickNumber, Reading>();
   readonly #begun: { readonly atMs: number; readonly nowMs: number };
   /** The latest time that a majority has confirmed. */
   #confirmedMs: number;
@@ -43,18 +43,22 @@ export class ClusterClock {
   }
 
   /** Notes that a brick's clock read `sentMs`. */
-  witness(brick: BrickNumber, { boot, sentMs }: { boot: number; sentMs: number }, nowMs: number) {
-    const known = this.#witnesses.get(brick);
+  noteReading(
+    brick: BrickNumber,
+    { boot, sentMs }: { boot: number; sentMs: number },
+    nowMs: number,
+  ) {
+    const known = this.#readings.get(brick);
     const readMs = known?.boot === boot ? sentMs + known.offsetMs : this.timeMs(nowMs);
     // A slow clock is pulled along, or the time would stall once the majority depends on it.
     const timeMs = Math.max(readMs, this.#confirmedMs - laggingMsMax);
-    this.#witnesses.set(brick, { boot, offsetMs: timeMs - sentMs, timeMs });
+    this.#readings.set(brick, { boot, offsetMs: timeMs - sentMs, timeMs });
   }
 
   timeMs(nowMs: number): number {
     const ownMs = this.#begun.atMs + nowMs - this.#begun.nowMs;
     const readings = this.#voters()
-      .map((voter) => (voter === this.#self ? ownMs : (this.#witnesses.get(voter)?.timeMs ?? 0)))
+      .map((voter) => (voter === this.#self ? ownMs : (this.#readings.get(voter)?.timeMs ?? 0)))
       .sort((a, b) => b - a);
     const majorityMs = readings[Math.floor(readings.length / 2)] ?? 0;
     this.#confirmedMs = Math.max(this.#confirmedMs, majorityMs);

@@ -315,7 +315,7 @@ export class LineageGuard implements Network {
    * Handles a report that this brick was seen at another address. If it is still seen there after
    * this process started, the brick has not moved: this process is a duplicate, and exits.
    */
-  #noteElsewhere(witness: BrickNumber, { seen, seenAgoMs }: LineageReport): void {
+  #noteElsewhere(reporter: BrickNumber, { seen, seenAgoMs }: LineageReport): void {
     const { host, inquiries, address, refuse } = this.#deps;
     const nowMs = host.clock.nowMs();
     const seenMs = nowMs - seenAgoMs!;
@@ -326,8 +326,8 @@ export class LineageGuard implements Network {
     const { brick } = this.#store!.superblock;
     const why = `brick ${brick} is running at ${seen!.address}, and this folder is a copy of it; to add a brick, join with an empty folder`;
     const notice = encodeReport({ own: null, seen: null, seenAgoMs: null, refusedAt: address });
-    const at = this.#peer(witness).askedAt;
-    const notified = at === null ? null : inquiries.ask(witness, at, notice, inquiryTimeoutMs);
+    const at = this.#peer(reporter).askedAt;
+    const notified = at === null ? null : inquiries.ask(reporter, at, notice, inquiryTimeoutMs);
     this.#end(Promise.resolve(notified), () => refuse(why));
   }
 

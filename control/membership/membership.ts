@@ -225,7 +225,8 @@ export function membershipCommands(
   if (nowMs - tracker.checkedMs > timing.keepaliveEveryMs) tracker.missesCountFromMs = nowMs;
   tracker.checkedMs = nowMs;
   const commands: Command[] = [];
-  if (mayHaveLostPower(state) && hasWitness(tracker, state)) commands.push({ type: "witness" });
+  if (mayHaveLostPower(state) && hasSurvivor(tracker, state))
+    commands.push({ type: "ruleOutPowerLoss" });
   for (const brick of Object.values(state.bricks)) {
     const { number } = brick;
     const newest = tracker.heard.get(number);
@@ -279,7 +280,7 @@ export function arrivalCommand(
     cut,
     discarded,
     ...(setBackBoot !== undefined && { setBackBoot }),
-    witnessed: hasWitness(tracker, state),
+    hasSurvivor: hasSurvivor(tracker, state),
   };
 }
 
@@ -287,26 +288,26 @@ export function arrivalCommand(
  * Whether to delay recording a brick's restart. Another brick that kept running may yet send a
  * keepalive, which would rule out a cluster-wide power loss (afterPowerLoss in unit-commands.ts).
  */
-export function awaitsWitness(tracker: BrickTracker, state: ClusterState, nowMs: number): boolean {
+export function awaitsSurvivor(tracker: BrickTracker, state: ClusterState, nowMs: number): boolean {
   const { keepaliveEveryMs, missedRounds } = tracker.timing;
   if (nowMs - tracker.sinceMs >= keepaliveEveryMs * missedRounds) return false;
-  if (hasWitness(tracker, state)) return false;
+  if (hasSurvivor(tracker, state)) return false;
   const ranBefore = Object.values(state.bricks).filter(
-    (brick) => isReachable(brick) && !brick.unwitnessed && brick.number !== tracker.self.brick,
+    (brick) => isReachable(brick) && !brick.isPowerInDoubt && brick.number !== tracker.self.brick,
   );
   // Wait only for bricks not heard from yet. Any that was heard from has restarted too.
   return ranBefore.some((brick) => !tracker.heard.has(brick.number));
 }
 
 /**
- * Whether a cluster-wide power loss is ruled out. That takes a witness: a brick (this leader, or
+ * Whether a cluster-wide power loss is ruled out. That takes a survivor: a brick (this leader, or
  * one that sent a keepalive) that has not restarted since a power loss was last ruled out.
  */
-function hasWitness(tracker: BrickTracker, state: ClusterState): boolean {
+function hasSurvivor(tracker: BrickTracker, state: ClusterState): boolean {
   const heard = [...tracker.heard].map(([brick, { boot }]) => ({ brick, boot }));
   return [tracker.self, ...heard].some(({ brick: number, boot }) => {
     const brick = brickOf(state, number);
-    return isReachable(brick) && !brick!.unwitnessed && brick!.boot === boot;
+    return isReachable(brick) && !brick!.isPowerInDoubt && brick!.boot === boot;
   });
 }
 

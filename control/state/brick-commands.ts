@@ -112,7 +112,7 @@ export const brickCommands = {
     /** The brick was `failed`, and has durably dropped its replicas of the map. */
     discarded: z.boolean(),
     /** True if another brick is known to have kept running, which rules out a total power loss. */
-    witnessed: z.boolean(),
+    hasSurvivor: z.boolean(),
   }),
   /** A brick that started from an older copy of its folder has all its chunks again. */
   noteRefilled: plainCommand(noteRefilled, { number: brickNumber, boot: counter }),
@@ -176,7 +176,7 @@ export function newBrick(number: BrickNumber, report: NewBrickReport): BrickReco
     health: noHealth,
     downSinceMs: 0,
     absences: 0,
-    unwitnessed: false,
+    isPowerInDoubt: false,
   };
 }
 
@@ -287,7 +287,7 @@ function announceBrick(state: ClusterState, command: CommandOf<"announceBrick">)
     capacityBytes: command.capacityBytes,
     downSinceMs: 0,
     moving: brick.status === "draining" && brick.moving,
-    unwitnessed: restarted ? !command.witnessed : brick.unwitnessed,
+    isPowerInDoubt: restarted ? !command.hasSurvivor : brick.isPowerInDoubt,
     health: restarted ? noHealth : brick.health,
   };
   // A failed brick returns empty, as its data was rebuilt elsewhere, so rebalancing refills it.

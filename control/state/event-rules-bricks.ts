@@ -213,20 +213,20 @@ function isNewBoot(before: ClusterState, after: ClusterState, number: number): b
 
 /**
  * Whether this command establishes that all bricks were off at once, as opposed to one that shows
- * that a brick kept running. Both clear `unwitnessed`; see `afterPowerLoss` in unit-commands.ts.
+ * that a brick kept running. Both clear `isPowerInDoubt`; see `afterPowerLoss` in unit-commands.ts.
  */
 function wereAllOff(before: ClusterState, after: ClusterState, command: Command): boolean {
-  if (command.type === "witness" || isInDoubt(Object.values(after.bricks))) return false;
+  if (command.type === "ruleOutPowerLoss" || isInDoubt(Object.values(after.bricks))) return false;
   if (command.type !== "announceBrick") return isInDoubt(Object.values(before.bricks));
-  const { number, witnessed } = command;
+  const { number, hasSurvivor } = command;
   const others = Object.values(before.bricks).filter((brick) => brick.number !== number);
   if (isInDoubt(others)) return true;
-  if (isNewBoot(before, after, number)) return !witnessed;
-  return before.bricks[number]!.unwitnessed;
+  if (isNewBoot(before, after, number)) return !hasSurvivor;
+  return before.bricks[number]!.isPowerInDoubt;
 }
 
 function isInDoubt(bricks: readonly BrickRecord[]): boolean {
-  return bricks.some((brick) => brick.unwitnessed);
+  return bricks.some((brick) => brick.isPowerInDoubt);
 }
 
 function onBrick(

@@ -114,24 +114,24 @@ test("a brick's truncated log and a change of Raft voters are logged as events",
 
 test("a cold start is logged once, when the last brick has restarted", () => {
   const cluster = new TestCluster(2);
-  const first = said(cluster, announcement(1, 2, { witnessed: false }));
+  const first = said(cluster, announcement(1, 2, { hasSurvivor: false }));
   assert.deepEqual(first, ["brick_restarted/info: brick 1 has restarted (boot 2)"]);
-  const last = said(cluster, announcement(2, 2, { witnessed: false }));
+  const last = said(cluster, announcement(2, 2, { hasSurvivor: false }));
   assert.deepEqual(last.slice(1), [
     "cold_start/info: all bricks were off at once: the cluster has restarted",
   ]);
 });
 
 test("a restart of the only brick is logged as a cold start", () => {
-  const lines = said(new TestCluster(1), announcement(1, 2, { witnessed: false }));
+  const lines = said(new TestCluster(1), announcement(1, 2, { hasSurvivor: false }));
   assert.match(lines[1]!, /^cold_start/);
 });
 
 test("restarts are not logged as a cold start if another brick kept running", () => {
   const cluster = new TestCluster(3);
-  said(cluster, announcement(1, 2, { witnessed: false }));
-  assert.deepEqual(said(cluster, { type: "witness" }), []);
-  assert.equal(said(cluster, announcement(2, 2, { witnessed: true })).length, 1);
+  said(cluster, announcement(1, 2, { hasSurvivor: false }));
+  assert.deepEqual(said(cluster, { type: "ruleOutPowerLoss" }), []);
+  assert.equal(said(cluster, announcement(2, 2, { hasSurvivor: true })).length, 1);
 });
 
 test("crossing a space threshold is logged with hysteresis, and a full brick is logged", () => {

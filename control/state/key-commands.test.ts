@@ -33,8 +33,8 @@ const erase = {
 
 function started(): TestCluster {
   const cluster = new TestCluster(3);
-  if (Object.values(cluster.state.bricks).some((brick) => brick.unwitnessed)) {
-    cluster.ok({ type: "witness" });
+  if (Object.values(cluster.state.bricks).some((brick) => brick.isPowerInDoubt)) {
+    cluster.ok({ type: "ruleOutPowerLoss" });
   }
   return cluster;
 }

@@ -70,7 +70,7 @@ test("new shards have all their replicas at once, in different failure domains",
     [4, "b"],
   ] as const) {
     cluster.join(number);
-    const flags = { cut: false, discarded: false, witnessed: true };
+    const flags = { cut: false, discarded: false, hasSurvivor: true };
     cluster.ok({ type: "announceBrick", number, ...facts(number, 2), domain, ...flags });
   }
   cluster.serve(1, 1);

@@ -4,7 +4,7 @@ import type { UnitChange } from "../../brick/logical-unit/unit-changes.ts";
 import { ownLevels } from "../../brick/rpc/feature-level.ts";
 import {
   arrivalCommand,
-  awaitsWitness,
+  awaitsSurvivor,
   type BrickTracker,
   createTracker,
   defaultTiming,
@@ -227,7 +227,7 @@ test("if two of three bricks restart, the third one's keepalive rules out a powe
   arrive(cluster, second, 3, 1);
   assert.equal(mayHaveLostPower(cluster.state), false);
   arrive(cluster, second, 3, 2);
-  assert.equal(registrations(cluster), 1, "bricks 1 and 2 were witnessed by then");
+  assert.equal(registrations(cluster), 1, "a power loss was ruled out by then");
 });
 
 test("a new leader completes the detection of a power loss that its predecessor began", () => {
@@ -258,16 +258,16 @@ test("a new leader waits for proof against a power loss only while a brick may a
   const quietMs = defaultTiming.keepaliveEveryMs * defaultTiming.missedRounds;
   const tracker = createTracker(defaultTiming, 1000, self);
   recordKeepalive(tracker, 1, keepalive(1, 2), 1000);
-  assert.equal(awaitsWitness(tracker, state, 1000), true);
-  assert.equal(awaitsWitness(tracker, state, 1000 + quietMs - 1), true);
-  assert.equal(awaitsWitness(tracker, state, 1000 + quietMs), false, "those have had their time");
+  assert.equal(awaitsSurvivor(tracker, state, 1000), true);
+  assert.equal(awaitsSurvivor(tracker, state, 1000 + quietMs - 1), true);
+  assert.equal(awaitsSurvivor(tracker, state, 1000 + quietMs), false, "those have had their time");
   recordKeepalive(tracker, 2, keepalive(2, 2), 1001);
-  assert.equal(awaitsWitness(tracker, state, 1001), true, "brick 3 may have run before");
+  assert.equal(awaitsSurvivor(tracker, state, 1001), true, "brick 3 may have run before");
   recordKeepalive(tracker, 3, keepalive(3, 2), 1002);
-  assert.equal(awaitsWitness(tracker, state, 1002), false, "all have started anew");
+  assert.equal(awaitsSurvivor(tracker, state, 1002), false, "all have started anew");
   const other = createTracker(defaultTiming, 1000, self);
   recordKeepalive(other, 3, keepalive(3, 1), 1001);
-  assert.equal(awaitsWitness(other, state, 1001), false, "brick 3 is a witness");
+  assert.equal(awaitsSurvivor(other, state, 1001), false, "brick 3 kept running");
 });
 
 test("a brick may change SCSI state only while it is up and its last start is recorded", () => {
@@ -285,7 +285,7 @@ test("a brick may change SCSI state only while it is up and its last start is re
 });
 
 test("only the leader may report that a brick kept running while others restarted", () => {
-  assert.ok(commandTable.witness.isLeaderOnly);
+  assert.ok(commandTable.ruleOutPowerLoss.isLeaderOnly);
   const cluster = new TestCluster(2);
-  assert.equal(cluster.refused({ type: "witness" }), "no_change");
+  assert.equal(cluster.refused({ type: "ruleOutPowerLoss" }), "no_change");
 });

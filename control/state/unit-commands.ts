@@ -27,7 +27,7 @@ export const unitCommands = {
    */
   changeUnit: plainCommand(changeUnit, { uuid: id128, change: unitChange }),
   /** The leader has heard from a brick that kept running, so the cluster did not lose power. */
-  witness: leaderCommand(witness, {}),
+  ruleOutPowerLoss: leaderCommand(ruleOutPowerLoss, {}),
 };
 type CommandOf<Type> = CommandIn<typeof unitCommands, Type>;
 
@@ -96,39 +96,43 @@ export function withoutPort(state: ClusterState, targetPort: BrickNumber): Clust
 }
 
 /**
- * Detects that the whole cluster lost power. A brick that kept running is a witness that it did
- * not. (A new leader waits briefly for one; see `awaitsWitness` in membership.ts.) If all running
- * bricks have restarted without a witness, every unit gets the SCSI effects of a power loss.
+ * Detects that the whole cluster lost power. A survivor, a brick that kept running, shows that it
+ * did not. (A new leader waits briefly for one; see `awaitsSurvivor` in membership.ts.) If all
+ * running bricks have restarted, every unit gets the SCSI effects of a power loss.
  */
 export function afterPowerLoss(state: ClusterState): ClusterState {
-  if (!mayHaveLostPower(state) || hasWitness(state)) return state;
-  return withEach(witnessed(state), { type: "powerLost" });
+  if (!mayHaveLostPower(state) || hasSurvivor(state)) return state;
+  return withEach(withoutDoubt(state), { type: "powerLost" });
 }
 
-function witness(state: ClusterState): Applied {
+function ruleOutPowerLoss(state: ClusterState): Applied {
   if (!mayHaveLostPower(state)) {
-    return refuse(state, "no_change", "every brick that runs has been witnessed already");
+    return refuse(state, "no_change", "a power loss is ruled out already");
   }
-  if (!hasWitness(state)) {
-    return refuse(state, "not_now", "no brick runs that could have witnessed the others");
+  if (!hasSurvivor(state)) {
+    return refuse(
+      state,
+      "not_now",
+      "no brick has kept running, so the cluster may have lost power",
+    );
   }
-  return done(witnessed(state));
+  return done(withoutDoubt(state));
 }
 
 /**
  * Whether a brick has restarted, and a cluster-wide power loss is not yet confirmed or ruled out.
  */
 export function mayHaveLostPower(state: ClusterState): boolean {
-  return Object.values(state.bricks).some((brick) => isReachable(brick) && brick.unwitnessed);
+  return Object.values(state.bricks).some((brick) => isReachable(brick) && brick.isPowerInDoubt);
 }
 
-function hasWitness(state: ClusterState): boolean {
-  return Object.values(state.bricks).some((brick) => isReachable(brick) && !brick.unwitnessed);
+function hasSurvivor(state: ClusterState): boolean {
+  return Object.values(state.bricks).some((brick) => isReachable(brick) && !brick.isPowerInDoubt);
 }
 
-function witnessed(state: ClusterState): ClusterState {
+function withoutDoubt(state: ClusterState): ClusterState {
   const bricks = Object.values(state.bricks).map((brick) =>
-    brick.unwitnessed ? { ...brick, unwitnessed: false } : brick,
+    brick.isPowerInDoubt ? { ...brick, isPowerInDoubt: false } : brick,
   );
   return { ...state, bricks: Object.fromEntries(bricks.map((brick) => [brick.number, brick])) };
 }

@@ -103,7 +103,7 @@ test("a restart that loses a wrong mark does not cost the only copy of its chunk
   await rounds.sweep();
   assert.ok(rounds.holder(2).has(key), "the only copy was swept");
 
-  const start = { cut: false, discarded: false, witnessed: true };
+  const start = { cut: false, discarded: false, hasSurvivor: true };
   rounds.command({ type: "announceBrick", ...facts(1, 2), ...start });
   assert.equal(rounds.lead(checks), "recheckGc");
   assert.deepEqual(rounds.state.gc.doubted, [1]);

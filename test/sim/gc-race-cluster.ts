@@ -35,7 +35,7 @@ export function foundCluster(): ClusterState {
     const token = { id: `${number}`, hash: String(number).padStart(64, "0") };
     run({ type: "addJoinToken", ...token, lifeMs: 1000 });
     run({ type: "joinBrick", tokenId: token.id, tokenHash: token.hash, ...brick, spare: false });
-    const start = { cut: false, discarded: false, witnessed: true };
+    const start = { cut: false, discarded: false, hasSurvivor: true };
     run({ type: "announceBrick", ...facts(number, 1), ...start });
   }
   return state;

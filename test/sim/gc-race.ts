@@ -413,7 +413,7 @@ export class GcRace {
         ...facts(number, boot),
         cut: false,
         discarded: false,
-        witnessed: true,
+        hasSurvivor: true,
       });
       for (const shard of this.#shards) if (shard.primary === number) this.#newView(shard, number);
     });

@@ -151,7 +151,7 @@ const examples: Examples = {
   setSettings: [{ type: "setSettings", backgroundPercent: 25, lostAfterSeconds: 3600 }],
   setRebalance: [{ type: "setRebalance", mode: "off" }],
   announceBrick: [announcement(2, 2) as CommandOf<"announceBrick">],
-  witness: [{ type: "witness" }],
+  ruleOutPowerLoss: [{ type: "ruleOutPowerLoss" }],
   brickUp: [{ type: "brickUp", number: 2, boot: 1 }],
   brickDown: [{ type: "brickDown", number: 2, boot: 1 }],
   brickFailed: [{ type: "brickFailed", number: 2 }],

@@ -80,7 +80,7 @@ export function announcement(number: number, boot: number, flags: AnnouncementFl
     incarnation: flags.incarnation ?? `start-${boot}`,
     cut: flags.cut ?? false,
     discarded: flags.discarded ?? false,
-    witnessed: flags.witnessed ?? true,
+    hasSurvivor: flags.hasSurvivor ?? true,
   };
 }
 
@@ -88,7 +88,7 @@ interface AnnouncementFlags {
   cut?: boolean;
   discarded?: boolean;
   incarnation?: string;
-  witnessed?: boolean;
+  hasSurvivor?: boolean;
 }
 
 export function facts(number: number, boot: number) {
