@@ -38,6 +38,8 @@ export const cloneCommands = {
     readOnly: z.boolean(),
     /** Absent: the project of the source, if it has one. */
     project: projectName.optional(),
+    /** The volume admits no host at first, not even at loopback portals. */
+    loopback: z.literal(false).optional(),
   }),
   /** Reverts the volume to one of its snapshots or recovery points. */
   rollbackVolume: plainCommand(rollbackVolume, {
@@ -83,7 +85,7 @@ function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume">): Ap
     readOnly,
     access: {},
     open: false,
-    loopback: project === undefined,
+    loopback: command.loopback ?? project === undefined,
     ...(project && { project }),
   };
   return done({ ...withVolume(state, clone), branchNext: branch + 1 }, branch);

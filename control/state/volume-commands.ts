@@ -61,6 +61,8 @@ export const volumeCommands = {
     ...coldFormFields,
     degradedWrites: z.boolean(),
     project: projectName.optional(),
+    /** The volume admits no host at first, not even at loopback portals. */
+    loopback: z.literal(false).optional(),
     /** The encryption key domain reserved for the volume. Absent if it is not encrypted. */
     keyDomain: keyDomain.optional(),
     /** The backup to restore into the volume. Absent for an empty volume. */
@@ -143,7 +145,7 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
     readOnly: false,
     access: {},
     open: false,
-    loopback: project === undefined,
+    loopback: command.loopback ?? project === undefined,
     ...(project && { project }),
     ...encrypted,
   };

@@ -61,6 +61,7 @@ async function assertClean(image: string, expected = "now.img"): Promise<void> {
 before(async () => {
   await Promise.all([cluster.start(), makeImage()]);
   await cluster.endisk("volume", "create", name, "--size", "128MiB", "--code", "4+2");
+  await assert.rejects(cluster.endisk("volume", "set", name, "--copies", "2"), /has code 4\+2/);
   await cluster.waitFullyReplicated();
   const url = cluster.url(1, name);
   await run("qemu-img", "convert", "-n", "-f", "raw", "-O", "raw", at("noon.img"), url);

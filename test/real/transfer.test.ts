@@ -116,6 +116,44 @@ test("an export has the snapshot's state, or else the present one", async () => 
   assert.deepEqual(await temporaries(), []);
 });
 
+test("the volume of a transfer admits nobody else, not even at loopback portals", async () => {
+  const seen: string[] = [];
+  const watching: TransferDeps = {
+    ...deps,
+    ask: async (route, ...fields) => {
+      if (route === "POST /v1/hosts") {
+        const { items } = await cluster.callApi("GET /v1/volumes");
+        seen.push(...items.filter(({ name }) => /port-/.test(name)).map(({ access }) => access));
+      }
+      return deps.ask(route, ...fields);
+    },
+  };
+  const file = at("closed.raw");
+  await exportImage(watching, { name: "disk0", file, format: "raw", snapshot: null });
+  await importImage(watching, { file, format: null, sizeBytes: null, volume: { name: "closed" } });
+  assert.deepEqual(seen, ["nobody", "nobody"]);
+});
+
+test("an export does not follow a link that replaces its folder", async () => {
+  fs.mkdirSync(at("victim"));
+  fs.writeFileSync(at("victim/swapped.raw"), "kept");
+  const swapping: TransferDeps = {
+    ...deps,
+    ask: (route, ...fields) => {
+      if (route === "POST /v1/hosts") {
+        fs.renameSync(at("swapped.raw.part"), at("moved"));
+        fs.symlinkSync(at("victim"), at("swapped.raw.part"));
+      }
+      return deps.ask(route, ...fields);
+    },
+  };
+  const file = at("swapped.raw");
+  await exportImage(swapping, { name: "disk0", file, format: "raw", snapshot: null });
+  fs.unlinkSync(at("swapped.raw.part"));
+  assert.equal(fs.readFileSync(at("victim/swapped.raw"), "utf8"), "kept");
+  assert.equal(fs.statSync(file).size, 64 * MiB);
+});
+
 test("neither a volume nor a file is ever overwritten", async () => {
   await assertFails(importAs("disk0", "source.raw"), 5, /there is a volume disk0 already/);
   await assertFails(importAs("small", "source.raw", MiB), 2, /--size 1MiB is less than the 256MiB/);

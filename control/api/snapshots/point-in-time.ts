@@ -31,11 +31,16 @@ interface PointChoice {
 }
 
 type CloneRequest = PointChoice &
-  Owned & { as: string; readOnly: boolean; uuid?: string | undefined };
+  Owned & {
+    as: string;
+    readOnly: boolean;
+    loopback?: false | undefined;
+    uuid?: string | undefined;
+  };
 
 /** A repeated call, with the same uuid and values, returns the clone that the first one made. */
 export async function cloneVolume(admin: Admin, request: CloneRequest) {
-  const { as: name, readOnly, project, uuid = admin.newId() } = request;
+  const { as: name, readOnly, project, loopback, uuid = admin.newId() } = request;
   const first = await replyOf(async () => {
     const { source, point } = await chosenPoint(admin, request);
     const from = { uuid: source.uuid, branch: point.branch, generation: point.generation };
@@ -46,6 +51,7 @@ export async function cloneVolume(admin: Admin, request: CloneRequest) {
       from,
       readOnly,
       project,
+      loopback,
     });
     return { volume, takenAt: timeOf(point.takenMs) };
   });

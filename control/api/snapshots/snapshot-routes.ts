@@ -14,7 +14,7 @@ import { timeField } from "../read-time.ts";
 import { job, volume } from "../resources/cluster-resources.ts";
 import { about, listOf, time } from "../resources/fields.ts";
 import { journal, schedule, snapshot } from "../resources/snapshot-resources.ts";
-import { forceField, uuidField } from "../volumes/volume-routes.ts";
+import { forceField, loopbackField, uuidField } from "../volumes/volume-routes.ts";
 import { cloneVolume, rollbackVolume } from "./point-in-time.ts";
 import {
   chosenSnapshot,
@@ -207,6 +207,7 @@ export const snapshotRoutes = {
       as: about(volumeName, "the name of the new volume"),
       readOnly: z.boolean().default(false),
       project: about(projectName.optional(), "absent: that of the source"),
+      loopback: loopbackField,
       uuid: uuidField,
     }),
     reply: z.object({ volume, takenAt }),

@@ -1,4 +1,8 @@
-import { volumeCalled, volumeNamed } from "../../../brick/cluster/cluster-state.ts";
+import {
+  type ClusterState,
+  volumeCalled,
+  volumeNamed,
+} from "../../../brick/cluster/cluster-state.ts";
 import { mirrorOf } from "../../../brick/cluster/mirrors.ts";
 import { codeOf, offeredCodeOf } from "../../../brick/cluster/volume-codes.ts";
 import { GiB } from "../../../brick/sizes.ts";
@@ -35,6 +39,14 @@ export function protectionAskedFor(asked: {
   const coded = codeOf(code);
   if (copies === undefined || copies === coded.copies) return { ...given, ...coded };
   const message = `code ${code} keeps new data in ${coded.copies} copies, not ${copies}; leave the copies out`;
+  throw new Refusal("invalid", message);
+}
+
+/** A code has one parity fragment less than copies, so other copies would change it unnoticed. */
+export function refuseHiddenCodeChange(state: ClusterState, name: string, copies?: number): void {
+  const volume = volumeNamed(state, name);
+  if (volume?.dataFragments === undefined || (copies ?? volume.copies) === volume.copies) return;
+  const message = `volume ${name} has code ${offeredCodeOf(volume)}, which needs ${volume.copies} copies, not ${copies}; give another code, or code off with the copies`;
   throw new Refusal("invalid", message);
 }
 

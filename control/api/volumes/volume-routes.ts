@@ -18,7 +18,13 @@ import { deletedVolume, history, protection, volume } from "../resources/cluster
 import { about, brickNumber, listOf, tokenMinutes } from "../resources/fields.ts";
 import { projectField } from "../resources/project-resources.ts";
 import { protections } from "./protections.ts";
-import { createVolume, protectionAskedFor, renameVolume, resizeVolume } from "./volume-changes.ts";
+import {
+  createVolume,
+  protectionAskedFor,
+  refuseHiddenCodeChange,
+  renameVolume,
+  resizeVolume,
+} from "./volume-changes.ts";
 import { deleteVolume, undeleteVolume } from "./volume-deletion.ts";
 
 const sizeBytes = about(z.int(), `a multiple of ${volumeBytesStep}, up to ${volumeBytesMax}`);
@@ -31,6 +37,10 @@ export const forceField = about(z.boolean().default(false), "even while hosts us
 export const uuidField = about(
   clientId.optional(),
   "the new volume's uuid: it makes the call safe to repeat; 409 if another field differs",
+);
+export const loopbackField = about(
+  z.literal(false).optional(),
+  "false: admit no host at first, not even at loopback portals",
 );
 
 const limitInput = {
@@ -63,13 +73,15 @@ export const volumeRoutes = {
       ...protectionInput,
       encrypt: about(z.boolean().default(false), "this cannot be changed later"),
       project: projectField,
+      loopback: loopbackField,
       uuid: uuidField,
     }),
     reply: volume,
     act: (admin, input) => {
       const { name, sizeBytes, encrypt, uuid = admin.newId(), project = admin.project } = input;
       const { copies = 2, ...form } = protectionAskedFor(input);
-      return createVolume(admin, { name, sizeBytes, copies, ...form, uuid, project }, encrypt);
+      const access = { project, loopback: input.loopback };
+      return createVolume(admin, { name, sizeBytes, copies, ...form, uuid, ...access }, encrypt);
     },
   }),
   "GET /v1/codes": route({
@@ -139,7 +151,8 @@ export const volumeRoutes = {
       now: about(z.boolean().default(false), "convert the data that it has now, cold or not"),
     }),
     reply: volume,
-    act: (admin, { name, ...asked }) => {
+    act: async (admin, { name, ...asked }) => {
+      if (asked.code === undefined) refuseHiddenCodeChange(await admin.fresh(), name, asked.copies);
       const despiteLocks = admin.requester.caller!.role === "admin";
       // Fragments are cold anyway, and `coldAtMs` tells the status that some may be left.
       const now = asked.now || asked.code === "off";

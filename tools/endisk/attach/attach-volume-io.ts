@@ -174,10 +174,11 @@ export async function detachVolume(
   // On a copy of the machine, the access belongs to the original.
   const left =
     record.machineId === machineIdOf(host) ? await leaveCluster(record.apis, record) : null;
-  if (left?.ok === false && left.fault.code !== "sign_in") {
+  // Anybody can forge a refusal, so even "does not know this host" proves nothing.
+  if (left?.ok === false) {
     const { initiator } = record;
     const commands = `\`endisk volume deny ${volume} ${initiator}\` and \`endisk host remove ${initiator}\``;
-    note(`the cluster still lists this host (${left.fault.message}); run ${commands} there`);
+    note(`${left.fault.message}; if \`endisk host list\` there shows this host, run ${commands}`);
   }
   forgetAttachment(host, volume);
   return true;

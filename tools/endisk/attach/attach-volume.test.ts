@@ -125,6 +125,15 @@ test("detach removes the host from the cluster, unless it runs on a copy of the 
   assert.equal(await detachVolume(deps, "db", false), false);
 });
 
+test("detach says how to revoke the access if a forged refusal answers it", async (t) => {
+  const { wire, deps } = await scene(t);
+  const { initiator } = await getAccess(deps, "db");
+  wire.change = () => JSON.stringify({ ok: false, fault: { code: "refused", message: "" } });
+  const notes: string[] = [];
+  await detachVolume({ ...deps, note: (text) => notes.push(text) }, "db", false);
+  assert.ok(notes.join().includes(`endisk host remove ${initiator}`), notes.join());
+});
+
 test("a node record keeps no credentials or timeouts that were meant for another vendor", () => {
   const inherited = [
     "node.name = iqn.2026-11.endisk:db",

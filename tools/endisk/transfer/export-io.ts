@@ -1,5 +1,5 @@
 import fs from "node:fs";
-import { basename, dirname, join, resolve } from "node:path";
+import { basename, dirname, resolve } from "node:path";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { syncFolder } from "../data-folder/sync-folder-io.ts";
 import type { ImageFormat } from "./image-checks.ts";
@@ -24,7 +24,6 @@ export async function exportImage(deps: TransferDeps, request: ExportRequest): P
   const path = resolve(request.file);
   // A VMDK file contains its own name, so the unfinished file has that name in another folder.
   const folder = `${path}.part`;
-  const unfinished = join(folder, basename(path));
   refuseExisting(path, "choose another name");
   refuseExisting(folder, "another export is writing there; if that was killed, remove the folder");
   fs.accessSync(dirname(path), fs.constants.W_OK);
@@ -34,20 +33,40 @@ export async function exportImage(deps: TransferDeps, request: ExportRequest): P
     const isOwn = request.snapshot === null;
     if (isOwn) await ask("POST /v1/snapshots", { name: names.snapshot, volumes: [name], id });
     const clone = { name, snapshot: request.snapshot ?? id, as: names.volume, uuid: id };
-    const { volume } = await ask("POST /v1/volumes/{name}/clone", { ...clone, readOnly: true });
+    const access = { readOnly: true, loopback: false } as const;
+    const { volume } = await ask("POST /v1/volumes/{name}/clone", { ...clone, ...access });
     if (isOwn) await ask("POST /v1/snapshots/{name}/delete", { name: id });
-    fs.mkdirSync(folder, { mode: 0o700 });
-    try {
-      fs.writeFileSync(unfinished, "", { mode: 0o600 });
+    await inPrivateFolder(folder, basename(path), async (unfinished) => {
       await copyAsHost(deps, names, volume, (login) => [
         ...["--image-opts", volumeOptions(login), "-O", format, unfinished],
       ]);
       publish(unfinished, path);
-    } finally {
-      fs.rmSync(folder, { recursive: true });
-    }
+    });
     return volume.sizeBytes;
   });
+}
+
+/**
+ * Makes the folder with an empty file in it, runs `act` on that file, and removes what is left.
+ * Another user may own the parent, and replace the folder with a link to make root write elsewhere.
+ * So the folder is held open, and the file's path leads through that descriptor.
+ */
+async function inPrivateFolder(folder: string, name: string, act: (file: string) => Promise<void>) {
+  fs.mkdirSync(folder, { mode: 0o700 });
+  const held = fs.openSync(folder, fs.constants.O_DIRECTORY | fs.constants.O_NOFOLLOW);
+  const file = `/proc/${process.pid}/fd/${held}/${name}`;
+  try {
+    const made = fs.openSync(file, "wx", 0o600);
+    // NFS and FAT may report another owner than this user, but then also for the new file.
+    const isOwn = fs.fstatSync(made).uid === fs.fstatSync(held).uid;
+    fs.closeSync(made);
+    if (!isOwn) throw new CommandError(exitCode.conflict, `another user has replaced ${folder}`);
+    await act(file);
+  } finally {
+    fs.rmSync(file, { force: true });
+    fs.closeSync(held);
+    if (fs.lstatSync(folder, { throwIfNoEntry: false })?.isDirectory()) fs.rmdirSync(folder);
+  }
 }
 
 function refuseExisting(path: string, advice: string): void {

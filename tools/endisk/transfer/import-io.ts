@@ -13,7 +13,7 @@ export interface ImportRequest {
   readonly format: ImageFormat | null;
   /** Null takes the image's size, rounded up to whole MiB. */
   readonly sizeBytes: number | null;
-  readonly volume: Omit<InputOf<"POST /v1/volumes">, "sizeBytes" | "uuid">;
+  readonly volume: Omit<InputOf<"POST /v1/volumes">, "sizeBytes" | "uuid" | "loopback">;
 }
 
 /**
@@ -37,7 +37,13 @@ export async function importImage(deps: TransferDeps, request: ImportRequest): P
   }
   return withTransfer(deps, "import", name, async (names) => {
     const own = { name: names.volume };
-    const fields = { ...request.volume, ...own, sizeBytes, uuid: names.id };
+    const fields = {
+      ...request.volume,
+      ...own,
+      sizeBytes,
+      uuid: names.id,
+      loopback: false,
+    } as const;
     await copyAsHost(deps, names, await ask("POST /v1/volumes", fields), (login) => [
       // A new volume reads as zeros, so holes and zeros are skipped. -W writes in any order.
       ...["-n", "--target-is-zero", "-W", "-f", image.format, image.path],

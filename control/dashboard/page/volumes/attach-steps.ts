@@ -85,7 +85,7 @@ function linuxSteps({ target, portal, wwn, proof }: Attachment): Step[] {
         `sudo multipath -a ${wwidOf(wwn)}`,
         `sudo iscsiadm -m discovery -t sendtargets -p ${portal}`,
         `${node} -o update -n node.startup -v automatic`,
-        `${node} -o update -n node.session.timeo.replacement_timeout -v 15`,
+        `${node} -o update -n node.session.timeo.replacement_timeout -v 5`,
         `${node} --login`,
       ].join("\n"),
     },
