@@ -6,6 +6,7 @@ import { oldestOfBusiest } from "../../brick/rpc/eviction.ts";
 import { Turns } from "../../brick/rpc/turns-io.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { ApiConnection } from "./api-connection-io.ts";
+import { proofHeader } from "./member-key.ts";
 import { clientAddress } from "./reverse-proxy-io.ts";
 import { TlsFront, type TlsFrontOptions } from "./tls-front-io.ts";
 
@@ -160,10 +161,8 @@ function serveHttp(
   client: Client,
 ): void {
   const path = (request.url ?? "").split("?")[0];
-  const isOpen =
-    path === "/health" ||
-    path === "/ready" ||
-    (path === "/metrics" && request.headers.authorization === undefined);
+  const isAnonymous = (request.headers.authorization ?? request.headers[proofHeader]) === undefined;
+  const isOpen = path === "/health" || path === "/ready" || (path === "/metrics" && isAnonymous);
   if (!isOpen) {
     options.http(request, reply, client);
   } else if (request.method !== "GET" && request.method !== "HEAD") {

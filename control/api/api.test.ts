@@ -9,9 +9,11 @@ import { startApiServer } from "./api-server-io.ts";
 import { joiningAt } from "./bricks/joining.ts";
 import { replyBytesMax } from "./call-limits.ts";
 import { apiClient } from "./client/api-client-io.ts";
+import { sendWithSecret } from "./client/http-client-io.ts";
 import { checkJoin, joinCluster } from "./client/join-client-io.ts";
 import { httpApi } from "./http/http-api-io.ts";
 import { openGrant, parseJoinToken, sealGrant } from "./join-token.ts";
+import { proofHeader } from "./member-key.ts";
 import { StubNode } from "./testing/stub-node.ts";
 
 const secret = Buffer.alloc(32, 7);
@@ -157,7 +159,7 @@ test("a caller on the brick's own machine needs a credential, even if there is n
   });
 });
 
-test("only a caller with a token gets the metrics that name volumes", async () => {
+test("only a caller with a token or the secret gets the metrics that name volumes", async () => {
   await withServer(async (address) => {
     const made = await clientOf(address)("POST /v1/api-tokens", { name: "prometheus" });
     assert.ok(made.ok);
@@ -165,6 +167,13 @@ test("only a caller with a token gets the metrics that name volumes", async () =
       fetch(`http://${address}/metrics`, { headers: { authorization: `Bearer ${token}` } });
     assert.equal(await (await scrape(made.value.token)).text(), "names");
     assert.equal((await scrape("guessed")).status, 401);
+    const forged = { headers: { [proofHeader]: "guessed" } };
+    assert.equal((await fetch(`http://${address}/metrics`, forged)).status, 401);
+    const link = { address, clusterSecret: secret, by: "", body: "", timeoutMs: 10_000 };
+    assert.equal(
+      (await sendWithSecret({ ...link, method: "GET", path: "/metrics" })).body,
+      "names",
+    );
   });
 });
 

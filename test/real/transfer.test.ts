@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import fs from "node:fs";
 import { join } from "node:path";
@@ -266,4 +267,24 @@ test("an import whose brick stays down gives up, and cleans up at another brick"
   const call = importImage({ ...deps, progress, brickDownMsMax: 500 }, request);
   await assertFails(call, 3, /brick 1, whose portal was in use, has been down/);
   assert.deepEqual(await temporaries(), []);
+});
+
+test("an import that fills the cluster says so and removes its volume, also with a brick down", async (t) => {
+  const small = new RealCluster({ bricks: 3, restart: false, capacity: "256MiB" });
+  t.after(() => small.dispose());
+  await small.start();
+  const file = join(small.folder, "unique.raw");
+  fs.writeFileSync(file, randomBytes(512 * MiB));
+  const notes: string[] = [];
+  const there: TransferDeps = {
+    ...deps,
+    ask: (route, ...fields) => ask({ data: small.data }, route, ...fields),
+    note: (text) => notes.push(text),
+  };
+  const request = { file, format: null, sizeBytes: null, volume: { name: "large" } };
+  small.kill(3);
+  await assertFails(importImage(there, request), 5, /does not fit: the cluster is full/);
+  assert.match(notes.join(), /takes 512MiB.*may not fit/);
+  const { items } = await small.callApi("GET /v1/volumes");
+  assert.ok(!items.some(({ name }) => /large/.test(name)));
 });

@@ -20,6 +20,7 @@ export function formatOfName(path: string): ImageFormat | undefined {
 export const imageInfo = z.object({
   format: z.string(),
   "virtual-size": z.number(),
+  "actual-size": z.number().optional(),
   encrypted: z.boolean().optional(),
   "backing-filename": z.string().optional(),
   "format-specific": z

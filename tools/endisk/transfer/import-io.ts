@@ -1,4 +1,4 @@
-import { exactSizeText } from "../../../brick/metrics/size-text.ts";
+import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
 import { volumeBytesStep } from "../../../brick/sizes.ts";
 import type { InputOf } from "../../../control/api/client/api-call.ts";
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
@@ -44,7 +44,13 @@ export async function importImage(deps: TransferDeps, request: ImportRequest): P
       uuid: names.id,
       loopback: false,
     } as const;
-    await copyAsHost(deps, names, await ask("POST /v1/volumes", fields), (login) => [
+    const volume = await ask("POST /v1/volumes", fields);
+    // Zeros and duplicates take no space, so the image may fit all the same.
+    if (Math.min(image.storedBytes, sizeBytes) > volume.freeBytes) {
+      const [stored, free] = [sizeText(image.storedBytes), sizeText(volume.freeBytes)];
+      deps.note(`the image takes ${stored}, and the cluster has room for ${free}: it may not fit`);
+    }
+    await copyAsHost(deps, names, volume, (login) => [
       // A new volume reads as zeros, so holes and zeros are skipped. -W writes in any order.
       ...["-n", "--target-is-zero", "-W", "-f", image.format, image.path],
       ...["--target-image-opts", volumeOptions(login)],

@@ -15,6 +15,9 @@ const errorCharactersMax = 4096;
 /** Exit codes of `qemu-img check`: sound, sound but wasting space, and a format without checks. */
 const soundExits: readonly (number | null)[] = [0, 3, 63];
 
+export const noSpaceText =
+  "the image does not fit: the cluster is full, or the project's quota is used up; see `endisk status`";
+
 export interface Login {
   /** "HOST:PORT". */
   readonly portal: string;
@@ -32,7 +35,8 @@ export async function requireQemuImg(): Promise<void> {
 }
 
 /**
- * Checks the image file or block device `file`, and returns its real path, format and virtual size.
+ * Checks the image file or block device `file`, and returns its real path, format, virtual size
+ * and the bytes that it takes on its disk.
  * @throws UsageError if it is damaged, in use, of an unknown format, or names other files.
  */
 export async function inspectImage(file: string, given: ImageFormat | null) {
@@ -61,7 +65,8 @@ export async function inspectImage(file: string, given: ImageFormat | null) {
   if (!soundExits.includes(checked.exit)) {
     throw refusal(`it is damaged or incomplete (${reasonIn(checked.stderr)})`);
   }
-  return { path, format: info.format, sizeBytes: info["virtual-size"] };
+  const storedBytes = info["actual-size"] ?? 0;
+  return { path, format: info.format, sizeBytes: info["virtual-size"], storedBytes };
 }
 
 function reasonIn(stderr: string): string {
@@ -101,7 +106,7 @@ export async function convert(
   fs.closeSync(secretFile);
   let errors = "";
   const keep = (text: unknown) => {
-    errors = `${errors}${text}`.slice(0, errorCharactersMax);
+    errors = `${errors}${text}`.slice(-errorCharactersMax);
   };
   child.on("error", keep).stderr!.on("data", keep);
   child.stdout!.on("data", (bytes: Buffer) => {
@@ -113,7 +118,12 @@ export async function convert(
   const end = await new Promise((ended) => child.on("close", (exit, by) => ended(exit ?? by)));
   signal.throwIfAborted();
   if (end === 0) return;
-  throw new CommandError(exitCode.failed, `qemu-img failed: ${reasonIn(errors) || end}`);
+  // libiscsi prints a line for each retry, so the reason comes last.
+  const last = errors.trim().split("\n").at(-1)!;
+  if (/while writing.*No space left/.test(last) && args.includes("--target-image-opts")) {
+    throw new CommandError(exitCode.conflict, noSpaceText);
+  }
+  throw new CommandError(exitCode.failed, `qemu-img failed: ${reasonIn(last) || end}`);
 }
 
 /** Every user can read a program's arguments, so the secret goes into a file without a name. */

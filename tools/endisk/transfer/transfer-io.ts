@@ -7,7 +7,7 @@ import type { FieldsOf, ReplyOf, RouteName } from "../../../control/api/client/a
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { type Leftovers, leftoversIn, type TransferNames, transferNames } from "./leftovers.ts";
-import { convert, type Login } from "./qemu-img-io.ts";
+import { convert, type Login, noSpaceText } from "./qemu-img-io.ts";
 
 /**
  * What imports and exports share. A transfer never touches the access list of a volume in use: it
@@ -85,7 +85,7 @@ export function unlessAbsent<Reply>(call: Promise<Reply>): Promise<Reply | null>
 export async function copyAsHost(
   deps: TransferDeps,
   { host }: TransferNames,
-  { name, target, project }: Volume,
+  { name, target, project, readOnly }: Volume,
   argsFor: (login: Login) => string[],
 ): Promise<void> {
   // libiscsi knows no other hash than MD5.
@@ -94,7 +94,8 @@ export async function copyAsHost(
   await deps.ask("POST /v1/volumes/{name}/allow", { name, to: host });
   const { number, portal } = await choosePortal(deps);
   const watch = new AbortController();
-  watchBrick(deps, number, watch.signal).catch((error: unknown) => watch.abort(error));
+  const watched = { number, needsSpace: !readOnly };
+  watchCluster(deps, watched, watch.signal).catch((error: unknown) => watch.abort(error));
   try {
     const signal = AbortSignal.any([deps.signal, watch.signal]);
     await convert(argsFor({ portal, target, host, secret }), secret, { ...deps, signal });
@@ -122,12 +123,25 @@ async function choosePortal({ ask }: TransferDeps): Promise<{ number: number; po
   throw new CommandError(exitCode.unavailable, message);
 }
 
-/** Rejects when the brick has been down too long, or when `signal` ends the watch. */
-async function watchBrick(deps: TransferDeps, number: number, signal: AbortSignal) {
+/**
+ * Rejects when the brick has been down too long, or when `signal` ends the watch. It also rejects
+ * when a transfer that needs space has filled the cluster: its writes might wait for ever, and so
+ * would those of all other volumes.
+ */
+async function watchCluster(
+  deps: TransferDeps,
+  { number, needsSpace }: { number: number; needsSpace: boolean },
+  signal: AbortSignal,
+) {
   for (let seenMs = performance.now(); performance.now() - seenMs < deps.brickDownMsMax; ) {
     await sleep(Math.min(watchEveryMsMax, deps.brickDownMsMax / 4), null, { signal });
-    const brick = await deps.ask("GET /v1/bricks/{number}", { number }).catch(() => null);
-    if (brick?.reachable) seenMs = performance.now();
+    const status = await deps.ask("GET /v1/status").catch(() => null);
+    if (status?.bricks.some((brick) => brick.number === number && brick.reachable)) {
+      seenMs = performance.now();
+    }
+    if (needsSpace && status?.health.problems.some(({ code }) => code === "space_exhausted")) {
+      throw new CommandError(exitCode.conflict, noSpaceText);
+    }
   }
   const time = durationText(deps.brickDownMsMax);
   const message = `brick ${number}, whose portal was in use, has been down for ${time}: try again`;
