@@ -191,6 +191,15 @@ test("a write that was queued when its host lost access never lands", async () =
   await host.sh(`cmp -n 512 ${device} /dev/zero`);
 });
 
+test("doctor finds a blacklist that would hide the disks after a reboot", async () => {
+  assert.match(await host.sh("endisk doctor --host"), /db has 3 working paths/);
+  const path = "/etc/multipath/conf.d/other.conf";
+  await host.sh(`cat >${path}`, 'blacklist {\n  devnode "^sd[a-z0-9]+"\n}\n');
+  const { stdout } = await host.run("endisk doctor --host");
+  await host.sh(`rm ${path}`);
+  assert.match(stdout, /blacklist will hide db/);
+});
+
 test("detach leaves nothing on the host or in the cluster", async () => {
   await host.sh("umount /mnt/db");
   assert.match((await host.run("endisk detach db")).stderr, /fstab still names this disk/);
@@ -200,4 +209,12 @@ test("detach leaves nothing on the host or in the cluster", async () => {
   const left = `find ${folders} -name 'session*' -o -name '*endisk[-:][a6dw]*' -o -name '*.json'`;
   assert.equal(await host.sh(`${left}; multipath -l; grep ^/ /etc/multipath/wwids || true`), "");
   assert.equal(await a.sh("endisk host list"), "no hosts");
+});
+
+test("doctor finds that iscsid has failed for lack of a name, and its remedy works", async () => {
+  await host.sh("systemctl stop iscsid; rm /etc/iscsi/initiatorname.iscsi");
+  await host.run("systemctl start iscsid");
+  const { stdout } = await host.run("endisk doctor --host");
+  await host.sh(/run: (echo .*)/.exec(stdout)?.[1] ?? assert.fail(stdout));
+  assert.match(await host.sh("endisk doctor --host"), /iscsid and multipathd run/);
 });

@@ -103,6 +103,17 @@ test("the first machine creates the cluster, and a second call changes nothing",
   assert.deepEqual(await boots(), before);
 });
 
+test("a brick starts neither as root nor without its disk, and says what to do", async () => {
+  const asRoot = await a.run("endisk", ["brick", "--data", "/srv/disk1/"]);
+  assert.match(asRoot.stderr, /systemctl start endisk-brick@srv-disk1.service/);
+  await witness.sh("mkdir /srv/gone; systemctl enable endisk-brick@srv-gone");
+  for (const line of ["status", "brick --data /srv/gone", "setup /srv/gone"]) {
+    const { stderr } = await witness.run("endisk", line.split(" "));
+    assert.match(stderr, /now has none: mount its disk.*endisk setup \/srv\/gone --join/);
+  }
+  await witness.sh("systemctl disable endisk-brick@srv-gone");
+});
+
 test("a wrong token and blocked ports are named, and use nothing up", async () => {
   const line = "/srv/disk1 --join 10.0.0.1";
   const once = await a.sh("endisk join-token");

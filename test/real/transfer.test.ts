@@ -6,6 +6,7 @@ import fs from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { gzipSync } from "node:zlib";
 import { Prng } from "../../brick/host/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { failureOf } from "../../tools/endisk/command-line/failure.ts";
@@ -196,6 +197,10 @@ test("an image that names other files, is cut short or is packed is refused", as
   await assertFails(importAs("bad", "cut.qcow2"), 2, /damaged or incomplete/);
   fs.renameSync(at("cut.qcow2"), at("cut.qcow2.xz"));
   await assertFails(importAs("bad", "cut.qcow2.xz"), 2, /unpack it/);
+  fs.renameSync(at("cut.qcow2.xz"), at("misnamed.raw"));
+  await assertFails(importAs("bad", "misnamed.raw"), 2, /it is a qcow2 file/);
+  fs.writeFileSync(at("packed.img"), gzipSync(randomBytes(MiB)));
+  await assertFails(importAs("bad", "packed.img"), 2, /it is a gzip file/);
 });
 
 /** Starts an import, and freezes its qemu-img as soon as that has logged in. */

@@ -35,6 +35,7 @@ const mapMsMax = 120_000;
 const otherPathsMsMax = 10_000;
 const pollMs = 500;
 
+const doctorAdvice = "`endisk doctor --host` looks for the cause";
 const installAdvice =
   "install open-iscsi and multipath-tools (on RHEL: iscsi-initiator-utils and device-mapper-multipath)";
 
@@ -80,7 +81,7 @@ async function awaitSessions(host: HostMachine, disk: Disk): Promise<void> {
   if (count > 0) return;
   const portals = disk.portals.map(({ address }) => address).join(", ");
   const message = `cannot log in at any portal (${portals}): ${why ?? "no answer"}`;
-  throw new CommandError(exitCode.unavailable, `${message}; check firewalls, and try again`);
+  throw new CommandError(exitCode.unavailable, `${message}; ${doctorAdvice}`);
 }
 
 async function awaitMap(host: HostMachine, disk: Disk): Promise<MultipathMap> {
@@ -92,9 +93,8 @@ async function awaitMap(host: HostMachine, disk: Disk): Promise<MultipathMap> {
   });
   const map = findMap(host, disk.wwn);
   if (count > 0 && map !== undefined) return map;
-  const message = "the host is logged in, but multipathd makes no device; see `multipath -v3`";
-  const advice = 'if a blacklist hides the disk, add vendor "ENDISK" to `blacklist_exceptions`';
-  throw new CommandError(exitCode.failed, `${message}: ${advice}`);
+  const message = "the host is logged in, but multipathd makes no device";
+  throw new CommandError(exitCode.failed, `${message}; ${doctorAdvice}`);
 }
 
 /** Waits long for the first path to be ready, and briefly for the others. Returns their number. */

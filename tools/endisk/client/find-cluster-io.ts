@@ -5,7 +5,7 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { addressHere, addressSchema, parseOption } from "../command-line/options.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { rememberedFolder } from "../data-folder/known-clusters-io.ts";
-import { installedBricks } from "../system/installed-bricks-io.ts";
+import { installedBricks, missingBrickText } from "../system/installed-bricks-io.ts";
 
 /**
  * How a command finds its cluster. Addresses come from --api, else from the folder given as --data,
@@ -61,10 +61,9 @@ export function findCluster(options: ClusterOptions): FoundCluster {
   const bricks = bricksHere(options);
   const found = secretIn(bricks);
   if (found === null) {
-    throw new CommandError(
-      exitCode.unavailable,
-      `no cluster in ${folder}: give --data DIR or --api HOST:PORT`,
-    );
+    const [installed] = options.data === undefined && bricks.length === 0 ? installedBricks() : [];
+    const none = `no cluster in ${folder}: give --data DIR or --api HOST:PORT`;
+    throw new CommandError(exitCode.unavailable, installed ? missingBrickText(installed) : none);
   }
   const identities = bricks.map((brick) => readIdentity(brick)!);
   // Peer addresses saved at join time may be stale, so a local brick's own address wins.

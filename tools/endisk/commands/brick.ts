@@ -1,4 +1,5 @@
-import { readFileSync, statSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
+import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
@@ -39,6 +40,8 @@ import { beginWithin } from "../runtime/memory-exec-io.ts";
 import { requireMachine } from "../server/machine-needs-io.ts";
 import { pidFileIn, takePidFile } from "../server/pid-file-io.ts";
 import { requireSpace, withStartSpace } from "../server/start-space-io.ts";
+import { shellUnit } from "../system/brick-units.ts";
+import { installedBricks, missingBrickText } from "../system/installed-bricks-io.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "./admin.ts";
 import { bricksText } from "./status.ts";
 import { pinsEndedText } from "./volume-pin.ts";
@@ -305,12 +308,24 @@ function detailText(brick: Brick): string {
 }
 
 /** Runs a brick until it is told to stop. */
+/** Refuses to start a brick of `endisk setup` without its disk, or as another user than its own. */
+function checkInstalledBrick({ dataFolder, join }: BrickOptions): void {
+  const folder = existsSync(dataFolder) ? realpathSync(dataFolder) : resolve(dataFolder);
+  if (!installedBricks().includes(folder)) return;
+  if (readIdentity(folder) === null && join === null)
+    throw new UsageError(missingBrickText(folder));
+  if (process.getuid?.() !== 0 || statSync(folder).uid === 0) return;
+  const why = "as root it would leave files that its service cannot open";
+  throw new UsageError(`start this brick with \`systemctl start ${shellUnit(folder)}\`: ${why}`);
+}
+
 async function runBrick(options: BrickOptions, supervised: boolean): Promise<void> {
   requireMachine();
   beginWithin(options.memoryBytes);
   const { reportToServiceManager } = await import("../system/service-manager-io.ts");
   const service = reportToServiceManager();
   const { dataFolder, log } = options;
+  checkInstalledBrick(options);
   if (readIdentity(dataFolder) === null) requireSpace(dataFolder, 1);
   const pidFile = await withStartSpace(dataFolder, log, () => takePidFile(pidFileIn(dataFolder)));
   let exit: number = exitCode.done;

@@ -15,6 +15,7 @@ function faults(host: Partial<HostFacts>, volume: Partial<VolumeFacts> = {}): st
     missingPackages: [],
     missingModules: [],
     stoppedServices: [],
+    lacksInitiatorName: false,
     isConfigured: true,
     runsGuests: false,
     volumes: [{ ...sound, blacklisted: undefined, ...volume }],
@@ -30,6 +31,7 @@ test("a host without its packages, modules, services or settings gets the cause 
   assert.match(faults({ missingModules: ["iscsi_tcp"] }), /^error .* run: modprobe iscsi_tcp/);
   const stopped = { stoppedServices: ["multipathd"], isConfigured: false };
   assert.match(faults(stopped), /^error [^:]* run: systemctl enable --now multipathd$/);
+  assert.match(faults({ lacksInitiatorName: true }), /^error .* run: echo .*iscsi-iname/);
   assert.match(faults({ isConfigured: false }), /^error multipath .* endisk attach db$/);
   assert.equal(faults({ isConfigured: false, volumes: [] }), "");
 });
@@ -48,6 +50,7 @@ test("a blacklist gets an exception only of a kind that lifts it", () => {
   const hidden = (blacklisted?: string) => faults({}, { hasMap: false, blacklisted });
   assert.match(hidden("sda: wwid 36a blacklisted"), /^error .*blacklist_exceptions .* wwid "36a"/);
   assert.match(hidden("sda: device node name blacklisted"), /^error .* run: grep /);
+  assert.match(faults({}, { blacklisted: "sda: blacklisted" }), /^error .* will hide db when/);
   assert.match(hidden(), /^error .* no multipath device run: endisk attach db$/);
 });
 

@@ -10,6 +10,8 @@ export interface HostFacts {
   /** The kernel modules that are neither loaded nor loadable. */
   readonly missingModules: readonly string[];
   readonly stoppedServices: readonly string[];
+  /** Whether iscsid has failed for lack of /etc/iscsi/initiatorname.iscsi. */
+  readonly lacksInitiatorName: boolean;
   /** Whether multipathd has END's `device` section. */
   readonly isConfigured: boolean;
   /** Whether libvirt or Proxmox is installed. */
@@ -38,6 +40,11 @@ export function judgeHost(facts: HostFacts): Finding[] {
   if (missingPackages.length > 0) {
     const text = `this host lacks ${missingPackages.join(" and ")}`;
     return [error("initiator", text, `apt install ${missingPackages.join(" ")}`)];
+  }
+  if (facts.lacksInitiatorName) {
+    const remedy =
+      'echo "InitiatorName=$(iscsi-iname)" > /etc/iscsi/initiatorname.iscsi; systemctl restart iscsid';
+    return [error("initiator", "iscsid does not start, because this host has no name", remedy)];
   }
   const faults = [
     ...missingModules.map((name) => {
@@ -72,8 +79,8 @@ function judgeVolume({ name, wwn, paths, hasMap, blacklisted }: VolumeFacts): Fi
       return finding("volume", `${head}, which does not answer (${answer})`, remedy);
     });
   if (working === 0) return lost;
-  if (hasMap) return [ok("volume", `${name} has ${counted(working, "working path")}`), ...lost];
   if (blacklisted === undefined) {
+    if (hasMap) return [ok("volume", `${name} has ${counted(working, "working path")}`), ...lost];
     return [error("volume", `${name} has no multipath device`, attach), ...lost];
   }
   // multipath.conf(5): an exception lifts only a rule of its own kind.
@@ -81,7 +88,8 @@ function judgeVolume({ name, wwn, paths, hasMap, blacklisted }: VolumeFacts): Fi
   const mend = /wwid|vendor/.test(blacklisted)
     ? `printf '${exceptions}' > /etc/multipath/conf.d/endisk-${name}.conf; multipathd reconfigure`
     : "grep -rnE 'devnode|property|protocol' /etc/multipath*  # narrow it; multipathd reconfigure";
-  return [error("volume", `multipath's blacklist hides ${name} (${blacklisted})`, mend), ...lost];
+  const hides = hasMap ? `will hide ${name} when multipathd next starts` : `hides ${name}`;
+  return [error("volume", `multipath's blacklist ${hides} (${blacklisted})`, mend), ...lost];
 }
 
 /** A guest's installer makes partitions. The host's own LVM, as on Proxmox, takes a whole disk. */

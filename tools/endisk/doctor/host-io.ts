@@ -40,6 +40,7 @@ export async function examineHost(): Promise<Finding[]> {
   const iscsiadm = await run("iscsiadm", "--version");
   // systemd starts iscsid when its socket is first used.
   const iscsid = await run("systemctl", "is-active", "iscsid.service", "iscsid.socket");
+  const hasFailed = (await run("systemctl", "is-failed", "iscsid.service")).exit === 0;
   const loads = async (name: string) =>
     existsSync(`/sys/module/${name}`) || (await run("modprobe", "--dry-run", name)).exit === 0;
   const findings = judgeHost({
@@ -51,7 +52,11 @@ export async function examineHost(): Promise<Finding[]> {
       iscsi_tcp: await loads("iscsi_tcp"),
       dm_multipath: await loads("dm_multipath"),
     }),
-    stoppedServices: failing({ iscsid: iscsid.exit === 0, multipathd: multipathd.exit === 0 }),
+    stoppedServices: failing({
+      iscsid: iscsid.exit === 0 && !hasFailed,
+      multipathd: multipathd.exit === 0,
+    }),
+    lacksInitiatorName: hasFailed && textAt("/etc/iscsi/initiatorname.iscsi") === "",
     isConfigured: multipathd.stdout.includes('"ENDISK"'),
     runsGuests: existsSync("/etc/libvirt") || existsSync("/etc/pve"),
     volumes: volumes.flat(),
@@ -76,7 +81,7 @@ async function volumeFacts(name: string): Promise<VolumeFacts[]> {
   );
   const map = findMap(host, grant.wwn);
   const device = sessions[0]?.blockDevice;
-  const trial = map || !device ? null : await run("multipath", "-d", "-v3", `/dev/${device}`);
+  const trial = device ? await run("multipath", "-d", "-v3", `/dev/${device}`) : null;
   const blacklisted = new RegExp(`\\b${device}: .*blacklisted.*`);
   const partitions = map ? holdersOf(map.blockDevice, "part") : [];
   return [

@@ -6,7 +6,7 @@ import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 import { identityFileName, readIdentity } from "../data-folder/brick-identity-io.ts";
 import { joiningFileName } from "../data-folder/joining-io.ts";
-import { shellUnit } from "../system/brick-units.ts";
+import { missingBrickText } from "../system/installed-bricks-io.ts";
 
 /** `endisk setup` gives whole folders to another user, so it takes only those that are free. */
 
@@ -33,11 +33,8 @@ export function checkedFolders(given: readonly string[], installed: readonly str
       throw new UsageError(`${folder} lies inside ${outer}: each brick needs a folder of its own`);
     }
     if (readIdentity(folder) !== null) continue;
-    if (installed.includes(folder)) {
-      const message = `${folder} had a brick, and now has none: mount its disk`;
-      const replace = `if the disk was replaced, run \`systemctl disable ${shellUnit(folder)}\` first`;
-      throw new CommandError(exitCode.conflict, `${message}; ${replace}`);
-    }
+    if (installed.includes(folder))
+      throw new CommandError(exitCode.conflict, missingBrickText(folder));
     requireEmpty(folder);
   }
   return folders;

@@ -16,6 +16,25 @@ export function formatOfName(path: string): ImageFormat | undefined {
   return imageFormats.find((format) => extname(path).toLowerCase() === `.${format}`);
 }
 
+/** The first bytes, in hex, of files that would pass for a raw disk. */
+const signatures = {
+  gzip: "1f8b08",
+  xz: "fd377a585a00",
+  zstd: "28b52ffd",
+  bzip2: "425a68",
+  zip: "504b0304",
+  qcow2: "514649fb",
+  VMDK: "4b444d56",
+  VHDX: "7668647866696c65",
+};
+export const signatureBytesMax = 8;
+
+/** The kind of a file that begins with these bytes, if it is known not to be a raw disk. */
+export function kindOfSignature(head: Buffer): string | undefined {
+  const hex = head.toString("hex");
+  return Object.entries(signatures).find(([, signature]) => hex.startsWith(signature))?.[0];
+}
+
 /** The part of `qemu-img info --output=json` that END reads. */
 export const imageInfo = z.object({
   format: z.string(),

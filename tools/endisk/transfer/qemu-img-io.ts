@@ -6,7 +6,14 @@ import { extname, join } from "node:path";
 import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 import { runProgram } from "../system/run-program-io.ts";
-import { formatOfName, type ImageFormat, imageFault, imageInfo } from "./image-checks.ts";
+import {
+  formatOfName,
+  type ImageFormat,
+  imageFault,
+  imageInfo,
+  kindOfSignature,
+  signatureBytesMax,
+} from "./image-checks.ts";
 
 /** END has no code for image formats. `qemu-img` reads and writes them, and speaks iSCSI. */
 
@@ -55,6 +62,13 @@ export async function inspectImage(file: string, given: ImageFormat | null) {
   ]);
   if (found.exit !== 0) throw refusal(reasonIn(found.stderr));
   const info = imageInfo.parse(JSON.parse(found.stdout));
+  const isGuessedRaw = given === null && info.format === "raw" && stats.isFile();
+  const kind = isGuessedRaw ? kindOfSignature(headOf(path)) : undefined;
+  if (kind !== undefined) {
+    throw refusal(
+      `it is a ${kind} file, not a raw disk; unpack it if it is packed, or give --format`,
+    );
+  }
   const isPlainFile = (at: string) =>
     fs.lstatSync(at, { throwIfNoEntry: false })?.isFile() === true;
   const fault = imageFault(path, info, isPlainFile);
@@ -67,6 +81,16 @@ export async function inspectImage(file: string, given: ImageFormat | null) {
   }
   const storedBytes = info["actual-size"] ?? 0;
   return { path, format: info.format, sizeBytes: info["virtual-size"], storedBytes };
+}
+
+function headOf(path: string): Buffer {
+  const head = Buffer.alloc(signatureBytesMax);
+  const file = fs.openSync(path, "r");
+  try {
+    return head.subarray(0, fs.readSync(file, head));
+  } finally {
+    fs.closeSync(file);
+  }
 }
 
 function reasonIn(stderr: string): string {
