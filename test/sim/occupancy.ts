@@ -8,6 +8,7 @@ import { hasChunk } from "../../brick/map/table/grain.ts";
 import { type BrickNumber, MiB, sectorBytes } from "../../brick/sizes.ts";
 import { Ballast, blockBytes } from "./ballast.ts";
 import type { DialGroup } from "./fault-dials.ts";
+import { BrickStopped } from "./host/sim-clock.ts";
 import { keepDoing, pause, rest, type Scene } from "./scene.ts";
 
 /**
@@ -176,7 +177,12 @@ export class Occupancy {
   }
 
   #watch(): void {
-    this.#checkRefusals();
+    try {
+      this.#checkRefusals();
+    } catch (error) {
+      // The count has read a damaged part of an index, which stops that brick, as any read would.
+      if (!(error instanceof BrickStopped)) throw error;
+    }
     this.#scene.cluster.world.after(checkEveryMs, () => this.#watch());
   }
 
