@@ -307,8 +307,7 @@ function detailText(brick: Brick): string {
   ].join("\n");
 }
 
-/** Runs a brick until it is told to stop. */
-/** Refuses to start a brick of `endisk setup` without its disk, or as another user than its own. */
+/** Refuses to start a brick of `endisk setup` without its disk, or as root. */
 function checkInstalledBrick({ dataFolder, join }: BrickOptions): void {
   const folder = existsSync(dataFolder) ? realpathSync(dataFolder) : resolve(dataFolder);
   if (!installedBricks().includes(folder)) return;
@@ -319,6 +318,7 @@ function checkInstalledBrick({ dataFolder, join }: BrickOptions): void {
   throw new UsageError(`start this brick with \`systemctl start ${shellUnit(folder)}\`: ${why}`);
 }
 
+/** Runs a brick until it is told to stop. */
 async function runBrick(options: BrickOptions, supervised: boolean): Promise<void> {
   requireMachine();
   beginWithin(options.memoryBytes);
