@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../brick/host/prng.ts";
+import { Prng } from "../brick/platform/prng.ts";
 import { type Command, decodeEnvelope } from "./state/commands.ts";
 import { deletion, uuid } from "./state/testing/test-cluster.ts";
 import { addressesOf, ControlCluster } from "./testing/control-cluster.ts";

@@ -1,8 +1,8 @@
 import type { BrickHealth } from "../brick/cluster/brick-reports.ts";
 import type { ClusterState } from "../brick/cluster/cluster-state.ts";
-import type { MachineFacts } from "../brick/cluster/machine-record.ts";
-import { ChangeWaits } from "../brick/host/change-waits.ts";
-import type { Host } from "../brick/host/host.ts";
+import type { MachineFacts } from "../brick/cluster/records/machine-record.ts";
+import { ChangeWaits } from "../brick/platform/change-waits.ts";
+import type { Platform } from "../brick/platform/platform.ts";
 import type { Calls } from "../brick/rpc/calls.ts";
 import { type FeatureLevels, levelRefusal, ownLevels } from "../brick/rpc/feature-level.ts";
 import { messageType } from "../brick/rpc/message-types.ts";
@@ -30,17 +30,17 @@ import { forcedConfiguration } from "./raft/configuration.ts";
 import type { LogEnd, OpenRaft, RaftPort } from "./raft/raft-port.ts";
 import type { Configuration } from "./raft/raft-types.ts";
 import { snapshotNotTaken, type TakeSnapshot } from "./snapshots.ts";
+import { levelTooLow, levelUnknown } from "./state/bricks/levels.ts";
 import type { CommandResult } from "./state/command-result.ts";
 import type { Command, CommandId } from "./state/commands.ts";
 import { applyEntry } from "./state/committed-entry.ts";
 import type { EventLog } from "./state/events.ts";
-import { levelTooLow, levelUnknown } from "./state/levels.ts";
+import { earlyRefusal } from "./state/hosts/unit-commands.ts";
 import { decodeSnapshot, emptyMachine, encodeSnapshot } from "./state/replicated-machine.ts";
 import { spaceRefusal } from "./state/state-size.ts";
-import { earlyRefusal } from "./state/unit-commands.ts";
 
 interface ControlOptions {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly superblock: {
     readonly clusterId: string;
@@ -147,17 +147,17 @@ export class Control {
   }
 
   private constructor(options: ControlOptions) {
-    const { host, calls, superblock, map } = options;
+    const { platform, calls, superblock, map } = options;
     // Copy the superblock: a brick started from an old copy of its folder rewrites the original.
     this.#options = { ...options, superblock: { ...superblock } };
-    this.#openedMs = host.clock.nowMs();
-    this.#changes = new ChangeWaits(host.clock);
+    this.#openedMs = platform.clock.nowMs();
+    this.#changes = new ChangeWaits(platform.clock);
     this.#levels = options.levels ?? ownLevels;
     this.timing = { ...defaultTiming, ...options.timing };
     const raft = () => this.#raft;
     const self = { brick: superblock.brick, boot: superblock.boot };
     const timeMs = () => this.#leadership?.timeMs() ?? 0;
-    this.#proposals = new Proposals(host, raft);
+    this.#proposals = new Proposals(platform, raft);
     const proposals = this.#proposals;
     const refusal = (id: CommandId, command: Command) => {
       const { commands, newest } = this.#levels;
@@ -165,9 +165,9 @@ export class Control {
       if (message !== null) return { code: "not_now", message } as const;
       return spaceRefusal(this.#stateBytes, command) ?? earlyRefusal(this.state(), id, command);
     };
-    this.#submitter = new Submitter({ host, calls, self, raft, proposals, timeMs, refusal });
+    this.#submitter = new Submitter({ platform, calls, self, raft, proposals, timeMs, refusal });
     this.#recoveries = new Recoveries({
-      host,
+      platform,
       calls,
       map,
       state: () => this.state(),
@@ -175,14 +175,14 @@ export class Control {
       wake: () => this.#leadership?.wake(),
     });
     this.#expulsion = new Expulsion({
-      host,
+      platform,
       calls,
       self: superblock.brick,
       peers: () => this.#peers.keys(),
       report: async (number) => (await this.submit({ type: "noteExpelled", number })).ok,
     });
     this.#sender = new KeepaliveSender({
-      host,
+      platform,
       calls,
       timing: this.timing,
       compose: () => this.#composeKeepalive(),
@@ -282,10 +282,12 @@ export class Control {
    * needed when most voters have moved, because the cluster state then cannot be updated.
    */
   learnPeer(number: BrickNumber, address: string): void {
-    const { superblock, host } = this.#options;
+    const { superblock, platform } = this.#options;
     const known = this.#peers.get(number);
     if (number === superblock.brick || known?.address === address) return;
-    host.log(`brick ${number} is reached at ${address}, not at ${known?.address ?? "any address"}`);
+    platform.log(
+      `brick ${number} is reached at ${address}, not at ${known?.address ?? "any address"}`,
+    );
     const boot = Math.max(known?.boot ?? 0, this.state().bricks[number]?.boot ?? 0);
     this.#notePeer(number, { address, boot });
   }
@@ -300,7 +302,7 @@ export class Control {
    * leader answers in time.
    */
   async refresh(withinMs = refreshTimeoutMs): Promise<boolean> {
-    const { clock } = this.#options.host;
+    const { clock } = this.#options.platform;
     const askedMs = clock.nowMs();
     const before = this.#granted;
     let version: number | null = null;
@@ -328,13 +330,13 @@ export class Control {
   }
 
   async #start(): Promise<void> {
-    const { host, calls, map, seeds, bootstrap, openRaft } = this.#options;
-    this.#peers = await readPeers(host, addressesFile);
+    const { platform, calls, map, seeds, bootstrap, openRaft } = this.#options;
+    this.#peers = await readPeers(platform, addressesFile);
     for (const [number, address] of seeds ?? []) {
       if (!this.#peers.has(number)) this.#peers.set(number, { address, boot: 0 });
     }
     this.#peers.delete(this.#options.superblock.brick);
-    host.network.setPeers(addressesOf(this.#peers));
+    platform.network.setPeers(addressesOf(this.#peers));
     this.#raft = await openRaft(bootstrap !== undefined, {
       apply: (payloads) => this.#apply(payloads),
       snapshot: () => this.#snapshot(),
@@ -375,9 +377,9 @@ export class Control {
     if (!leads) return;
     // Another leader may have granted leases between our two terms, so start with fresh state.
     this.#ledTerm = term;
-    const { host, superblock } = this.#options;
+    const { platform, superblock } = this.#options;
     this.#leadership = new Leadership({
-      host,
+      platform,
       self: { brick: superblock.brick, boot: superblock.boot },
       timing: this.timing,
       raft: () => this.#raft,
@@ -406,10 +408,11 @@ export class Control {
     for (const payload of payloads) {
       const applied = (this.#options.applyEntry ?? applyEntry)(this.#machine, payload);
       // Crash rather than skip an entry that other bricks may apply: the states would diverge.
-      if (!applied.ok) this.#options.host.crash(new Error(applied.message));
+      if (!applied.ok) this.#options.platform.crash(new Error(applied.message));
       const { machine, id, result, skipped } = applied;
       this.#machine = machine;
-      if (skipped !== null) this.#options.host.log(`a committed command was skipped: ${skipped}`);
+      if (skipped !== null)
+        this.#options.platform.log(`a committed command was skipped: ${skipped}`);
       if (id !== null) this.#proposals.applied(id, result);
     }
     if (this.#machine.cluster !== before) this.#stateChanged();
@@ -424,7 +427,7 @@ export class Control {
   #restore(snapshot: Buffer): void {
     this.#stateBytes = snapshot.length;
     const decoded = decodeSnapshot(snapshot);
-    if (!decoded.ok) this.#options.host.crash(new Error(decoded.message));
+    if (!decoded.ok) this.#options.platform.crash(new Error(decoded.message));
     this.#machine = decoded.machine;
     this.#stateChanged();
   }
@@ -434,7 +437,8 @@ export class Control {
     // Refuse to run if the cluster's feature level is newer than this build supports.
     const { newest } = this.#levels;
     const level = levelRefusal(state.level, { oldest: 1, newest });
-    if (level !== null) this.#options.host.crash(new Error(`this brick cannot go on: ${level}`));
+    if (level !== null)
+      this.#options.platform.crash(new Error(`this brick cannot go on: ${level}`));
     this.#setPeers(state);
     this.#options.onState(state);
     if (reachVersion(this.#lease, state.version)) this.#options.onLease(this.#lease.untilMs);
@@ -460,13 +464,13 @@ export class Control {
   }
 
   #usePeers(peers: Map<BrickNumber, PeerAddress>): void {
-    const { host } = this.#options;
+    const { platform } = this.#options;
     this.#peers = peers;
-    host.network.setPeers(addressesOf(peers));
+    platform.network.setPeers(addressesOf(peers));
     this.#peersWrite = this.#peersWrite
       // When many bricks start, only the newest of the queued lists is worth writing.
-      .then(() => (peers === this.#peers ? writePeers(host, addressesFile, peers) : undefined))
-      .catch((error) => host.log(`peers could not be noted: ${error}`));
+      .then(() => (peers === this.#peers ? writePeers(platform, addressesFile, peers) : undefined))
+      .catch((error) => platform.log(`peers could not be noted: ${error}`));
   }
 
   /**
@@ -482,7 +486,7 @@ export class Control {
     if (this.#expelled().includes(number)) {
       return ![...others.values()].some(({ address }) => address === place.address);
     }
-    const { clock } = this.#options.host;
+    const { clock } = this.#options.platform;
     const untilMs = this.#removedUntilMs.get(number);
     if (untilMs !== undefined) return clock.nowMs() < untilMs;
     this.#removedUntilMs.set(number, clock.nowMs() + farewellMs);
@@ -562,7 +566,7 @@ export class Control {
       });
     }
     if (code === "removed") this.#options.onRemoved?.();
-    if (this.#refusal !== message) this.#options.host.log(`refused by the leader: ${message}`);
+    if (this.#refusal !== message) this.#options.platform.log(`refused by the leader: ${message}`);
     this.#refusal = message;
   }
 }

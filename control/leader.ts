@@ -1,6 +1,6 @@
 import { type ClusterState, isRemoved } from "../brick/cluster/cluster-state.ts";
-import type { Host, TimerHandle } from "../brick/host/host.ts";
-import { pauseFor } from "../brick/host/pause.ts";
+import { pauseFor } from "../brick/platform/pause.ts";
+import type { Platform, TimerHandle } from "../brick/platform/platform.ts";
 import { smallClusterBricksMax } from "../brick/rpc/relay.ts";
 import type { BrickNumber } from "../brick/sizes.ts";
 import { ClusterClock } from "./membership/cluster-clock.ts";
@@ -38,14 +38,14 @@ import { type PlannedChange, planViews } from "./planning/view-planner.ts";
 import { planVoters, voterCommands } from "./planning/voters.ts";
 import type { RaftPort } from "./raft/raft-port.ts";
 import { SnapshotKeeper, type TakeSnapshot } from "./snapshots.ts";
+import { isShortOfSpace } from "./state/bricks/free-space.ts";
+import { bricksToGrow, grownBricks } from "./state/bricks/growth.ts";
 import type { CommandResult } from "./state/command-result.ts";
 import type { Command, CommandOf } from "./state/commands.ts";
 import { previewCommand } from "./state/committed-entry.ts";
-import { destructionsDue } from "./state/deletion-commands.ts";
-import { flatteningsDue } from "./state/flatten-commands.ts";
-import { isShortOfSpace } from "./state/free-space.ts";
-import { bricksToGrow, grownBricks } from "./state/growth.ts";
-import { restartsDue } from "./state/loss-commands.ts";
+import { restartsDue } from "./state/shards/loss-commands.ts";
+import { flatteningsDue } from "./state/snapshots/flatten-commands.ts";
+import { destructionsDue } from "./state/volumes/deletion-commands.ts";
 
 const checkEveryMs = 100;
 /** The planner runs at least this often, because some steps become due by time alone. */
@@ -60,7 +60,7 @@ const gatherMs = 25;
 const witnessLeadsMs = 10_000;
 
 interface LeaderDeps {
-  host: Host;
+  platform: Platform;
   /** This brick's number, and its boot number, which increases at each start. */
   self: { readonly brick: BrickNumber; readonly boot: number };
   timing: MembershipTiming;
@@ -116,10 +116,10 @@ export class Leadership {
 
   constructor(deps: LeaderDeps) {
     this.#deps = deps;
-    this.#ledSinceMs = deps.host.clock.nowMs();
-    this.#tracker = createTracker(deps.timing, deps.host.clock.nowMs(), deps.self);
+    this.#ledSinceMs = deps.platform.clock.nowMs();
+    this.#tracker = createTracker(deps.timing, deps.platform.clock.nowMs(), deps.self);
     this.#snapshots = new SnapshotKeeper({
-      host: deps.host,
+      platform: deps.platform,
       state: () => deps.state(),
       timeMs: () => this.timeMs(),
       changed: () => changedVolumes(this.#tracker, deps.state()),
@@ -132,7 +132,7 @@ export class Leadership {
     // Decide nothing before everything committed under earlier leaders has been applied.
     while (!(await this.#deps.raft().readBarrier()).ok) {
       if (this.#ended) return;
-      await pauseFor(this.#deps.host.clock, checkEveryMs);
+      await pauseFor(this.#deps.platform.clock, checkEveryMs);
     }
     if (this.#ended) return;
     if (this.#deps.state().version === 0) await this.#deps.decide(this.#deps.foundingCommand());
@@ -148,13 +148,13 @@ export class Leadership {
 
   /** Removes the bricks that `endisk force-quorum` expelled. Runs before any lease is granted. */
   async #removeExpelled(): Promise<void> {
-    const { raft, state, decide, host } = this.#deps;
+    const { raft, state, decide, platform } = this.#deps;
     const command = {
       type: "expelBricks",
       bricks: raft().members().expelled ?? [],
     } as const;
     while (!this.#ended && command.bricks.some((brick) => !isRemoved(state(), brick))) {
-      if (!(await decide(command)).ok) await pauseFor(host.clock, checkEveryMs);
+      if (!(await decide(command)).ok) await pauseFor(platform.clock, checkEveryMs);
     }
   }
 
@@ -172,7 +172,7 @@ export class Leadership {
   }
 
   #nowMs(): number {
-    return this.#deps.host.clock.nowMs();
+    return this.#deps.platform.clock.nowMs();
   }
 
   /** Schedules planning, after a change of the state or a new report. */
@@ -181,7 +181,7 @@ export class Leadership {
     this.#planAgain = true;
     if (this.#planning) return;
     this.#planning = true;
-    this.#deps.host.clock.soon(() => {
+    this.#deps.platform.clock.soon(() => {
       this.#plan().finally(() => {
         this.#planning = false;
       });
@@ -236,7 +236,7 @@ export class Leadership {
   #answerPending(): void {
     if (this.#answering) return;
     this.#answering = true;
-    this.#deps.host.clock.soon(async () => {
+    this.#deps.platform.clock.soon(async () => {
       while (this.#pending.length > 0 && !this.#ended) {
         const pending = this.#pending;
         this.#pending = [];
@@ -245,7 +245,7 @@ export class Leadership {
           answer(this.#leaseFor(from, keepalive, ok && !this.#ended));
         }
         const isLarge = this.#tracker.heard.size > smallClusterBricksMax;
-        if (isLarge) await pauseFor(this.#deps.host.clock, gatherMs);
+        if (isLarge) await pauseFor(this.#deps.platform.clock, gatherMs);
       }
       this.#answering = false;
     });
@@ -268,10 +268,15 @@ export class Leadership {
 
   #checkBricks(): void {
     if (this.#ended) return;
-    const { host } = this.#deps;
-    this.#timer = host.clock.after(checkEveryMs, () => this.#checkBricks());
+    const { platform } = this.#deps;
+    this.#timer = platform.clock.after(checkEveryMs, () => this.#checkBricks());
     const state = this.#deps.state();
-    const commands = membershipCommands(this.#tracker, state, this.timeMs(), host.clock.nowMs());
+    const commands = membershipCommands(
+      this.#tracker,
+      state,
+      this.timeMs(),
+      platform.clock.nowMs(),
+    );
     for (const command of commands) {
       if (command.type === "brickDown") this.#markDown(command);
       else this.#decideIfValid(command);
@@ -296,8 +301,8 @@ export class Leadership {
 
   /** Whether to plan again: an input has changed, or `reviewEveryMs` has passed. */
   #isReviewDue(state: ClusterState): boolean {
-    const { host } = this.#deps;
-    const nowMs = host.clock.nowMs();
+    const { platform } = this.#deps;
+    const nowMs = platform.clock.nowMs();
     const heard = [...heardBricks(this.#tracker, state, nowMs)].join();
     const { reportsVersion } = this.#tracker;
     const last = this.#reviewed;
@@ -356,7 +361,7 @@ export class Leadership {
     while (!this.#ended) {
       const result = await this.#deps.decide(command);
       if (result.ok || result.fault.code !== "unavailable") break;
-      await pauseFor(this.#deps.host.clock, checkEveryMs);
+      await pauseFor(this.#deps.platform.clock, checkEveryMs);
     }
     downSettled(this.#tracker, command.number);
   }

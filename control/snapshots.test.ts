@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SimWorld } from "../test/sim/host/sim-host.ts";
+import { SimWorld } from "../test/sim/platform/sim-platform.ts";
 import { SnapshotKeeper, snapshotNotTaken } from "./snapshots.ts";
-import { noHealth } from "./state/brick-commands.ts";
+import { noHealth } from "./state/bricks/brick-commands.ts";
 import { red, SnapshotScene } from "./state/testing/snapshot-scene.ts";
 
 const noPressure = {
@@ -20,7 +20,7 @@ const noPressure = {
 /** A cluster whose volume "red" has a journal with three recovery points. */
 class KeeperScene extends SnapshotScene {
   readonly #keeper = new SnapshotKeeper({
-    host: new SimWorld(1).host(1),
+    platform: new SimWorld(1).platform(1),
     state: () => this.state,
     timeMs: () => this.state.clusterTimeMs,
     changed: () => new Set(),

@@ -1,6 +1,6 @@
 import { type ClusterState, replicasWanted } from "../brick/cluster/cluster-state.ts";
-import { areBricksFull } from "../brick/cluster/full-bricks.ts";
-import type { Host } from "../brick/host/host.ts";
+import { areBricksFull } from "../brick/cluster/placement/full-bricks.ts";
+import type { Platform } from "../brick/platform/platform.ts";
 import type { SnapshotRequest, SnapshotTaken } from "../brick/volume/attach/snapshot-taker.ts";
 import {
   backupSnapshotsDue,
@@ -14,11 +14,11 @@ import {
   recoveryPointsDue,
 } from "./planning/journal-planner.ts";
 import { snapshotsDue, snapshotsExpired } from "./planning/schedule-planner.ts";
-import { backupFaultMax } from "./state/backup-schema.ts";
+import { backupFaultMax } from "./state/backups/backup-schema.ts";
+import { isGarbageUncounted } from "./state/bricks/free-space.ts";
 import type { Command } from "./state/commands.ts";
-import { isGarbageUncounted } from "./state/free-space.ts";
-import { abandonedSnapshots } from "./state/snapshot-commands.ts";
-import { snapshotIdsMax, snapshotVolumesMax } from "./state/snapshot-schema.ts";
+import { abandonedSnapshots } from "./state/snapshots/snapshot-commands.ts";
+import { snapshotIdsMax, snapshotVolumesMax } from "./state/snapshots/snapshot-schema.ts";
 
 /** Takes a snapshot, from `beginSnapshot` to `endSnapshot`. */
 export type TakeSnapshot = (request: SnapshotRequest) => Promise<SnapshotTaken>;
@@ -33,7 +33,7 @@ export const snapshotNotTaken: SnapshotTaken = {
 type Wanted = Omit<SnapshotRequest, "id"> & { readonly id?: string };
 
 interface SnapshotKeeperDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   state(): ClusterState;
   /** The cluster's time by the leader's clock. */
   timeMs(): number;
@@ -87,7 +87,7 @@ export class SnapshotKeeper {
 
   /** Takes and deletes the automatic snapshots that are due. Call it about once a second. */
   review(): void {
-    const { decide, host, timeMs } = this.#deps;
+    const { decide, platform, timeMs } = this.#deps;
     const state = this.#deps.state();
     for (const command of abandonedSnapshots(state, timeMs())) decide(command);
     this.#followSchedules(state);
@@ -95,7 +95,7 @@ export class SnapshotKeeper {
     this.#followJournals(state);
     this.#makeSpace(state);
     this.#trimJournals(state);
-    const nowMs = host.clock.nowMs();
+    const nowMs = platform.clock.nowMs();
     if (nowMs - (this.#quotaTrimMs ??= nowMs) >= quotaTrimEveryMs) {
       this.#quotaTrimMs = nowMs;
       for (const command of journalsShortenedForQuotas(state, timeMs())) decide(command);
@@ -120,7 +120,7 @@ export class SnapshotKeeper {
   }
 
   #followSchedules(state: ClusterState): void {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     for (const { name, uuids } of snapshotsDue(state, clock.wallMs())) {
       if (uuids.some((uuid) => this.#paused.has(uuid))) continue;
       this.#take({ name, kind: "scheduled", uuids }, takesMax, ({ ok }) => {
@@ -135,8 +135,8 @@ export class SnapshotKeeper {
 
   /** Starts the backup runs that are due, and takes the snapshots that they need. */
   #followBackups(state: ClusterState): void {
-    const { decide, host } = this.#deps;
-    const wallMs = host.clock.wallMs();
+    const { decide, platform } = this.#deps;
+    const wallMs = platform.clock.wallMs();
     for (const due of backupsDue(state, wallMs)) {
       const [id, snapshot] = [this.#newId(), this.#newId()];
       decide({ type: "beginBackup", id, snapshot, ...due, scheduled: true });
@@ -149,7 +149,7 @@ export class SnapshotKeeper {
           decide({ type: "noteBackupFault", id: run, fault });
           if (taken.ok) return;
           this.#pausedRuns.add(run);
-          host.clock.after(scheduleAgainMs, () => this.#pausedRuns.delete(run));
+          platform.clock.after(scheduleAgainMs, () => this.#pausedRuns.delete(run));
         });
       }
     }
@@ -178,7 +178,7 @@ export class SnapshotKeeper {
   }
 
   #newId(): string {
-    return this.#deps.host.prng.fill(Buffer.alloc(16)).toString("hex");
+    return this.#deps.platform.prng.fill(Buffer.alloc(16)).toString("hex");
   }
 
   #take(wanted: Wanted, atOnceMax: number, done: (taken: SnapshotTaken) => void): void {

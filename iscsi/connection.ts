@@ -150,7 +150,7 @@ function rejectDamagedPdu(connection: Connection, pdu: Pdu): void {
 function closeConnection(connection: Connection, why: string): void {
   const { portalGroup, remote } = connection;
   portalGroup.metrics?.protocolError(why);
-  portalGroup.audit.write(
+  portalGroup.loginLog.write(
     `iscsi: connection of ${remote} closes: ${why}`,
     portalGroup.clock.nowMs(),
   );
@@ -335,7 +335,7 @@ function refuseLogin(
   const who = login?.identity?.initiatorName ?? "an initiator";
   const code = status.toString(16).padStart(4, "0");
   portalGroup.metrics?.loginRefused(status);
-  portalGroup.audit.write(
+  portalGroup.loginLog.write(
     `iscsi: login of ${who} (${remote}) refused: ${code}, ${reason}`,
     portalGroup.clock.nowMs(),
   );

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { encodeBinary } from "./login/chap.ts";
-import { AuditLog } from "./session/audit.ts";
+import { LoginLog } from "./session/login-log.ts";
 import {
   account,
   ChapInitiator,
@@ -18,7 +18,7 @@ test("valid logins are not delayed by a flood of 10,000 logins with wrong secret
   const mutual = { user: "the-target", secret: targetSecret };
   const portalGroup = guardedPortalGroup(account({ mutual }));
   const lines: string[] = [];
-  Object.assign(portalGroup, { audit: new AuditLog((line) => lines.push(line)) });
+  Object.assign(portalGroup, { loginLog: new LoginLog((line) => lines.push(line)) });
   const others = "iqn.2026-11.test:other";
   portalGroup.authority.proofs.set(others, { method: "chap", account: account() });
   const waits: number[] = [];

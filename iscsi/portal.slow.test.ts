@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import net from "node:net";
 import { type TestContext, test } from "node:test";
-import type { Clock } from "../brick/host/host.ts";
-import { Prng } from "../brick/host/prng.ts";
+import type { Clock } from "../brick/platform/platform.ts";
+import { Prng } from "../brick/platform/prng.ts";
 import { startPortal } from "./portal.ts";
 import { type ConnectionLimits, connectionLimitsDefault } from "./session/connection-limits.ts";
 import { TestAuthority } from "./testing/authority.ts";

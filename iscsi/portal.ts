@@ -1,5 +1,5 @@
-import type { Clock } from "../brick/host/host.ts";
-import { realClock } from "../brick/machine/host-io.ts";
+import { realClock } from "../brick/platform/linux/platform-io.ts";
+import type { Clock } from "../brick/platform/platform.ts";
 import type { VolumeDirectory } from "../brick/volume/volume.ts";
 import { checkIdle } from "./connection.ts";
 import { beginDrain, checkDrain } from "./drain.ts";

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type net from "node:net";
-import { isSocketClosedByPeer } from "../brick/machine/c-library-io.ts";
-import { createTcpServer } from "../brick/machine/tcp-server-io.ts";
+import { isSocketClosedByPeer } from "../brick/platform/linux/c-library-io.ts";
+import { createTcpServer } from "../brick/platform/linux/tcp-server-io.ts";
 import { adoptSocket, descriptorOf, type OnRead } from "../brick/rpc/adopt-socket-io.ts";
 import { plainAddress } from "../brick/rpc/ip-address.ts";
 import { Turns } from "../brick/rpc/turns-io.ts";

@@ -6,6 +6,7 @@ import { codeFiles, root, type SourceFile } from "./testing/source-files.ts";
 /** Checks the source code against the architecture: layers, determinism and file conventions. */
 
 const fileLinesMax = 600;
+const folderFilesMax = 35;
 
 interface Source extends SourceFile {
   readonly imports: readonly string[];
@@ -27,186 +28,131 @@ const isTest = (path: string) => /\.test\.ts$|\/testing\/|\.bench\.ts$/.test(pat
 const product = sources.filter(({ path }) => !isTest(path) && !path.startsWith("test/"));
 
 /**
- * The folders of the product from the ground up. A folder imports from itself and from folders
- * above it in this list, so no two folders can import each other. control/ and iscsi/ know only
- * brick/.
+ * The layers of the product from the ground up. A file belongs to the longest prefix that fits it,
+ * and imports only from that layer and earlier ones. control/ and iscsi/ know only brick/.
  */
 const layers = [
-  "brick",
-  "brick/host",
-  "brick/codes",
-  "brick/logical-unit",
-  "brick/memory",
-  "brick/chunk",
-  "brick/rpc",
-  "brick/cluster",
-  "brick/machine",
-  "brick/site",
-  "brick/metrics",
-  "brick/backup/store",
-  "brick/backup/server",
-  "brick/backup",
-  "brick/backup/worker",
-  "brick/log",
-  "brick/map/table",
-  "brick/map/messages",
-  "brick/map/replica",
-  "brick/store/index",
-  "brick/store/space",
-  "brick/store/reads",
-  "brick/store/upkeep",
-  "brick/store",
-  "brick/map",
-  "brick/volume",
-  "brick/crypt",
-  "brick/rescue",
-  "brick/volume/chunks",
-  "brick/volume/gateway",
-  "brick/volume/snapshot",
-  "brick/volume/restore",
-  "brick/volume/attach",
-  "brick/volume/forward",
-  "brick/volume/portal",
-  "brick/mirror/link",
-  "brick/mirror",
-  "brick/upkeep/walk",
-  "brick/upkeep/gc",
-  "brick/upkeep/flatten",
-  "brick/upkeep/rewrite",
-  "brick/upkeep/repair",
-  "brick/upkeep/pin",
-  "brick/upkeep/loss",
-  "iscsi/wire",
-  "iscsi/login",
-  "iscsi/scsi",
-  "iscsi/session",
-  "iscsi",
-  "control/raft",
-  "control/state",
-  "control/planning",
-  "control/membership",
-  "control",
-  "control/dashboard",
-  "control/api",
-  "control/api/resources",
-  "control/audit",
-  "control/backup",
-  "control/site",
-  "control/mirror",
-  "control/node",
-  "control/health",
-  "control/notify",
-  "control/api/admin",
-  "control/notify/sending",
-  "control/api/receivers",
-  "control/api/cluster",
-  "control/api/volumes",
-  "control/api/snapshots",
-  "control/api/backups",
-  "control/api/sites",
-  "control/api/mirrors",
-  "control/api/bricks",
-  "control/api/hosts",
-  "control/api/projects",
-  "control/api/accounts",
-  "control/api/audit",
-  "control/api/http",
-  "control/api/client",
-  "control/dashboard/page/text",
-  "control/dashboard/page/cluster",
-  "control/dashboard/page/parts",
-  "control/dashboard/page/frame",
-  "control/dashboard/page/hosts",
-  "control/dashboard/page/snapshots",
-  "control/dashboard/page/volumes",
-  "control/dashboard/page/backups",
-  "control/dashboard/page/mirrors",
-  "control/dashboard/page/projects",
-  "control/dashboard/page/bricks",
-  "control/dashboard/page/events",
-  "control/dashboard/page/overview",
-  "control/dashboard/page/access",
-  "control/dashboard/page/receivers",
-  "control/dashboard/page/login",
-  "control/dashboard/page",
-  "tools/endisk/runtime",
-  "tools/endisk/command-line",
-  "tools/endisk/system",
-  "tools/endisk/data-folder",
-  "tools/endisk/disk-health",
-  "tools/endisk/server/metrics",
-  "tools/endisk/server",
-  "tools/endisk/client",
-  "tools/endisk/attach",
-  "tools/endisk/doctor",
-  "tools/endisk/report",
-  "tools/endisk/transfer",
-  "tools/endisk/rescue",
-  "tools/endisk/backup-server",
-  "tools/endisk/up",
-  "tools/endisk/setup",
-  "tools/endisk/bootstrap",
-  "tools/csi",
-  "tools/csi/controller",
-  "tools/csi/node",
-  "tools/endisk/commands",
-  "tools/endisk",
-  "tools/packaging",
-  "tools/harness",
-  "tools/harness/load",
-  "tools/bench/targets",
-  "tools/bench/results",
-  "tools/bench/jobs",
-  "tools/bench/floor",
-  "tools/bench/start-up",
-  "tools/bench/large",
-  "tools/bench/snapshots",
-  "tools/bench/backup",
-  "tools/bench/mirror",
-  "tools/bench/peerstripe",
-  "tools/bench/codes",
-  "tools/bench/smoke-and-mirrors",
-  "tools/bench/film",
-  "tools/bench",
-] as const;
+  "brick/",
+  "brick/platform/",
+  "brick/codes/",
+  "brick/logical-unit/",
+  "brick/memory/",
+  "brick/chunk/",
+  "brick/rpc/",
+  "brick/cluster/",
+  "brick/platform/linux/",
+  "brick/site/",
+  "brick/metrics/",
+  "brick/backup/",
+  "brick/log/",
+  "brick/map/table/",
+  "brick/map/messages/",
+  "brick/map/replica/",
+  "brick/store/",
+  "brick/map/",
+  "brick/volume/piece.ts",
+  "brick/crypt/",
+  "brick/rescue/",
+  "brick/volume/",
+  "brick/mirror/",
+  "brick/upkeep/",
+  "iscsi/",
+  "control/raft/",
+  "control/state/",
+  "control/planning/",
+  "control/membership/",
+  "control/",
+  "control/dashboard/page/",
+  "tools/",
+  "tools/linux/",
+  "tools/endisk/runtime/",
+  "tools/endisk/command-line/",
+  "tools/csi/",
+  "tools/endisk/",
+  "tools/packaging/",
+];
 
-const folderOf = (path: string) => path.slice(0, path.lastIndexOf("/"));
-const topOf = (path: string) => path.slice(0, path.indexOf("/"));
+/**
+ * The subfolders of these are subjects that may import each other, so each counts as one folder.
+ */
+const foldersBySubject = [
+  "brick/cluster/",
+  "control/state/",
+  "control/health/",
+  "tools/endisk/commands/",
+];
+
+const folderOf = (path: string) => path.slice(0, path.lastIndexOf("/") + 1);
 const ownImports = ({ imports }: Source) => imports.filter((name) => /\/.*\.[jt]s$/.test(name));
 
-test("every product folder is assigned to a layer", () => {
-  const folders = new Set(product.map(({ path }) => folderOf(path)));
-  assert.deepEqual([...folders].sort(), [...layers].sort());
-});
+/** The index in `layers`, or -1 for a file outside the product. */
+function layerOf(path: string): number {
+  const fitting = layers.filter((prefix) => path.startsWith(prefix));
+  return layers.indexOf(fitting.toSorted((a, b) => b.length - a.length)[0] ?? "");
+}
 
 test("imports point to lower layers", () => {
-  const layerOf = (path: string) => (layers as readonly string[]).indexOf(folderOf(path));
   const wrong = product.flatMap((source) =>
     ownImports(source)
       .filter(
         (name) =>
           layerOf(name) > layerOf(source.path) ||
           layerOf(name) < 0 ||
-          (topOf(source.path) === "control" && topOf(name) === "iscsi"),
+          (source.path.startsWith("control/") && name.startsWith("iscsi/")),
       )
       .map((name) => `${source.path} imports ${name}`),
   );
   assert.deepEqual(wrong, []);
 });
 
-test("there are no import cycles", () => {
-  const importsByPath = new Map(product.map((source) => [source.path, ownImports(source)]));
+test("the fixtures in brick/ import nothing from outside it", () => {
+  const wrong = sources
+    .filter(({ path }) => path.startsWith("brick/") && path.includes("/testing/"))
+    .filter((source) => ownImports(source).some((name) => !name.startsWith("brick/")));
+  assert.deepEqual(
+    wrong.map(({ path }) => path),
+    [],
+  );
+});
+
+/** The import cycles between the groups into which `groupOf` sorts the product's files. */
+function cyclesBetween(groupOf: (path: string) => string): string[] {
+  const groups = Map.groupBy(product, ({ path }) => groupOf(path));
   const finished = new Set<string>();
-  const circles: string[] = [];
-  const visit = (path: string, trail: readonly string[]) => {
-    const start = trail.indexOf(path);
-    if (start >= 0) circles.push([...trail.slice(start), path].join(" -> "));
-    if (start >= 0 || finished.has(path)) return;
-    for (const name of importsByPath.get(path) ?? []) visit(name, [...trail, path]);
-    finished.add(path);
+  const cycles: string[] = [];
+  const visit = (group: string, trail: readonly string[]) => {
+    const start = trail.indexOf(group);
+    if (start >= 0) cycles.push([...trail.slice(start), group].join(" -> "));
+    if (start >= 0 || finished.has(group)) return;
+    for (const next of new Set(groups.get(group)?.flatMap(ownImports).map(groupOf))) {
+      if (next !== group) visit(next, [...trail, group]);
+    }
+    finished.add(group);
   };
-  for (const path of importsByPath.keys()) visit(path, []);
-  assert.deepEqual(circles, []);
+  for (const group of groups.keys()) visit(group, []);
+  return cycles;
+}
+
+test("there are no import cycles between files", () => {
+  assert.deepEqual(
+    cyclesBetween((path) => path),
+    [],
+  );
+});
+
+test("there are no import cycles between folders", () => {
+  const groupOf = (path: string) =>
+    foldersBySubject.find((prefix) => path.startsWith(prefix)) ?? folderOf(path);
+  assert.deepEqual(cyclesBetween(groupOf), []);
+});
+
+test(`no folder has more than ${folderFilesMax} product files`, () => {
+  const folders = [...Map.groupBy(product, ({ path }) => folderOf(path))];
+  const crowded = folders.filter(([, files]) => files.length > folderFilesMax);
+  assert.deepEqual(
+    crowded.map(([folder]) => folder),
+    [],
+  );
 });
 
 test("the product does not import its tests", () => {
@@ -237,9 +183,9 @@ const ioModules =
   /^node:(?:fs|net|http|http2|https|tls|dgram|dns|timers|perf_hooks|worker_threads|child_process|os|process|readline)(?:\/promises)?$/;
 
 const nondeterministicCalls: readonly (readonly [RegExp, string])[] = [
-  [/\bDate\.now\b|\bnew Date\(\)|\bperformance\.now\b/, "take the time from host.clock"],
-  [/\bMath\.random\b|\brandom(?:Bytes|UUID|Int|Fill|FillSync)\b/, "take chance from host.prng"],
-  [/\bset(?:Timeout|Interval|Immediate)\(/, "take timers from host.clock"],
+  [/\bDate\.now\b|\bnew Date\(\)|\bperformance\.now\b/, "take the time from platform.clock"],
+  [/\bMath\.random\b|\brandom(?:Bytes|UUID|Int|Fill|FillSync)\b/, "take chance from platform.prng"],
+  [/\bset(?:Timeout|Interval|Immediate)\(/, "take timers from platform.clock"],
   [/\bprocess\.(?:nextTick|exit|on|hrtime|getBuiltinModule)\b/, "leave the process to tools/"],
 ];
 
@@ -262,14 +208,14 @@ function runtimeImports({ path, text }: Source): string[] {
 /** The programs that start the simulator and the fuzzer: they pick seeds, keep time and print. */
 const launchers = [
   "test/sim/main.ts",
-  "test/sim/gc-race-main.ts",
+  "test/sim/upkeep/gc-race-main.ts",
   "test/sim/scaling/main.ts",
   "test/sim/verbs/main.ts",
-  "test/sim/soak-record-io.ts",
+  "test/sim/engine/soak-record-io.ts",
   "test/fuzz/main.ts",
 ];
 /** The simulated clock is the one part of a simulation that drives the real event loop. */
-const simClock = "test/sim/host/sim-clock.ts";
+const simClock = "test/sim/platform/sim-clock.ts";
 /** The dashboard's page runs in browsers, which have their own clock and timers. */
 const browserCode = "control/dashboard/page/";
 
@@ -341,8 +287,9 @@ const cores = [
   "iscsi/session/text-exchange.ts",
   "iscsi/wire/",
 ];
-/** The files in those folders that drive a state machine, and so may wait. */
+/** The files in those folders that drive a state machine or declare reads, and so may wait. */
 const coreDrivers = [
+  "brick/cluster/snapshot-source",
   "brick/map/replica/log-merges",
   "brick/map/replica/recovery",
   "control/health/quorum",
@@ -364,7 +311,7 @@ test("state machines use no promises", () => {
 });
 
 test("every path listed in these architecture rules matches an existing file", () => {
-  const stale = [...launchers, simClock, browserCode, ...cores, ...coreDrivers].filter(
+  const stale = [...layers, ...launchers, simClock, browserCode, ...cores, ...coreDrivers].filter(
     (prefix) => !sources.some(({ path }) => path.startsWith(prefix) && !isTest(path)),
   );
   assert.deepEqual(stale, []);

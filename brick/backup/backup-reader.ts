@@ -1,5 +1,5 @@
+import type { VolumeBackup } from "../cluster/snapshot-source.ts";
 import { grainBytes } from "../sizes.ts";
-import type { VolumeBackup } from "./backup-data.ts";
 import type { BackupRecord } from "./backup-record.ts";
 import { blockHash, fanOut } from "./digest.ts";
 import { type Entries, type Entry, entryIn, isZero } from "./page.ts";

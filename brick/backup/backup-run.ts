@@ -1,8 +1,8 @@
 import { chunkKey } from "../chunk/key.ts";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
-import type { Clock } from "../host/host.ts";
+import { grainState, type SnapshotSource } from "../cluster/snapshot-source.ts";
+import type { Clock } from "../platform/platform.ts";
 import { grainBytes } from "../sizes.ts";
-import { grainState, type SnapshotSource } from "./backup-data.ts";
 import {
   type BackupRecord,
   encodeBackup,

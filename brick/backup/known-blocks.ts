@@ -1,6 +1,6 @@
 import { chunkKey } from "../chunk/key.ts";
-import type { Kv, KvChange } from "../host/host.ts";
-import { keyAfter } from "../host/kv-key.ts";
+import { keyAfter } from "../platform/kv-key.ts";
+import type { Kv, KvChange } from "../platform/platform.ts";
 import type { BackupRecord } from "./backup-record.ts";
 import { fanOut } from "./digest.ts";
 import type { PackFolder, Stored } from "./pack-writer.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
+import { FakeTime } from "../platform/testing/fake-time.ts";
 import { GiB, grainBytes, MiB, TiB } from "../sizes.ts";
-import { FakeTime } from "../volume/testing/fake-time.ts";
 import { BackupReader } from "./backup-reader.ts";
 import { encodeBackup, unfinishedName } from "./backup-record.ts";
 import { backUpVolume } from "./backup-run.ts";

@@ -1,4 +1,4 @@
-import { type KeepRule, keptBy } from "../cluster/keep-rule.ts";
+import { type KeepRule, keptBy } from "../cluster/records/keep-rule.ts";
 import { backupIdOf, backupsFolder, type NamedBackup } from "./backup-record.ts";
 import type { Repository } from "./repository.ts";
 import { repositoryFileName, scriptName } from "./repository-file.ts";

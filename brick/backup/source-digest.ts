@@ -1,5 +1,5 @@
+import { grainState, type SnapshotSource } from "../cluster/snapshot-source.ts";
 import { grainBytes } from "../sizes.ts";
-import { grainState, type SnapshotSource } from "./backup-data.ts";
 import { blockHash, digestOf, fanOut, pageCounts } from "./digest.ts";
 import { inParallelRuns } from "./pack-reader.ts";
 import { Entries, type Entry, pageHash, zeroEntry } from "./page.ts";

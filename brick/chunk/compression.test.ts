@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { constants, zstdCompressSync } from "node:zlib";
-import { Prng } from "../host/prng.ts";
+import { Prng } from "../platform/prng.ts";
 import { grainBytes, MiB } from "../sizes.ts";
 import { compressChunk, expandChunk } from "./compression.ts";
 

@@ -8,8 +8,8 @@ import {
   type VolumeRecord,
 } from "./cluster-state.ts";
 import { mergedGeneration } from "./flattening.ts";
+import { backedUpGeneration, type GrainRange, unrestoredGrains } from "./records/restore.ts";
 import { lineSummary } from "./recovery-points.ts";
-import { backedUpGeneration, type GrainRange, unrestoredGrains } from "./restore.ts";
 
 /**
  * Finds the volumes, snapshots and clones that read each branch (one line of a volume's history) in

@@ -1,35 +1,35 @@
 import type { UnitRecord } from "../logical-unit/unit-record.ts";
 import type { BrickNumber } from "../sizes.ts";
-import type { Accounts, CertificateRecord, JoinTokenRecord } from "./accounts.ts";
+import type { BrickHealth, SpacePressure } from "./brick-reports.ts";
+import type { Flattening } from "./flattening.ts";
+import type { OrphanedSession } from "./orphans.ts";
+import type { Accounts, CertificateRecord, JoinTokenRecord } from "./records/accounts.ts";
 import type {
   BackedUpRecord,
   BackupRunRecord,
   BackupScheduleRecord,
   GivenUpRecord,
   RepositoryRecord,
-} from "./backups.ts";
-import type { BrickHealth, SpacePressure } from "./brick-reports.ts";
-import type { Flattening } from "./flattening.ts";
-import type { GcRecord, SpaceFreedRecord } from "./gc-records.ts";
+} from "./records/backups.ts";
+import type { GcRecord, SpaceFreedRecord } from "./records/gc-records.ts";
 import type {
   AccessRecord,
   AttachTokenRecord,
   ChapRecord,
   InitiatorRecord,
-} from "./initiator-records.ts";
-import type { IoLimits } from "./io-limits.ts";
-import type { KeepRule } from "./keep-rule.ts";
-import type { Labels } from "./labels.ts";
-import type { AuditRecord } from "./loss-records.ts";
-import type { MachineRecord } from "./machine-record.ts";
-import type { MirrorRecord } from "./mirrors.ts";
-import type { OrphanedSession } from "./orphans.ts";
-import type { Owned, ProjectRecord } from "./projects.ts";
-import type { ReceiverRecord } from "./receivers.ts";
-import type { RestoreRecord } from "./restore.ts";
-import type { SecretRecord } from "./secret-record.ts";
-import type { ClusterSettings, RebalanceMode } from "./settings.ts";
-import type { SiteRecord, SiteTokenRecord } from "./sites.ts";
+} from "./records/initiator-records.ts";
+import type { IoLimits } from "./records/io-limits.ts";
+import type { KeepRule } from "./records/keep-rule.ts";
+import type { Labels } from "./records/labels.ts";
+import type { AuditRecord } from "./records/loss-records.ts";
+import type { MachineRecord } from "./records/machine-record.ts";
+import type { MirrorRecord } from "./records/mirrors.ts";
+import type { Owned, ProjectRecord } from "./records/projects.ts";
+import type { ReceiverRecord } from "./records/receivers.ts";
+import type { RestoreRecord } from "./records/restore.ts";
+import type { SecretRecord } from "./records/secret-record.ts";
+import type { ClusterSettings, RebalanceMode } from "./records/settings.ts";
+import type { SiteRecord, SiteTokenRecord } from "./records/sites.ts";
 
 /**
  * Bricks must agree on which bricks, volumes and shards exist, and which brick is responsible for

@@ -7,8 +7,8 @@ import {
   type ShardRecord,
   type VolumeRecord,
 } from "./cluster-state.ts";
-import type { AuditRecord, ShardLoss } from "./loss-records.ts";
-import { mayHoldChunks } from "./placement.ts";
+import { mayHoldChunks } from "./placement/placement.ts";
+import type { AuditRecord, ShardLoss } from "./records/loss-records.ts";
 
 /** Queries of the cluster state about lost data. */
 

@@ -1,5 +1,5 @@
 import type { ClusterState } from "./cluster-state.ts";
-import type { SpaceFreedRecord } from "./gc-records.ts";
+import type { SpaceFreedRecord } from "./records/gc-records.ts";
 
 /**
  * When space runs out, END destroys deleted volumes or old recovery points, but only garbage

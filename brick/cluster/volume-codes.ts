@@ -1,9 +1,9 @@
 import type { BrickNumber } from "../sizes.ts";
 import type { ColdForm } from "./branches.ts";
 import { brickOf, type ClusterState, keptVolumes, type VolumeRecord } from "./cluster-state.ts";
-import { domainsOf, isLasting } from "./failure-domain.ts";
-import { lastingPlacement, takesNew } from "./placement.ts";
-import { stays } from "./redundancy.ts";
+import { domainsOf, isLasting } from "./placement/failure-domain.ts";
+import { lastingPlacement, takesNew } from "./placement/placement.ts";
+import { stays } from "./placement/redundancy.ts";
 
 /**
  * An erasure code k+m cuts each cold chunk into k data and m parity fragments, of which any k give

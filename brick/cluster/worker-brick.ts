@@ -1,7 +1,7 @@
 import type { BrickNumber } from "../sizes.ts";
-import type { RepositoryRecord } from "./backups.ts";
 import { brickOf, type ClusterState, isReachable } from "./cluster-state.ts";
-import { Placement } from "./placement.ts";
+import { Placement } from "./placement/placement.ts";
+import type { RepositoryRecord } from "./records/backups.ts";
 
 /**
  * The brick that runs a repository's jobs: the configured one, or else a stable choice among those

@@ -6,9 +6,9 @@ import {
   keptVolumes,
   type VolumeRecord,
 } from "../cluster/cluster-state.ts";
-import { areTogether } from "../cluster/failure-domain.ts";
-import { type Host, isNoSpace } from "../host/host.ts";
-import { pauseFor } from "../host/pause.ts";
+import { areTogether } from "../cluster/placement/failure-domain.ts";
+import { pauseFor } from "../platform/pause.ts";
+import { isNoSpace, type Platform } from "../platform/platform.ts";
 import type { Calls } from "../rpc/calls.ts";
 import { messageType } from "../rpc/message-types.ts";
 import type { BrickNumber } from "../sizes.ts";
@@ -42,7 +42,7 @@ type Submitted =
   | { readonly ok: false; readonly fault: { readonly code: string; readonly message: string } };
 
 export interface KeyServiceDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly keyring: Keyring;
@@ -122,7 +122,7 @@ export class KeyService implements CipherSource {
   get lackingLong(): number {
     const sinceMs = this.#lackingSinceMs;
     if (sinceMs === null) return 0;
-    const lasts = this.#deps.host.clock.nowMs() - sinceMs >= reportLackingAfterMs;
+    const lasts = this.#deps.platform.clock.nowMs() - sinceMs >= reportLackingAfterMs;
     return lasts ? this.#lacking : 0;
   }
 
@@ -171,7 +171,7 @@ export class KeyService implements CipherSource {
 
   /** Like `isGone` for reachable bricks only. Retries until true, or returns false on timeout. */
   async goneWhereReachable(domain: number, timeMsMax: number): Promise<boolean> {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     const untilMs = clock.nowMs() + timeMsMax;
     for (;;) {
       const reachable = keepers(this.#deps.state()).filter((brick) => isReachable(brick));
@@ -183,7 +183,7 @@ export class KeyService implements CipherSource {
       )
         return true;
       if (clock.nowMs() >= untilMs || this.#closed) return false;
-      await pauseFor(this.#deps.host.clock, retryMs);
+      await pauseFor(this.#deps.platform.clock, retryMs);
     }
   }
 
@@ -247,10 +247,10 @@ export class KeyService implements CipherSource {
     }
     this.#isReconciling = false;
     if (this.#lacking === 0) this.#lackingSinceMs = null;
-    else this.#lackingSinceMs ??= this.#deps.host.clock.nowMs();
+    else this.#lackingSinceMs ??= this.#deps.platform.clock.nowMs();
     const left = this.#missingKeys.length > 0 || this.#hasRetired();
     if (left && !this.#closed)
-      this.#deps.host.clock.after(reconcileRetryMs, () => this.#reconcile());
+      this.#deps.platform.clock.after(reconcileRetryMs, () => this.#reconcile());
   }
 
   /** Whether this brick must destroy the key: it is retired, or the brick has left the cluster. */
@@ -319,7 +319,7 @@ export class KeyService implements CipherSource {
         return await action();
       } catch (error) {
         if (isNoSpace(error)) return false;
-        return this.#deps.host.crash(error);
+        return this.#deps.platform.crash(error);
       }
     };
     const turn = this.#turn.then(run);
@@ -331,7 +331,7 @@ export class KeyService implements CipherSource {
 
   /** Sends a new key to all reachable bricks. Returns null on success, else the reason. */
   async #distribute(wanted: WantedKey, key: Buffer, copies: number): Promise<string | null> {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     const { self, state } = this.#deps;
     const untilMs = clock.nowMs() + distributeMsMax;
     const stored = new Set<BrickNumber>();
@@ -357,7 +357,7 @@ export class KeyService implements CipherSource {
           ? `${storedCount} of ${needed} have it`
           : "only one failure domain has it";
       }
-      await pauseFor(this.#deps.host.clock, retryMs);
+      await pauseFor(this.#deps.platform.clock, retryMs);
     }
   }
 

@@ -1,5 +1,5 @@
 import { assert } from "../assert.ts";
-import type { Disk } from "../host/host.ts";
+import type { Disk } from "../platform/platform.ts";
 import {
   decodeKeyFile,
   domainOfName,

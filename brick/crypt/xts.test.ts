@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { createCipheriv } from "node:crypto";
 import { test } from "node:test";
-import { Prng } from "../host/prng.ts";
+import { Prng } from "../platform/prng.ts";
 import { sectorBytes } from "../sizes.ts";
 import { dataKeyBytes, isDataKey, unitSectors, wholeUnits, Xts } from "./xts.ts";
 

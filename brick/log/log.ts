@@ -1,7 +1,7 @@
 import { assert } from "../assert.ts";
-import type { Host } from "../host/host.ts";
 import { LatencyHistogram } from "../metrics/latency-histogram.ts";
 import { StageTimes, stage } from "../metrics/stage-times.ts";
+import type { Platform } from "../platform/platform.ts";
 import { type BatchRecord, batchBytesMax, batchRecordsMax, encodeBatch } from "./batch.ts";
 import { alignUp, batchAlignBytes, batchHeaderBytes, recordBytesInBatch } from "./batch-format.ts";
 import type { SegmentFiles } from "./segment-files.ts";
@@ -79,7 +79,7 @@ export class Log {
   backgroundBytes = 0;
   /** Called after each commit, right after the `done` callbacks of its records. */
   onCommitted: () => void = () => {};
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #identity: LogIdentity;
   readonly #segments: Segments;
   readonly #files: SegmentFiles;
@@ -97,14 +97,14 @@ export class Log {
   #answeredEnd: LogBoundary;
 
   constructor(
-    host: Host,
+    platform: Platform,
     identity: LogIdentity,
     segments: Segments,
     files: SegmentFiles,
     end: LogBoundary,
   ) {
-    this.#host = host;
-    this.stages = new StageTimes(host.clock);
+    this.#platform = platform;
+    this.stages = new StageTimes(platform.clock);
     this.#identity = identity;
     this.#segments = segments;
     this.#files = files;
@@ -155,7 +155,7 @@ export class Log {
   #wake(): void {
     if (this.#isBeginDue || this.#isCommitting || this.#queue.length === 0) return;
     this.#isBeginDue = true;
-    this.#host.clock.soon(() => {
+    this.#platform.clock.soon(() => {
       this.#isBeginDue = false;
       this.#begin();
     });
@@ -166,7 +166,7 @@ export class Log {
     const taken = this.#takeBatch();
     if (taken.records.length === 0) return;
     this.#isCommitting = true;
-    this.#commit(taken).catch((error: unknown) => this.#host.crash(error));
+    this.#commit(taken).catch((error: unknown) => this.#platform.crash(error));
   }
 
   /** Takes the next batch off the queue. Records that are not in `written` are refused. */
@@ -280,12 +280,12 @@ export class Log {
     this.stages.took(stage.writeQueue, this.#queuedSinceMs);
     // Records still queued also wait for this batch, so their queue time is not sampled.
     this.#queuedSinceMs = 0;
-    const startMs = this.#host.clock.nowMs();
+    const startMs = this.#platform.clock.nowMs();
     await this.#files.with(segment.number, async (file) => {
       await file.write(offsetBytes, batch.buffers);
       await file.sync();
     });
-    this.flushLatency.observe(this.#host.clock.nowMs() - startMs);
+    this.flushLatency.observe(this.#platform.clock.nowMs() - startMs);
     this.stages.took(stage.writeFlush, startMs);
     segment.flushedBytes = endBytes;
     this.#end = {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { DiskError, type DiskFile } from "../host/host.ts";
-import { TraceHost } from "../store/testing/trace-disk.ts";
+import { DiskError, type DiskFile } from "../platform/platform.ts";
+import { TracePlatform } from "../store/testing/trace-disk.ts";
 import { encodeBatch } from "./batch.ts";
 import { logSalt, recordType } from "./batch-format.ts";
 import { LogReplay } from "./replay.ts";
@@ -61,7 +61,7 @@ class Segments {
     });
     const start = { position: 1, segment: 0, offsetBytes: 0, previousChecksum: 0 };
     const identity = { brick: 7, boot, salt };
-    const result = await new LogReplay(new TraceHost(), identity, segments, start, {
+    const result = await new LogReplay(new TracePlatform(), identity, segments, start, {
       record: (_header, body) => void records.push(body.toString()),
       damagedRecord: () => {},
     }).run();

@@ -1,4 +1,4 @@
-import type { Host } from "../host/host.ts";
+import type { Platform } from "../platform/platform.ts";
 import { decodeBatch, type FoundRecord, salvageRecords } from "./batch.ts";
 import {
   alignUp,
@@ -74,7 +74,7 @@ interface FoundBatch {
 }
 
 export class LogReplay {
-  readonly #host: Pick<Host, "log">;
+  readonly #platform: Pick<Platform, "log">;
   readonly #identity: LogIdentity;
   readonly #segments: Map<number, ReplaySegment>;
   readonly #sinks: ReplaySinks;
@@ -89,13 +89,13 @@ export class LogReplay {
   #sealedBoot = -1;
 
   constructor(
-    host: Pick<Host, "log">,
+    platform: Pick<Platform, "log">,
     identity: LogIdentity,
     segments: readonly ReplaySegment[],
     start: LogBoundary,
     sinks: ReplaySinks,
   ) {
-    this.#host = host;
+    this.#platform = platform;
     this.#identity = identity;
     this.#segments = new Map(segments.map((segment) => [segment.number, segment]));
     this.#cursor = start;
@@ -329,7 +329,7 @@ export class LogReplay {
     lastPosition = firstPosition,
   ): void {
     this.#damage.push({ segment: segment.number, fromBytes, toBytes, firstPosition, lastPosition });
-    this.#host.log(`log: segment ${segment.number} is damaged from ${fromBytes} to ${toBytes}`);
+    this.#platform.log(`log: segment ${segment.number} is damaged from ${fromBytes} to ${toBytes}`);
   }
 }
 

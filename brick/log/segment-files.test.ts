@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Disk, DiskFile } from "../host/host.ts";
+import type { Disk, DiskFile } from "../platform/platform.ts";
 import { KiB } from "../sizes.ts";
 import { SegmentFiles } from "./segment-files.ts";
 

@@ -1,5 +1,5 @@
 import { assert } from "../assert.ts";
-import type { Disk, DiskFile } from "../host/host.ts";
+import type { Disk, DiskFile } from "../platform/platform.ts";
 import { KiB } from "../sizes.ts";
 
 export const logFolder = "log";

@@ -1,6 +1,6 @@
-import { DiskError, type DiskFile, type Host, isNoSpace } from "../host/host.ts";
-import { pauseFor } from "../host/pause.ts";
 import { zeroBlockBytes, zeros } from "../memory/zero-block.ts";
+import { pauseFor } from "../platform/pause.ts";
+import { DiskError, type DiskFile, isNoSpace, type Platform } from "../platform/platform.ts";
 import { MiB } from "../sizes.ts";
 import type { Segment } from "./segment.ts";
 import { logFolder, type SegmentFiles } from "./segment-files.ts";
@@ -45,7 +45,7 @@ export interface PreparationEvents {
  * disk. Space is reserved with fallocate where possible, and otherwise written with zeros.
  */
 export class SegmentPreparation {
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #files: SegmentFiles;
   readonly table: SegmentTable;
   readonly #limits: { readonly capacityBytes: number; readonly diskFloorBytes: number };
@@ -68,20 +68,20 @@ export class SegmentPreparation {
   #isStopped = false;
 
   constructor(
-    host: Host,
+    platform: Platform,
     files: SegmentFiles,
     table: SegmentTable,
     limits: { readonly capacityBytes: number; readonly diskFloorBytes: number },
     events: PreparationEvents,
   ) {
-    this.#host = host;
+    this.#platform = platform;
     this.#files = files;
     this.table = table;
     this.#limits = limits;
     this.#events = events;
     const ahead = () => [table.current, ...table.ready];
     const wantedBytes = () => this.#wantedAheadBytes();
-    this.#zeroFill = new ZeroFill(host, files, ahead, wantedBytes, () => events.changed());
+    this.#zeroFill = new ZeroFill(platform, files, ahead, wantedBytes, () => events.changed());
   }
 
   /** The file system has no space for more of the log. */
@@ -137,7 +137,7 @@ export class SegmentPreparation {
     if (this.#writtenAtQuietTimerBytes === this.#writtenThisBootBytes) return false;
     this.#hasQuietTimer = true;
     this.#writtenAtQuietTimerBytes = this.#writtenThisBootBytes;
-    this.#host.clock.after(quietMs, () => {
+    this.#platform.clock.after(quietMs, () => {
       this.#hasQuietTimer = false;
       this.prepare();
     });
@@ -149,7 +149,7 @@ export class SegmentPreparation {
     const writtenBytes = this.#writtenThisBootBytes;
     if (this.#hasIdleTimer || this.#writtenAtIdleBytes === writtenBytes) return;
     this.#hasIdleTimer = true;
-    this.#host.clock.after(idleMs, () => {
+    this.#platform.clock.after(idleMs, () => {
       this.#hasIdleTimer = false;
       if (this.#writtenThisBootBytes === writtenBytes) {
         this.#writtenAtIdleBytes = writtenBytes;
@@ -160,7 +160,7 @@ export class SegmentPreparation {
   }
 
   async #prepareAll(): Promise<void> {
-    const { clock } = this.#host;
+    const { clock } = this.#platform;
     try {
       await this.#prepareForControl();
       for (;;) {
@@ -176,7 +176,7 @@ export class SegmentPreparation {
         if (isAmple) await pauseFor(clock, restMs);
       }
     } catch (error) {
-      if (!isNoSpace(error)) this.#host.crash(error);
+      if (!isNoSpace(error)) this.#platform.crash(error);
       this.#noteDiskFull((error as DiskError).message);
     } finally {
       this.#isPreparing = false;
@@ -188,13 +188,13 @@ export class SegmentPreparation {
 
   #noteDiskFull(why: string): void {
     if (!this.#isDiskFull)
-      this.#host.log(`log: the file system has no space for more of it, writes wait (${why})`);
+      this.#platform.log(`log: the file system has no space for more of it, writes wait (${why})`);
     this.#isDiskFull = true;
     this.#takePrepared();
     this.#events.changed();
     if (this.#hasRetryTimer) return;
     this.#hasRetryTimer = true;
-    this.#host.clock.after(retryMs, () => {
+    this.#platform.clock.after(retryMs, () => {
       this.#hasRetryTimer = false;
       if (this.#isStopped) return;
       if (this.#isPreparing) this.#noteDiskFull("the last step is still in progress");
@@ -220,7 +220,7 @@ export class SegmentPreparation {
   async #retry(): Promise<void> {
     try {
       await this.#prepareForControl();
-      const freeBytes = await this.#host.disk.freeBytes();
+      const freeBytes = await this.#platform.disk.freeBytes();
       if (freeBytes < this.#limits.diskFloorBytes * (1 + spaceAboveFloorShare)) {
         throw new DiskError("ENOSPC", `${freeBytes} bytes are left of the file system`);
       }
@@ -228,9 +228,9 @@ export class SegmentPreparation {
       if (segment !== null) await this.#prepareStep(segment);
       this.#isDiskFull = false;
       this.#events.diskHasSpace();
-      this.#host.log("log: there is space again");
+      this.#platform.log("log: there is space again");
     } catch (error) {
-      if (!isNoSpace(error)) this.#host.crash(error);
+      if (!isNoSpace(error)) this.#platform.crash(error);
       this.#noteDiskFull((error as DiskError).message);
     } finally {
       this.#isPreparing = false;
@@ -294,7 +294,7 @@ export class SegmentPreparation {
     },
   ): Promise<void> {
     const from = segment.preparedBytes;
-    const { disk } = this.#host;
+    const { disk } = this.#platform;
     const leftBytes = (await disk.freeBytes()) - floorBytes;
     const bytesMax = Math.min(stepBytes, this.table.segmentBytes - from);
     if (leftBytes < Math.min(zeroBlockBytes, bytesMax)) {

@@ -1,5 +1,5 @@
-import { DiskError, type DiskFile } from "../host/host.ts";
 import { giveBack, isWhole } from "../memory/lent-memory.ts";
+import { DiskError, type DiskFile } from "../platform/platform.ts";
 import { batchAlignBytes } from "./batch-format.ts";
 
 /** How much of the segment file is read at a time. */

@@ -1,5 +1,5 @@
 import { assert } from "../assert.ts";
-import type { Host } from "../host/host.ts";
+import type { Platform } from "../platform/platform.ts";
 import { MiB } from "../sizes.ts";
 import {
   batchAlignBytes,
@@ -44,13 +44,13 @@ export class Segments {
   #isWaitingForSpace = false;
   #mayWait = true;
 
-  constructor(host: Host, files: SegmentFiles, limits: SegmentLimits) {
+  constructor(platform: Platform, files: SegmentFiles, limits: SegmentLimits) {
     const { segmentBytes, capacityBytes } = limits;
     assert(segmentBytes % batchAlignBytes === 0, "segments are made of 4 KiB pages");
     assert(segmentBytes >= segmentBytesMin && segmentBytes <= segmentBytesMax);
     this.#files = files;
     this.table = new SegmentTable(segmentBytes, capacityBytes);
-    this.#preparation = new SegmentPreparation(host, files, this.table, limits, {
+    this.#preparation = new SegmentPreparation(platform, files, this.table, limits, {
       changed: () => this.onChange(),
       // Any waiting records retry now, and set the flag again if they still find no space.
       diskHasSpace: () => {

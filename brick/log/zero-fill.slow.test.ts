@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { DiskFile } from "../host/host.ts";
-import { Prng } from "../host/prng.ts";
+import type { DiskFile } from "../platform/platform.ts";
+import { Prng } from "../platform/prng.ts";
 import { KiB, MiB } from "../sizes.ts";
-import { TraceHost } from "../store/testing/trace-disk.ts";
+import { TracePlatform } from "../store/testing/trace-disk.ts";
 import { SegmentFiles, segmentPath } from "./segment-files.ts";
 import { Segments } from "./segments.ts";
 
@@ -44,7 +44,7 @@ async function turns(count: number): Promise<void> {
 }
 
 interface Scene {
-  readonly host: TraceHost;
+  readonly platform: TracePlatform;
   readonly slow: Map<string, SlowFile>;
   readonly segments: Segments;
   /** Writes a batch as soon as there is space. */
@@ -53,17 +53,17 @@ interface Scene {
 }
 
 function scene(prng: Prng): Scene {
-  const host = new TraceHost();
+  const platform = new TracePlatform();
   const slow = new Map<string, SlowFile>();
-  const { open } = host.disk;
-  host.disk.open = async (path, options) => {
+  const { open } = platform.disk;
+  platform.disk.open = async (path, options) => {
     const known = slow.get(path) ?? new SlowFile(prng);
     slow.set(path, known);
     return known.on(await open(path, options));
   };
-  const files = new SegmentFiles(host.disk);
+  const files = new SegmentFiles(platform.disk);
   const limits = { segmentBytes, capacityBytes: 64 * segmentBytes, diskFloorBytes: 0 };
-  const segments = new Segments(host, files, limits);
+  const segments = new Segments(platform, files, limits);
   let position = 0;
   const commit = async (bytes: number) => {
     while (segments.findSpace(bytes, "ordinary") === "later") await turns(1);
@@ -74,14 +74,14 @@ function scene(prng: Prng): Scene {
     await files.with(number, (file) => file.write(writtenBytes, [batch]));
   };
   const zeroedBytes = () => [...slow.values()].reduce((sum, file) => sum + file.zeroedBytes, 0);
-  return { host, slow, segments, commit, zeroedBytes };
+  return { platform, slow, segments, commit, zeroedBytes };
 }
 
 test("zeroing never overlaps the log's writes", async () => {
   let zeroed = 0;
   for (let seed = 1; seed <= 12; seed += 1) {
     const prng = new Prng(seed);
-    const { host, segments, commit, zeroedBytes } = scene(prng);
+    const { platform, segments, commit, zeroedBytes } = scene(prng);
     segments.start(null);
     const sizes = prng.chance(0.5) ? [1, 2, 5] : [1, 40, 100];
     const model: { segment: number; at: number; bytes: number; value: number }[] = [];
@@ -91,12 +91,12 @@ test("zeroing never overlaps the log's writes", async () => {
       const { number: segment, writtenBytes } = segments.table.current;
       model.push({ segment, at: writtenBytes - bytes, bytes, value: 1 + (batch % 255) });
       if (prng.chance(0.3)) await turns(prng.between(0, 8));
-      if (prng.chance(0.5)) host.fireTimers();
+      if (prng.chance(0.5)) platform.fireTimers();
     }
     await segments.stop();
     zeroed += zeroedBytes();
     for (const { segment, at, bytes, value } of model) {
-      const found = host.files.get(segmentPath(segment))!.subarray(at, at + bytes);
+      const found = platform.files.get(segmentPath(segment))!.subarray(at, at + bytes);
       assert.ok(
         found.equals(Buffer.alloc(bytes, value)),
         `seed ${seed}: segment ${segment}, ${at}`,
@@ -111,13 +111,13 @@ test("while the log is busy, space is zeroed ahead of small commits but not of l
     { bytes: 2 * pageBytes, share: 1 },
     { bytes: MiB, share: 0 },
   ]) {
-    const { host, segments, commit, zeroedBytes } = scene(new Prng(3));
+    const { platform, segments, commit, zeroedBytes } = scene(new Prng(3));
     segments.start(null);
     const written = 5 * MiB;
     for (let at = 0; at < written; at += 2 * bytes) {
       await commit(bytes);
       await commit(bytes);
-      host.fireTimers();
+      platform.fireTimers();
     }
     assert.ok(zeroedBytes() >= share * written, `${zeroedBytes()} for commits of ${bytes}`);
     if (share === 0) assert.equal(zeroedBytes(), 0);
@@ -127,12 +127,12 @@ test("while the log is busy, space is zeroed ahead of small commits but not of l
 
 test("an idle log zeroes as much space ahead as it has written", async () => {
   for (const bytes of [2 * pageBytes, MiB]) {
-    const { host, segments, commit, zeroedBytes } = scene(new Prng(4));
+    const { platform, segments, commit, zeroedBytes } = scene(new Prng(4));
     segments.start(null);
     const rest = async () => {
       for (let round = 0; round < 100; round += 1) {
         await turns(10);
-        host.fireTimers();
+        platform.fireTimers();
       }
     };
     await rest();

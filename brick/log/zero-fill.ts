@@ -1,6 +1,6 @@
 import { assert } from "../assert.ts";
-import { type Host, isNoSpace, type TimerHandle } from "../host/host.ts";
 import { zeros } from "../memory/zero-block.ts";
+import { isNoSpace, type Platform, type TimerHandle } from "../platform/platform.ts";
 import { KiB, MiB } from "../sizes.ts";
 import type { Segment } from "./segment.ts";
 import type { SegmentFiles } from "./segment-files.ts";
@@ -10,7 +10,8 @@ import { ZeroFillPace } from "./zero-fill-pace.ts";
 const smallBytesMax = 16 * KiB;
 /**
  * Bytes zeroed in one write; a commit may have to wait for it. A smaller write would block the
- * thread that the commits need (see `blockingWriteBytesMax` in brick/machine/host-io.ts).
+ * thread that the commits need (see `blockingWriteBytesMax` in
+ * brick/platform/linux/platform-io.ts).
  */
 const fillBytes = 320 * KiB;
 assert(fillBytes <= zeros.length);
@@ -30,7 +31,7 @@ const quietMs = 20;
  * The log must not write into the range that is being zeroed: see `writableBytes`.
  */
 export class ZeroFill {
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #files: SegmentFiles;
   /** The current segment and the prepared ones, in order. */
   readonly #ahead: () => readonly Segment[];
@@ -51,13 +52,13 @@ export class ZeroFill {
   #stopped = false;
 
   constructor(
-    host: Host,
+    platform: Platform,
     files: SegmentFiles,
     ahead: () => readonly Segment[],
     wantedBytes: () => number,
     onFilled: () => void,
   ) {
-    this.#host = host;
+    this.#platform = platform;
     this.#files = files;
     this.#ahead = ahead;
     this.#wantedBytes = wantedBytes;
@@ -101,7 +102,7 @@ export class ZeroFill {
     const { readCount } = this.#files;
     const isRead = readCount !== this.#readsAtSlice;
     this.#readsAtSlice = readCount;
-    return this.#rest.restMsAfter(this.#host.clock.nowMs() - begunMs, { isRead });
+    return this.#rest.restMsAfter(this.#platform.clock.nowMs() - begunMs, { isRead });
   }
 
   async stop(): Promise<void> {
@@ -112,7 +113,7 @@ export class ZeroFill {
 
   #wait(delayMs: number): void {
     const writtenBytes = this.#writtenBytes;
-    this.#timer = this.#host.clock.after(delayMs, () => {
+    this.#timer = this.#platform.clock.after(delayMs, () => {
       this.#timer = null;
       const segment = writtenBytes === this.#writtenBytes ? this.#next() : null;
       if (segment === null) this.startIfNeeded();
@@ -151,7 +152,7 @@ export class ZeroFill {
   async #fill(segment: Segment): Promise<void> {
     const from = this.#filledBytes.get(segment)!;
     const length = Math.min(fillBytes, segment.preparedBytes - from);
-    const begunMs = this.#host.clock.nowMs();
+    const begunMs = this.#platform.clock.nowMs();
     try {
       await this.#files.with(segment.number, async (file) => {
         await file.write(from, [zeros.subarray(0, length)]);
@@ -159,7 +160,7 @@ export class ZeroFill {
       });
     } catch (error) {
       // A full disk does no harm here: the space is reserved, and zeros are optional.
-      if (!isNoSpace(error)) this.#host.crash(error);
+      if (!isNoSpace(error)) this.#platform.crash(error);
     }
     this.#filledBytes.set(segment, from + length);
     this.#filling = null;

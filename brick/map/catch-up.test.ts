@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { type MapCluster, replicaOf } from "../../test/testing/map/map-cluster.ts";
+import { begin, verify, writeAll } from "../../test/testing/map/map-cluster-writes.ts";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
 import { bitmapBytes, ChangeBitmap } from "./replica/changed-grains.ts";
-import { type MapCluster, replicaOf } from "./testing/map-cluster.ts";
-import { begin, verify, writeAll } from "./testing/map-cluster-writes.ts";
 
 const grains = 300;
 
@@ -57,8 +57,8 @@ test("records that were set aside for a snapshot meanwhile are sent, too", async
   await cluster.fence(5, 2);
   await writeAll(cluster, expected, 0, 3, 2000);
   const recordsOf = (brick: number) => {
-    const { table, facts } = replicaOf(cluster, brick);
-    const { entries } = table.scan("base", 0, facts.incarnation, null, 100);
+    const { table, metadata } = replicaOf(cluster, brick);
+    const { entries } = table.scan("base", 0, metadata.incarnation, null, 100);
     return entries.map(({ branch, grain, generation, value }) => [
       branch,
       grain,

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { branch, type MapCluster } from "../../test/testing/map/map-cluster.ts";
+import { begin, writeAll } from "../../test/testing/map/map-cluster-writes.ts";
 import { encodeRecoveryPoints } from "../cluster/recovery-points.ts";
-import { branch, type MapCluster } from "./testing/map-cluster.ts";
-import { begin, writeAll } from "./testing/map-cluster-writes.ts";
 
 const epoch = 5;
 

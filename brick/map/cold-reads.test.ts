@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { begin, verify } from "./testing/map-cluster-writes.ts";
+import { begin, verify } from "../../test/testing/map/map-cluster-writes.ts";
 
 test("a cold primary refuses a fenced gateway's change without reading its grains", async (t) => {
   const { cluster, expected } = await begin(41, 2);

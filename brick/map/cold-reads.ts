@@ -45,7 +45,7 @@ export class ColdReads {
     handle: () => void,
   ): void {
     // The primary refuses a request of any other attachment before it reads the table.
-    const isAttached = replica.facts.windows.get(request.branch)?.epoch === request.epoch;
+    const isAttached = replica.metadata.windows.get(request.branch)?.epoch === request.epoch;
     if (!isAttached || this.#mayBlock()) {
       handle();
       return;
@@ -128,17 +128,17 @@ function readApplied(replica: Replica, entry: Entry): void {
 }
 
 function readChanged(replica: Replica, branch: number, changes: readonly ChangedGrains[]): void {
-  const { table, shard, facts } = replica;
+  const { table, shard, metadata } = replica;
   for (const { grain, grainCount, isHandoff } of changes) {
     // The table does not cache ranges. An unmap reads its range again, from the page cache.
-    if (grainCount > 0) table.lookup(shard, facts.incarnation, branch, grain, grainCount);
+    if (grainCount > 0) table.lookup(shard, metadata.incarnation, branch, grain, grainCount);
     else readRecord(replica, isHandoff ? handoffBranch(branch) : branch, grain, 0);
   }
 }
 
 function readRecord(replica: Replica, branch: number, grain: number, generation: number): void {
-  const { table, shard, facts } = replica;
+  const { table, shard, metadata } = replica;
   const key = { branch, grain, generation };
-  if (isComplete(replica)) table.getRecord("base", shard, facts.incarnation, key);
-  else table.getRecord("overlay", shard, facts.overlayIncarnation, key);
+  if (isComplete(replica)) table.getRecord("base", shard, metadata.incarnation, key);
+  else table.getRecord("overlay", shard, metadata.overlayIncarnation, key);
 }

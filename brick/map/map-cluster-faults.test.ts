@@ -1,9 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Message } from "../host/host.ts";
+import { kindOf, replicaOf } from "../../test/testing/map/map-cluster.ts";
+import {
+  begin,
+  replaceSecond,
+  verify,
+  writeAll,
+} from "../../test/testing/map/map-cluster-writes.ts";
+import type { Message } from "../platform/platform.ts";
 import { checkpointKvKey } from "../store/index/store-keys.ts";
-import { kindOf, replicaOf } from "./testing/map-cluster.ts";
-import { begin, replaceSecond, verify, writeAll } from "./testing/map-cluster-writes.ts";
 
 /** Regression tests for bugs that the fuzzer found, each reduced to the steps that trigger it. */
 
@@ -48,7 +53,7 @@ test("a checkpoint omits map entries that are not yet flushed to the log", async
       world.network.filter = null;
       // The entry is in the log by then, but not flushed yet.
       world.after(0, () => {
-        assert.equal(replica.undurable.first?.op, replica.facts.commitOp + 1);
+        assert.equal(replica.undurable.first?.op, replica.metadata.commitOp + 1);
         store.checkpoint();
         const before = stored();
         // Slow down syncs: the checkpoint has already started, but the log is not flushed yet.
@@ -56,7 +61,7 @@ test("a checkpoint omits map entries that are not yet flushed to the log", async
         const poll = () => {
           if (stored() === before) world.after(0.1, poll);
           else {
-            assert.equal(replica.undurable.first?.op, replica.facts.commitOp + 1);
+            assert.equal(replica.undurable.first?.op, replica.metadata.commitOp + 1);
             cluster.crash(1);
             disk.dials.syncMs = [1, 1];
           }
@@ -94,7 +99,7 @@ test("a rebuilding replica ignores records that arrive before the order to reset
   await cluster.start(3);
   await world.runUntil(() => held.has("overlay"));
   world.network.filter = null;
-  for (const message of held.values()) cluster.nodes.get(1)!.host.network.send(3, message);
+  for (const message of held.values()) cluster.nodes.get(1)!.platform.network.send(3, message);
   holdBack("records");
   await world.runFor(quietMs);
   const isComplete = cluster.nodes
@@ -122,7 +127,7 @@ test("a rebuild completes although the order to reset the table arrives late", a
   await cluster.world.runUntil(() => late.length > 0);
   await cluster.world.runFor(50);
   network.filter = null;
-  for (const message of late) cluster.nodes.get(1)!.host.network.send(3, message);
+  for (const message of late) cluster.nodes.get(1)!.platform.network.send(3, message);
   await cluster.complete(3);
   cluster.crash(1);
   cluster.view({ primary: 3, members: [3], chain: [] });

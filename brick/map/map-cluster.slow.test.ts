@@ -1,10 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { kindOf, replicaOf } from "../../test/testing/map/map-cluster.ts";
+import {
+  begin,
+  replaceSecond,
+  verify,
+  writeAll,
+} from "../../test/testing/map/map-cluster-writes.ts";
 import { chunkKey } from "../chunk/key.ts";
 import { type GroupPart, groupPartsMax } from "./messages/group.ts";
 import { holdersMax } from "./table/grain.ts";
-import { kindOf, replicaOf } from "./testing/map-cluster.ts";
-import { begin, replaceSecond, verify, writeAll } from "./testing/map-cluster-writes.ts";
 
 test("a primary serves nothing once its lease expires, and resumes when it is renewed", async () => {
   const { cluster, expected } = await begin(4);
@@ -213,7 +218,7 @@ test("a commit is piggybacked on the next write, or sent separately if none foll
   assert.equal(toldAlone, 0);
   await cluster.world.runFor(100);
   assert.equal(toldAlone, 1);
-  assert.equal(replicaOf(cluster, 2).facts.commitOp, replicaOf(cluster, 1).facts.commitOp);
+  assert.equal(replicaOf(cluster, 2).metadata.commitOp, replicaOf(cluster, 1).metadata.commitOp);
 });
 
 test("a rebuilding replica that restarts on an idle shard still completes its rebuild", async () => {

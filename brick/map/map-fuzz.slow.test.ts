@@ -1,6 +1,6 @@
 import { test } from "node:test";
-import { MapFuzz } from "./testing/map-fuzz.ts";
-import { upkeepRaces } from "./testing/map-fuzz-dials.ts";
+import { MapFuzz } from "../../test/testing/map/map-fuzz.ts";
+import { upkeepRaces } from "../../test/testing/map/map-fuzz-dials.ts";
 
 /**
  * Any new random draw in the simulation changes what a seed does. So seeds that found a bug are not

@@ -1,6 +1,6 @@
 import { assert } from "../assert.ts";
-import type { Host, Kv, KvChange } from "../host/host.ts";
 import type { MemoryParts } from "../memory/memory-budget.ts";
+import type { Kv, KvChange, Platform } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import type { Store } from "../store/store.ts";
 import type { PutResult, StoreParticipant } from "../store/store-options.ts";
@@ -43,7 +43,7 @@ type StoreEffects = Pick<
 export class MapLog implements StoreParticipant {
   readonly table: MapTable;
   readonly effects: ReplicaEffects;
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #self: BrickNumber;
   readonly #replicas = new Map<number, Replica>();
   #store: Store | null = null;
@@ -60,14 +60,14 @@ export class MapLog implements StoreParticipant {
   #closed = false;
 
   constructor(
-    host: Host,
+    platform: Platform,
     self: BrickNumber,
     memory: Pick<MemoryParts, "mapTableBytes">,
     effects: Omit<ReplicaEffects, keyof StoreEffects>,
   ) {
     const cacheEntriesMax = Math.floor(memory.mapTableBytes / cachedRecordBytes);
     this.table = new MapTable({ cacheBytesMax: memory.mapTableBytes, cacheEntriesMax });
-    this.#host = host;
+    this.#platform = platform;
     this.#self = self;
     this.effects = { ...effects, ...this.#storeEffects() };
   }
@@ -85,7 +85,7 @@ export class MapLog implements StoreParticipant {
     let replica = this.#replicas.get(shard);
     if (replica === undefined) {
       replica = newReplica(shard, this.#self, this.table, this.effects);
-      if (this.#hasLostRecords) replica.facts.damaged = true;
+      if (this.#hasLostRecords) replica.metadata.damaged = true;
       this.#replicas.set(shard, replica);
     }
     return replica;
@@ -98,7 +98,7 @@ export class MapLog implements StoreParticipant {
     for (const { shard, state } of this.table.states()) {
       const replica = this.getOrMake(shard);
       if (restore(replica, state)) continue;
-      replica.facts = emptyMetadata(brokenIncarnation);
+      replica.metadata = emptyMetadata(brokenIncarnation);
       replica.broken = true;
     }
   }
@@ -106,7 +106,7 @@ export class MapLog implements StoreParticipant {
   replay(record: Buffer): void {
     const shard = shardOfRecord(record);
     if (shard === null) {
-      this.#host.log(
+      this.#platform.log(
         "map: a log record cannot be read, so all replicas here are restored from other bricks",
       );
       this.#isUnreadable = true;
@@ -126,7 +126,7 @@ export class MapLog implements StoreParticipant {
     this.table.collected();
     const waiting = this.#collecting;
     this.#collecting = [];
-    for (const done of waiting) this.#host.clock.soon(done);
+    for (const done of waiting) this.#platform.clock.soon(done);
   }
 
   /** True if the file system is full and the log is down to its last reserved space. */
@@ -144,9 +144,9 @@ export class MapLog implements StoreParticipant {
     for (const replica of this.#replicas.values()) {
       await this.#readInlineChunks(replica, store);
       if (store.tornTail || store.damaged || this.#isUnreadable || replica.broken) {
-        replica.facts.damaged = true;
+        replica.metadata.damaged = true;
       }
-      if (replica.broken) this.#host.log(`map: the log of shard ${replica.shard} has a hole`);
+      if (replica.broken) this.#platform.log(`map: the log of shard ${replica.shard} has a hole`);
     }
     if (store.tornTail || store.damaged || this.#isUnreadable) {
       this.#hasLostRecords = true;
@@ -157,13 +157,13 @@ export class MapLog implements StoreParticipant {
       const settled = this.checkpoint().then(() => store.settleLoss());
       // If there is no space for a checkpoint, start anyway: the superblock keeps its flag.
       if (!store.postponesCheckpoints) await settled;
-      else settled.catch((error: unknown) => this.#host.crash(error));
+      else settled.catch((error: unknown) => this.#platform.crash(error));
     }
     this.#sweepLater();
   }
 
   async #readInlineChunks(replica: Replica, store: Store): Promise<void> {
-    for (let op = replica.facts.commitOp + 1; op <= replica.facts.lastOp; op += 1) {
+    for (let op = replica.metadata.commitOp + 1; op <= replica.metadata.lastOp; op += 1) {
       const entry = replica.pending.get(op);
       if (entry === undefined || entry.inlineBytes === 0 || entry.inline !== null) continue;
       const read = await store.chunks.read(entry.key!);
@@ -268,10 +268,10 @@ export class MapLog implements StoreParticipant {
 
   /** Removes the records of tables that replicas have dropped, some at a time. */
   #sweepLater(): void {
-    this.#host.clock.after(sweepEveryMs, () => {
+    this.#platform.clock.after(sweepEveryMs, () => {
       if (this.#closed) return;
       const isLive = (shard: number, incarnation: number) =>
-        isLiveIncarnation(this.#replicas.get(shard)?.facts ?? emptyMetadata(0), incarnation);
+        isLiveIncarnation(this.#replicas.get(shard)?.metadata ?? emptyMetadata(0), incarnation);
       this.table.sweep(isLive, sweepStepRecords);
       this.#sweepLater();
     });

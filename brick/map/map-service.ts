@@ -8,11 +8,11 @@ import {
   type ShardView,
   volumeByUuid,
 } from "../cluster/cluster-state.ts";
-import { spaceInView } from "../cluster/full-bricks.ts";
+import { spaceInView } from "../cluster/placement/full-bricks.ts";
 import { newestRecoveryPoint } from "../cluster/recovery-points.ts";
-import type { Host } from "../host/host.ts";
 import { type MemoryParts, memoryPartsDefault } from "../memory/memory-budget.ts";
 import { NumberMap } from "../memory/number-map.ts";
+import type { Platform } from "../platform/platform.ts";
 import type { Calls } from "../rpc/calls.ts";
 import { messageType } from "../rpc/message-types.ts";
 import { type BrickNumber, sectorBytes } from "../sizes.ts";
@@ -54,7 +54,7 @@ export class MapService {
   readonly onCommit: ((replica: Replica, entry: Entry) => void)[] = [];
   /** Persists the replicas in the brick's store. */
   readonly log: MapLog;
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #calls: Calls;
   readonly #self: BrickNumber;
   readonly #dispatch: MessageDispatch;
@@ -67,15 +67,15 @@ export class MapService {
   #closed = false;
 
   constructor(
-    host: Host,
+    platform: Platform,
     calls: Calls,
     self: BrickNumber,
     memory: Pick<MemoryParts, "mapTableBytes"> = memoryPartsDefault,
   ) {
-    this.#host = host;
+    this.#platform = platform;
     this.#calls = calls;
     this.#self = self;
-    this.log = new MapLog(host, self, memory, this.#brickEffects(memory.mapTableBytes));
+    this.log = new MapLog(platform, self, memory, this.#brickEffects(memory.mapTableBytes));
     this.#dispatch = new MessageDispatch(calls, this.log);
   }
 
@@ -116,7 +116,7 @@ export class MapService {
       const isChanged = volume.shards.some((shard) => {
         const replica = this.log.get(shard);
         if (replica?.role.is !== "primary") return false;
-        return replica.facts.windows.changedIn(volume.branch) >= recoveryPoint.generation;
+        return replica.metadata.windows.changedIn(volume.branch) >= recoveryPoint.generation;
       });
       return isChanged ? [uuid] : [];
     });
@@ -148,16 +148,16 @@ export class MapService {
     }
     this.#logMerges.noteViewBegun(shard, record.view);
     const replica = known ?? this.log.getOrMake(shard);
-    if (replica.facts.promised > record.view || replica.isMergingLogs) {
+    if (replica.metadata.promised > record.view || replica.isMergingLogs) {
       // A view change is under way, and the state this replica reported for it must not change.
       leaveView(replica);
       return;
     }
     const isSameView = replica.view?.view === record.view;
-    const isVoid = !isSameView && replica.facts.accepted < (record.restartedIn ?? 0);
+    const isVoid = !isSameView && replica.metadata.accepted < (record.restartedIn ?? 0);
     if (isVoid) startAfresh(replica);
     replica.view = record;
-    replica.changedGrains.noteView(isReturnAwaited(record), replica.facts.lastOp);
+    replica.changedGrains.noteView(isReturnAwaited(record), replica.metadata.lastOp);
     if (isSameView) {
       if (record.transfer) this.#wake(shard);
     } else if (record.primary === this.#self) becomePrimary(replica);
@@ -170,13 +170,13 @@ export class MapService {
   /** Drops the replica's content, unless a recovery may still need it. */
   #leaveShard(replica: Replica, record: ShardRecord): void {
     leaveView(replica);
-    const { facts } = replica;
-    replica.changedGrains.noteView(false, facts.lastOp);
+    const { metadata } = replica;
+    replica.changedGrains.noteView(false, metadata.lastOp);
     const inChain = record.chain.some((view) => replicasOf(view).includes(this.#self));
     const isAwaited = record.awaited?.some(({ brick }) => brick === this.#self) === true;
     // Keep the data if the cluster state is stale, as it can be just after a restart.
-    const isNews = record.view >= facts.promised;
-    if (isNews && !inChain && !isAwaited && (facts.lastOp > 0 || facts.baseOp > 0)) {
+    const isNews = record.view >= metadata.promised;
+    if (isNews && !inChain && !isAwaited && (metadata.lastOp > 0 || metadata.baseOp > 0)) {
       startAfresh(replica);
       journalMetadata(replica, 0, () => {});
     }
@@ -206,19 +206,19 @@ export class MapService {
 
   async report(shard: number, view: number): Promise<Buffer | null> {
     const replica = this.log.getOrMake(shard);
-    const { facts } = replica;
+    const { metadata } = replica;
     const known = this.#state?.shards[shard]?.view ?? 0;
-    if (facts.promised > view || facts.accepted >= view || known >= view) return null;
+    if (metadata.promised > view || metadata.accepted >= view || known >= view) return null;
     if (replica.isMergingLogs) return null;
     // From here on, the replica answers no request of an older view.
     leaveView(replica);
     abandonQueuedRecords(replica);
-    facts.promised = view;
+    metadata.promised = view;
     // A repeated request gets the same report, and nothing is logged again.
     if (replica.promisedDurable !== view || replica.acceptedInFlight.size > 0) {
       await new Promise<void>((resolve) => journalMetadata(replica, 0, resolve));
     }
-    if (replica.facts.promised !== view) return null;
+    if (replica.metadata.promised !== view) return null;
     return Buffer.from(JSON.stringify(reportOf(replica)));
   }
 
@@ -271,7 +271,7 @@ export class MapService {
   // The callbacks through which replicas use this brick and its cluster state.
 
   #brickEffects(bitmapBytesMax: number): ConstructorParameters<typeof MapLog>[3] {
-    const { clock } = this.#host;
+    const { clock } = this.#platform;
     return {
       counters: this.counters,
       bitmapBudget: { leftBytes: bitmapBytesMax },
@@ -306,7 +306,7 @@ export class MapService {
   }
 
   #wakeAfter(shard: number, delayMs: number): void {
-    const { clock } = this.#host;
+    const { clock } = this.#platform;
     const atMs = clock.nowMs() + delayMs;
     const planned = this.#wakes.get(shard);
     if (planned !== undefined && planned <= atMs) return;

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { MapScene } from "../../test/sim/rules/testing/map-scene.ts";
+import { MapScene } from "../../test/testing/map/map-scene.ts";
+import { clone, cut, pointsAt } from "../../test/testing/map/map-snapshots.ts";
 import { Branches } from "../cluster/branches.ts";
 import { flattened, mergedPoint } from "../cluster/flattening.ts";
 import { mergedRecords } from "./replica/merged-records.ts";
@@ -11,7 +12,6 @@ import {
   proposeHints,
   proposeMerged,
 } from "./replica/upkeep-changes.ts";
-import { clone, cut, pointsAt } from "./testing/map-snapshots.ts";
 
 const middle = { branch: 2, generation: 2 };
 const flattening = { branch: 5, origins: [middle, ...pointsAt(2)], shardsLeft: [0] };

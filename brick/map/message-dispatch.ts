@@ -1,4 +1,4 @@
-import { LocalMessage } from "../host/codec.ts";
+import { LocalMessage } from "../platform/codec.ts";
 import type { Calls, Received } from "../rpc/calls.ts";
 import { messageType } from "../rpc/message-types.ts";
 import type { BrickNumber } from "../sizes.ts";

@@ -1,13 +1,18 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { grainState } from "../backup/backup-data.ts";
+import {
+  branch,
+  type MapCluster,
+  replicaOf,
+  volumesOf,
+} from "../../test/testing/map/map-cluster.ts";
+import { begin, replaceSecond, writeAll } from "../../test/testing/map/map-cluster-writes.ts";
+import { clone, cut, pointsAt } from "../../test/testing/map/map-snapshots.ts";
 import { liveGeneration } from "../cluster/branches.ts";
 import { grainsPerShardRun, type Point } from "../cluster/cluster-state.ts";
+import { grainState } from "../cluster/snapshot-source.ts";
 import { lookUp } from "./replica/look-up.ts";
 import { findChanges, lookUpSnapshot } from "./replica/snapshot-lookup.ts";
-import { branch, type MapCluster, replicaOf, volumesOf } from "./testing/map-cluster.ts";
-import { begin, replaceSecond, writeAll } from "./testing/map-cluster-writes.ts";
-import { clone, cut, pointsAt } from "./testing/map-snapshots.ts";
 
 const letters = new Map<number, string>([
   [grainState.empty, "-"],
@@ -126,7 +131,7 @@ test("a snapshot is served only by an up-to-date primary that has committed its 
 test("a deleted volume's snapshot is readable after its request dedup state is freed", async () => {
   const { cluster } = await begin(5, 2);
   await cut(cluster, 2);
-  const { windows } = replicaOf(cluster, 1).facts;
+  const { windows } = replicaOf(cluster, 1).metadata;
   windows.retire(branch);
   assert.equal(changes(cluster, pointsAt(2), 0), null, "as far as the primary knows, it lives");
   cluster.volumes = volumesOf([]);

@@ -1,6 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { MapScene } from "../../test/sim/rules/testing/map-scene.ts";
+import { branch, type MapCluster, replicaOf } from "../../test/testing/map/map-cluster.ts";
+import {
+  begin,
+  replaceSecond,
+  verify,
+  writeAll,
+} from "../../test/testing/map/map-cluster-writes.ts";
+import { MapScene } from "../../test/testing/map/map-scene.ts";
+import { announce, clone, cut, keysAt, pointsAt } from "../../test/testing/map/map-snapshots.ts";
 import { chunkKey } from "../chunk/key.ts";
 import { pastBranch } from "../cluster/branch-numbers.ts";
 import { liveGeneration } from "../cluster/branches.ts";
@@ -10,18 +18,15 @@ import { readThrough } from "./replica/read-points.ts";
 import { proposeRewrite } from "./replica/upkeep-changes.ts";
 import type { Extent } from "./table/grain.ts";
 import { encodeGrain } from "./table/grain.ts";
-import { branch, type MapCluster, replicaOf } from "./testing/map-cluster.ts";
-import { begin, replaceSecond, verify, writeAll } from "./testing/map-cluster-writes.ts";
-import { announce, clone, cut, keysAt, pointsAt } from "./testing/map-snapshots.ts";
 
 const generationOf = (cluster: MapCluster, brick = 1) =>
-  replicaOf(cluster, brick).facts.windows.get(branch)?.generation;
+  replicaOf(cluster, brick).metadata.windows.get(branch)?.generation;
 
 /** Lists the records saved for snapshots, each as its grain and the generation that changed it. */
 function pastKeys(cluster: MapCluster): string[] {
-  const { table, facts } = replicaOf(cluster, 1);
+  const { table, metadata } = replicaOf(cluster, 1);
   const after = { branch: pastBranch(branch), grain: 0, generation: 0 };
-  const { entries } = table.scan("base", 0, facts.incarnation, after, 100);
+  const { entries } = table.scan("base", 0, metadata.incarnation, after, 100);
   return entries.map(({ grain, generation }) => `${grain} before ${generation}`);
 }
 
@@ -59,8 +64,8 @@ test("writes wait for a snapshot's fence to commit, and then proceed at once", a
     [fence, ...writes].map(({ statuses }) => statuses),
     [[], [], []],
   );
-  const { facts } = scene.replica(1);
-  assert.equal(facts.lastOp - facts.commitOp, 1, "only the fence is in flight");
+  const { metadata } = scene.replica(1);
+  assert.equal(metadata.lastOp - metadata.commitOp, 1, "only the fence is in flight");
   scene.hold(2, 1, false);
   // 5 ms is far less than the gateway's retry timer, so a retry cannot explain the result.
   await scene.run(5);
@@ -152,14 +157,18 @@ test("a write waits while the record that it must save for a snapshot is being r
   await cut(scene, 2);
   const replica = scene.replica(1);
   const place = { branch, grain: 1, generation: 0 };
-  const old = replica.table.get("base", 0, replica.facts.incarnation, place)!;
+  const old = replica.table.get("base", 0, replica.metadata.incarnation, place)!;
   const key = chunkKey(Buffer.from("rewritten"));
   const record = encodeGrain({ ...old, extents: [{ ...old.extents[0]!, key }] });
   scene.hold(2, 1);
   proposeRewrite(replica, { ...place, records: [{ generation: 0, record }] }, 0, () => {});
   const write = scene.post(1, "behind");
   await scene.run();
-  assert.equal(replica.facts.lastOp - replica.facts.commitOp, 1, "only the rewrite is in flight");
+  assert.equal(
+    replica.metadata.lastOp - replica.metadata.commitOp,
+    1,
+    "only the rewrite is in flight",
+  );
   scene.hold(2, 1, false);
   await scene.run(5);
   assert.deepEqual(write.statuses, ["ok"]);
@@ -172,7 +181,7 @@ test("a write that is resent after its chunk was coded is not told that fragment
   await scene.put(1, "landed", { sequence: 1 });
   const replica = scene.replica(1);
   const place = { branch, grain: 1, generation: 0 };
-  const old = replica.table.get("base", 0, replica.facts.incarnation, place)!;
+  const old = replica.table.get("base", 0, replica.metadata.incarnation, place)!;
   const coded = { ...old.extents[0]!, dataFragments: 2, holders: [3, 0, 1] };
   const record = encodeGrain({ ...old, extents: [coded] });
   proposeRewrite(replica, { ...place, records: [{ generation: 0, record }] }, 0, () => {});
@@ -205,18 +214,18 @@ test("an unmap that must save many records for a snapshot uses several log entri
   };
   const grains = 80;
   for (const brick of [1, 2]) {
-    const { table, facts } = replicaOf(cluster, brick);
+    const { table, metadata } = replicaOf(cluster, brick);
     for (let grain = 0; grain < grains; grain += 1) {
       const sectors = Array.from({ length: sectorsPerGrain }, (_, at) => extentAt(at, grain));
       const value = { op: 1, generation: 1, extents: sectors };
-      table.put("base", 0, facts.incarnation, { branch, grain, generation: 0 }, value);
+      table.put("base", 0, metadata.incarnation, { branch, grain, generation: 0 }, value);
     }
   }
   const before = keysAt(cluster, 1, pointsAt(2));
   await cut(cluster, 2);
-  const { lastOp } = replicaOf(cluster, 1).facts;
+  const { lastOp } = replicaOf(cluster, 1).metadata;
   assert.equal((await cluster.unmapRun(0, grains)).status, "ok");
-  assert.equal(replicaOf(cluster, 1).facts.lastOp - lastOp, 3);
+  assert.equal(replicaOf(cluster, 1).metadata.lastOp - lastOp, 3);
   await cluster.world.runFor(200);
   for (const brick of [1, 2]) assert.deepEqual(keysAt(cluster, brick, pointsAt(2)), before);
   assert.equal((await cluster.lookup(0, grains)).grains.size, 0);

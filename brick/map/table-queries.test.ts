@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Kv } from "../host/host.ts";
-import { TraceHost } from "../store/testing/trace-disk.ts";
+import type { Kv } from "../platform/platform.ts";
+import { TracePlatform } from "../store/testing/trace-disk.ts";
 import type { Grain } from "./table/grain.ts";
 import { MapTable } from "./table/map-table.ts";
 import { TableQueries } from "./table-queries.ts";
@@ -16,7 +16,7 @@ function checkpoint(table: MapTable, kv: Kv): void {
 
 /** A table with two cache entries and 20 stored grains. Its store fails a synchronous read. */
 async function coldTable() {
-  const kv = await new TraceHost().disk.openKv("index");
+  const kv = await new TracePlatform().disk.openKv("index");
   const first = new MapTable();
   for (let grain = 0; grain < 20; grain += 1) first.put("base", 1, 1, keyOf(grain), recordOf(1));
   checkpoint(first, kv);

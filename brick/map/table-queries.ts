@@ -1,6 +1,6 @@
-import type { Kv, KvRange } from "../host/host.ts";
-import { decodeBatch } from "../host/kv-batch.ts";
-import { KvLookUps } from "../host/kv-look-ups.ts";
+import { decodeBatch } from "../platform/kv-batch.ts";
+import { KvLookUps } from "../platform/kv-look-ups.ts";
+import type { Kv, KvRange } from "../platform/platform.ts";
 import type { MapTable, StoredReads } from "./table/map-table.ts";
 
 /** A query that still lacks records after this many fetches reads the rest synchronously. */

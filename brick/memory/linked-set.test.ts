@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Prng } from "../host/prng.ts";
+import { Prng } from "../platform/prng.ts";
 import { LinkedSet, type ListNode } from "./linked-set.ts";
 
 describe("a LinkedSet", () => {

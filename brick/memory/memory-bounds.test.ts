@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { memoryKv } from "../backup/testing/memory-kv.ts";
-import type { Kv } from "../host/host.ts";
 import type { SegmentTable } from "../log/segment-table.ts";
+import type { Kv } from "../platform/platform.ts";
 import { MiB } from "../sizes.ts";
 import { ChunkIndex, keyName } from "../store/index/chunk-index.ts";
 import { encodeChunkEntry } from "../store/index/store-keys.ts";

@@ -1,4 +1,4 @@
-import { batchesInFlightMax } from "../host/kv-look-ups.ts";
+import { batchesInFlightMax } from "../platform/kv-look-ups.ts";
 import { GiB, KiB, MiB } from "../sizes.ts";
 
 /**

@@ -1,4 +1,4 @@
-import type { Clock, TimerHandle } from "../host/host.ts";
+import type { Clock, TimerHandle } from "../platform/platform.ts";
 
 /**
  * Detects CPU starvation. A starved brick misses leases and elections, which looks to other bricks

@@ -1,5 +1,5 @@
-import { isSynchronous, type MirrorRecord, mirrorModes } from "../cluster/mirrors.ts";
-import type { Clock, TimerHandle } from "../host/host.ts";
+import { isSynchronous, type MirrorRecord, mirrorModes } from "../cluster/records/mirrors.ts";
+import type { Clock, TimerHandle } from "../platform/platform.ts";
 import {
   type MirrorGate,
   type StreamedWrite,

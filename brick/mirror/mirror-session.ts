@@ -1,6 +1,6 @@
-import { ChangeWaits } from "../host/change-waits.ts";
-import type { Clock } from "../host/host.ts";
-import type { SiteConnection } from "../host/site-network.ts";
+import { ChangeWaits } from "../platform/change-waits.ts";
+import type { Clock } from "../platform/platform.ts";
+import type { SiteConnection } from "../platform/site-network.ts";
 import { printable } from "../printable.ts";
 import { SnapshotFault } from "../volume/snapshot/snapshot-fault.ts";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { VirtualClock } from "../../tools/bench/smoke-and-mirrors/virtual-clock.ts";
-import { pauseFor } from "../host/pause.ts";
+import { VirtualClock } from "../../test/bench/smoke-and-mirrors/virtual-clock.ts";
+import { pauseFor } from "../platform/pause.ts";
 import type { Gateway } from "../volume/gateway/gateway.ts";
 import { drainMsMax, RecordApplier } from "./record-applier.ts";
 import { encodeRecord, recordHeaderBytes } from "./records.ts";

@@ -1,6 +1,6 @@
-import { ChangeWaits } from "../host/change-waits.ts";
-import type { Clock } from "../host/host.ts";
 import { takeFront } from "../memory/parts.ts";
+import { ChangeWaits } from "../platform/change-waits.ts";
+import type { Clock } from "../platform/platform.ts";
 import type { Gateway } from "../volume/gateway/gateway.ts";
 import type { VolumeDone } from "../volume/volume.ts";
 import { faultText, MirrorFault } from "./mirror-session.ts";

@@ -1,5 +1,5 @@
-import type { Clock } from "../host/host.ts";
 import { zeros } from "../memory/zero-block.ts";
+import type { Clock } from "../platform/platform.ts";
 import { grainBytes, sectorBytes } from "../sizes.ts";
 import type { Piece } from "../volume/piece.ts";
 import type { SharedBuffer } from "./link/shared-buffer.ts";

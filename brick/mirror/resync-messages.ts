@@ -1,7 +1,7 @@
 import { deflateRawSync, inflateRawSync } from "node:zlib";
-import { grainState } from "../backup/backup-data.ts";
 import { outboardOf } from "../chunk/outboard.ts";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
+import { grainState } from "../cluster/snapshot-source.ts";
 import { grainBytes } from "../sizes.ts";
 import type { SnapshotReader } from "../volume/snapshot/snapshot-reader.ts";
 import { MirrorFault, sessionMessage } from "./mirror-session.ts";

@@ -1,6 +1,6 @@
-import { grainState } from "../backup/backup-data.ts";
 import { hashSliceBytes, outboardBytes, outboardOf } from "../chunk/outboard.ts";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
+import { grainState } from "../cluster/snapshot-source.ts";
 import { zeros } from "../memory/zero-block.ts";
 import { grainBytes } from "../sizes.ts";
 import type { Gateway } from "../volume/gateway/gateway.ts";

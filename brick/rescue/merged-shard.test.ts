@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SimDiskStore } from "../../test/sim/host/sim-disk.ts";
+import { SimDiskStore } from "../../test/sim/platform/sim-disk.ts";
 import { stoppedFiles } from "../../test/sim/testing/stopped-files.ts";
 import { liveGeneration } from "../cluster/branches.ts";
 import type { ShardView } from "../cluster/cluster-state.ts";
-import { Prng } from "../host/prng.ts";
 import { recordTagBytes, recordType } from "../map/replica/replica.ts";
 import {
   emptyMetadata,
   encodeMetadata,
   type ReplicaMetadata,
 } from "../map/replica/replica-metadata.ts";
+import { Prng } from "../platform/prng.ts";
 import { MergedShard } from "./merged-shard.ts";
 import { StoppedMap } from "./stopped-map.ts";
 

@@ -132,7 +132,7 @@ export class MergedShard {
    */
   #knows(branch: number): boolean {
     if (!this.isOutdated) return true;
-    return this.#sources.some(({ replica }) => replica.facts.windows.get(branch) !== undefined);
+    return this.#sources.some(({ replica }) => replica.metadata.windows.get(branch) !== undefined);
   }
 
   #hasLost(points: readonly Point[], firstGrain: number, count: number): boolean {
@@ -182,10 +182,10 @@ export class MergedShard {
 
   /** The records after `key` that have extents, in key order. */
   *#recordsAfter(key: GrainKey): IterableIterator<BranchGrain> {
-    const { table, shard, facts } = this.#source.replica;
+    const { table, shard, metadata } = this.#source.replica;
     let after: GrainKey | null = key;
     while (after !== null) {
-      const page = table.scan("base", shard, facts.incarnation, after, pageRecords);
+      const page = table.scan("base", shard, metadata.incarnation, after, pageRecords);
       for (const { branch, grain, value } of page.entries) {
         if (value.extents.length > 0) yield { branch, grain, extents: value.extents };
       }
@@ -210,7 +210,7 @@ function carryOut(
   for (const { kind, from, firstOp, lastOp } of steps) {
     const source = sources.get(from)!.replica;
     if (kind === "overlay") {
-      const overlay = overlaysOf(source.facts).find((candidate) => candidate.fromOp === firstOp);
+      const overlay = overlaysOf(source.metadata).find((candidate) => candidate.fromOp === firstOp);
       mergeOverlay(source, overlay!.incarnation, replica, map);
       continue;
     }

@@ -1,5 +1,3 @@
-import { DiskError, type Kv } from "../host/host.ts";
-import { keyAfter } from "../host/kv-key.ts";
 import { decodeCheckpoint } from "../map/replica/replica-metadata.ts";
 import { mappedInRecord } from "../map/table/grain-splice.ts";
 import {
@@ -11,6 +9,8 @@ import {
   tablePrefix,
   tablePrefixBytes,
 } from "../map/table/map-table-keys.ts";
+import { keyAfter } from "../platform/kv-key.ts";
+import { DiskError, type Kv } from "../platform/platform.ts";
 import { indexEnd } from "../store/index/store-keys.ts";
 import type { KeyRange } from "./key-range.ts";
 import type { SalvagedKv, StoppedFiles } from "./stopped-disk.ts";
@@ -79,7 +79,7 @@ function incompleteTables(kv: Kv): KeyRange[] {
     if (key[1] === kindByte.base) count(key, parseKey(key).branch, mappedInRecord(value));
     const state = key[1] === stateByte ? decodeCheckpoint(value) : null;
     if (state === null) continue;
-    const table = tablePrefix("base", state.shard, state.facts.incarnation);
+    const table = tablePrefix("base", state.shard, state.metadata.incarnation);
     for (const [branch, sectors] of state.mapped) count(table, branch, -sectors);
   }
   // More sectors than expected are harmless: that happens in a table that is being deleted.

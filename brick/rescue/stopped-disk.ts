@@ -1,4 +1,4 @@
-import { type Disk, DiskError, type DiskFile, type Kv } from "../host/host.ts";
+import { type Disk, DiskError, type DiskFile, type Kv } from "../platform/platform.ts";
 import type { KeyRange } from "./key-range.ts";
 
 /** The readable part of a damaged key-value store, copied into a new one. */

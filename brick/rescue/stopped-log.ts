@@ -1,4 +1,3 @@
-import type { Disk, Host } from "../host/host.ts";
 import { salvageRecords } from "../log/batch.ts";
 import {
   alignUp,
@@ -19,6 +18,7 @@ import {
 import { logFolder, SegmentFiles, segmentOfName } from "../log/segment-files.ts";
 import { SegmentReader } from "../log/segment-reader.ts";
 import { recordBodyBytesMax } from "../log/segments.ts";
+import type { Disk, Platform } from "../platform/platform.ts";
 import { MiB } from "../sizes.ts";
 
 /** The size of the read-ahead window. */
@@ -62,7 +62,7 @@ export interface LogRead {
 export class StoppedLog {
   readonly files: SegmentFiles;
   readonly segments: readonly StoppedSegment[];
-  readonly #host: Pick<Host, "log">;
+  readonly #platform: Pick<Platform, "log">;
   readonly #identity: LogIdentity;
   readonly #segmentBytes: number;
   readonly #sizes: ReadonlyMap<number, number>;
@@ -71,7 +71,7 @@ export class StoppedLog {
 
   /** `segmentBytes`: the size of a full segment. */
   static async open(
-    host: Pick<Host, "log">,
+    platform: Pick<Platform, "log">,
     disk: Disk,
     identity: LogIdentity,
     segmentBytes: number,
@@ -84,17 +84,17 @@ export class StoppedLog {
       const sizeBytes = await files.with(number, (file) => file.sizeBytes());
       segments.push({ number, sizeBytes });
     }
-    return new StoppedLog(host, files, identity, segments, segmentBytes);
+    return new StoppedLog(platform, files, identity, segments, segmentBytes);
   }
 
   private constructor(
-    host: Pick<Host, "log">,
+    platform: Pick<Platform, "log">,
     files: SegmentFiles,
     identity: LogIdentity,
     segments: readonly StoppedSegment[],
     segmentBytes: number,
   ) {
-    this.#host = host;
+    this.#platform = platform;
     this.#segmentBytes = segmentBytes;
     this.files = files;
     this.#identity = identity;
@@ -120,7 +120,7 @@ export class StoppedLog {
     segments: readonly ReplaySegment[],
     sinks: ReplaySinks,
   ): Promise<ReplayResult> {
-    return new LogReplay(this.#host, this.#identity, segments, boundary, sinks).run();
+    return new LogReplay(this.#platform, this.#identity, segments, boundary, sinks).run();
   }
 
   /** Finds gaps in the segment numbers. `last` is a segment known to have existed, or 0. */

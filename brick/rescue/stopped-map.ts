@@ -1,4 +1,3 @@
-import { DiskError, type Kv } from "../host/host.ts";
 import { decodeEntry } from "../map/messages/entry.ts";
 import { replayRecord, restore, shardOfRecord } from "../map/replica/replay.ts";
 import {
@@ -24,6 +23,7 @@ import {
   tablePrefixBytes,
   uint32Max,
 } from "../map/table/map-table-keys.ts";
+import { DiskError, type Kv } from "../platform/platform.ts";
 import { type BrickNumber, MiB } from "../sizes.ts";
 import type { OpenedIndex } from "./opened-index.ts";
 
@@ -75,9 +75,14 @@ export class StoppedMap {
   }
 
   /** Whether index damage may have lost this replica's map records of these grains. */
-  hasLost({ shard, facts }: Replica, branch: number, firstGrain: number, count: number): boolean {
+  hasLost(
+    { shard, metadata }: Replica,
+    branch: number,
+    firstGrain: number,
+    count: number,
+  ): boolean {
     if (this.#lost.length === 0) return false;
-    const table = { kind: "base", shard, incarnation: facts.incarnation } as const;
+    const table = { kind: "base", shard, incarnation: metadata.incarnation } as const;
     const lastGrain = firstGrain + count - 1;
     const first = recordKey(table, { branch, grain: firstGrain, generation: 0 });
     const last = recordKey(table, { branch, grain: lastGrain, generation: uint32Max });
@@ -102,7 +107,7 @@ export class StoppedMap {
   /** Marks all replicas as damaged: acknowledged entries may be missing anywhere. */
   doubtAll(): void {
     for (const replicas of this.#byShard.values()) {
-      for (const replica of replicas) replica.facts.damaged = true;
+      for (const replica of replicas) replica.metadata.damaged = true;
     }
   }
 
@@ -117,7 +122,7 @@ export class StoppedMap {
     else if (last === first || record[0] === recordType.entry) replayRecord(last, record);
     else applyMetadata(last, decodeMetadata(record.subarray(recordTagBytes))!);
     if (!last.broken) return;
-    last.facts.damaged = true;
+    last.metadata.damaged = true;
     const next = this.#beginAfterHole(last, record);
     if (next !== null) replicas.push(next);
   }
@@ -150,7 +155,7 @@ export class StoppedMap {
       const ops = { baseOp: op, commitOp: op, lastOp: op };
       // Metadata records in the log may be older than this table, so none may override it.
       const number = Number.MAX_SAFE_INTEGER;
-      replica.facts = { ...emptyMetadata(incarnation), ...ops, number, damaged: true };
+      replica.metadata = { ...emptyMetadata(incarnation), ...ops, number, damaged: true };
     }
   }
 
@@ -168,19 +173,25 @@ export class StoppedMap {
   /** After a hole in the log, starts a new replica at `record`. Null if the record is malformed. */
   #beginAfterHole(last: Replica, record: Buffer): Replica | null {
     const replica = newReplica(last.shard, this.#brick, this.table, stoppedEffects);
-    const facts = { ...emptyMetadata(this.#incarnationNext), damaged: true };
+    const metadata = { ...emptyMetadata(this.#incarnationNext), damaged: true };
     this.#incarnationNext += 1;
     if (record[0] === recordType.entry) {
       const decoded = decodeEntry(record, recordTagBytes);
       if (decoded === null) return null;
-      const { promised, accepted, starts } = last.facts;
-      replica.facts = { ...facts, promised, accepted, starts, ...endAt(decoded.entry.op - 1) };
+      const { promised, accepted, starts } = last.metadata;
+      replica.metadata = {
+        ...metadata,
+        promised,
+        accepted,
+        starts,
+        ...endAt(decoded.entry.op - 1),
+      };
       replayRecord(replica, record);
     } else {
       const { promised, accepted, starts, commitOp } = decodeMetadata(
         record.subarray(recordTagBytes),
-      )!.facts;
-      replica.facts = { ...facts, promised, accepted, starts, ...endAt(commitOp) };
+      )!.metadata;
+      replica.metadata = { ...metadata, promised, accepted, starts, ...endAt(commitOp) };
     }
     return replica;
   }
@@ -190,10 +201,10 @@ export class StoppedMap {
  * Whether the record refers to a base table whose contents never passed through the log. Such a
  * table was copied from another brick straight into the index.
  */
-function isFromElsewhere({ facts }: Replica, record: Buffer): boolean {
+function isFromElsewhere({ metadata }: Replica, record: Buffer): boolean {
   if (record[0] !== recordType.facts) return false;
-  const next = decodeMetadata(record.subarray(recordTagBytes))!.facts;
-  return next.incarnation > facts.incarnation && next.baseOp > 0;
+  const next = decodeMetadata(record.subarray(recordTagBytes))!.metadata;
+  return next.incarnation > metadata.incarnation && next.baseOp > 0;
 }
 
 /** The metadata of a replica that holds only the changes after `commitOp`. */
@@ -202,18 +213,18 @@ function endAt(commitOp: number) {
 }
 
 /** Applies a metadata record to a replica that began after a hole and has its own tables. */
-function applyMetadata(replica: Replica, { facts: next, acceptedTo }: MetadataImage): void {
-  const { facts, pending } = replica;
-  if (next.commitOp > facts.lastOp) {
+function applyMetadata(replica: Replica, { metadata: next, acceptedTo }: MetadataImage): void {
+  const { metadata, pending } = replica;
+  if (next.commitOp > metadata.lastOp) {
     replica.broken = true;
     return;
   }
   commitTo(replica, next.commitOp);
-  truncate(replica, Math.max(next.lastOp, facts.commitOp));
+  truncate(replica, Math.max(next.lastOp, metadata.commitOp));
   for (const entry of pending.values()) if (entry.op <= acceptedTo) entry.view = next.accepted;
-  facts.promised = next.promised;
-  facts.accepted = next.accepted;
-  facts.starts = next.starts;
+  metadata.promised = next.promised;
+  metadata.accepted = next.accepted;
+  metadata.starts = next.starts;
 }
 
 function refuse(): never {

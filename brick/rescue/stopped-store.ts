@@ -1,8 +1,14 @@
 import { isIntact } from "../chunk/fragment.ts";
-import { type Disk, DiskError, type Host, type Kv, type KvChange } from "../host/host.ts";
 import { type RecordChunk, recordType } from "../log/batch-format.ts";
 import type { RecordLocation } from "../log/log.ts";
 import type { ReplaySinks } from "../log/replay.ts";
+import {
+  type Disk,
+  DiskError,
+  type Kv,
+  type KvChange,
+  type Platform,
+} from "../platform/platform.ts";
 import {
   type ChunkEntry,
   chunkEntry,
@@ -70,7 +76,7 @@ export class StoppedStore {
 
   /** `identity` is used if no superblock can be read. Throws StoreOpenError. */
   static async open(
-    host: Pick<Host, "log">,
+    platform: Pick<Platform, "log">,
     files: StoppedFiles,
     identity: StoreIdentity | null,
   ): Promise<StoppedStore> {
@@ -78,7 +84,7 @@ export class StoppedStore {
     const superblock = await readSuperblock(disk, identity);
     // The log is read with the boot number that the next start would have.
     const reader = { ...logIdentity(superblock), boot: superblock.boot + 1 };
-    const log = await StoppedLog.open(host, disk, reader, superblock.segmentBytes);
+    const log = await StoppedLog.open(platform, disk, reader, superblock.segmentBytes);
     const index = await openIndex(files);
     const maps = [new StoppedMap(superblock.brick, index)];
     if (index.lost.length > 0) {

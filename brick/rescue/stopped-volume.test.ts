@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { makeCluster } from "../../test/testing/volume/gateway-bench.ts";
 import { cutChunk, fragmentName } from "../chunk/fragment.ts";
 import { chunkKey } from "../chunk/key.ts";
-import { Prng } from "../host/prng.ts";
 import type { Extent } from "../map/table/grain.ts";
+import { Prng } from "../platform/prng.ts";
 import { grainBytes } from "../sizes.ts";
-import { makeCluster } from "../volume/testing/gateway-bench.ts";
 import type { StoppedStore } from "./stopped-store.ts";
 import { StoppedVolume } from "./stopped-volume.ts";
 

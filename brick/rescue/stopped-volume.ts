@@ -7,7 +7,7 @@ import {
   type SnapshotVolume,
   type VolumeRecord,
 } from "../cluster/cluster-state.ts";
-import { unrestoredGrains } from "../cluster/restore.ts";
+import { unrestoredGrains } from "../cluster/records/restore.ts";
 import type { VolumeCipher } from "../crypt/volume-cipher.ts";
 import { type Extent, layOver } from "../map/table/grain.ts";
 import { grainBytes, sectorBytes, sectorsPerGrain } from "../sizes.ts";

@@ -1,4 +1,4 @@
-import type { Host, TimerHandle } from "../host/host.ts";
+import type { Platform, TimerHandle } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import type { CallReply, Calls } from "./calls.ts";
 
@@ -19,12 +19,12 @@ export interface Request {
  * whose server detects duplicates. `stop` cancels it.
  */
 export function callWithRetries(
-  host: Host,
+  platform: Platform,
   calls: Calls,
   { to, type, body, timeoutMs }: Request,
   done: (reply: CallReply, sendings: number) => void,
 ): { stop(): void } {
-  const deadlineMs = host.clock.nowMs() + timeoutMs;
+  const deadlineMs = platform.clock.nowMs() + timeoutMs;
   let pauseMs = retryMsFirst;
   let timer: TimerHandle | null = null;
   let sendings = 0;
@@ -39,7 +39,7 @@ export function callWithRetries(
     done(reply, sendings);
   };
   const send = () => {
-    const leftMs = deadlineMs - host.clock.nowMs();
+    const leftMs = deadlineMs - platform.clock.nowMs();
     if (leftMs <= 0) {
       finish({ ok: false, fault: { code: "timeout" } });
       return;
@@ -49,7 +49,7 @@ export function callWithRetries(
       // "busy" is not final: the next retry is already scheduled.
       if (reply.ok || reply.fault.code === "timeout") finish(reply);
     });
-    timer = host.clock.after(Math.min(pauseMs, leftMs), send);
+    timer = platform.clock.after(Math.min(pauseMs, leftMs), send);
     pauseMs = Math.min(2 * pauseMs, retryMsMax);
   };
   send();

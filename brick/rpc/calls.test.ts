@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Codec, LocalMessage } from "../host/codec.ts";
-import type { Host, Message } from "../host/host.ts";
+import { type Codec, LocalMessage } from "../platform/codec.ts";
+import type { Message, Platform } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { type CallReply, Calls, type Reply } from "./calls.ts";
 
@@ -27,7 +27,7 @@ class Start {
             this.#receiver = receiver;
           },
         },
-      } as unknown as Host,
+      } as unknown as Platform,
       brick,
     );
   }

@@ -1,7 +1,7 @@
 import { assert } from "../assert.ts";
-import { type Codec, LocalMessage } from "../host/codec.ts";
-import type { Host, Message, TimerHandle } from "../host/host.ts";
 import { NumberMap } from "../memory/number-map.ts";
+import { type Codec, LocalMessage } from "../platform/codec.ts";
+import type { Message, Platform, TimerHandle } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { type FeatureLevels, ownLevels } from "./feature-level.ts";
 
@@ -93,7 +93,7 @@ export class Calls {
   level = 1;
   /** If set, called for each incoming message; the message is dropped if it returns true. */
   isIgnored: ((from: BrickNumber) => boolean) | null = null;
-  readonly #host: Host;
+  readonly #platform: Platform;
   /** This brick's number, or null if unknown. Messages to it are not encoded. */
   readonly #self: BrickNumber | null;
   readonly #levels: FeatureLevels;
@@ -104,15 +104,15 @@ export class Calls {
   readonly #boots = new NumberMap<number>();
   #deadlineTimer: TimerHandle | null = null;
 
-  constructor(host: Host, self: BrickNumber | null = null, levels = ownLevels) {
-    this.#host = host;
+  constructor(platform: Platform, self: BrickNumber | null = null, levels = ownLevels) {
+    this.#platform = platform;
     this.#self = self;
     this.#levels = levels;
     // Late replies from before a restart must not match new requests, so request numbers start from
     // the clock. They can collide only within the same 17 minutes, at over 4096 calls a
     // millisecond, or when the wall clock goes back.
-    this.#requestNext = (Math.floor(host.clock.wallMs()) % 2 ** 20) * 2 ** 12;
-    host.network.onMessage((from, message) => this.#receive(from, message));
+    this.#requestNext = (Math.floor(platform.clock.wallMs()) % 2 ** 20) * 2 ** 12;
+    platform.network.onMessage((from, message) => this.#receive(from, message));
   }
 
   /** Registers the handler of a message type, for requests and one-way messages alike. */
@@ -143,9 +143,9 @@ export class Calls {
       return;
     }
     const request = this.#requestNumber();
-    const deadlineMs = this.#host.clock.nowMs() + timeoutMs;
+    const deadlineMs = this.#platform.clock.nowMs() + timeoutMs;
     this.#outstanding.set(request, { to, deadlineMs, done });
-    this.#deadlineTimer ??= this.#host.clock.after(sweepEveryMs, () => this.#expireCalls());
+    this.#deadlineTimer ??= this.#platform.clock.after(sweepEveryMs, () => this.#expireCalls());
     this.#send(to, { type, request, reply: false }, body, release, sealedParts);
   }
 
@@ -162,7 +162,7 @@ export class Calls {
     else message.body = body.encoded();
     if (release !== undefined) message.release = release;
     if (sealedParts !== undefined) message.sealedParts = sealedParts;
-    this.#host.network.send(to, message);
+    this.#platform.network.send(to, message);
   }
 
   #refuse(
@@ -171,13 +171,13 @@ export class Calls {
     release: (() => void) | undefined,
   ): void {
     release?.();
-    this.#host.clock.soon(() => done({ ok: false, fault: { code } }));
+    this.#platform.clock.soon(() => done({ ok: false, fault: { code } }));
   }
 
   /** Sends a one-way message, which gets no reply. */
   tell(to: BrickNumber, type: number, body: readonly Buffer[]): void {
     if (this.#isTooNew(type)) return;
-    this.#host.network.send(to, { type, request: 0, reply: false, boot: 0, body });
+    this.#platform.network.send(to, { type, request: 0, reply: false, boot: 0, body });
   }
 
   #isTooNew(type: number): boolean {
@@ -218,7 +218,7 @@ export class Calls {
 
   #expireCalls(): void {
     this.#deadlineTimer = null;
-    const nowMs = this.#host.clock.nowMs();
+    const nowMs = this.#platform.clock.nowMs();
     const expired: Outstanding[] = [];
     for (const [request, waiting] of this.#outstanding) {
       if (waiting.deadlineMs > nowMs) continue;
@@ -226,7 +226,7 @@ export class Calls {
       expired.push(waiting);
     }
     if (this.#outstanding.size > 0) {
-      this.#deadlineTimer = this.#host.clock.after(sweepEveryMs, () => this.#expireCalls());
+      this.#deadlineTimer = this.#platform.clock.after(sweepEveryMs, () => this.#expireCalls());
     }
     for (const waiting of expired) waiting.done({ ok: false, fault: { code: "timeout" } });
   }

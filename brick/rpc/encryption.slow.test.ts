@@ -4,7 +4,7 @@ import net from "node:net";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createSecureContext, TLSSocket } from "node:tls";
-import type { Message } from "../host/host.ts";
+import type { Message } from "../platform/platform.ts";
 import { KiB, MiB } from "../sizes.ts";
 import { encodeFrameHeader, frameHeaderBytes } from "./frame.ts";
 import { Handshake, handshakeRecordBytes, nonceBytes } from "./handshake.ts";

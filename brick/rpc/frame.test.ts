@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { crc32 } from "../crc32.ts";
-import type { Message } from "../host/host.ts";
 import { giveBack, lentBytesMin } from "../memory/lent-memory.ts";
+import type { Message } from "../platform/platform.ts";
 import {
   decodeFrameHeader,
   encodeFrameHeader,

@@ -1,7 +1,7 @@
 import { assert } from "../assert.ts";
 import { crc32 } from "../crc32.ts";
-import type { Message } from "../host/host.ts";
 import { lend, lentBytesMin } from "../memory/lent-memory.ts";
+import type { Message } from "../platform/platform.ts";
 import { KiB, MiB } from "../sizes.ts";
 
 /**

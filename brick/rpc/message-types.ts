@@ -1,4 +1,4 @@
-import type { Message } from "../host/host.ts";
+import type { Message } from "../platform/platform.ts";
 
 /** All messages between bricks. Numbers are never reused. */
 export const messageType = {

@@ -1,7 +1,7 @@
 import net from "node:net";
 import { assert } from "../assert.ts";
-import type { Inquiries, Message, Network } from "../host/host.ts";
 import { sendQueueBytesMax } from "../memory/memory-budget.ts";
+import type { Inquiries, Message, Network } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { parseAddress } from "./address.ts";
 import { type CloseReason, Connection } from "./connection-io.ts";

@@ -1,5 +1,5 @@
-import type { Message } from "../host/host.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
+import type { Message } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { relayHeaderBytes } from "./frame.ts";
 import { messageType } from "./message-types.ts";

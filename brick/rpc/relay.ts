@@ -1,5 +1,5 @@
-import type { Clock, Message, Network, TimerHandle } from "../host/host.ts";
 import { NumberMap } from "../memory/number-map.ts";
+import type { Clock, Message, Network, TimerHandle } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { messageType } from "./message-types.ts";
 import { decodeHeartbeat, encodeHeartbeat, unwrap, wrap } from "./relay-messages.ts";

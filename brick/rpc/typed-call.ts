@@ -1,5 +1,5 @@
 import type { ZodType } from "zod";
-import type { Codec } from "../host/codec.ts";
+import type { Codec } from "../platform/codec.ts";
 import type { BrickNumber } from "../sizes.ts";
 import type { Calls } from "./calls.ts";
 import type { MessageType } from "./message-types.ts";

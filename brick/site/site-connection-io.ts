@@ -1,12 +1,12 @@
 import { assert } from "../assert.ts";
-import type { Message } from "../host/host.ts";
+import type { Message } from "../platform/platform.ts";
 import {
   type SiteConnection,
   type SiteHandlers,
   siteMessageBytesMax,
   siteQueueBytesMax,
   siteSilenceMsMax,
-} from "../host/site-network.ts";
+} from "../platform/site-network.ts";
 import type { Connection } from "../rpc/connection-io.ts";
 
 const tickMs = 500;

@@ -1,8 +1,8 @@
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import type net from "node:net";
-import type { Pairing, SiteConnection, SiteNetwork } from "../host/site-network.ts";
-import { createTcpServer } from "../machine/tcp-server-io.ts";
+import { createTcpServer } from "../platform/linux/tcp-server-io.ts";
+import type { Pairing, SiteConnection, SiteNetwork } from "../platform/site-network.ts";
 import { addressText, parseAddress } from "../rpc/address.ts";
 import { type CloseReason, Connection, type ConnectionEvents } from "../rpc/connection-io.ts";
 import { addressGroups, type Grouped, oldestOfBusiest } from "../rpc/eviction.ts";

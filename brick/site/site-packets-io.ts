@@ -1,6 +1,6 @@
 import type { Socket, SocketOptions } from "node:dgram";
 import { once } from "node:events";
-import { siteBufferBytesWanted } from "../host/site-network.ts";
+import { siteBufferBytesWanted } from "../platform/site-network.ts";
 import { type Address, parseAddress } from "../rpc/address.ts";
 import { KiB, MiB } from "../sizes.ts";
 

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { checkpointNumberChanges, checkpointNumbersKept } from "./index/store-keys.ts";
 import { readCheckpoint, StoreOpenError } from "./store-open.ts";
-import { TraceHost } from "./testing/trace-disk.ts";
+import { TracePlatform } from "./testing/trace-disk.ts";
 
 /** An index after this many checkpoints, of which those in [lostFrom, lostTo) are lost. */
 async function indexAfter(checkpoints: number, lostFrom = 0, lostTo = 0) {
-  const kv = await new TraceHost().disk.openKv("index");
+  const kv = await new TracePlatform().disk.openKv("index");
   const numbers = Array.from({ length: checkpoints }, (_, at) => at + 1);
   const kept = numbers.filter((number) => number < lostFrom || number >= lostTo);
   kv.write(kept.flatMap(checkpointNumberChanges), { sync: true });

@@ -1,9 +1,9 @@
 import { assert } from "../assert.ts";
-import type { Clock, EncodedBatch, KvChange } from "../host/host.ts";
-import { BatchEncoder } from "../host/kv-batch.ts";
 import type { Log, LogBoundary } from "../log/log.ts";
 import type { SegmentTable } from "../log/segment-table.ts";
 import type { MemoryParts } from "../memory/memory-budget.ts";
+import { BatchEncoder } from "../platform/kv-batch.ts";
+import type { Clock, EncodedBatch, KvChange } from "../platform/platform.ts";
 import { isCheckpointDue } from "./checkpoint-due.ts";
 import type { ChunkIndex } from "./index/chunk-index.ts";
 import { checkpointKvKey, checkpointNumberChanges, encodeCheckpoint } from "./index/store-keys.ts";

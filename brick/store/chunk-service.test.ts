@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
-import { SimWorld } from "../../test/sim/host/sim-host.ts";
+import { SimWorld } from "../../test/sim/platform/sim-platform.ts";
 import {
   decodeChunkGetReply,
   decodeChunkHasReply,
@@ -29,21 +29,21 @@ import { Store } from "./store.ts";
 const origin = { branch: 1, grain: 2, firstSector: 0, sequence: 3 };
 
 async function serviceOf(world: SimWorld) {
-  const host = world.host(1);
-  const opened = Store.open(host, {
+  const platform = world.platform(1);
+  const opened = Store.open(platform, {
     capacityBytes: 16 * MiB,
     segmentBytes: 1 * MiB,
     participants: [],
     identity: { clusterId: "00".repeat(16), brick: 1, uuid: "cd".repeat(16) },
   });
   const store = await world.complete(opened);
-  serveChunks(new Calls(host), store, 1);
-  const client = world.host(2);
+  serveChunks(new Calls(platform), store, 1);
+  const client = world.platform(2);
   const addresses = new Map([
     [1, "1:1"],
     [2, "2:2"],
   ]);
-  host.network.setPeers(addresses);
+  platform.network.setPeers(addresses);
   client.network.setPeers(addresses);
   const calls = new Calls(client);
   const ask = (type: MessageType, body: readonly Buffer[]): Promise<Buffer> => {

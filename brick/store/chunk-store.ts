@@ -1,11 +1,11 @@
 import { assert } from "../assert.ts";
 import { type ChunkOrigin, chunkBytesMax, chunkBytesMin, type PutPurpose } from "../chunk/key.ts";
 import type { ChunkMarks } from "../chunk/mark-messages.ts";
-import type { Clock } from "../host/host.ts";
 import { type RecordChunk, recordType } from "../log/batch-format.ts";
 import type { Log, LogRecord, RecordLocation } from "../log/log.ts";
 import type { PageCachePolicy } from "../log/page-cache-policy.ts";
 import type { Segments } from "../log/segments.ts";
+import type { Clock } from "../platform/platform.ts";
 import { type ChunkIndex, keyName } from "./index/chunk-index.ts";
 import { chunkEntry } from "./index/store-keys.ts";
 import { PendingChunks } from "./pending-chunks.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Host, Kv } from "../host/host.ts";
+import type { Kv, Platform } from "../platform/platform.ts";
 import { FatalKv } from "./fatal-kv.ts";
 
 const fails = () => {
@@ -28,7 +28,7 @@ test("an index failure stops a running brick, but only throws during startup", (
     stopped += 1;
     throw new Error("stopped");
   };
-  const kv = new FatalKv({ crash } as unknown as Host, broken);
+  const kv = new FatalKv({ crash } as unknown as Platform, broken);
   const calls = [
     () => kv.get(key),
     () => kv.getMany([key]),
@@ -48,7 +48,7 @@ test("a failed asynchronous call stops a running brick, but only rejects during 
   const crash = () => {
     stopped += 1;
   };
-  const kv = new FatalKv({ crash } as unknown as Host, broken);
+  const kv = new FatalKv({ crash } as unknown as Platform, broken);
   const calls = [
     () => kv.getManyLater([key]),
     () => kv.scan({ start: key, end: key, limit: 1 }),

@@ -1,4 +1,10 @@
-import { type EncodedBatch, type Host, isNoSpace, type Kv, type KvRange } from "../host/host.ts";
+import {
+  type EncodedBatch,
+  isNoSpace,
+  type Kv,
+  type KvRange,
+  type Platform,
+} from "../platform/platform.ts";
 
 /**
  * Wraps the key-value store so that any failure stops a running brick; callers need not handle disk
@@ -6,12 +12,12 @@ import { type EncodedBatch, type Host, isNoSpace, type Kv, type KvRange } from "
  * retries the write later.
  */
 export class FatalKv implements Kv {
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #kv: Kv;
   #started = false;
 
-  constructor(host: Host, kv: Kv) {
-    this.#host = host;
+  constructor(platform: Platform, kv: Kv) {
+    this.#platform = platform;
     this.#kv = kv;
   }
 
@@ -42,7 +48,7 @@ export class FatalKv implements Kv {
   writeLater(batch: EncodedBatch, done: (failure: Error | null) => void): void {
     this.#act(() =>
       this.#kv.writeLater(batch, (failure) => {
-        if (failure !== null && !isNoSpace(failure)) this.#host.crash(failure);
+        if (failure !== null && !isNoSpace(failure)) this.#platform.crash(failure);
         done(failure);
       }),
     );
@@ -76,7 +82,7 @@ export class FatalKv implements Kv {
     try {
       return await act();
     } catch (error) {
-      if (this.#started) this.#host.crash(error);
+      if (this.#started) this.#platform.crash(error);
       throw error;
     }
   }
@@ -85,7 +91,7 @@ export class FatalKv implements Kv {
     try {
       return act();
     } catch (error) {
-      if (this.#started && !isNoFault(error)) this.#host.crash(error);
+      if (this.#started && !isNoFault(error)) this.#platform.crash(error);
       throw error;
     }
   }

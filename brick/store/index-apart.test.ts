@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { chunkKey } from "../chunk/key.ts";
 import { KiB, MiB } from "../sizes.ts";
 import { Store } from "./store.ts";
-import { DiskImage, TraceHost } from "./testing/trace-disk.ts";
+import { DiskImage, TracePlatform } from "./testing/trace-disk.ts";
 
 /** Tests a store whose index is on another disk than its log. */
 
@@ -11,7 +11,7 @@ const identity = { clusterId: "00112233445566778899aabbccddeeff", brick: 7, uuid
 const origin = { branch: 3, grain: 11, firstSector: 0, sequence: 5 };
 const sizes = { capacityBytes: 1 * MiB, segmentBytes: 64 * KiB, diskFloorBytes: 1 * MiB };
 
-function openStore(data: TraceHost, flash: TraceHost): Promise<Store> {
+function openStore(data: TracePlatform, flash: TracePlatform): Promise<Store> {
   Object.assign(data.disk, { indexDisk: flash.disk });
   return Store.open(data, { ...sizes, participants: [], identity });
 }
@@ -23,20 +23,20 @@ async function putAndCheckpoint(store: Store, byte: number): Promise<void> {
   await store.checkpointed();
 }
 
-async function later(host: TraceHost): Promise<void> {
-  host.fireTimers();
+async function later(platform: TracePlatform): Promise<void> {
+  platform.fireTimers();
   for (let turn = 0; turn < 20; turn += 1) await new Promise((resolve) => setImmediate(resolve));
 }
 
 /** A copy of what the disk has synced so far. */
-function copyOf(host: TraceHost): TraceHost {
+function copyOf(platform: TracePlatform): TracePlatform {
   const image = new DiskImage();
-  for (const event of host.trace) image.note(event);
-  return new TraceHost(image);
+  for (const event of platform.trace) image.note(event);
+  return new TracePlatform(image);
 }
 
 test("the index waits for space on its own disk, not on the log's", async () => {
-  const [data, flash] = [new TraceHost(), new TraceHost()];
+  const [data, flash] = [new TracePlatform(), new TracePlatform()];
   const store = await openStore(data, flash);
   store.watchSpace(() => {});
   const plenty = flash.freeBytes;
@@ -54,7 +54,7 @@ test("the index waits for space on its own disk, not on the log's", async () => 
 });
 
 test("a log that is older than its index is refused", async () => {
-  const [data, flash] = [new TraceHost(), new TraceHost()];
+  const [data, flash] = [new TracePlatform(), new TracePlatform()];
   const store = await openStore(data, flash);
   // Enough chunks for several segments, so that the older log ends in this one or an earlier one.
   for (let byte = 1; byte <= 12; byte += 1) {

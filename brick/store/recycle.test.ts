@@ -2,34 +2,35 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { KiB, MiB } from "../sizes.ts";
 import { Store } from "./store.ts";
-import { DiskImage, type TraceEvent, TraceHost } from "./testing/trace-disk.ts";
+import { DiskImage, type TraceEvent, TracePlatform } from "./testing/trace-disk.ts";
 
 const identity = { clusterId: "00112233445566778899aabbccddeeff", brick: 7, uuid: "ab".repeat(16) };
 const segmentBytes = 16 * MiB;
 const recordBytes = 256 * KiB;
 const tornSectors = 100;
 
-function openStore(host: TraceHost): Promise<Store> {
+function openStore(platform: TracePlatform): Promise<Store> {
   const sizes = { capacityBytes: 64 * segmentBytes, segmentBytes, diskFloorBytes: 1 * MiB };
-  return Store.open(host, { ...sizes, participants: [], identity });
+  return Store.open(platform, { ...sizes, participants: [], identity });
 }
 
 /** The disk after a power cut that left only the beginning of the last batch. */
-function afterTornBatch(host: TraceHost): DiskImage {
+function afterTornBatch(platform: TracePlatform): DiskImage {
   const isBatch = (event: TraceEvent) =>
     event.type === "write" &&
     event.bytes.length > recordBytes &&
     event.bytes.length < 2 * recordBytes;
   const image = new DiskImage();
-  for (const event of host.trace.slice(0, host.trace.findLastIndex(isBatch) + 1)) image.note(event);
+  for (const event of platform.trace.slice(0, platform.trace.findLastIndex(isBatch) + 1))
+    image.note(event);
   const { unitCount } = image;
   return image.afterPowerCut((unit) => unit < unitCount - tornSectors);
 }
 
 /** The machine after a power cut that kept only synced data. */
-function afterPowerCut(host: TraceHost, image: DiskImage): TraceHost {
-  for (const event of host.trace) image.note(event);
-  return new TraceHost(image.afterPowerCut(() => false));
+function afterPowerCut(platform: TracePlatform, image: DiskImage): TracePlatform {
+  for (const event of platform.trace) image.note(event);
+  return new TracePlatform(image.afterPowerCut(() => false));
 }
 
 function append(store: Store): Promise<boolean> {
@@ -45,10 +46,10 @@ async function turns(): Promise<"waits"> {
 }
 
 /** Total size of the log's files. */
-async function logBytes(host: TraceHost): Promise<number> {
+async function logBytes(platform: TracePlatform): Promise<number> {
   let bytes = 0;
-  for (const name of await host.disk.list("log")) {
-    const file = await host.disk.open(`log/${name}`);
+  for (const name of await platform.disk.list("log")) {
+    const file = await platform.disk.open(`log/${name}`);
     bytes += await file.sizeBytes();
     await file.close();
   }
@@ -57,13 +58,13 @@ async function logBytes(host: TraceHost): Promise<number> {
 
 test("on a full disk, a recycled segment with a short file is not written past its end", async () => {
   // After a torn tail the log continues in a second segment. The first one has a short file.
-  const first = new TraceHost();
+  const first = new TracePlatform();
   first.allocates = false;
   const begun = await openStore(first);
   await turns();
   for (let record = 0; record < 2; record += 1) assert.equal(await append(begun), true);
   const torn = afterTornBatch(first);
-  const second = new TraceHost(torn);
+  const second = new TracePlatform(torn);
   second.allocates = false;
   const recovered = await openStore(second);
   await turns();

@@ -1,7 +1,7 @@
-import type { KvChange } from "../host/host.ts";
 import type { LogBoundary } from "../log/log.ts";
 import type { Segment } from "../log/segment.ts";
 import type { SegmentTable } from "../log/segment-table.ts";
+import type { KvChange } from "../platform/platform.ts";
 import { encodeSegmentRow, segmentKvKey } from "./index/store-keys.ts";
 
 /** A segment's encoded state (its row in the index), which a checkpoint is writing. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../host/prng.ts";
+import { Prng } from "../platform/prng.ts";
 import { exploreCrashes, type StateCounts } from "./testing/crash-states.ts";
 import {
   operationNames,
@@ -10,7 +10,7 @@ import {
   usedStore,
 } from "./testing/store-recordings.ts";
 import { openStore, StoreStory, StoreWork } from "./testing/store-story.ts";
-import { DiskImage, TraceHost } from "./testing/trace-disk.ts";
+import { DiskImage, TracePlatform } from "./testing/trace-disk.ts";
 
 /**
  * A sample of `npm run crash-states`, which simulates a power cut at every point of a long run, and
@@ -58,16 +58,16 @@ test("no power cut during any two operations loses acknowledged data or invents 
 
 test("a flipped bit in any file of the store is detected or harmless", async () => {
   const prng = new Prng(99);
-  const host = new TraceHost();
+  const platform = new TracePlatform();
   const story = new StoreStory();
-  await new StoreWork(await openStore(host), prng, story).bursts(6);
+  await new StoreWork(await openStore(platform), prng, story).bursts(6);
   const image = new DiskImage();
-  for (const event of host.trace) image.note(event);
+  for (const event of platform.trace) image.note(event);
   for (const [path, bytes] of image.files) {
     for (let at = 0; at < bytes.length; at += path.startsWith("log/") ? 61 : 9) {
       const flipped = image.copy();
       flipped.files.get(path)![at]! ^= 1 << prng.between(0, 7);
-      const { store, counting } = await openStore(new TraceHost(flipped));
+      const { store, counting } = await openStore(new TracePlatform(flipped));
       const what = `${path} at ${at}`;
       let missing = counting.gap || counting.applied < story.ackedRecord;
       for (const expected of story.live()) {

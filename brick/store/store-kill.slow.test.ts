@@ -6,7 +6,7 @@ import path from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { chunkKey } from "../chunk/key.ts";
-import { Prng } from "../host/prng.ts";
+import { Prng } from "../platform/prng.ts";
 import { killChunk, openRealStore } from "./testing/store-kill.ts";
 
 /** Kills real processes to check that the store keeps its guarantees with the real RocksDB. */

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { SimWorld } from "../../test/sim/host/sim-host.ts";
+import { SimWorld } from "../../test/sim/platform/sim-platform.ts";
 import { chunkKey } from "../chunk/key.ts";
-import type { Host } from "../host/host.ts";
+import type { Platform } from "../platform/platform.ts";
 import { KiB } from "../sizes.ts";
 import { Store } from "./store.ts";
 
@@ -45,8 +45,8 @@ function chunkOf(number: number): Buffer {
   return Buffer.alloc(512 * (1 + number), 17 * number + 1);
 }
 
-function openStore(host: Host): Promise<Store> {
-  return Store.open(host, {
+function openStore(platform: Platform): Promise<Store> {
+  return Store.open(platform, {
     capacityBytes: 64 * 16 * KiB,
     segmentBytes: 16 * KiB,
     participants: [],
@@ -68,7 +68,7 @@ async function check(world: SimWorld, store: Store, expected: Expected): Promise
 
 async function runCommands(worldSeed: number, commands: readonly Command[]): Promise<void> {
   const world = new SimWorld(worldSeed);
-  let store = await world.complete(openStore(world.host(1)));
+  let store = await world.complete(openStore(world.platform(1)));
   const expected: Expected = new Map();
   for (const next of commands) {
     if (next.type === "put") {
@@ -90,7 +90,7 @@ async function runCommands(worldSeed: number, commands: readonly Command[]): Pro
       else await world.runFor(next.waitMs);
       if (next.how === "crash") world.machine(1).crash();
       else world.machine(1).kill();
-      store = await world.complete(openStore(world.host(1)));
+      store = await world.complete(openStore(world.platform(1)));
       await check(world, store, expected);
     }
   }

@@ -1,6 +1,4 @@
 import { assert } from "../assert.ts";
-import type { Disk, DiskFile, Host, Kv } from "../host/host.ts";
-import { keyAfter } from "../host/kv-key.ts";
 import {
   type BatchHeader,
   batchAlignBytes,
@@ -19,6 +17,8 @@ import { newSegment, type Segment } from "../log/segment.ts";
 import { logFolder, type SegmentFiles, segmentOfName, segmentPath } from "../log/segment-files.ts";
 import { isZero, SegmentReader } from "../log/segment-reader.ts";
 import type { SegmentTable } from "../log/segment-table.ts";
+import { keyAfter } from "../platform/kv-key.ts";
+import type { Disk, DiskFile, Kv, Platform } from "../platform/platform.ts";
 import {
   type Checkpoint,
   checkpointKvKey,
@@ -77,17 +77,17 @@ export function readSuperblock(disk: Disk): Promise<Superblock | null> {
 
 /** Step 1: makes a new boot number durable in both copies of the superblock. */
 export async function beginBoot(
-  host: Host,
+  platform: Platform,
   identity: StoreIdentity | undefined,
   segmentBytes: number,
 ): Promise<{ superblock: Superblock; copies: SuperblockCopies }> {
-  const copies = new SuperblockCopies(host.disk);
+  const copies = new SuperblockCopies(platform.disk);
   let superblock = await copies.read();
   if (copies.newestVersion > superblockVersion) {
     throw new StoreOpenError({ code: "newer_format", version: copies.newestVersion });
   }
   if (superblock === null) {
-    const names = await host.disk.list(logFolder);
+    const names = await platform.disk.list(logFolder);
     // The log is created after the superblock, so a log without one means damage.
     if (names.length > 0) throw new StoreOpenError({ code: "superblock_damaged" });
     if (identity === undefined) throw new StoreOpenError({ code: "not_formatted" });
@@ -101,7 +101,10 @@ export async function beginBoot(
       lineage: noLineage,
     };
   }
-  const lineage = withStart(superblock.lineage, host.prng.fill(Buffer.alloc(8)).toString("hex"));
+  const lineage = withStart(
+    superblock.lineage,
+    platform.prng.fill(Buffer.alloc(8)).toString("hex"),
+  );
   superblock = { ...superblock, boot: superblock.boot + 1, lineage };
   await copies.write(superblock);
   return { superblock, copies };
@@ -153,11 +156,11 @@ function lastCheckpointNumber(kv: Kv): number {
 
 /** Step 3: finds all segments, from their files and from the last checkpoint's records of them. */
 export async function findSegments(
-  host: Host,
+  platform: Platform,
   segments: SegmentTable,
   rows: ReadonlyMap<number, SegmentRow>,
 ): Promise<void> {
-  for (const name of await host.disk.list(logFolder)) {
+  for (const name of await platform.disk.list(logFolder)) {
     const number = segmentOfName(name);
     if (number === null) continue;
     segments.add(newSegment(number));
@@ -182,7 +185,7 @@ export async function findSegments(
  * batch. But a recycled segment proves that there was a checkpoint, so the log alone is incomplete.
  */
 export async function refuseLostIndex(
-  host: Host,
+  platform: Platform,
   known: { superblock: Superblock; segments: SegmentTable; hasRows: boolean },
 ): Promise<void> {
   const { superblock, segments, hasRows } = known;
@@ -192,7 +195,7 @@ export async function refuseLostIndex(
   }
   const identity = logIdentity(superblock);
   for (const { number } of segments.byNumber.values()) {
-    const file = await host.disk.open(segmentPath(number));
+    const file = await platform.disk.open(segmentPath(number));
     const reader = new SegmentReader(file, await file.sizeBytes());
     const first = await firstBatchIn(reader, identity, number);
     const isRecycled =
@@ -219,7 +222,7 @@ function refuseOldIndex(superblock: Superblock, segments: SegmentTable): void {
  * against them. Call it only if the replay found no later batch.
  */
 export async function refuseOldLog(
-  host: Host,
+  platform: Platform,
   { salt }: LogIdentity,
   checkpoint: Checkpoint,
   rows: ReadonlyMap<number, SegmentRow>,
@@ -227,7 +230,7 @@ export async function refuseOldLog(
   const { position, segment, offsetBytes, previousChecksum } = checkpoint;
   // An empty log has no batch, and a recycled segment no longer has it.
   if (segment === 0 || (rows.get(segment)?.lastPosition ?? 0) < position - 1) return;
-  const file = await host.disk.open(segmentPath(segment), { create: true });
+  const file = await platform.disk.open(segmentPath(segment), { create: true });
   try {
     for (let at = offsetBytes - batchAlignBytes; at >= 0; at -= batchAlignBytes) {
       const page = await file.read(at, batchAlignBytes);
@@ -262,7 +265,7 @@ async function firstBatchIn(
 
 /** Step 4: replays the log from the checkpoint on. Everything read is durable afterwards. */
 export async function replayFrom(
-  host: Host,
+  platform: Platform,
   identity: LogIdentity,
   segments: SegmentTable,
   checkpoint: Checkpoint,
@@ -271,20 +274,20 @@ export async function replayFrom(
   const opened: { file: DiskFile; segment: Segment; reader: SegmentReader }[] = [];
   for (const segment of segments.byNumber.values()) {
     if (segment.state === "closed") continue;
-    const file = await host.disk.open(segmentPath(segment.number), { create: true });
+    const file = await platform.disk.open(segmentPath(segment.number), { create: true });
     // The page cache may hold unsynced data of a crashed process. What is read must be durable.
     await file.sync();
     const sizeBytes = Math.min(await file.sizeBytes(), segments.segmentBytes);
     segment.preparedBytes = sizeBytes - (sizeBytes % batchAlignBytes);
     opened.push({ file, segment, reader: new SegmentReader(file, sizeBytes) });
   }
-  if (opened.length > 0) await host.disk.syncFolder(logFolder);
+  if (opened.length > 0) await platform.disk.syncFolder(logFolder);
   const sources: ReplaySegment[] = opened.map(({ segment, reader }) => {
     const { number, epoch } = segment;
     return { number, epoch, reader, fullBytes: segments.segmentBytes };
   });
   const start: LogBoundary = checkpoint;
-  const replayed = await new LogReplay(host, identity, sources, start, sinks).run();
+  const replayed = await new LogReplay(platform, identity, sources, start, sinks).run();
   for (const { segment, file, reader } of opened) {
     // Use a new reader, because replayed records may still refer to the first reader's buffer.
     const again = new SegmentReader(file, reader.sizeBytes, { reuses: true });

@@ -1,6 +1,6 @@
-import type { Kv, KvChange } from "../host/host.ts";
 import type { RecordLocation } from "../log/log.ts";
 import type { MemoryParts } from "../memory/memory-budget.ts";
+import type { Kv, KvChange } from "../platform/platform.ts";
 import { MiB } from "../sizes.ts";
 import type { StoreIdentity } from "./store-open.ts";
 

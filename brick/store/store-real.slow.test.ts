@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { test } from "node:test";
 import { chunkKey } from "../chunk/key.ts";
-import { Prng } from "../host/prng.ts";
-import { openRealHost } from "../machine/host-io.ts";
+import { openRealPlatform } from "../platform/linux/platform-io.ts";
+import { Prng } from "../platform/prng.ts";
 import { MiB } from "../sizes.ts";
 import { Store } from "./store.ts";
 
@@ -15,8 +15,8 @@ const origin = { branch: 1, grain: 2, firstSector: 0, sequence: 3 };
 function openAt(dataFolder: string): Promise<Store> {
   const network = { send: () => {}, onMessage: () => {}, setPeers: () => {} };
   const sizes = { capacityBytes: 64 * MiB, segmentBytes: 1 * MiB };
-  return openRealHost({ dataFolder, network, log: () => {} }).then((host) =>
-    Store.open(host, { ...sizes, participants: [], identity }),
+  return openRealPlatform({ dataFolder, network, log: () => {} }).then((platform) =>
+    Store.open(platform, { ...sizes, participants: [], identity }),
   );
 }
 

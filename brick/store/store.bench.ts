@@ -2,7 +2,7 @@ import { rmSync } from "node:fs";
 import path from "node:path";
 import { parseArgs } from "node:util";
 import { chunkKey } from "../chunk/key.ts";
-import { openRealHost } from "../machine/host-io.ts";
+import { openRealPlatform } from "../platform/linux/platform-io.ts";
 import { GiB, MiB } from "../sizes.ts";
 import { Store } from "./store.ts";
 
@@ -19,9 +19,9 @@ const origin = { branch: 1, grain: 2, firstSector: 0, sequence: 3 };
 
 async function bench(folder: string, lengthBytes: number): Promise<void> {
   const network = { send: () => {}, onMessage: () => {}, setPeers: () => {} };
-  const host = await openRealHost({ dataFolder: folder, network, log: console.log });
+  const platform = await openRealPlatform({ dataFolder: folder, network, log: console.log });
   const identity = { clusterId: "00".repeat(16), brick: 1, uuid: "cd".repeat(16) };
-  const store = await Store.open(host, { capacityBytes: 64 * GiB, participants: [], identity });
+  const store = await Store.open(platform, { capacityBytes: 64 * GiB, participants: [], identity });
   const puts = (bytes: number) => Math.floor(bytes / lengthBytes);
   await run(store, lengthBytes, puts(4 * MiB), null);
   // Gives the log time to preallocate its segments.

@@ -6,7 +6,7 @@ import { keyName } from "./index/chunk-index.ts";
 import { chunkKvKey } from "./index/store-keys.ts";
 import { Store } from "./store.ts";
 import type { PutResult, StoreParticipant } from "./store-options.ts";
-import { DiskImage, TraceHost } from "./testing/trace-disk.ts";
+import { DiskImage, TracePlatform } from "./testing/trace-disk.ts";
 
 const identity = { clusterId: "00112233445566778899aabbccddeeff", brick: 7, uuid: "ab".repeat(16) };
 const origin = { branch: 3, grain: 11, firstSector: 0, sequence: 5 };
@@ -17,9 +17,9 @@ function chunkOf(seed: number, lengthBytes = 1024): Buffer {
   return bytes;
 }
 
-function openStore(host: TraceHost, participants: StoreParticipant[] = [], more = {}) {
+function openStore(platform: TracePlatform, participants: StoreParticipant[] = [], more = {}) {
   const sizes = { capacityBytes: 8 * 64 * KiB, segmentBytes: 64 * KiB, diskFloorBytes: 0 };
-  return Store.open(host, { ...sizes, participants, identity, ...more });
+  return Store.open(platform, { ...sizes, participants, identity, ...more });
 }
 
 function put(store: Store, bytes: Buffer): Promise<PutResult> {
@@ -32,15 +32,15 @@ function append(store: Store, record: Buffer, reserve = false): Promise<boolean>
 }
 
 /** The disk after a power cut that kept only synced data. */
-function imageOf(host: TraceHost, before = new DiskImage()): DiskImage {
+function imageOf(platform: TracePlatform, before = new DiskImage()): DiskImage {
   const image = before.copy();
-  for (const event of host.trace) image.note(event);
+  for (const event of platform.trace) image.note(event);
   return image;
 }
 
 test("a chunk is stored, found, read back and deduplicated", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   const bytes = chunkOf(1);
   assert.equal(store.chunks.has(chunkKey(bytes)), false);
   assert.deepEqual(await put(store, bytes), { ok: true, deduplicated: false });
@@ -55,8 +55,8 @@ test("a chunk is stored, found, read back and deduplicated", async () => {
 });
 
 test("equal chunks in one commit are written once and answered after the flush", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   const results = await Promise.all([put(store, chunkOf(1)), put(store, chunkOf(1))]);
   assert.deepEqual(
     results.map((result) => result.ok && result.deduplicated),
@@ -67,22 +67,22 @@ test("equal chunks in one commit are written once and answered after the flush",
 });
 
 test("a clean shutdown or a power cut between commits leaves no torn tail", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   await put(store, chunkOf(1));
-  const afterPowerCut = await openStore(new TraceHost(imageOf(host)));
+  const afterPowerCut = await openStore(new TracePlatform(imageOf(platform)));
   assert.equal(afterPowerCut.tornTail, false);
   assert.equal(afterPowerCut.superblock.boot, 2);
   await store.close();
-  const reopened = await openStore(new TraceHost(imageOf(host)));
+  const reopened = await openStore(new TracePlatform(imageOf(platform)));
   assert.equal(reopened.tornTail, false);
   assert.equal(reopened.chunks.has(chunkKey(chunkOf(1))), true);
   assert.equal(reopened.space().chunkCount, 1);
 });
 
 test("a chunk inside a map record is indexed, and the record is replayed after a restart", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   const bytes = chunkOf(9, 2048);
   const head = Buffer.from("map record ");
   const chunk = { key: chunkKey(bytes), offsetBytes: head.length, lengthBytes: 2048, origin };
@@ -91,19 +91,19 @@ test("a chunk inside a map record is indexed, and the record is replayed after a
   assert.deepEqual(await store.chunks.read(chunk.key), { ok: true, bytes });
   const records: Buffer[] = [];
   const participant = collector(records);
-  const reopened = await openStore(new TraceHost(imageOf(host)), [participant]);
+  const reopened = await openStore(new TracePlatform(imageOf(platform)), [participant]);
   assert.deepEqual(records, [Buffer.concat([head, bytes])]);
   assert.deepEqual(await reopened.chunks.read(chunk.key), { ok: true, bytes });
 });
 
 test("a small chunk that is logged again without a look-up protects its first copy", async () => {
-  const host = new TraceHost();
-  const first = await openStore(host);
+  const platform = new TracePlatform();
+  const first = await openStore(platform);
   const bytes = chunkOf(9, 2048);
   const chunk = { key: chunkKey(bytes), offsetBytes: 0, lengthBytes: 2048, origin };
   await put(first, bytes);
   await first.close();
-  const store = await openStore(host);
+  const store = await openStore(platform);
   store.protection.advanceTo(5);
   assert.equal(store.chunks.protectIfCached(chunk.key), false);
   await new Promise((resolve) => store.mapRecords.append([bytes], chunk, resolve));
@@ -126,8 +126,8 @@ function collector(records: Buffer[]): StoreParticipant {
 }
 
 test("a full brick refuses ordinary log records, but takes mandatory ones beyond its capacity", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host, [], { capacityBytes: 4 * 64 * KiB });
+  const platform = new TracePlatform();
+  const store = await openStore(platform, [], { capacityBytes: 4 * 64 * KiB });
   let stored = 0;
   for (let seed = 0; seed < 100; seed += 1) {
     const result = await put(store, chunkOf(seed, 8192));
@@ -142,52 +142,52 @@ test("a full brick refuses ordinary log records, but takes mandatory ones beyond
   assert.ok(store.gauge.logBytes() > 4 * 64 * KiB);
   assert.equal(await append(store, Buffer.alloc(8192)), false);
   assert.equal((await put(store, chunkOf(500, 8192))).ok, false);
-  assert.equal(host.crashed, null);
+  assert.equal(platform.crashed, null);
   await store.close();
 });
 
 test("a brick on a full disk reports full, and accepts chunks again once space is freed", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
-  host.freeBytes = 0;
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
+  platform.freeBytes = 0;
   const results: PutResult[] = [];
   for (let seed = 0; seed < 20; seed += 1) results.push(await put(store, chunkOf(seed, 8192)));
   assert.equal(results.at(-1)!.ok, false);
   assert.equal(store.space().full, true);
   assert.equal(await append(store, Buffer.alloc(512), true), true);
-  assert.equal(host.crashed, null);
-  host.freeBytes = Number.MAX_SAFE_INTEGER;
-  host.fireTimers();
+  assert.equal(platform.crashed, null);
+  platform.freeBytes = Number.MAX_SAFE_INTEGER;
+  platform.fireTimers();
   await new Promise((resolve) => setImmediate(resolve));
   assert.deepEqual(await put(store, chunkOf(99, 8192)), { ok: true, deduplicated: false });
 });
 
 test("a failed flush stops the brick and acknowledges nothing", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   let answered = false;
   const listeners = process.listeners("unhandledRejection");
   process.removeAllListeners("unhandledRejection");
   const ended = new Promise((resolve) => process.once("unhandledRejection", resolve));
-  host.fail = (kind, path) => (kind === "sync" && path.startsWith("log/") ? "EIO" : null);
+  platform.fail = (kind, path) => (kind === "sync" && path.startsWith("log/") ? "EIO" : null);
   store.chunks.put(chunkKey(chunkOf(1)), chunkOf(1), origin, () => (answered = true));
   await ended;
   for (const listener of listeners) process.on("unhandledRejection", listener);
   assert.equal(answered, false);
-  assert.notEqual(host.crashed, null);
+  assert.notEqual(platform.crashed, null);
 });
 
 test("a checkpoint shortens the replay and loses nothing", async () => {
-  const host = new TraceHost();
+  const platform = new TracePlatform();
   const records: Buffer[] = [];
-  const store = await openStore(host);
+  const store = await openStore(platform);
   await put(store, chunkOf(1));
   await append(store, Buffer.from("before"));
   store.checkpoint();
   await store.checkpointed();
   await append(store, Buffer.from("after"));
   await put(store, chunkOf(2));
-  const reopened = await openStore(new TraceHost(imageOf(host)), [collector(records)]);
+  const reopened = await openStore(new TracePlatform(imageOf(platform)), [collector(records)]);
   assert.deepEqual(records.map(String), ["after"]);
   assert.equal(reopened.space().chunkCount, 2);
   assert.deepEqual(await reopened.chunks.read(chunkKey(chunkOf(1))), {
@@ -197,27 +197,27 @@ test("a checkpoint shortens the replay and loses nothing", async () => {
 });
 
 test("a segment truncated or deleted since the checkpoint is reported as a torn tail", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   await put(store, chunkOf(1, 16 * KiB));
   store.checkpoint();
   await store.checkpointed();
   await append(store, Buffer.from("after"));
   for (const keptBytes of [0, 4 * KiB]) {
-    const image = imageOf(host);
+    const image = imageOf(platform);
     const [[name, file]] = [...image.names].filter(([path]) => path.startsWith("log/")) as [
       [string, number],
     ];
     if (keptBytes === 0) image.names.delete(name);
     else image.contents.set(file, image.contents.get(file)!.subarray(0, keptBytes));
-    const reopened = await openStore(new TraceHost(image));
+    const reopened = await openStore(new TracePlatform(image));
     assert.equal(reopened.tornTail, true, `${keptBytes} bytes are left`);
   }
 });
 
 test("changes made while a checkpoint is written belong to the next one", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   const [kept, dropped, added] = [1, 2, 3].map((seed) => chunkOf(seed, 8192)) as [
     Buffer,
     Buffer,
@@ -241,11 +241,11 @@ test("changes made while a checkpoint is written belong to the next one", async 
     [true, false],
   );
   // After a power cut now, the dropped chunk is back: its removal was not durable yet.
-  const before = await openStore(new TraceHost(imageOf(host)));
+  const before = await openStore(new TracePlatform(imageOf(platform)));
   assert.deepEqual([before.chunks.has(chunkKey(dropped)), before.space().chunkCount], [true, 3]);
   store.checkpoint();
   await store.checkpointed();
-  const after = await openStore(new TraceHost(imageOf(host)));
+  const after = await openStore(new TracePlatform(imageOf(platform)));
   assert.deepEqual([after.chunks.has(chunkKey(dropped)), after.space().chunkCount], [false, 2]);
   for (const bytes of [kept, added]) {
     assert.deepEqual(await after.chunks.read(chunkKey(bytes)), { ok: true, bytes });
@@ -253,8 +253,8 @@ test("changes made while a checkpoint is written belong to the next one", async 
 });
 
 test("closing the store finishes the checkpoint in progress and starts no other", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   await put(store, chunkOf(1));
   let isClosed = false;
   const closing = store.close().then(() => (isClosed = true));
@@ -267,12 +267,12 @@ test("closing the store finishes the checkpoint in progress and starts no other"
   store.checkpoint();
   await store.checkpointed();
   assert.equal(store.counters.checkpoints, checkpoints);
-  assert.equal(host.crashed, null);
+  assert.equal(platform.crashed, null);
 });
 
 test("a segment emptied during a checkpoint is kept until the next one", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   const seeds = [...Array(12).keys()];
   for (const seed of seeds) await put(store, chunkOf(seed, 8192));
   store.checkpoint();
@@ -280,13 +280,13 @@ test("a segment emptied during a checkpoint is kept until the next one", async (
   assert.equal(await store.upkeep.recycle(), 0);
   store.checkpoint();
   assert.equal(await store.upkeep.recycle(), 2);
-  const reopened = await openStore(new TraceHost(imageOf(host)));
+  const reopened = await openStore(new TracePlatform(imageOf(platform)));
   assert.equal(reopened.space().chunkCount, 0);
 });
 
 test("after a dead segment is recycled, its chunks are gone and new ones can be stored", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   const seeds = [...Array(12).keys()];
   for (const seed of seeds) await put(store, chunkOf(seed, 8192));
   const usedBytes = store.gauge.logBytes();
@@ -301,8 +301,8 @@ test("after a dead segment is recycled, its chunks are gone and new ones can be 
     const result = await put(store, chunkOf(seed + 100, 8192));
     assert.deepEqual(result, { ok: true, deduplicated: false });
   }
-  const image = imageOf(host);
-  const reopened = await openStore(new TraceHost(image));
+  const image = imageOf(platform);
+  const reopened = await openStore(new TracePlatform(image));
   assert.equal(reopened.damage.length, 0);
   for (const seed of seeds) {
     const bytes = chunkOf(seed + 100, 8192);
@@ -312,8 +312,8 @@ test("after a dead segment is recycled, its chunks are gone and new ones can be 
 });
 
 test("a put is not deduplicated against a stale index entry of a recycled segment", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   for (let seed = 0; seed < 6; seed += 1) await put(store, chunkOf(seed, 8192));
   store.checkpoint();
   await store.checkpointed();
@@ -329,8 +329,8 @@ test("a put is not deduplicated against a stale index entry of a recycled segmen
 });
 
 test("scrub finds exactly the chunks whose bytes changed", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   for (let seed = 0; seed < 12; seed += 1) await put(store, chunkOf(seed, 8192));
   const clean = await store.upkeep.scrubStep(2 ** 30);
   assert.deepEqual(clean, {
@@ -341,7 +341,7 @@ test("scrub finds exactly the chunks whose bytes changed", async () => {
     finished: true,
   });
   // Flips a bit in a body, and destroys a batch header.
-  const file = host.files.get("log/segment-00000001")!;
+  const file = platform.files.get("log/segment-00000001")!;
   file[4096]! ^= 1;
   file[12288 + 20]! ^= 4;
   const keys: string[] = [];
@@ -359,13 +359,13 @@ test("scrub finds exactly the chunks whose bytes changed", async () => {
 });
 
 test("a batched read returns the intact chunks even if others are damaged or missing", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host, [], { capacityBytes: 16 * MiB, segmentBytes: 1 * MiB });
+  const platform = new TracePlatform();
+  const store = await openStore(platform, [], { capacityBytes: 16 * MiB, segmentBytes: 1 * MiB });
   const lengths = [512, 8192, 65_536, 8192, 65_536, 8192, 65_536, 65_536, 65_536];
   const chunks = lengths.map((length, seed) => chunkOf(seed, length));
   await Promise.all(chunks.map((chunk) => put(store, chunk)));
   const damaged = chunkKey(chunks[5]!);
-  const segment = host.files.get("log/segment-00000001")!;
+  const segment = platform.files.get("log/segment-00000001")!;
   segment[segment.indexOf(chunks[5]!)]! ^= 1;
   assert.deepEqual(await store.chunks.read(damaged), { ok: false, fault: { code: "corrupt" } });
   const late = chunkOf(99, 8192);
@@ -383,10 +383,10 @@ test("a batched read returns the intact chunks even if others are damaged or mis
 });
 
 test("a damaged chunk is not returned, and counts as absent", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   await put(store, chunkOf(1, 8192));
-  host.files.get("log/segment-00000001")![4096]! ^= 1;
+  platform.files.get("log/segment-00000001")![4096]! ^= 1;
   const key = chunkKey(chunkOf(1, 8192));
   // `readMany` does not verify: its caller does, and then retries with `read`.
   const [unproven] = (await store.chunks.readMany([key])).reads;
@@ -397,13 +397,13 @@ test("a damaged chunk is not returned, and counts as absent", async () => {
 });
 
 test("damage in the middle of the log is reported; records before and after it are kept", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   for (let seed = 0; seed < 4; seed += 1) await put(store, chunkOf(seed));
   for (const at of [0, 4096 + 30, 4096 + 64 + 50, 4096 + 300]) {
-    const image = imageOf(host);
+    const image = imageOf(platform);
     image.files.get("log/segment-00000001")![at]! ^= 0x10;
-    const reopened = await openStore(new TraceHost(image));
+    const reopened = await openStore(new TracePlatform(image));
     assert.equal(reopened.damage.length, 1, `flip at ${at}`);
     assert.equal(reopened.damaged, true);
     assert.equal(reopened.tornTail, false);
@@ -424,12 +424,12 @@ test("damage in the middle of the log is reported; records before and after it a
 });
 
 test("a torn log tail is discarded, and reported across restarts until the flag is cleared", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   for (let seed = 0; seed < 3; seed += 1) await put(store, chunkOf(seed));
-  const image = imageOf(host);
+  const image = imageOf(platform);
   image.files.get("log/segment-00000001")![2 * 4096 + 300]! ^= 1;
-  const secondHost = new TraceHost(image);
+  const secondHost = new TracePlatform(image);
   const second = await openStore(secondHost);
   assert.equal(second.tornTail, true);
   assert.equal(second.chunks.has(chunkKey(chunkOf(2))), false);
@@ -444,7 +444,7 @@ test("a torn log tail is discarded, and reported across restarts until the flag 
       .subarray(2 * 4096)
       .every((byte) => byte === 0),
   );
-  const third = await openStore(new TraceHost(imageOf(secondHost, image)));
+  const third = await openStore(new TracePlatform(imageOf(secondHost, image)));
   assert.equal(third.tornTail, true);
   assert.equal(third.damage.length, 0);
   assert.equal(third.chunks.has(chunkKey(chunkOf(5))), true);

@@ -1,4 +1,3 @@
-import { type Host, indexDiskOf, type Kv } from "../host/host.ts";
 import { recordType } from "../log/batch-format.ts";
 import { Log } from "../log/log.ts";
 import { PageCachePolicy } from "../log/page-cache-policy.ts";
@@ -8,6 +7,7 @@ import { Segments } from "../log/segments.ts";
 import { memoryPartsDefault } from "../memory/memory-budget.ts";
 import type { LatencyHistogram } from "../metrics/latency-histogram.ts";
 import type { StageTimes } from "../metrics/stage-times.ts";
+import { indexDiskOf, type Kv, type Platform } from "../platform/platform.ts";
 import { Checkpoints, type LastCheckpoint } from "./checkpoints.ts";
 import { ChunkStore } from "./chunk-store.ts";
 import { FatalKv } from "./fatal-kv.ts";
@@ -81,7 +81,7 @@ export class Store {
   /** Chunks whose bytes the replay found damaged, up to a limit. */
   readonly damagedAtOpen: readonly Buffer[];
   readonly counters = new StoreCounters();
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #diskFloorBytes: number;
   readonly #copies: SuperblockCopies;
   readonly #segments: Segments;
@@ -98,28 +98,31 @@ export class Store {
    * Opens the data directory, or creates it if `identity` is given. The steps are ordered so that a
    * power cut at any point is harmless.
    */
-  static async open(host: Host, options: StoreOptions): Promise<Store> {
+  static async open(platform: Platform, options: StoreOptions): Promise<Store> {
     const segmentBytes = options.segmentBytes ?? segmentBytesFor(options.capacityBytes);
     // 0. Wait until there is enough space for the whole start.
-    const startupReserve = await StartupReserve.open(host);
+    const startupReserve = await StartupReserve.open(platform);
     await startupReserve.waitForSpace();
     // 1. Make a new boot number durable before anything else happens.
-    const { superblock, copies } = await beginBoot(host, options.identity, segmentBytes);
+    const { superblock, copies } = await beginBoot(platform, options.identity, segmentBytes);
     const identity = logIdentity(superblock);
-    const files = new SegmentFiles(host.disk);
-    const segments = new Segments(host, files, {
+    const files = new SegmentFiles(platform.disk);
+    const segments = new Segments(platform, files, {
       segmentBytes: superblock.segmentBytes,
       capacityBytes: options.capacityBytes,
       diskFloorBytes: options.diskFloorBytes ?? diskFloorBytesDefault,
     });
     const { table } = segments;
     // 2. Read the last checkpoint.
-    const indexDisk = indexDiskOf(host.disk);
-    const kv = new FatalKv(host, await startupReserve.openIndex(() => indexDisk.openKv("index")));
+    const indexDisk = indexDiskOf(platform.disk);
+    const kv = new FatalKv(
+      platform,
+      await startupReserve.openIndex(() => indexDisk.openKv("index")),
+    );
     const { checkpoint, checkpointNumber, rows } = readCheckpoint(kv);
-    await host.disk.syncFolder("");
-    await findSegments(host, table, rows);
-    await refuseLostIndex(host, { superblock, segments: table, hasRows: rows.size > 0 });
+    await platform.disk.syncFolder("");
+    await findSegments(platform, table, rows);
+    await refuseLostIndex(platform, { superblock, segments: table, hasRows: rows.size > 0 });
     const totals = { count: checkpoint.chunkCount, bytes: checkpoint.chunkBytes };
     const index = new ChunkIndex(kv, table, totals, options.memory);
     for (const participant of options.participants) participant.begin?.(kv);
@@ -128,10 +131,11 @@ export class Store {
     const sinks = replaySinks(index, options.participants, (key) => {
       if (damagedKeys.length < damagedAtOpenMax) damagedKeys.push(key);
     });
-    const replayed = await replayFrom(host, identity, table, checkpoint, sinks);
-    if (indexDisk !== host.disk && replayed.end.position === checkpoint.position)
-      await refuseOldLog(host, identity, checkpoint, rows);
-    if (!replayed.clean) host.log("log: its last write is incomplete, as a power cut leaves it");
+    const replayed = await replayFrom(platform, identity, table, checkpoint, sinks);
+    if (indexDisk !== platform.disk && replayed.end.position === checkpoint.position)
+      await refuseOldLog(platform, identity, checkpoint, rows);
+    if (!replayed.clean)
+      platform.log("log: its last write is incomplete, as a power cut leaves it");
     // 4. Record any loss durably before the log is written again.
     const tornTail = superblock.tornTail || !replayed.clean;
     const damaged = superblock.damaged || replayed.damage.length > 0;
@@ -142,28 +146,28 @@ export class Store {
     if (replayed.torn !== null) await eraseTorn(files, replayed.torn);
     const last = replayed.clean ? table.byNumber.get(replayed.end.segment) : undefined;
     segments.start(last ?? null);
-    const log = new Log(host, identity, segments, files, replayed.end);
+    const log = new Log(platform, identity, segments, files, replayed.end);
     kv.start();
     const lastCheckpoint = { number: checkpointNumber, coveredPosition: checkpoint.position };
     const found = { damage: replayed.damage, damagedKeys, lastCheckpoint };
     const opened = { copies, files, segments, kv, index, log, startupReserve, ...found };
-    const store = new Store(host, options, { ...opened, superblock: known });
+    const store = new Store(platform, options, { ...opened, superblock: known });
     // A brick on a full disk must report it from the start.
-    const freeBytes = await host.disk.freeBytes();
+    const freeBytes = await platform.disk.freeBytes();
     segments.noteFreeSpace(freeBytes);
-    const indexFreeBytes = indexDisk === host.disk ? freeBytes : await indexDisk.freeBytes();
+    const indexFreeBytes = indexDisk === platform.disk ? freeBytes : await indexDisk.freeBytes();
     store.#indexSpace.noteFreeSpace(indexFreeBytes);
     return store;
   }
 
-  private constructor(host: Host, options: StoreOptions, opened: OpenedStore) {
+  private constructor(platform: Platform, options: StoreOptions, opened: OpenedStore) {
     const { superblock, copies, files, segments, kv, index, log } = opened;
-    const { clock } = host;
+    const { clock } = platform;
     const { counters } = this;
     const { capacityBytes, participants, memory = memoryPartsDefault } = options;
     const { segmentBytes } = superblock;
     const identity = logIdentity(superblock);
-    this.#host = host;
+    this.#platform = platform;
     this.#diskFloorBytes = options.diskFloorBytes ?? diskFloorBytesDefault;
     this.superblock = superblock;
     this.kv = kv;
@@ -176,7 +180,7 @@ export class Store {
     this.#log = log;
     this.#index = index;
     this.#startupReserve = opened.startupReserve;
-    this.#indexSpace = new IndexSpace(host, kv, indexFloors(this.#diskFloorBytes), () => {
+    this.#indexSpace = new IndexSpace(platform, kv, indexFloors(this.#diskFloorBytes), () => {
       if (!this.#closed) this.#checkpoints.beginPostponed();
     });
     const indexSpace = this.#indexSpace;
@@ -208,9 +212,9 @@ export class Store {
     const protection = new Protection({ index, mayChange, noteChange });
     this.protection = protection;
     const mayGrow = () => !this.isFileSystemFull;
-    const markFile = { disk: host.disk, memoryBytes: memory.markBytes, mayGrow };
+    const markFile = { disk: platform.disk, memoryBytes: memory.markBytes, mayGrow };
     this.marks = new Marks({ ...markFile, kv, index, protection, counters, noteChange });
-    const outboardFile = new OutboardFile(host.disk, segmentBytes, mayGrow);
+    const outboardFile = new OutboardFile(platform.disk, segmentBytes, mayGrow);
     const shared = { log, segments, index, protection, marks: this.marks, counters };
     const cachePolicy = new PageCachePolicy();
     segments.shouldCache = () => cachePolicy.shouldCache(clock.nowMs());
@@ -298,7 +302,7 @@ export class Store {
   /** Watches the file system's free space. Calls `changed` when other bricks need an update. */
   watchSpace(changed: () => void): void {
     this.#spaceWatch = new SpaceWatch({
-      host: this.#host,
+      platform: this.#platform,
       kv: this.kv,
       segments: this.#segments,
       indexSpace: this.#indexSpace,

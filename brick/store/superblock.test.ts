@@ -4,7 +4,7 @@ import { crc32 } from "../crc32.ts";
 import { Store } from "./store.ts";
 import { readSuperblock, StoreOpenError } from "./store-open.ts";
 import { decodeSuperblock, encodeSuperblock } from "./superblock.ts";
-import { TraceHost } from "./testing/trace-disk.ts";
+import { TracePlatform } from "./testing/trace-disk.ts";
 
 const superblock = {
   clusterId: "00112233445566778899aabbccddeeff",
@@ -60,48 +60,48 @@ const options = {
 const identity = { clusterId: superblock.clusterId, brick: 7, uuid: superblock.uuid };
 
 test("a damaged copy is restored from the other, and the boot number only grows", async () => {
-  const host = new TraceHost();
-  await (await Store.open(host, { ...options, identity })).close();
+  const platform = new TracePlatform();
+  await (await Store.open(platform, { ...options, identity })).close();
   for (const [boot, path] of [
     [2, "superblock-a"],
     [3, "superblock-b"],
   ] as const) {
-    host.files.get(path)!.fill(0xff);
-    const store = await Store.open(host, options);
+    platform.files.get(path)!.fill(0xff);
+    const store = await Store.open(platform, options);
     assert.equal(store.superblock.boot, boot);
     await store.close();
-    const copies = ["superblock-a", "superblock-b"].map((name) => host.files.get(name)!);
+    const copies = ["superblock-a", "superblock-b"].map((name) => platform.files.get(name)!);
     assert.deepEqual(decodeSuperblock(copies[0]!)!.superblock.boot, boot);
     assert.deepEqual(decodeSuperblock(copies[1]!)!.superblock.boot, boot);
   }
-  assert.equal((await readSuperblock(host.disk))!.boot, 3);
+  assert.equal((await readSuperblock(platform.disk))!.boot, 3);
 });
 
 test("a store written by a newer build is neither opened nor changed", async () => {
-  const host = new TraceHost();
-  await (await Store.open(host, { ...options, identity })).close();
+  const platform = new TracePlatform();
+  await (await Store.open(platform, { ...options, identity })).close();
   // One copy is enough: the newer build may have stopped before it wrote the other.
-  const copy = host.files.get("superblock-b")!;
+  const copy = platform.files.get("superblock-b")!;
   copy[4] = 2;
   copy.writeUInt32BE(crc32(copy.subarray(0, 508)), 508);
-  const before = [...host.files].map(([name, bytes]) => [name, bytes.toString("hex")]);
+  const before = [...platform.files].map(([name, bytes]) => [name, bytes.toString("hex")]);
   const text =
     "the store cannot be opened: it is of format 2, and this build knows up to 1; run the build that wrote it, or a newer one";
   await assert.rejects(
-    Store.open(host, { ...options, identity }),
+    Store.open(platform, { ...options, identity }),
     (error: unknown) => error instanceof StoreOpenError && error.message === text,
   );
-  const after = [...host.files].map(([name, bytes]) => [name, bytes.toString("hex")]);
+  const after = [...platform.files].map(([name, bytes]) => [name, bytes.toString("hex")]);
   assert.deepEqual(after, before);
 });
 
 test("a new store is created only on request, and never over a log", async () => {
   const fault = (code: string) => (error: unknown) =>
     error instanceof StoreOpenError && error.fault.code === code;
-  await assert.rejects(Store.open(new TraceHost(), options), fault("not_formatted"));
-  const host = new TraceHost();
-  await (await Store.open(host, { ...options, identity })).close();
-  host.files.get("superblock-a")!.fill(0);
-  host.files.get("superblock-b")!.fill(0);
-  await assert.rejects(Store.open(host, { ...options, identity }), fault("superblock_damaged"));
+  await assert.rejects(Store.open(new TracePlatform(), options), fault("not_formatted"));
+  const platform = new TracePlatform();
+  await (await Store.open(platform, { ...options, identity })).close();
+  platform.files.get("superblock-a")!.fill(0);
+  platform.files.get("superblock-b")!.fill(0);
+  await assert.rejects(Store.open(platform, { ...options, identity }), fault("superblock_damaged"));
 });

@@ -1,7 +1,7 @@
 import { assert } from "../assert.ts";
 import { crc32 } from "../crc32.ts";
-import { type Disk, DiskError, type DiskFile } from "../host/host.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
+import { type Disk, DiskError, type DiskFile } from "../platform/platform.ts";
 import { type Lineage, lineageStartsMax } from "./lineage.ts";
 
 /**

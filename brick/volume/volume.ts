@@ -1,4 +1,4 @@
-import type { AccessRecord } from "../cluster/initiator-records.ts";
+import type { AccessRecord } from "../cluster/records/initiator-records.ts";
 import type { UnitChange } from "../logical-unit/unit-changes.ts";
 import type { NexusId, UnitOutcome, UnitRecord } from "../logical-unit/unit-record.ts";
 import type { LentMemory } from "../memory/lent-memory.ts";

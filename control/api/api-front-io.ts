@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { createTcpServer } from "../../brick/machine/tcp-server-io.ts";
+import { createTcpServer } from "../../brick/platform/linux/tcp-server-io.ts";
 import { oldestOfBusiest } from "../../brick/rpc/eviction.ts";
 import { Turns } from "../../brick/rpc/turns-io.ts";
 import { MiB } from "../../brick/sizes.ts";

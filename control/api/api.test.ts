@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { connect, createServer, type Socket } from "node:net";
 import { test } from "node:test";
-import { volumesMax } from "../state/volume-commands.ts";
+import { volumesMax } from "../state/volumes/volume-commands.ts";
 import { refresh, replyOf } from "./admin/refusal.ts";
 import type { JoinDetails } from "./api.ts";
 import { startApiServer } from "./api-server-io.ts";

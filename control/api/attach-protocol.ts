@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { initiatorName } from "../state/access-schema.ts";
+import { initiatorName } from "../state/hosts/access-schema.ts";
 import { address, volumeName } from "../state/values.ts";
 import { type JoinToken, parseJoinToken, tokenSecret } from "./join-token.ts";
 

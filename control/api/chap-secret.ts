@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { ChapAlgorithm, ChapRecord } from "../../brick/cluster/initiator-records.ts";
+import type { ChapAlgorithm, ChapRecord } from "../../brick/cluster/records/initiator-records.ts";
 import { type SecretOwner, sealIvBytes, sealSecret } from "./secret-seal.ts";
 
 /** Validates, generates and seals CHAP secrets. */

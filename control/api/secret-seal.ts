@@ -1,10 +1,10 @@
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:crypto";
-import type { CertificateRecord } from "../../brick/cluster/accounts.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import type { ChapRecord, SealedSecret } from "../../brick/cluster/initiator-records.ts";
-import type { ReceiverSettings } from "../../brick/cluster/receivers.ts";
-import { secretOf } from "../../brick/cluster/secret-record.ts";
-import type { SiteRecord } from "../../brick/cluster/sites.ts";
+import type { CertificateRecord } from "../../brick/cluster/records/accounts.ts";
+import type { ChapRecord, SealedSecret } from "../../brick/cluster/records/initiator-records.ts";
+import type { ReceiverSettings } from "../../brick/cluster/records/receivers.ts";
+import { secretOf } from "../../brick/cluster/records/secret-record.ts";
+import type { SiteRecord } from "../../brick/cluster/records/sites.ts";
 import {
   type ClusterSecrets,
   secretIdDigits,

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
-import type { Host, TimerHandle } from "../../brick/host/host.ts";
+import type { Platform, TimerHandle } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
@@ -35,7 +35,7 @@ const putCall = {
 };
 
 export interface AuditCopiesDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
 }
@@ -60,11 +60,11 @@ export class AuditCopies {
   constructor(deps: AuditCopiesDeps, files: AuditFiles) {
     this.#deps = deps;
     this.#files = files;
-    const { calls, host } = deps;
+    const { calls, platform } = deps;
     serveRequests(calls, offerCall, (offered, reply) => {
       Promise.all(offered.map(([name, sizeBytes]) => files.wants(name, sizeBytes)))
         .then((wants) => reply(offered.filter((_, at) => wants[at]).map(([name]) => name)))
-        .catch((error) => host.crash(error));
+        .catch((error) => platform.crash(error));
     });
     serveRequests(calls, putCall, ({ name, text }, reply) => {
       const bytes = Buffer.from(text);
@@ -72,7 +72,7 @@ export class AuditCopies {
       files
         .put(name, bytes)
         .then((isDurable) => reply({ isDurable }))
-        .catch((error) => host.crash(error));
+        .catch((error) => platform.crash(error));
     });
   }
 
@@ -113,9 +113,9 @@ export class AuditCopies {
 
   #scheduleOffers(): void {
     if (this.#timer !== null || ![...this.#peers.values()].some(({ isBehind }) => isBehind)) return;
-    const { host } = this.#deps;
-    this.#timer = host.clock.after(retryMs, () => {
-      this.#offerToAll().catch((error) => host.crash(error));
+    const { platform } = this.#deps;
+    this.#timer = platform.clock.after(retryMs, () => {
+      this.#offerToAll().catch((error) => platform.crash(error));
     });
   }
 

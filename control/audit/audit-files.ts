@@ -1,4 +1,4 @@
-import { DiskError, type Host } from "../../brick/host/host.ts";
+import { DiskError, type Platform } from "../../brick/platform/platform.ts";
 import { KiB, MiB } from "../../brick/sizes.ts";
 import {
   type AuditFileName,
@@ -32,7 +32,7 @@ export interface AuditFile extends AuditFileName {
 }
 
 export class AuditFiles {
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #clusterMs: () => number;
   readonly #files = new Map<string, AuditFile>();
   readonly #unwritten = new Map<string, Buffer>();
@@ -40,8 +40,8 @@ export class AuditFiles {
   #written: Promise<void> = Promise.resolve();
   #lastFault = "";
 
-  constructor(host: Host, clusterMs: () => number) {
-    this.#host = host;
+  constructor(platform: Platform, clusterMs: () => number) {
+    this.#platform = platform;
     this.#clusterMs = clusterMs;
   }
 
@@ -88,7 +88,7 @@ export class AuditFiles {
 
   #load(): Promise<void> {
     this.#loaded ??= (async () => {
-      for (const name of (await this.#attempt(() => this.#host.disk.list(folder))) ?? []) {
+      for (const name of (await this.#attempt(() => this.#platform.disk.list(folder))) ?? []) {
         const parts = readFileName(name);
         const start = parts && (await this.#readStart(name, headerBytes));
         const lastMs = start && lastMsOf(start.bytes);
@@ -101,7 +101,7 @@ export class AuditFiles {
 
   #readStart(name: string, lengthBytes: number) {
     return this.#attempt(async () => {
-      const file = await this.#host.disk.open(`${folder}/${name}`);
+      const file = await this.#platform.disk.open(`${folder}/${name}`);
       try {
         return { bytes: await file.read(0, lengthBytes), sizeBytes: await file.sizeBytes() };
       } finally {
@@ -115,7 +115,7 @@ export class AuditFiles {
     for (const { name } of this.#surplus()) {
       this.#files.delete(name);
       this.#unwritten.delete(name);
-      await this.#attempt(() => this.#host.disk.remove(`${folder}/${name}`));
+      await this.#attempt(() => this.#platform.disk.remove(`${folder}/${name}`));
     }
     for (const [name, bytes] of [...this.#unwritten]) {
       if ((await this.#attempt(() => this.#write(name, bytes))) === null) break;
@@ -128,7 +128,7 @@ export class AuditFiles {
   }
 
   async #write(name: string, bytes: Buffer): Promise<void> {
-    const { disk } = this.#host;
+    const { disk } = this.#platform;
     const file = await disk.open(nextPath, { create: true });
     try {
       await file.truncate(0);
@@ -159,7 +159,7 @@ export class AuditFiles {
    * ahead, and the cluster time in the file's name may have been behind.
    */
   #hasExpired({ firstMs, clusterMs }: AuditFileName): boolean {
-    const ageMs = Math.min(this.#host.clock.wallMs() - firstMs, this.#clusterMs() - clusterMs);
+    const ageMs = Math.min(this.#platform.clock.wallMs() - firstMs, this.#clusterMs() - clusterMs);
     return ageMs > auditRetentionMs + dayMs;
   }
 
@@ -183,7 +183,7 @@ export class AuditFiles {
   }
 
   #report(fault: string): void {
-    if (fault !== this.#lastFault) this.#host.log(`audit log: ${fault}`);
+    if (fault !== this.#lastFault) this.#platform.log(`audit log: ${fault}`);
     this.#lastFault = fault;
   }
 }

@@ -1,4 +1,4 @@
-import { type Role, roles } from "../../brick/cluster/accounts.ts";
+import { type Role, roles } from "../../brick/cluster/records/accounts.ts";
 import { crc32 } from "../../brick/crc32.ts";
 
 /**

@@ -1,5 +1,5 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import type { TimerHandle } from "../../brick/host/host.ts";
+import type { TimerHandle } from "../../brick/platform/platform.ts";
 import type { AuditEntry } from "../api/resources/audit-resources.ts";
 import { timeOf } from "../api/resources/fields.ts";
 import { AuditCopies, type AuditCopiesDeps, copyMsMax } from "./audit-copies.ts";
@@ -55,7 +55,7 @@ export class AuditLog {
 
   constructor(deps: AuditLogDeps) {
     this.#deps = deps;
-    this.#files = new AuditFiles(deps.host, () => deps.state().clusterTimeMs);
+    this.#files = new AuditFiles(deps.platform, () => deps.state().clusterTimeMs);
     this.#copies = new AuditCopies(deps, this.#files);
   }
 
@@ -65,7 +65,7 @@ export class AuditLog {
 
   /** Resolves when the bricks that answer have stored the entry. It never fails a request. */
   async record(draft: AuditDraft): Promise<void> {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     this.#countsTimer ??= clock.after(gatherMs, () => void this.#recordCounts());
     if (this.#repeats.admit(draft, clock.wallMs())) await this.#store([draft]);
   }
@@ -112,13 +112,13 @@ export class AuditLog {
   /** Entries that arrive while files are being stored are stored together, in the next round. */
   async #store(drafts: readonly AuditDraft[]): Promise<void> {
     if (drafts.length === 0) return;
-    const { host } = this.#deps;
+    const { platform } = this.#deps;
     for (const draft of drafts) this.#append(draft);
     this.#stored = this.#stored
       .then(() => this.#storeChanged())
-      .catch((error) => host.crash(error));
+      .catch((error) => platform.crash(error));
     const waited = Promise.withResolvers<void>();
-    const timer = host.clock.after(storeMsMax, waited.resolve);
+    const timer = platform.clock.after(storeMsMax, waited.resolve);
     await Promise.race([this.#stored, waited.promise]);
     timer.cancel();
   }
@@ -133,15 +133,15 @@ export class AuditLog {
   }
 
   #append(draft: AuditDraft): void {
-    const { host, self: brick, boot } = this.#deps;
+    const { platform, self: brick, boot } = this.#deps;
     const share = draft.role ?? "stranger";
     if (this.#files.isClosed(share)) {
-      if (!this.#closed.has(share)) host.log(`audit log: the share of ${share}s is full`);
+      if (!this.#closed.has(share)) platform.log(`audit log: the share of ${share}s is full`);
       this.#closed.add(share);
       return;
     }
     this.#closed.delete(share);
-    const atMs = Math.floor(host.clock.wallMs());
+    const atMs = Math.floor(platform.clock.wallMs());
     this.#entries += 1;
     const number = this.#entries;
     const id = [String(atMs).padStart(14, "0"), brick, boot, String(number).padStart(9, "0")];

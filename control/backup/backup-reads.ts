@@ -1,10 +1,10 @@
 import { assert } from "../../brick/assert.ts";
-import type { VolumeBackup } from "../../brick/backup/backup-data.ts";
 import { StoreError } from "../../brick/backup/store/backup-store.ts";
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
-import { repositoryById } from "../../brick/cluster/backups.ts";
 import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-state.ts";
+import { repositoryById } from "../../brick/cluster/records/backups.ts";
+import type { VolumeBackup } from "../../brick/cluster/snapshot-source.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";

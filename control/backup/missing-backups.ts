@@ -2,8 +2,8 @@ import { backupIdStart } from "../../brick/backup/backup-record.ts";
 import type { FoundBackup } from "../../brick/backup/found-backup.ts";
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
-import type { BackedUpRecord } from "../../brick/cluster/backups.ts";
 import { type ClusterState, keptVolume } from "../../brick/cluster/cluster-state.ts";
+import type { BackedUpRecord } from "../../brick/cluster/records/backups.ts";
 import type { CommandOf } from "../state/commands.ts";
 
 /**

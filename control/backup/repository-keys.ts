@@ -1,6 +1,6 @@
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
-import type { RepositoryRecord } from "../../brick/cluster/backups.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import type { RepositoryRecord } from "../../brick/cluster/records/backups.ts";
 import type { KeyService } from "../../brick/crypt/key-service.ts";
 import { nonceBytes } from "../../brick/crypt/master-key.ts";
 import {

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clockOf } from "../../brick/backup/store/testing/fake-clock.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
-import type { Host } from "../../brick/host/host.ts";
-import { FakeTime } from "../../brick/volume/testing/fake-time.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
+import { FakeTime } from "../../brick/platform/testing/fake-time.ts";
 import { BackupScene } from "../state/testing/backup-scene.ts";
 import { RepositoryUpkeep } from "./repository-upkeep.ts";
 
@@ -16,7 +16,7 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
   let setBackMs = 0;
   const clock = { ...clockOf(time), wallMs: () => begunMs + time.nowMs - setBackMs };
   const lines: string[] = [];
-  const host = { clock, log: (line: string) => void lines.push(line) } as Host;
+  const platform = { clock, log: (line: string) => void lines.push(line) } as Platform;
   const prunedHours: number[] = [];
   const serving = workerBrickOf(scene.state, scene.state.repositories.offsite!)!;
   let isDown = true;
@@ -28,7 +28,7 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
     ({ number: self }) =>
       new RepositoryUpkeep({
         self,
-        host,
+        platform,
         state: () => scene.state,
         submit: async (command) => {
           scene.wait(Math.max(0, clock.wallMs() - scene.state.wallTimeMs));

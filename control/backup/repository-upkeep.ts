@@ -1,13 +1,13 @@
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
-import type { RepositoryRecord } from "../../brick/cluster/backups.ts";
+import type { RepositoryRecord } from "../../brick/cluster/records/backups.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
-import type { Host, TimerHandle } from "../../brick/host/host.ts";
+import type { Platform, TimerHandle } from "../../brick/platform/platform.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type VerifyDeps, verifyRepository } from "./missing-backups.ts";
 
 export interface RepositoryUpkeepDeps extends VerifyDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly self: BrickNumber;
   readonly worker: Pick<BackupWorker, "prune" | "verify">;
   readonly keys: { accessTo(repository: RepositoryRecord): RepositoryAccess | null };
@@ -34,7 +34,7 @@ export class RepositoryUpkeep {
 
   constructor(deps: RepositoryUpkeepDeps) {
     this.#deps = deps;
-    this.#timer = deps.host.clock.after(checkEveryMs, () => this.#begin());
+    this.#timer = deps.platform.clock.after(checkEveryMs, () => this.#begin());
   }
 
   close(): void {
@@ -43,12 +43,12 @@ export class RepositoryUpkeep {
   }
 
   #begin(): void {
-    const { host, self, state } = this.#deps;
+    const { platform, self, state } = this.#deps;
     if (this.#closed) return;
-    this.#timer = host.clock.after(checkEveryMs, () => this.#begin());
+    this.#timer = platform.clock.after(checkEveryMs, () => this.#begin());
     for (const repository of Object.values(state().repositories)) {
       // A last run in the future means that the clock was ahead.
-      const isDue = Math.abs(host.clock.wallMs() - repository.tendedMs) >= everyMs;
+      const isDue = Math.abs(platform.clock.wallMs() - repository.tendedMs) >= everyMs;
       const isOurs = workerBrickOf(state(), repository) === self;
       if (!isDue || !isOurs || this.#tending.has(repository.id)) continue;
       this.#tending.add(repository.id);
@@ -57,13 +57,13 @@ export class RepositoryUpkeep {
   }
 
   async #tend(repository: RepositoryRecord): Promise<void> {
-    const { host, keys, worker } = this.#deps;
+    const { platform, keys, worker } = this.#deps;
     const { id, name } = repository;
     const access = keys.accessTo(repository);
     if (access === null) return;
     const logFailure = (what: string) => (error: unknown) => {
       const why = error instanceof Error ? error.message : String(error);
-      host.log(`backups: ${name} cannot be ${what} now: ${why}`);
+      platform.log(`backups: ${name} cannot be ${what} now: ${why}`);
       return null;
     };
     // Verify even if pruning fails: a repository may forbid the cluster to delete anything.

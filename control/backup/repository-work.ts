@@ -3,8 +3,8 @@ import type { RepositoryAccess } from "../../brick/backup/store/repository-acces
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import { crc32 } from "../../brick/crc32.ts";
-import type { Host } from "../../brick/host/host.ts";
-import { pauseFor } from "../../brick/host/pause.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
 import { type BrickNumber, MiB } from "../../brick/sizes.ts";
@@ -25,7 +25,7 @@ import {
 } from "./work-messages.ts";
 
 export interface RepositoryWorkDeps extends VerifyDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly worker: BackupWorker;
@@ -82,21 +82,21 @@ export class RepositoryWork {
     repository: SealedRepository,
     work: Extract<Work, { name: Name }>,
   ): Promise<AdminReply<WorkAnswer<Name>>> {
-    const { host, calls, state } = this.#deps;
-    const id = host.prng.fill(Buffer.alloc(16)).toString("hex");
+    const { platform, calls, state } = this.#deps;
+    const id = platform.prng.fill(Buffer.alloc(16)).toString("hex");
     let fetched = Buffer.alloc(0);
     let crc = 0;
-    let heardMs = host.clock.nowMs();
+    let heardMs = platform.clock.nowMs();
     for (;;) {
       const brick = workerBrickOf(state(), repository);
       if (brick === null && repository.brick !== 0) return nobodyServes(repository, "is down");
       const request = { id, repository: sealedOf(repository), work, fromBytes: fetched.length };
       const part = brick === null ? null : await sendRequest(calls, workCall, brick, request);
-      if (part !== null) heardMs = host.clock.nowMs();
-      else if (host.clock.nowMs() - heardMs >= silentMsMax)
+      if (part !== null) heardMs = platform.clock.nowMs();
+      else if (platform.clock.nowMs() - heardMs >= silentMsMax)
         return nobodyServes(repository, "does not answer");
       if (part === null || part.wholeBytes === 0) {
-        await pauseFor(host.clock, pollEveryMs);
+        await pauseFor(platform.clock, pollEveryMs);
         continue;
       }
       const isSame = fetched.length === 0 || crc === part.crc;
@@ -108,7 +108,7 @@ export class RepositoryWork {
   }
 
   async #serve({ id, repository, work, fromBytes }: WorkRequest): Promise<ResultPart> {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     this.#forgetOld();
     const job = this.#jobs.get(id) ?? this.#begin(id, repository, work);
     job.askedMs = clock.nowMs();
@@ -137,7 +137,7 @@ export class RepositoryWork {
     const job: Job = {
       countsFor,
       answer: null,
-      askedMs: this.#deps.host.clock.nowMs(),
+      askedMs: this.#deps.platform.clock.nowMs(),
       finished: outcome.then((done) => {
         job.answer = Buffer.from(JSON.stringify(done));
       }),
@@ -148,7 +148,7 @@ export class RepositoryWork {
 
   /** Finished jobs are kept only for retries, and for results that take several messages. */
   #forgetOld(): void {
-    const nowMs = this.#deps.host.clock.nowMs();
+    const nowMs = this.#deps.platform.clock.nowMs();
     const finished = [...this.#jobs].filter(([, { answer }]) => answer !== null);
     finished.sort(([, a], [, b]) => b.askedMs - a.askedMs);
     for (const [at, [id, { askedMs }]] of finished.entries()) {
@@ -170,10 +170,10 @@ export class RepositoryWork {
   }
 
   async #do(repository: SealedRepository, work: Work): Promise<WorkOutcome> {
-    const { host, keys, self } = this.#deps;
-    const untilMs = host.clock.nowMs() + keyWaitMsMax;
-    while (keys.accessTo(repository) === null && host.clock.nowMs() < untilMs) {
-      await pauseFor(host.clock, pollEveryMs);
+    const { platform, keys, self } = this.#deps;
+    const untilMs = platform.clock.nowMs() + keyWaitMsMax;
+    while (keys.accessTo(repository) === null && platform.clock.nowMs() < untilMs) {
+      await pauseFor(platform.clock, pollEveryMs);
     }
     const access = keys.accessTo(repository);
     if (access === null) {

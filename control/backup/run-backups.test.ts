@@ -4,9 +4,9 @@ import { clockOf } from "../../brick/backup/store/testing/fake-clock.ts";
 import type { BackupRun, BackupRunDone } from "../../brick/backup/worker/backup-worker.ts";
 import { StoreTroubles } from "../../brick/backup/worker/store-troubles.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
-import type { Host } from "../../brick/host/host.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
+import { FakeTime } from "../../brick/platform/testing/fake-time.ts";
 import { SnapshotFault } from "../../brick/volume/snapshot/snapshot-fault.ts";
-import { FakeTime } from "../../brick/volume/testing/fake-time.ts";
 import type { Command } from "../state/commands.ts";
 import { BackupScene, digest, offsite } from "../state/testing/backup-scene.ts";
 import { red } from "../state/testing/snapshot-scene.ts";
@@ -27,7 +27,10 @@ class RunnerScene extends BackupScene {
   constructor(run: (run: BackupRun) => Promise<BackupRunDone>) {
     super();
     this.takeSnapshotOf(this.beginRun([red]));
-    const host = { clock: clockOf(this.time), log: (line) => void this.lines.push(line) } as Host;
+    const platform = {
+      clock: clockOf(this.time),
+      log: (line) => void this.lines.push(line),
+    } as Platform;
     const source = {
       sizeBytes: 2 ** 30,
       look: () => Promise.reject(new SnapshotFault("lost", "no brick has byte 0")),
@@ -43,7 +46,7 @@ class RunnerScene extends BackupScene {
       },
     };
     this.runner = new BackupRunner({
-      host,
+      platform,
       self: workerBrickOf(this.state, this.state.repositories.offsite!)!,
       worker: worker as never,
       keys: { accessTo: () => ({}) } as never,

@@ -1,4 +1,3 @@
-import type { SnapshotSource } from "../../brick/backup/backup-data.ts";
 import { StoreError } from "../../brick/backup/store/backup-store.ts";
 import type {
   BackupReport,
@@ -6,11 +5,6 @@ import type {
   BackupWorker,
   VolumeToBackUp,
 } from "../../brick/backup/worker/backup-worker.ts";
-import {
-  type BackupRunRecord,
-  type RepositoryRecord,
-  repositoryById,
-} from "../../brick/cluster/backups.ts";
 import { backupsInUse } from "../../brick/cluster/backups-in-use.ts";
 import {
   type ClusterState,
@@ -18,19 +12,25 @@ import {
   type SnapshotRecord,
   snapshotById,
 } from "../../brick/cluster/cluster-state.ts";
+import {
+  type BackupRunRecord,
+  type RepositoryRecord,
+  repositoryById,
+} from "../../brick/cluster/records/backups.ts";
+import type { SnapshotSource } from "../../brick/cluster/snapshot-source.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
-import type { Host, TimerHandle } from "../../brick/host/host.ts";
-import { pauseFor } from "../../brick/host/pause.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
+import type { Platform, TimerHandle } from "../../brick/platform/platform.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { SnapshotFault } from "../../brick/volume/snapshot/snapshot-fault.ts";
-import { backupFaultMax } from "../state/backup-schema.ts";
+import { backupFaultMax } from "../state/backups/backup-schema.ts";
 import type { CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
 import type { RepositoryKeys } from "./repository-keys.ts";
 import { storeFaultText } from "./store-fault.ts";
 
 export interface BackupRunnerDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly self: BrickNumber;
   readonly worker: BackupWorker;
   readonly keys: RepositoryKeys;
@@ -115,7 +115,7 @@ export class BackupRunner {
     for (const id of this.#pauses.keys()) {
       if (state.backupRuns[id] === undefined) this.#pauses.delete(id);
     }
-    const nowMs = this.#deps.host.clock.nowMs();
+    const nowMs = this.#deps.platform.clock.nowMs();
     const waiting = Object.values(state.backupRuns)
       .filter((run) => (this.#pauses.get(run.id)?.untilMs ?? 0) <= nowMs)
       .sort((a, b) => a.begunMs - b.begunMs);
@@ -136,7 +136,7 @@ export class BackupRunner {
 
   /** No state change tells that a store hangs or a turn is over, so a waiting run checks again. */
   #reviewLater(): void {
-    this.#reviewTimer ??= this.#deps.host.clock.after(retryMsMin, () => {
+    this.#reviewTimer ??= this.#deps.platform.clock.after(retryMsMin, () => {
       this.#reviewTimer = null;
       this.review();
     });
@@ -144,10 +144,10 @@ export class BackupRunner {
 
   /** Counts the runs whose turn it is. Those whose store hangs do not count. */
   #busyCount(state: ClusterState): number {
-    const { host, worker } = this.#deps;
+    const { platform, worker } = this.#deps;
     return [...this.#active].filter(([id, { begunMs }]) => {
       const repository = repositoryById(state, id);
-      const isRecent = host.clock.nowMs() - begunMs < turnMs;
+      const isRecent = platform.clock.nowMs() - begunMs < turnMs;
       return isRecent && repository !== undefined && worker.troubles.of(repository, "hang") === "";
     }).length;
   }
@@ -163,7 +163,7 @@ export class BackupRunner {
     repository: RepositoryRecord,
     snapshot: SnapshotRecord,
   ): Promise<void> {
-    const begunMs = this.#deps.host.clock.nowMs();
+    const begunMs = this.#deps.platform.clock.nowMs();
     const abort = new AbortController();
     const active: Active = { run, begunMs, abort, reports: new Map(), lost: "" };
     this.#active.set(run.repository, active);
@@ -179,7 +179,7 @@ export class BackupRunner {
       else if (!active.abort.signal.aborted) this.#noteFailure(run, error, failures);
     } finally {
       this.#active.delete(run.repository);
-      this.#deps.host.clock.soon(() => this.review());
+      this.#deps.platform.clock.soon(() => this.review());
     }
   }
 
@@ -236,7 +236,7 @@ export class BackupRunner {
   #report(active: Active, report: BackupReport): void {
     active.reports.set(report.uuid, report);
     const { run, begunMs } = active;
-    const isLasting = this.#deps.host.clock.nowMs() - begunMs >= clearFaultAfterMs;
+    const isLasting = this.#deps.platform.clock.nowMs() - begunMs >= clearFaultAfterMs;
     const isKnown = this.#deps.state().backupRuns[run.id] !== undefined;
     if (isLasting && isKnown && report.sentBytes > 0) this.#note(run, "");
   }
@@ -260,7 +260,7 @@ export class BackupRunner {
       } as const;
       const result = await this.#deps.submit(command);
       if (result.ok || result.fault.code !== "unavailable") return true;
-      await pauseFor(this.#deps.host.clock, submitAgainMs);
+      await pauseFor(this.#deps.platform.clock, submitAgainMs);
     }
     return false;
   }
@@ -292,13 +292,15 @@ export class BackupRunner {
     } catch (error) {
       // The next backup retries, and some repositories forbid deletes on purpose.
       const why = storeFaultText(error, repository.address, this.#deps.self);
-      this.#deps.host.log(`backups: old backups in ${repository.name} cannot be expired: ${why}`);
+      this.#deps.platform.log(
+        `backups: old backups in ${repository.name} cannot be expired: ${why}`,
+      );
     }
   }
 
   /** Schedules a retry, and returns how often the run has failed on this brick. */
   #tryLater({ id }: BackupRunRecord): number {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     const failures = (this.#pauses.get(id)?.failures ?? 0) + 1;
     const delayMs = Math.min(retryMsMax, retryMsMin * 2 ** (failures - 1));
     this.#pauses.set(id, { failures, untilMs: clock.nowMs() + delayMs });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { RepositoryRecord } from "../../brick/cluster/backups.ts";
+import type { RepositoryRecord } from "../../brick/cluster/records/backups.ts";
 import { newUnit } from "../../brick/logical-unit/unit-record.ts";
 import { progressOf } from "../../brick/metrics/progress.ts";
 import { uuid } from "../state/testing/test-cluster.ts";

@@ -7,24 +7,24 @@ import {
   type VolumeRecord,
   widenedVolumes,
 } from "../../brick/cluster/cluster-state.ts";
-import { shareBytesOf } from "../../brick/cluster/fair-share.ts";
 import { flatteningOf } from "../../brick/cluster/flattening.ts";
-import { spaceInView } from "../../brick/cluster/full-bricks.ts";
-import { isLasting } from "../../brick/cluster/placement.ts";
+import { shareBytesOf } from "../../brick/cluster/placement/fair-share.ts";
+import { spaceInView } from "../../brick/cluster/placement/full-bricks.ts";
+import { isLasting } from "../../brick/cluster/placement/placement.ts";
 import { sanitizeWhole } from "../../brick/logical-unit/sanitize.ts";
 import { type Progress, progressOf } from "../../brick/metrics/progress.ts";
 import { type Job, job as jobSchema } from "../api/resources/cluster-resources.ts";
 import { progressView } from "../api/resources/fields.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
-import { longestOrigins } from "../state/flatten-commands.ts";
-import { backupJobs } from "./backup-status.ts";
-import { codeJobs } from "./coding.ts";
-import { type CopyLimit, repairLimit } from "./copy-limit.ts";
+import { longestOrigins } from "../state/snapshots/flatten-commands.ts";
+import { backupJobs } from "./backups/backup-status.ts";
 import { type HealthInput, notedAt } from "./health-input.ts";
-import { resyncJobs } from "./mirror-status.ts";
-import { pinnedCopyOf } from "./pinned-copy.ts";
+import { resyncJobs } from "./mirrors/mirror-status.ts";
 import { isCounted } from "./safety.ts";
+import { codeJobs } from "./volumes/coding.ts";
+import { type CopyLimit, repairLimit } from "./volumes/copy-limit.ts";
+import { pinnedCopyOf } from "./volumes/pinned-copy.ts";
 
 /** The jobs that are running or stalled. */
 export function jobsOf(facts: HealthInput): Job[] {

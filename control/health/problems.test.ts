@@ -7,10 +7,9 @@ import type { Problem } from "../api/resources/cluster-resources.ts";
 import { selfSignedCertificate } from "../api/self-signed.ts";
 import { emptyEventLog, withEvents } from "../state/events.ts";
 import { uuid } from "../state/testing/test-cluster.ts";
-import { clockDifferenceMsMax } from "./brick-problems.ts";
-import { certificateWarnMs } from "./certificate-problems.ts";
+import { clockDifferenceMsMax } from "./bricks/brick-problems.ts";
+import { certificateWarnMs } from "./bricks/certificate-problems.ts";
 import type { HealthInput } from "./health-input.ts";
-import { gcStuckAfterMs } from "./map-problems.ts";
 import { isHealthy, problemsOf } from "./problems.ts";
 import {
   clusterMs,
@@ -26,6 +25,7 @@ import {
   withState,
   withStats,
 } from "./testing/healthy-input.ts";
+import { gcStuckAfterMs } from "./volumes/map-problems.ts";
 
 interface Case {
   readonly code: string;

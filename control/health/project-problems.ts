@@ -1,5 +1,5 @@
-import { quotaPercents, reachedPercent } from "../../brick/cluster/projects.ts";
-import { quotaEffects, quotaText } from "../state/project-quotas.ts";
+import { quotaPercents, reachedPercent } from "../../brick/cluster/records/projects.ts";
+import { quotaEffects, quotaText } from "../state/projects/project-quotas.ts";
 import { type Finding, type HealthInput, notedAt } from "./health-input.ts";
 
 /** Reports the projects that have used up their quota of space, or nearly. */

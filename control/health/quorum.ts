@@ -1,8 +1,8 @@
-import { pauseFor } from "../../brick/host/pause.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
 import type { BrickNode } from "../node/brick-node.ts";
 import { askStats } from "../node/brick-stats.ts";
 import { bricksText, capital } from "../state/counted-text.ts";
-import { starvationAdvice, starvationText } from "./starvation-problems.ts";
+import { starvationAdvice, starvationText } from "./bricks/starvation-problems.ts";
 
 /** How often to check for a missing leader. A starting cluster has time to elect one first. */
 const checkEveryMs = 10_000;
@@ -45,7 +45,7 @@ export async function noQuorumText({ control, calls, number }: BrickNode): Promi
 
 /** Logs when there has been no leader for a while, and when there is one again. */
 export async function watchQuorum(node: BrickNode, isStopped: () => boolean): Promise<void> {
-  const { clock, log } = node.host;
+  const { clock, log } = node.platform;
   let isSaid = false;
   while (!isStopped()) {
     await pauseFor(clock, checkEveryMs);

@@ -5,16 +5,16 @@ import {
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import { isSteady } from "../../brick/cluster/epochs.ts";
-import { areTogether } from "../../brick/cluster/failure-domain.ts";
 import { isAuditDue, isGone, isRefilling, shardLosses } from "../../brick/cluster/losses.ts";
-import { mayHoldChunks } from "../../brick/cluster/placement.ts";
+import { areTogether } from "../../brick/cluster/placement/failure-domain.ts";
+import { mayHoldChunks } from "../../brick/cluster/placement/placement.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
-import { isDamaged } from "../state/shard-commands.ts";
-import { codingOf } from "./coding.ts";
+import { isDamaged } from "../state/shards/shard-commands.ts";
 import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
 import type { ProblemCode } from "./problem-codes.ts";
+import { codingOf } from "./volumes/coding.ts";
 
 /**
  * Decides whether every byte has a good copy on a running brick. Counting the bricks that are down

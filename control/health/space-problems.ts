@@ -4,14 +4,14 @@ import {
   isReachable,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import { isOutOfSpace, isSpaceExhausted } from "../../brick/cluster/full-bricks.ts";
-import { isLasting, writePlacement } from "../../brick/cluster/placement.ts";
-import { copiesNeeded } from "../../brick/cluster/redundancy.ts";
+import { isOutOfSpace, isSpaceExhausted } from "../../brick/cluster/placement/full-bricks.ts";
+import { isLasting, writePlacement } from "../../brick/cluster/placement/placement.ts";
+import { copiesNeeded } from "../../brick/cluster/placement/redundancy.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { isMappedKnown, mappedBytes, writableBytesBy } from "../node/brick-stats.ts";
-import { spaceThresholds } from "../state/brick-commands.ts";
+import { spaceThresholds } from "../state/bricks/brick-commands.ts";
+import { usualCopies } from "../state/bricks/free-space.ts";
 import { bricksText, listText } from "../state/counted-text.ts";
-import { usualCopies } from "../state/free-space.ts";
 import { type Finding, type HealthInput, notedAt } from "./health-input.ts";
 import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
 

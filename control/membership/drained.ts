@@ -1,6 +1,6 @@
 import { type ClusterState, isLed, isReachable } from "../../brick/cluster/cluster-state.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { holdsReplica, replicasNow } from "../state/shard-commands.ts";
+import { holdsReplica, replicasNow } from "../state/shards/shard-commands.ts";
 
 /**
  * Whether the cluster state shows that the brick is no longer needed: every shard has a primary and

@@ -1,6 +1,6 @@
 import { z } from "zod";
-import type { Host, TimerHandle } from "../../brick/host/host.ts";
-import { pauseFor } from "../../brick/host/pause.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
+import type { Platform, TimerHandle } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -40,12 +40,12 @@ export class ExpelledError extends Error {
 }
 
 /** Throws `ExpelledError` if this brick recorded its expulsion in an earlier boot. */
-export async function refuseIfExpelled(host: Host, self: BrickNumber): Promise<void> {
-  if ((await host.disk.list(folder)).includes(fileName)) throw new ExpelledError(self);
+export async function refuseIfExpelled(platform: Platform, self: BrickNumber): Promise<void> {
+  if ((await platform.disk.list(folder)).includes(fileName)) throw new ExpelledError(self);
 }
 
 interface ExpulsionDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   peers(): Iterable<BrickNumber>;
@@ -87,14 +87,14 @@ export class Expulsion {
   }
 
   #sendNotices(): void {
-    const { host, calls, peers, report } = this.#deps;
-    this.#timer = host.clock.after(noticeEveryMs, () => this.#sendNotices());
+    const { platform, calls, peers, report } = this.#deps;
+    this.#timer = platform.clock.after(noticeEveryMs, () => this.#sendNotices());
     const body = [Buffer.from(JSON.stringify(this.#expelled))];
     // Also notify recent senders: a brick whose address has changed is missing from `peers()`.
     for (const brick of new Set([...peers(), ...this.#heard])) {
       if (this.#expelled.includes(brick)) calls.tell(brick, messageType.expelled, body);
     }
-    const nowMs = host.clock.nowMs();
+    const nowMs = platform.clock.nowMs();
     for (const brick of this.#heard) {
       this.#heard.delete(brick);
       if (nowMs < (this.#reportedMs.get(brick) ?? Number.NEGATIVE_INFINITY) + reportEveryMs)
@@ -109,22 +109,22 @@ export class Expulsion {
   }
 
   async #stop(sender: BrickNumber, body: Buffer): Promise<void> {
-    const { host, calls, self, peers } = this.#deps;
+    const { platform, calls, self, peers } = this.#deps;
     this.#isStopping = true;
     // Forward the notice: other expelled bricks then stop, and the rest learn that this one ran.
     for (const peer of new Set([sender, ...peers()])) {
       calls.tell(peer, messageType.expelled, [Buffer.from(body)]);
     }
-    const sent = pauseFor(host.clock, sendMs);
+    const sent = pauseFor(platform.clock, sendMs);
     try {
-      const file = await host.disk.open(`${folder}/${fileName}`, { create: true });
+      const file = await platform.disk.open(`${folder}/${fileName}`, { create: true });
       await file.sync();
       await file.close();
-      await host.disk.syncFolder(folder);
+      await platform.disk.syncFolder(folder);
     } catch (error) {
-      host.log(`it could not be noted that this brick is expelled: ${error}`);
+      platform.log(`it could not be noted that this brick is expelled: ${error}`);
     }
     await sent;
-    host.crash(new ExpelledError(self).message);
+    platform.crash(new ExpelledError(self).message);
   }
 }

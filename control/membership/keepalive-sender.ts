@@ -1,4 +1,4 @@
-import type { Host, TimerHandle } from "../../brick/host/host.ts";
+import type { Platform, TimerHandle } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -16,7 +16,7 @@ const nudgeGapMs = 20;
 const retryAfterMs = 50;
 
 interface KeepaliveDeps {
-  host: Host;
+  platform: Platform;
   calls: Calls;
   timing: MembershipTiming;
   /** Builds the keepalive, except for `sentMs`. */
@@ -46,19 +46,19 @@ export class KeepaliveSender {
   start(): void {
     this.#send();
     if (this.#closed) return;
-    const { host, timing } = this.#deps;
-    this.#round = host.clock.after(timing.keepaliveEveryMs, () => this.start());
+    const { platform, timing } = this.#deps;
+    this.#round = platform.clock.after(timing.keepaliveEveryMs, () => this.start());
   }
 
   /** Sends an extra keepalive as soon as the rate limit allows, to report news to the leader. */
   nudge(): void {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     this.#sendAfter(Math.max(0, this.#sentAtMs + nudgeGapMs - clock.nowMs()));
   }
 
   #sendAfter(afterMs: number): void {
     if (this.#closed || this.#nudge !== null) return;
-    this.#nudge = this.#deps.host.clock.after(afterMs, () => {
+    this.#nudge = this.#deps.platform.clock.after(afterMs, () => {
       this.#nudge = null;
       this.#send();
     });
@@ -71,10 +71,10 @@ export class KeepaliveSender {
   }
 
   #send(): void {
-    const { host, calls, timing, compose, onAnswer } = this.#deps;
+    const { platform, calls, timing, compose, onAnswer } = this.#deps;
     const to = this.#target();
     if (to === 0) return;
-    this.#sentAtMs = host.clock.nowMs();
+    this.#sentAtMs = platform.clock.nowMs();
     const body = [encodeKeepalive({ ...compose(), sentMs: this.#sentAtMs })];
     calls.call(to, messageType.keepalive, body, timing.leaseMs, (reply) => {
       if (this.#closed) return;

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { shardsMax } from "../../brick/cluster/cluster-state.ts";
-import { brickHealth, spacePressure } from "../state/brick-commands.ts";
-import { journalsMax } from "../state/snapshot-schema.ts";
+import { brickHealth, spacePressure } from "../state/bricks/brick-commands.ts";
+import { journalsMax } from "../state/snapshots/snapshot-schema.ts";
 import type { PeerAddress } from "./peers.ts";
 
 /**

@@ -1,14 +1,14 @@
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
+import { NumberMap } from "../../brick/memory/number-map.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
 import {
-  type Host,
   type Inquiries,
   isNoSpace,
   type Message,
   type Network,
+  type Platform,
   type TimerHandle,
-} from "../../brick/host/host.ts";
-import { pauseFor } from "../../brick/host/pause.ts";
-import { NumberMap } from "../../brick/memory/number-map.ts";
+} from "../../brick/platform/platform.ts";
 import { inquiryMessage, messageType } from "../../brick/rpc/message-types.ts";
 import { smallClusterBricksMax } from "../../brick/rpc/relay.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -63,7 +63,7 @@ const saveEveryMs = 5000;
 const sightingsFile = { name: "sightings.json", schema: sighting };
 
 export interface LineageGuardDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly inquiries: Inquiries;
   /** This brick's address for other bricks. */
   readonly address: string;
@@ -128,10 +128,10 @@ export class LineageGuard implements Network {
    * listening, and before Raft is opened.
    */
   async open(store: Store): Promise<void> {
-    const { host, inquiries } = this.#deps;
-    this.#sightings = await readPeers(host, sightingsFile);
+    const { platform, inquiries } = this.#deps;
+    this.#sightings = await readPeers(platform, sightingsFile);
     this.saved = new Map(this.#sightings);
-    const savedAddresses = await readPeers(host, addressesFile);
+    const savedAddresses = await readPeers(platform, addressesFile);
     const addresses = savedAddresses.size > 0 ? savedAddresses : this.#sightings;
     this.#store = store;
     this.#counted = { progress: store.superblock.lineage.progress, written: "", tick: 0 };
@@ -143,7 +143,7 @@ export class LineageGuard implements Network {
       await Promise.all([...addresses].map(([brick, { address }]) => this.#ask(brick, address)));
       await this.#ending;
       if (!this.#isHeld()) break;
-      await pauseFor(host.clock, tickMs);
+      await pauseFor(platform.clock, tickMs);
     }
     this.#tick();
   }
@@ -165,12 +165,12 @@ export class LineageGuard implements Network {
 
   send(to: BrickNumber, message: Message): void {
     if (!isPeriodic(message)) this.#peer(to).sentTick = this.#ticks;
-    if (this.#isOpenTo(to)) this.#deps.host.network.send(to, message);
+    if (this.#isOpenTo(to)) this.#deps.platform.network.send(to, message);
     else message.release?.();
   }
 
   onMessage(receiver: (from: BrickNumber, message: Message) => void): void {
-    this.#deps.host.network.onMessage((from, message) => {
+    this.#deps.platform.network.onMessage((from, message) => {
       if (this.#store === null) return;
       if (message.type === messageType.lineage) this.#takeReport(from, Buffer.concat(message.body));
       if (!this.#isOpenTo(from)) return;
@@ -227,17 +227,17 @@ export class LineageGuard implements Network {
 
   /** Whether this process stays silent because the brick may still run at another address. */
   #isHeld(): boolean {
-    return this.#elsewhere !== null && this.#deps.host.clock.nowMs() < this.#elsewhere.untilMs;
+    return this.#elsewhere !== null && this.#deps.platform.clock.nowMs() < this.#elsewhere.untilMs;
   }
 
   #hasLease(): boolean {
-    return this.#deps.control()?.leaseValid(this.#deps.host.clock.nowMs()) === true;
+    return this.#deps.control()?.leaseValid(this.#deps.platform.clock.nowMs()) === true;
   }
 
   /** Gives the network only the addresses of checked peers, because it dials every one it gets. */
   #connect(): void {
     const open = [...this.#addresses].filter(([brick]) => this.#isOpenTo(brick));
-    this.#deps.host.network.setPeers(new Map(open));
+    this.#deps.platform.network.setPeers(new Map(open));
   }
 
   // Exchanging reports with peers.
@@ -258,7 +258,7 @@ export class LineageGuard implements Network {
   }
 
   #reportTo(brick: BrickNumber): Buffer {
-    const { host, address, control } = this.#deps;
+    const { platform, address, control } = this.#deps;
     const { boot, lineage } = this.#store!.superblock;
     const { seenMs } = this.#peer(brick);
     let own: Sighting | null = null;
@@ -269,7 +269,7 @@ export class LineageGuard implements Network {
       const mark = { start: lineage.starts.at(-1)!.id, progress: this.#counted.progress };
       own = { address, boot, ...mark, beat: this.#beat, term: control()!.term() };
     }
-    const seenAgoMs = seenMs === null ? null : host.clock.nowMs() - seenMs;
+    const seenAgoMs = seenMs === null ? null : platform.clock.nowMs() - seenMs;
     const seen = this.#sightings.get(brick) ?? null;
     // Without a recent sighting, only the cluster state can tell a clone from a brick that moved.
     const record = this.#isSmall() ? undefined : control()?.state().bricks[brick];
@@ -301,7 +301,7 @@ export class LineageGuard implements Network {
   #noteSighting(brick: BrickNumber, seen: Sighting): void {
     const known = this.#sightings.get(brick);
     if (!isNewer(seen, known)) return;
-    const nowMs = this.#deps.host.clock.nowMs();
+    const nowMs = this.#deps.platform.clock.nowMs();
     this.#sightings.set(brick, seen);
     this.#peer(brick).seenMs = nowMs;
     if (seen.progress === known?.progress) return;
@@ -316,8 +316,8 @@ export class LineageGuard implements Network {
    * this process started, the brick has not moved: this process is a duplicate, and exits.
    */
   #noteElsewhere(reporter: BrickNumber, { seen, seenAgoMs }: LineageReport): void {
-    const { host, inquiries, address, refuse } = this.#deps;
-    const nowMs = host.clock.nowMs();
+    const { platform, inquiries, address, refuse } = this.#deps;
+    const nowMs = platform.clock.nowMs();
     const seenMs = nowMs - seenAgoMs!;
     const sinceMs = this.#elsewhere?.sinceMs ?? nowMs;
     const untilMs = Math.max(seenMs + aliveMs, this.#elsewhere?.untilMs ?? 0);
@@ -334,12 +334,12 @@ export class LineageGuard implements Network {
   /** Records on disk that this brick runs from an older copy of its data, and restarts it. */
   #setBack(evidence: string, seen: Pick<Sighting, "boot"> & Partial<Sighting>): void {
     if (this.#ending !== null) return;
-    const { host, control, restart } = this.#deps;
+    const { platform, control, restart } = this.#deps;
     const store = this.#store!;
     const boot = Math.max(store.superblock.boot, seen.boot);
     const progress = Math.max(store.superblock.lineage.progress, seen.progress ?? 0);
     const term = Math.max(control()?.term() ?? 0, seen.term ?? 0);
-    host.log(`this is an older copy of the brick (${evidence}): it restarts, to be repaired`);
+    platform.log(`this is an older copy of the brick (${evidence}): it restarts, to be repaired`);
     const lineage = afterRevert({ boot, progress, term });
     this.#end(store.changeSuperblock({ boot, damaged: true, lineage }), restart);
   }
@@ -356,13 +356,13 @@ export class LineageGuard implements Network {
 
   #end(prepared: Promise<unknown>, end: () => void): void {
     this.#ending = new Promise(() => {});
-    prepared.then(end, (error: unknown) => this.#deps.host.crash(error));
+    prepared.then(end, (error: unknown) => this.#deps.platform.crash(error));
   }
 
   // Periodic work.
 
   #tick(): void {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     if (this.#ending !== null) return;
     this.#timer = clock.after(tickMs, () => this.#tick());
     this.#ticks += 1;
@@ -386,7 +386,7 @@ export class LineageGuard implements Network {
 
   /** Advances the progress counter if anything was written, and reports it once it is durable. */
   #countProgress(): void {
-    const { host, control } = this.#deps;
+    const { platform, control } = this.#deps;
     const store = this.#store!;
     const written = [store.counters.flushes, control()?.term(), control()?.state().version].join();
     if (written === this.#counted.written || this.#counting !== null) return;
@@ -403,7 +403,7 @@ export class LineageGuard implements Network {
         }
       })
       .catch((error: unknown) => {
-        if (!isNoSpace(error)) host.crash(error);
+        if (!isNoSpace(error)) platform.crash(error);
       })
       .then(() => {
         this.#counting = null;
@@ -411,15 +411,15 @@ export class LineageGuard implements Network {
   }
 
   #save(): Promise<void> {
-    const { host } = this.#deps;
+    const { platform } = this.#deps;
     const sightings = new Map(this.#sightings);
     this.#saveAtMs = Number.POSITIVE_INFINITY;
-    this.#saving = writePeers(host, sightingsFile, sightings)
+    this.#saving = writePeers(platform, sightingsFile, sightings)
       .then(() => {
         this.saved = sightings;
       })
       .catch((error: unknown) => {
-        if (!isNoSpace(error)) host.log(`sightings of peers could not be saved: ${error}`);
+        if (!isNoSpace(error)) platform.log(`sightings of peers could not be saved: ${error}`);
       })
       .then(() => {
         this.#saving = null;

@@ -7,7 +7,7 @@ import { planViews } from "../planning/view-planner.ts";
 import { planVoters, voterCommands, votersWanted } from "../planning/voters.ts";
 import { raftLimits } from "../raft/raft-limits.ts";
 import type { Configuration } from "../raft/raft-types.ts";
-import { noHealth } from "../state/brick-commands.ts";
+import { noHealth } from "../state/bricks/brick-commands.ts";
 import { deletion, facts, TestCluster, uuid } from "../state/testing/test-cluster.ts";
 import type { Keepalive, ShardStatus } from "./keepalive.ts";
 import { noLease, reachVersion, takeGrant } from "./lease.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { crc32 } from "../../brick/crc32.ts";
-import { DiskError, type Host } from "../../brick/host/host.ts";
+import { DiskError, type Platform } from "../../brick/platform/platform.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { PeerAddress } from "./peers.ts";
 
@@ -23,11 +23,11 @@ export const addressesFile: PeerFile<PeerAddress> = {
 };
 
 export async function readPeers<Note>(
-  host: Host,
+  platform: Platform,
   { name, schema }: PeerFile<Note>,
 ): Promise<Map<BrickNumber, Note>> {
   try {
-    const file = await host.disk.open(`${folder}/${name}`);
+    const file = await platform.disk.open(`${folder}/${name}`);
     const bytes = await file.read(0, fileBytesMax);
     await file.close();
     const { checksum, body } = JSON.parse(bytes.toString("utf8")) ?? {};
@@ -41,19 +41,19 @@ export async function readPeers<Note>(
 }
 
 export async function writePeers<Note>(
-  host: Host,
+  platform: Platform,
   { name }: PeerFile<Note>,
   peers: ReadonlyMap<BrickNumber, Note>,
 ): Promise<void> {
   const body = JSON.stringify([...peers]);
   const path = `${folder}/${name}`;
   const next = `${path}.next`;
-  const file = await host.disk.open(next, { create: true });
+  const file = await platform.disk.open(next, { create: true });
   const bytes = Buffer.from(JSON.stringify({ checksum: crc32(body), body }));
   await file.truncate(0);
   await file.write(0, [bytes]);
   await file.sync();
   await file.close();
-  await host.disk.rename(next, path);
-  await host.disk.syncFolder(folder);
+  await platform.disk.rename(next, path);
+  await platform.disk.syncFolder(folder);
 }

@@ -1,4 +1,4 @@
-import type { Host } from "../../brick/host/host.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
 import type { RaftPort } from "../raft/raft-port.ts";
 import type { CommandResult } from "../state/command-result.ts";
 import {
@@ -17,12 +17,12 @@ const fateWaitMs = 5000;
  * commit, and refused if that fails.
  */
 export class Proposals {
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #raft: () => RaftPort;
   readonly #waiting = new Map<string, ((result: CommandResult | null) => void)[]>();
 
-  constructor(host: Host, raft: () => RaftPort) {
-    this.#host = host;
+  constructor(platform: Platform, raft: () => RaftPort) {
+    this.#platform = platform;
     this.#raft = raft;
   }
 
@@ -42,7 +42,7 @@ export class Proposals {
       return promise;
     }
     this.#waiting.set(key, [resolve]);
-    const timer = this.#host.clock.after(fateWaitMs, () => this.#settle(key, null));
+    const timer = this.#platform.clock.after(fateWaitMs, () => this.#settle(key, null));
     this.#raft()
       .propose(payload)
       .then((proposed) => {

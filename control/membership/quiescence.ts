@@ -3,9 +3,9 @@ import {
   isReachable,
   type ShardRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import { mayHoldChunks } from "../../brick/cluster/placement.ts";
+import { mayHoldChunks } from "../../brick/cluster/placement/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { replicasNow } from "../state/shard-commands.ts";
+import { replicasNow } from "../state/shards/shard-commands.ts";
 
 /** A period in which the cluster is healthy and idle. `bootSum` changes if any brick restarts. */
 export interface Quiescence {

@@ -10,7 +10,7 @@ async function loggedWith(reachable: boolean): Promise<string[]> {
   const state = { ...well, bricks: { 1: { ...well.bricks[1]!, reachable } } };
   const lines: string[] = [];
   const deps = {
-    host: { log: (line: string) => lines.push(line), clock: { after: () => {} } },
+    platform: { log: (line: string) => lines.push(line), clock: { after: () => {} } },
     map: { planMerge: () => ({ ok: false, reason: "no brick has reported" }) },
     state: () => state,
   };

@@ -1,12 +1,12 @@
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
-import type { Host } from "../../brick/host/host.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
 import type { CallReply, Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { replicasAfterRecovery } from "../planning/view-planner.ts";
 import type { CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
-import { chainBricks, liveMembers } from "../state/shard-commands.ts";
+import { chainBricks, liveMembers } from "../state/shards/shard-commands.ts";
 import type { MapControl } from "./map-control.ts";
 
 /** The most shards recovered concurrently. The others wait for the next planning round. */
@@ -19,7 +19,7 @@ const retryAfterMs = 300;
 const reportHeaderBytes = 16;
 
 interface RecoveryDeps {
-  host: Host;
+  platform: Platform;
   calls: Calls;
   map: MapControl;
   state(): ClusterState;
@@ -87,17 +87,17 @@ export class Recoveries {
   begin(shard: number, view: number, bricks: readonly BrickNumber[]): void {
     if (this.#busy.has(shard) || this.#busy.size >= recoveriesMax) return;
     this.#busy.add(shard);
-    const { host, wake } = this.#deps;
+    const { platform, wake } = this.#deps;
     this.#recover(shard, view, bricks).then((fault) => {
       // A complete replica may have returned meanwhile. The failure is then not worth logging.
       const state = this.#deps.state();
       const isServed = liveMembers(state, state.shards[shard]!).length > 0;
       if (fault !== null && !isServed && this.#logged.get(shard) !== fault) {
-        host.log(`map: shard ${shard} cannot be recovered yet: ${fault}`);
+        platform.log(`map: shard ${shard} cannot be recovered yet: ${fault}`);
         this.#logged.set(shard, fault);
       }
       if (fault === null) this.#logged.delete(shard);
-      host.clock.after(fault === null ? 0 : retryAfterMs, () => {
+      platform.clock.after(fault === null ? 0 : retryAfterMs, () => {
         this.#busy.delete(shard);
         wake();
       });
@@ -154,7 +154,7 @@ export class Recoveries {
   }
 
   async #mergeLogs(primary: BrickNumber, parts: readonly Buffer[]): Promise<boolean> {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     const endMs = clock.nowMs() + mergeMsMax;
     for (;;) {
       const reply = await this.#call(primary, messageType.shardMerge, parts, mergeRetryMs);

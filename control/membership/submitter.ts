@@ -1,6 +1,6 @@
-import type { Host } from "../../brick/host/host.ts";
-import { pauseFor } from "../../brick/host/pause.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
 import type { CallReply, Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -29,7 +29,7 @@ type Answer =
   | { type: "elsewhere"; leader: BrickNumber };
 
 interface SubmitterDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: { readonly brick: BrickNumber; readonly boot: number };
   raft(): RaftPort;
@@ -68,15 +68,15 @@ export class Submitter {
     if (id === null) {
       return fault("limit", `${submitsInFlightMax} commands are in flight; try again later`);
     }
-    const deadlineMs = this.#deps.host.clock.nowMs() + submitTimeoutMs;
+    const deadlineMs = this.#deps.platform.clock.nowMs() + submitTimeoutMs;
     const envelope = { id, timeMs: 0, ...(by !== undefined && { by }), command };
     let leader = this.#deps.raft().leader();
     try {
-      while (!this.#closed && this.#deps.host.clock.nowMs() < deadlineMs) {
+      while (!this.#closed && this.#deps.platform.clock.nowMs() < deadlineMs) {
         const answer = await this.#askLeader(leader, envelope);
         if (answer.type === "result") return answer.result;
         leader = answer.leader === leader ? this.#deps.raft().leader() : answer.leader;
-        await pauseFor(this.#deps.host.clock, retryAfterMs);
+        await pauseFor(this.#deps.platform.clock, retryAfterMs);
         if (leader === 0) leader = this.#deps.raft().leader();
       }
     } finally {
@@ -110,7 +110,7 @@ export class Submitter {
   #logOnce({ message }: CommandFault): void {
     if (this.#logged === message) return;
     this.#logged = message;
-    this.#deps.host.log(`the leader's own command was refused: ${message}`);
+    this.#deps.platform.log(`the leader's own command was refused: ${message}`);
   }
 
   async #askLeader(leader: BrickNumber, envelope: Envelope): Promise<Answer> {
@@ -163,7 +163,7 @@ export class Submitter {
     command: Command,
     by?: string,
   ): Promise<CommandResult | null> {
-    const wallMs = Math.max(0, Math.floor(this.#deps.host.clock.wallMs()));
+    const wallMs = Math.max(0, Math.floor(this.#deps.platform.clock.wallMs()));
     const leader = this.#deps.self.brick;
     const asked = by === undefined ? {} : { by };
     return this.#deps.proposals.propose({ id, timeMs, wallMs, leader, ...asked, command });

@@ -1,8 +1,8 @@
 import { brickOf, isHeld } from "../../brick/cluster/cluster-state.ts";
 import { inheritedForm } from "../../brick/cluster/volume-codes.ts";
-import { pauseFor } from "../../brick/host/pause.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
 import { spaceOf } from "../../brick/volume/attach/space.ts";
 import {
   holderOf,
@@ -10,9 +10,9 @@ import {
   memberVolume,
   mirrorCommands,
   quotaFault,
-} from "../state/mirror-commands.ts";
-import { pendingKeyLifeMs } from "../state/pending-keys.ts";
-import { takenName } from "../state/volume-commands.ts";
+} from "../state/mirrors/mirror-commands.ts";
+import { pendingKeyLifeMs } from "../state/volumes/pending-keys.ts";
+import { takenName } from "../state/volumes/volume-commands.ts";
 import { type Answer, type Description, decodeJson, type Follow, greeting } from "./greeting.ts";
 import { acceptSession } from "./secondary-session.ts";
 import { commit, refresh, type ServedMirror, type ServingDeps } from "./served-mirror.ts";

@@ -1,11 +1,16 @@
 import { z } from "zod";
 import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
-import type { MirrorMember, MirrorRecord } from "../../brick/cluster/mirrors.ts";
+import type { MirrorMember, MirrorRecord } from "../../brick/cluster/records/mirrors.ts";
 import { mirrorBufferBytesMin } from "../../brick/memory/memory-budget.ts";
 import { MirrorFault, MirrorSession, sessionMessage } from "../../brick/mirror/mirror-session.ts";
 import { counter, id128 } from "../state/command-row.ts";
-import { claimedTerm, mirrorName, mirrorSettings, sessionId } from "../state/mirror-schema.ts";
-import { snapshotVolumesMax } from "../state/snapshot-schema.ts";
+import {
+  claimedTerm,
+  mirrorName,
+  mirrorSettings,
+  sessionId,
+} from "../state/mirrors/mirror-schema.ts";
+import { snapshotVolumesMax } from "../state/snapshots/snapshot-schema.ts";
 import { address, volumeName, wrongCopies, wrongVolumeSize } from "../state/values.ts";
 import type { MirrorDeps } from "./served-mirror.ts";
 

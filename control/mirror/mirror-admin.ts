@@ -1,9 +1,13 @@
 import { volumeByUuid } from "../../brick/cluster/cluster-state.ts";
-import { type MirrorRecord, type MirrorSettings, mirrorOf } from "../../brick/cluster/mirrors.ts";
+import {
+  type MirrorRecord,
+  type MirrorSettings,
+  mirrorOf,
+} from "../../brick/cluster/records/mirrors.ts";
 import { faultText } from "../../brick/mirror/mirror-session.ts";
 import type { CommandFault, CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
-import { setFault } from "../state/mirror-commands.ts";
+import { setFault } from "../state/mirrors/mirror-commands.ts";
 import { askSite, describe } from "./greeting.ts";
 import type { MirrorDeps } from "./served-mirror.ts";
 

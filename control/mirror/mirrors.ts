@@ -1,7 +1,5 @@
 import { type ClusterState, isHeld } from "../../brick/cluster/cluster-state.ts";
-import { type MirrorRecord, mirrorOf } from "../../brick/cluster/mirrors.ts";
-import { ChangeWaits } from "../../brick/host/change-waits.ts";
-import type { SiteConnection } from "../../brick/host/site-network.ts";
+import { type MirrorRecord, mirrorOf } from "../../brick/cluster/records/mirrors.ts";
 import { tagOfPacket } from "../../brick/mirror/link/packet.ts";
 import { SharedBuffer } from "../../brick/mirror/link/shared-buffer.ts";
 import type { MirrorReport } from "../../brick/mirror/mirror-report.ts";
@@ -11,8 +9,10 @@ import {
   MirrorSession,
   sessionMessage,
 } from "../../brick/mirror/mirror-session.ts";
+import { ChangeWaits } from "../../brick/platform/change-waits.ts";
+import type { SiteConnection } from "../../brick/platform/site-network.ts";
 import type { MirrorGate } from "../../brick/volume/gateway/mirror-gate.ts";
-import { holderOf } from "../state/mirror-commands.ts";
+import { holderOf } from "../state/mirrors/mirror-commands.ts";
 import { Follower } from "./follower.ts";
 import { askSite } from "./greeting.ts";
 import { MirrorAdmin } from "./mirror-admin.ts";

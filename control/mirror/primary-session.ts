@@ -4,7 +4,7 @@ import {
   mirrorModes,
   uuidsOf,
   voidBookmark,
-} from "../../brick/cluster/mirrors.ts";
+} from "../../brick/cluster/records/mirrors.ts";
 import { StreamSender } from "../../brick/mirror/link/stream-sender.ts";
 import {
   faultText,

@@ -1,9 +1,9 @@
-import { memberOf } from "../../brick/cluster/mirrors.ts";
-import { pauseFor } from "../../brick/host/pause.ts";
+import { memberOf } from "../../brick/cluster/records/mirrors.ts";
 import { StreamReceiver } from "../../brick/mirror/link/stream-receiver.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
 import { checkStored, RecordApplier } from "../../brick/mirror/record-applier.ts";
 import { replyTo } from "../../brick/mirror/resync-messages.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
 import { type Follow, fecOf, type Welcome } from "./greeting.ts";
 import { commit, type ServedMirror } from "./served-mirror.ts";

@@ -1,11 +1,11 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import { type Bookmark, type MirrorRecord, uuidsOf } from "../../brick/cluster/mirrors.ts";
+import { type Bookmark, type MirrorRecord, uuidsOf } from "../../brick/cluster/records/mirrors.ts";
 import type { KeyService } from "../../brick/crypt/key-service.ts";
-import type { Clock } from "../../brick/host/host.ts";
 import { AnswerGate } from "../../brick/mirror/answer-gate.ts";
 import type { SharedBuffer } from "../../brick/mirror/link/shared-buffer.ts";
 import { type MirrorReport, newLinkCounts } from "../../brick/mirror/mirror-report.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
+import type { Clock } from "../../brick/platform/platform.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
 import type { Volumes } from "../../brick/volume/portal/volumes.ts";

@@ -2,17 +2,17 @@ import { type BackupWorker, noBackupWorker } from "../../brick/backup/worker/bac
 import { releaseVersion } from "../../brick/build-version.ts";
 import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
-import type { MachineFacts } from "../../brick/cluster/machine-record.ts";
-import { backgroundShareOf } from "../../brick/cluster/settings.ts";
+import type { MachineFacts } from "../../brick/cluster/records/machine-record.ts";
+import { backgroundShareOf } from "../../brick/cluster/records/settings.ts";
 import type { ClusterSecrets } from "../../brick/crypt/cluster-secrets.ts";
 import { KeyService } from "../../brick/crypt/key-service.ts";
 import { Keyring } from "../../brick/crypt/keyring.ts";
-import type { Host, Inquiries } from "../../brick/host/host.ts";
-import type { SiteNetwork } from "../../brick/host/site-network.ts";
-import { TimeShare } from "../../brick/host/time-share.ts";
 import { MapService } from "../../brick/map/map-service.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../brick/memory/memory-budget.ts";
 import { LoopDelay } from "../../brick/metrics/loop-delay.ts";
+import type { Inquiries, Platform } from "../../brick/platform/platform.ts";
+import type { SiteNetwork } from "../../brick/platform/site-network.ts";
+import { TimeShare } from "../../brick/platform/time-share.ts";
 import { Calls } from "../../brick/rpc/calls.ts";
 import { type FeatureLevels, ownLevels } from "../../brick/rpc/feature-level.ts";
 import { Relay } from "../../brick/rpc/relay.ts";
@@ -23,7 +23,7 @@ import type { StoreOptions } from "../../brick/store/store-options.ts";
 import { addFlattener } from "../../brick/upkeep/flatten/flattener.ts";
 import { Gc } from "../../brick/upkeep/gc/gc.ts";
 import type { GcOptions } from "../../brick/upkeep/gc/gc-options.ts";
-import { Audit } from "../../brick/upkeep/loss/audit.ts";
+import { LossCheck } from "../../brick/upkeep/loss/loss-check.ts";
 import { PinnedCopies } from "../../brick/upkeep/pin/pinned-copies.ts";
 import { Heal } from "../../brick/upkeep/repair/heal.ts";
 import type { HealOptions } from "../../brick/upkeep/repair/heal-options.ts";
@@ -60,8 +60,8 @@ import { StartedJobs } from "./started-jobs.ts";
 import { serveVolumeUsers } from "./volume-users.ts";
 
 /**
- * Assembles a brick from its parts on any `Host`, so that the simulator runs the same code as the
- * product. A brick starts in three steps: its storage, the control plane, then the services.
+ * Assembles a brick from its parts on any `Platform`, so that the simulator runs the same code as
+ * the product. A brick starts in three steps: its storage, the control plane, then the services.
  */
 
 /** The memory budget of the process, its division among the parts, and the resident size. */
@@ -163,7 +163,7 @@ export interface BrickNode
   close(): Promise<void>;
 }
 
-export async function openBrickNode(machine: Host, options: NodeOptions): Promise<BrickNode> {
+export async function openBrickNode(machine: Platform, options: NodeOptions): Promise<BrickNode> {
   const { self } = options;
   await refuseIfExpelled(machine, self);
   // Parts that start early call back into parts that start later, which are null until then.
@@ -172,12 +172,12 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
   const services = (): Service[] => Object.values(started?.services ?? {});
 
   const { keyring, cut, ...storage } = await openStorage(machine, options, () => control);
-  const { host, calls, guard, relay, map, store } = storage;
+  const { platform, calls, guard, relay, map, store } = storage;
   const refill = new Refill(self);
-  const loopDelay = new LoopDelay(host.clock);
+  const loopDelay = new LoopDelay(platform.clock);
   control = await Control.open({
     ...options,
-    host,
+    platform,
     calls,
     superblock: store.superblock,
     cut,
@@ -206,7 +206,7 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
       (await started?.services.volumes.snapshots.take(request)) ?? snapshotNotTaken,
     onRemoved: () => started?.services.keys.leave(),
     onLease: (untilMs) => map.setLease(untilMs),
-    openRaft: openRaft({ host, self, termFloor: store.superblock.lineage.termFloor }),
+    openRaft: openRaft({ platform, self, termFloor: store.superblock.lineage.termFloor }),
   });
   started = startServices({ ...storage, keyring }, control, options);
 
@@ -237,24 +237,24 @@ export async function openBrickNode(machine: Host, options: NodeOptions): Promis
   };
   serveStats(node);
   serveForceQuorum(node);
-  if (node.installation) serveRestart(calls, host.clock, node.installation);
+  if (node.installation) serveRestart(calls, platform.clock, node.installation);
   serveVolumeUsers(calls, (uuid) => node.usersOf(uuid));
   return node;
 }
 
 /** Opens the store, the map and the keys under a new boot number, and then the network. */
-async function openStorage(machine: Host, options: NodeOptions, control: () => Control | null) {
+async function openStorage(machine: Platform, options: NodeOptions, control: () => Control | null) {
   const { self, build = releaseVersion, levels = ownLevels, memory = unbounded } = options;
   const { clock } = machine;
   const address = options.addresses.peer;
-  const guard = new LineageGuard({ ...options, host: machine, address, control });
+  const guard = new LineageGuard({ ...options, platform: machine, address, control });
   const areBothUp = (peer: BrickNumber) =>
     control()?.leaseValid(clock.nowMs()) === true && isReachable(brickOf(control()!.state(), peer));
   const relay = new Relay({ clock, network: guard, self, areBothUp });
-  const host: Host = { ...machine, network: relay };
-  const calls = new Calls(host, self, levels);
-  const map = new MapService(host, calls, self, memory.parts);
-  const store = await Store.open(host, {
+  const platform: Platform = { ...machine, network: relay };
+  const calls = new Calls(platform, self, levels);
+  const map = new MapService(platform, calls, self, memory.parts);
+  const store = await Store.open(platform, {
     ...options,
     participants: [map.log],
     memory: memory.parts,
@@ -265,35 +265,35 @@ async function openStorage(machine: Host, options: NodeOptions, control: () => C
   serveChunks(calls, store, self);
   const { masterKey, random } = options.keys;
   const { clusterId } = store.superblock;
-  const keyring = await Keyring.open({ disk: host.disk, clusterId, masterKey, random });
+  const keyring = await Keyring.open({ disk: platform.disk, clusterId, masterKey, random });
   await options.onStoreOpen(store.superblock.boot);
   // Check that this is neither an older copy of the brick nor a second instance of it.
   await guard.open(store);
-  return { host, memory, build, levels, guard, relay, calls, map, store, keyring, cut };
+  return { platform, memory, build, levels, guard, relay, calls, map, store, keyring, cut };
 }
 
 /** Starts everything that needs the cluster state. */
 function startServices(storage: Omit<Storage, "cut">, control: Control, options: NodeOptions) {
-  const { host, calls, map, store, keyring, memory } = storage;
+  const { platform, calls, map, store, keyring, memory } = storage;
   const { secrets, random } = options.keys;
   const clusterSecret = () => secrets.current;
   const state = () => control.state();
   const submit = (command: Command, by?: string) => control.submit(command, by);
   const share: TimeShare = new TimeShare({
-    clock: host.clock,
+    clock: platform.clock,
     share: () => backgroundShareOf(state()),
     servedCount: () => volumes.stats.readBytes + volumes.stats.writeBytes,
   });
   map.onCommit.push((_replica, { epoch }) => epoch > 0 && share.noteBusy());
-  const walk = new MapWalk({ clock: host.clock, share, led: () => map.led() });
-  const deps = { host, calls, self: options.self, map, store, state, submit, share, walk };
+  const walk = new MapWalk({ clock: platform.clock, share, led: () => map.led() });
+  const deps = { platform, calls, self: options.self, map, store, state, submit, share, walk };
   const changed = (): void => volumes.onState(state());
   const keys = new KeyService({ ...deps, keyring, clusterSecret, random, changed });
   keys.onState(state());
   const network = options.siteNetwork;
-  const sites = new Sites({ ...deps, clock: host.clock, network, control, secrets, random });
+  const sites = new Sites({ ...deps, clock: platform.clock, network, control, secrets, random });
   sites.onState(state());
-  const audit = new Audit(deps);
+  const audit = new LossCheck(deps);
   const suspect = (key: Buffer) => audit.suspect(key);
   const { chunkCacheBytes, readAheadBytes, mapCacheGrainsMax, mapCacheCellsMax } = memory.parts;
   const caches = { chunkCacheBytes, readAheadBytes, mapCacheGrainsMax, mapCacheCellsMax };
@@ -305,7 +305,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     boot: () => store.superblock.boot,
     own: store.chunks.slices,
     refresh: () => control.refresh(),
-    leaseValid: () => control.leaseValid(host.clock.nowMs()),
+    leaseValid: () => control.leaseValid(platform.clock.nowMs()),
     keys,
     mappedBytes: async (brick) => {
       const stats = await askStats(calls, brick);
@@ -322,7 +322,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   mirrors = new Mirrors({
     ...deps,
     ...{ volumes, sites, keys, random },
-    clock: host.clock,
+    clock: platform.clock,
     boot: store.superblock.boot,
     bufferBytes: memory.parts.mirrorBufferBytes,
     refresh: () => control.refresh(),
@@ -359,7 +359,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     openSnapshot: (choice) => volumes.openSnapshot(choice),
   });
   backups.onState(state());
-  const jobs = new StartedJobs(host.clock);
+  const jobs = new StartedJobs(platform.clock);
   const auditLog = new AuditLog({ ...deps, boot: store.superblock.boot });
   auditLog.onState(state());
   const rotation = new SecretRotation({ ...deps, control, secrets, random });

@@ -1,11 +1,11 @@
 import { z } from "zod";
 import { troubleKinds } from "../../brick/backup/worker/store-troubles.ts";
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
-import { writableBytesOn } from "../../brick/cluster/fill-weights.ts";
+import { writableBytesOn } from "../../brick/cluster/placement/fill-weights.ts";
 import type { KeyService } from "../../brick/crypt/key-service.ts";
-import type { Host } from "../../brick/host/host.ts";
 import type { MapService } from "../../brick/map/map-service.ts";
 import type { MirrorReport } from "../../brick/mirror/mirror-report.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import type { LevelRange } from "../../brick/rpc/feature-level.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
@@ -198,7 +198,7 @@ const statsCall = {
 interface StatsSources {
   readonly jobs: StartedJobs;
   readonly number: BrickNumber;
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly store: Store;
   readonly map: MapService;
@@ -228,7 +228,7 @@ export function brickStats(node: StatsSources): BrickStats {
   const { inlineDedupHits, inlineDedupBytes } = node.map.counters;
   const repair = node.repair.progress();
   const self = node.number;
-  const nowMs = node.host.clock.nowMs();
+  const nowMs = node.platform.clock.nowMs();
   const state = node.control.state();
   const { shards, projects } = state;
   const past = node.gc.pastSpace();
@@ -273,7 +273,7 @@ export function brickStats(node: StatsSources): BrickStats {
     installed: node.installation?.build(),
     memoryBytes: node.memory.budgetBytes,
     residentBytes: node.memory.residentBytes(),
-    wallMs: Math.max(0, node.host.clock.wallMs()),
+    wallMs: Math.max(0, node.platform.clock.wallMs()),
     mapped: [...node.gc.dataBytes()],
     mappedShards: [...node.map.replicas()].filter(({ role }) => role.is === "primary").length,
     mappedGuesses: node.gc.guessedBranches(),

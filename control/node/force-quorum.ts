@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { type ClusterState, isRemoved, keptVolumes } from "../../brick/cluster/cluster-state.ts";
 import { copiesLeft, volumesIn } from "../../brick/cluster/losses.ts";
-import type { Host } from "../../brick/host/host.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
@@ -49,7 +49,7 @@ const forceCall = {
 
 interface ForceParts {
   readonly number: BrickNumber;
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly control: Control;
 }
@@ -90,7 +90,7 @@ export async function forceQuorum(
   const others = Object.values(state.bricks)
     .map(({ number }) => number)
     .filter((number) => !survivors.includes(number) && !isRemoved(state, number));
-  node.host.log(`the quorum is forced: ${bricksText(lost)} given up for good`);
+  node.platform.log(`the quorum is forced: ${bricksText(lost)} given up for good`);
   control.force(survivors, [...lost, ...others, ...unseen]);
   return (await control.refresh()) ? { ok: true, value: null } : notYet;
 }

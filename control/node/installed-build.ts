@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { Clock } from "../../brick/host/host.ts";
+import type { Clock } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";

@@ -1,7 +1,11 @@
 import { type ClusterState, keptVolumes } from "../../brick/cluster/cluster-state.ts";
-import { type ProjectRecord, quotaOf, reachedPercent } from "../../brick/cluster/projects.ts";
-import type { Host } from "../../brick/host/host.ts";
-import { repeatSteps } from "../../brick/host/repeat-steps.ts";
+import {
+  type ProjectRecord,
+  quotaOf,
+  reachedPercent,
+} from "../../brick/cluster/records/projects.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
+import { repeatSteps } from "../../brick/platform/repeat-steps.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Control } from "../control.ts";
@@ -13,7 +17,7 @@ const averageEveryMs = 3_600_000;
 const stepShare = 1 / 64;
 
 interface ProjectMeterDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly control: Control;
@@ -29,7 +33,7 @@ export class ProjectMeter {
   constructor(deps: ProjectMeterDeps) {
     this.#deps = deps;
     const pace = { pauseMs: measureEveryMs, idleMs: measureEveryMs };
-    repeatSteps(deps.host.clock, {
+    repeatSteps(deps.platform.clock, {
       ...pace,
       isClosed: () => this.#closed,
       step: () => this.#step(),
@@ -41,7 +45,7 @@ export class ProjectMeter {
   }
 
   async #step(): Promise<boolean> {
-    const { host, calls, self, control } = this.#deps;
+    const { platform, calls, self, control } = this.#deps;
     if (control.leader() !== self || Object.keys(control.state().projects).length === 0)
       return false;
     const stats = await askAllStats(calls, () => control.state());
@@ -53,8 +57,8 @@ export class ProjectMeter {
       .map(([name, usedBytes]) => ({ name, usedBytes }));
     this.#last = measured;
     if (used.length > 0) await control.submit({ type: "noteUsedSpace", used });
-    if (!this.#closed && host.clock.nowMs() - this.#averagedMs >= averageEveryMs) {
-      this.#averagedMs = host.clock.nowMs();
+    if (!this.#closed && platform.clock.nowMs() - this.#averagedMs >= averageEveryMs) {
+      this.#averagedMs = platform.clock.nowMs();
       await control.submit({ type: "averageContributions" });
     }
     return true;

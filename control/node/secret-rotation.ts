@@ -1,14 +1,14 @@
 import { z } from "zod";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import { type Rotation, secretOf } from "../../brick/cluster/secret-record.ts";
+import { type Rotation, secretOf } from "../../brick/cluster/records/secret-record.ts";
 import {
   type ClusterSecrets,
   clusterSecretBytes,
   secretIdOf,
 } from "../../brick/crypt/cluster-secrets.ts";
 import { Handover, handoverSeedBytes } from "../../brick/crypt/secret-handover.ts";
-import type { Host } from "../../brick/host/host.ts";
-import { pauseFor } from "../../brick/host/pause.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
@@ -35,7 +35,7 @@ import {
   recipientsOf,
   resealedMax,
   rotationObstacle,
-} from "../state/secret-commands.ts";
+} from "../state/bricks/secret-commands.ts";
 
 /**
  * Every brick's folder has the cluster's secret, so a removed brick or a stolen disk keeps its
@@ -71,7 +71,7 @@ const handoverCall = {
 };
 
 interface RotationDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly control: Pick<Control, "state" | "isStateKnown" | "leader" | "submit">;
@@ -117,7 +117,7 @@ export class SecretRotation {
   }
 
   async #run(): Promise<void> {
-    const { host, control, self } = this.#deps;
+    const { platform, control, self } = this.#deps;
     this.#isRunning = true;
     while (!this.#closed && this.#hasWork()) {
       await this.#inTurn(() => this.#follow());
@@ -125,7 +125,7 @@ export class SecretRotation {
         await this.#confirm();
         if (control.leader() === self) await this.#lead();
       }
-      await pauseFor(host.clock, stepEveryMs);
+      await pauseFor(platform.clock, stepEveryMs);
     }
     this.#draw = this.#receiving = null;
     this.#isRunning = false;
@@ -177,7 +177,7 @@ export class SecretRotation {
   #inTurn(action: () => Promise<void>): Promise<void> {
     this.#turn = this.#turn.then(action).catch((error: unknown) => {
       const line = `the cluster secret cannot be written: ${error}`;
-      if (line !== this.#logged) this.#deps.host.log(line);
+      if (line !== this.#logged) this.#deps.platform.log(line);
       this.#logged = line;
     });
     return this.#turn;

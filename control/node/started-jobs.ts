@@ -1,4 +1,4 @@
-import type { Clock } from "../../brick/host/host.ts";
+import type { Clock } from "../../brick/platform/platform.ts";
 import type { Job } from "../api/resources/cluster-resources.ts";
 
 /** Jobs of each kind that a brick keeps. So digests cannot displace the result of a verify. */

@@ -3,7 +3,7 @@ import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { orphansPerVolumeMax } from "../state/deletion-commands.ts";
+import { orphansPerVolumeMax } from "../state/volumes/deletion-commands.ts";
 
 /** Asks a brick's portal which initiator ports use a volume. */
 const usersCall = {

@@ -1,4 +1,4 @@
-import type { Announcement, ReceiverSettings } from "../../brick/cluster/receivers.ts";
+import type { Announcement, ReceiverSettings } from "../../brick/cluster/records/receivers.ts";
 import { printable } from "../../brick/printable.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
 import { timeOf } from "../api/resources/fields.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Announcement } from "../../brick/cluster/receivers.ts";
+import type { Announcement } from "../../brick/cluster/records/receivers.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
 import { timeOf } from "../api/resources/fields.ts";
 import { messageOf, webRequests } from "./message.ts";

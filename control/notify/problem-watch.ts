@@ -1,6 +1,6 @@
-import type { Announcement } from "../../brick/cluster/receivers.ts";
+import type { Announcement } from "../../brick/cluster/records/receivers.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
-import { noteCharactersMax } from "../state/receiver-commands.ts";
+import { noteCharactersMax } from "../state/receivers/receiver-commands.ts";
 
 /**
  * People stop reading notifications that come for every reboot, or ten for one failure. This

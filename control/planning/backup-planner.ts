@@ -1,11 +1,11 @@
-import { type BackupScheduleRecord, repositoryById } from "../../brick/cluster/backups.ts";
 import {
   type ClusterState,
   snapshotById,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
-import { runReading } from "../state/backup-snapshots.ts";
-import { earlyFreeShareMin, isShortOfSpace } from "../state/free-space.ts";
+import { type BackupScheduleRecord, repositoryById } from "../../brick/cluster/records/backups.ts";
+import { runReading } from "../state/backups/backup-snapshots.ts";
+import { earlyFreeShareMin, isShortOfSpace } from "../state/bricks/free-space.ts";
 import { backupPrefix } from "../state/values.ts";
 import { nameAt } from "./schedule-planner.ts";
 

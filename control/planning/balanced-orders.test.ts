@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Placement } from "../../brick/cluster/placement.ts";
+import { Placement } from "../../brick/cluster/placement/placement.ts";
 import { balancedOrders } from "./balanced-orders.ts";
 
 function keys(count: number): Buffer[] {

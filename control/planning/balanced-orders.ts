@@ -1,6 +1,6 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import { failureDomain } from "../../brick/cluster/failure-domain.ts";
-import { Placement } from "../../brick/cluster/placement.ts";
+import { failureDomain } from "../../brick/cluster/placement/failure-domain.ts";
+import { Placement } from "../../brick/cluster/placement/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 
 /** A brick that may hold replicas. */

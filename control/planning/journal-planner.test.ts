@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeRecoveryPoints, type RecoveryPoint } from "../../brick/cluster/recovery-points.ts";
-import { noHealth } from "../state/brick-commands.ts";
+import { noHealth } from "../state/bricks/brick-commands.ts";
 import { green, red, SnapshotScene } from "../state/testing/snapshot-scene.ts";
 import { isTrimDue, journalsShortened, recoveryPointsDue } from "./journal-planner.ts";
 

@@ -4,14 +4,14 @@ import {
   keptVolumes,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
-import { quotaPercents, reachedPercent } from "../../brick/cluster/projects.ts";
+import { quotaPercents, reachedPercent } from "../../brick/cluster/records/projects.ts";
 import { decodeRecoveryPoints, newestRecoveryPoint } from "../../brick/cluster/recovery-points.ts";
 import { isSpaceComing } from "../../brick/cluster/space-freed.ts";
+import { earlyFreeShareMin, isShortOfSpace } from "../state/bricks/free-space.ts";
 import type { CommandOf } from "../state/commands.ts";
-import { earlyFreeShareMin, isShortOfSpace } from "../state/free-space.ts";
-import { thinned } from "../state/journal-commands.ts";
-import { isInconsistent } from "../state/mirror-rules.ts";
-import { snapshotObstacle } from "../state/snapshot-commands.ts";
+import { isInconsistent } from "../state/mirrors/mirror-rules.ts";
+import { thinned } from "../state/snapshots/journal-commands.ts";
+import { snapshotObstacle } from "../state/snapshots/snapshot-commands.ts";
 
 /** Decides when journals get recovery points, and when they are shortened to free space. */
 

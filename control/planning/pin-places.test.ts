@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { emptyModel, type Model, transferAfterMs, writeAll } from "./testing/planner-model.ts";
 
-/** Replica placement for the shards of volumes with a pinned copy (brick/cluster/pins.ts). */
+/**
+ * Replica placement for the shards of volumes with a pinned copy (brick/cluster/placement/pins.ts).
+ */
 
 function modelWithPin(pin: number): Model {
   const cluster = emptyModel(5, 8, 4);

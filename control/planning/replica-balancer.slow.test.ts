@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { noHealth } from "../state/brick-commands.ts";
+import { noHealth } from "../state/bricks/brick-commands.ts";
 import { emptyModel, type Model, transferAfterMs, writeAll } from "./testing/planner-model.ts";
 import {
   grownModel,

@@ -1,5 +1,5 @@
 import { brickOf, type ClusterState, type ShardRecord } from "../../brick/cluster/cluster-state.ts";
-import { isLasting } from "../../brick/cluster/placement.ts";
+import { isLasting } from "../../brick/cluster/placement/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { ShardGateway, ShardGateways } from "./shard-gateways.ts";
 

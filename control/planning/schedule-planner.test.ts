@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { KeepRule } from "../../brick/cluster/keep-rule.ts";
+import type { KeepRule } from "../../brick/cluster/records/keep-rule.ts";
 import { green, red, SnapshotScene } from "../state/testing/snapshot-scene.ts";
 import { deletion, firstWallMs, uuid } from "../state/testing/test-cluster.ts";
 import { snapshotsDue, snapshotsExpired } from "./schedule-planner.ts";

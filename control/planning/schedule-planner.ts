@@ -4,8 +4,13 @@ import {
   type SnapshotRecord,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
-import { type KeepRule, keptBy, schedulePeriods, slotOf } from "../../brick/cluster/keep-rule.ts";
-import { lockText } from "../state/snapshot-commands.ts";
+import {
+  type KeepRule,
+  keptBy,
+  schedulePeriods,
+  slotOf,
+} from "../../brick/cluster/records/keep-rule.ts";
+import { lockText } from "../state/snapshots/snapshot-commands.ts";
 import { scheduledPrefix } from "../state/values.ts";
 
 /** Decides which snapshots the schedules take and delete. Days are in UTC. */

@@ -3,8 +3,16 @@ import {
   type ClusterState,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import { domainCount, isLasting, spreadOverDomains } from "../../brick/cluster/failure-domain.ts";
-import { type Crowd, clusterUsedShare, isCrowded } from "../../brick/cluster/placement.ts";
+import {
+  domainCount,
+  isLasting,
+  spreadOverDomains,
+} from "../../brick/cluster/placement/failure-domain.ts";
+import {
+  type Crowd,
+  clusterUsedShare,
+  isCrowded,
+} from "../../brick/cluster/placement/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 
 /** Replicas leave a brick that is over 5/8 full and also 1/8 above the cluster's average. */

@@ -12,10 +12,10 @@ import {
   domainsOf,
   inOtherDomains,
   spreadOverDomains,
-} from "../../brick/cluster/failure-domain.ts";
-import { isOutOfSpace, leavingForSpace } from "../../brick/cluster/full-bricks.ts";
-import { pinsWithSpace } from "../../brick/cluster/pins.ts";
-import { isLasting } from "../../brick/cluster/placement.ts";
+} from "../../brick/cluster/placement/failure-domain.ts";
+import { isOutOfSpace, leavingForSpace } from "../../brick/cluster/placement/full-bricks.ts";
+import { pinsWithSpace } from "../../brick/cluster/placement/pins.ts";
+import { isLasting } from "../../brick/cluster/placement/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { CommandOf } from "../state/commands.ts";
 import {
@@ -25,7 +25,7 @@ import {
   liveMembers,
   replicasMax,
   replicasNow,
-} from "../state/shard-commands.ts";
+} from "../state/shards/shard-commands.ts";
 import { shardOrders } from "./balanced-orders.ts";
 import { LeadCounts } from "./lead-counts.ts";
 import { ReplicaBalancer } from "./replica-balancer.ts";

@@ -3,7 +3,7 @@ import {
   type ClusterState,
   isReachable,
 } from "../../brick/cluster/cluster-state.ts";
-import { type DomainOf, domainsOf } from "../../brick/cluster/failure-domain.ts";
+import { type DomainOf, domainsOf } from "../../brick/cluster/placement/failure-domain.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { raftLimits } from "../raft/raft-limits.ts";
 import type { Configuration, MembershipChange } from "../raft/raft-types.ts";

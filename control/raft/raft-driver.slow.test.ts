@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SimWorld } from "../../test/sim/host/sim-host.ts";
+import { SimWorld } from "../../test/sim/platform/sim-platform.ts";
 import { RaftNode } from "./raft-driver.ts";
 
 /** A brick whose state machine is the list of applied commands. */
@@ -23,18 +23,18 @@ class Brick {
   }
 
   async start(voters?: number[], snapshotEveryEntries = 50): Promise<void> {
-    const host = this.#world.host(this.number);
-    const nowMs = host.clock.nowMs.bind(host.clock);
-    host.clock.nowMs = () => nowMs() + this.applyMs * this.indexes.length;
+    const platform = this.#world.platform(this.number);
+    const nowMs = platform.clock.nowMs.bind(platform.clock);
+    platform.clock.nowMs = () => nowMs() + this.applyMs * this.indexes.length;
     this.applied = [];
     this.indexes = [];
     this.leads = false;
     const peers = [1, 2, 3, 4, 5].filter((peer) => peer !== this.number);
-    host.network.setPeers(new Map(peers.map((peer) => [peer, `brick-${peer}`])));
+    platform.network.setPeers(new Map(peers.map((peer) => [peer, `brick-${peer}`])));
     let node: RaftNode | null = null;
-    host.network.onMessage((from, { body }) => node?.receive(from, Buffer.concat(body)));
+    platform.network.onMessage((from, { body }) => node?.receive(from, Buffer.concat(body)));
     node = await RaftNode.open({
-      host,
+      platform,
       self: this.number,
       messageType: 1,
       ...(voters !== undefined && { bootstrap: { voters } }),

@@ -1,6 +1,6 @@
 import { assertNever } from "../../brick/assert.ts";
-import type { Host, TimerHandle } from "../../brick/host/host.ts";
-import { pauseFor } from "../../brick/host/pause.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
+import type { Platform, TimerHandle } from "../../brick/platform/platform.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { encodeConfiguration } from "./configuration.ts";
@@ -23,7 +23,7 @@ import type {
 } from "./raft-types.ts";
 
 interface RaftNodeOptions {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly self: BrickNumber;
   readonly messageType: number;
   /** Creates a new cluster of these voters; ignored if a log exists. */
@@ -110,16 +110,16 @@ export class RaftNode {
   #sweep: TimerHandle | null = null;
 
   static async open(options: RaftNodeOptions): Promise<RaftNode> {
-    const { host, folder = raftFolderDefault } = options;
+    const { platform, folder = raftFolderDefault } = options;
     let onPersisted = (_ticket: number): void => {};
     const opened = await RaftStore.open({
-      disk: host.disk,
+      disk: platform.disk,
       folder,
       onPersisted: (ticket) => onPersisted(ticket),
-      onFailure: (reason) => host.crash(reason),
+      onFailure: (reason) => platform.crash(reason),
       waitForSpace: (reason) => {
-        host.log(`raft: waits for space (${reason})`);
-        return pauseFor(host.clock, fullRetryMs);
+        platform.log(`raft: waits for space (${reason})`);
+        return pauseFor(platform.clock, fullRetryMs);
       },
     });
     if (!opened.ok)
@@ -129,10 +129,10 @@ export class RaftNode {
     const { store, report } = opened;
     let { loaded } = opened;
     if (report.torn !== null)
-      host.log("raft: the last write to its log is incomplete, as a power cut leaves it");
+      platform.log("raft: the last write to its log is incomplete, as a power cut leaves it");
     const damaged = report.damage.length + report.holes + report.damagedSnapshots.length;
     if (damaged > 0 || report.lostThroughIndex !== null) {
-      host.log(`raft: ${damageText(report)}; the other bricks send what is missing`);
+      platform.log(`raft: ${damageText(report)}; the other bricks send what is missing`);
     }
     const persist = (work: Pick<Loaded, "hardState" | "entries">) => {
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -159,12 +159,12 @@ export class RaftNode {
   }
 
   private constructor(options: RaftNodeOptions, store: RaftStore, loaded: Loaded) {
-    const { host, self } = options;
+    const { platform, self } = options;
     this.#options = options;
     this.#timing = { ...defaultRaftTiming, ...options.timing };
     this.#store = store;
-    const nowMs = host.clock.nowMs();
-    const prng = host.prng.fork();
+    const nowMs = platform.clock.nowMs();
+    const prng = platform.prng.fork();
     this.#raft = createRaft({ self, loaded, timing: this.#timing, prng, nowMs });
   }
 
@@ -172,7 +172,7 @@ export class RaftNode {
   propose(payload: Buffer): Promise<RaftDone> {
     return this.#begin(this.#waiting, this.#timing.proposalTimeoutMs, (id) => {
       if (this.#proposals.length === 0) {
-        this.#options.host.clock.soon(() => {
+        this.#options.platform.clock.soon(() => {
           const proposals = this.#proposals;
           this.#proposals = [];
           this.#handleEvent({ type: "propose", proposals });
@@ -217,7 +217,8 @@ export class RaftNode {
   receive(from: BrickNumber, body: Buffer): void {
     const decoded = decodeRaftMessage(body);
     if (decoded.ok) this.#handleEvent({ type: "message", from, message: decoded.message });
-    else this.#options.host.log(`raft: bad message from brick ${from}: ${decoded.fault.reason}`);
+    else
+      this.#options.platform.log(`raft: bad message from brick ${from}: ${decoded.fault.reason}`);
   }
 
   status(): RaftStatus {
@@ -263,7 +264,7 @@ export class RaftNode {
     if (this.#closed) return Promise.resolve({ ok: false, fault: { code: "closed" } });
     const { promise, resolve } = Promise.withResolvers<RaftDone>();
     const id = this.#nextId++;
-    const deadlineMs = this.#options.host.clock.nowMs() + timeoutMs;
+    const deadlineMs = this.#options.platform.clock.nowMs() + timeoutMs;
     waiting.set(id, { deadlineMs, done: resolve });
     this.#armSweep();
     start(id);
@@ -284,13 +285,13 @@ export class RaftNode {
     this.#stepping = true;
     try {
       for (let next = this.#events.shift(); next !== undefined; next = this.#events.shift()) {
-        const effects = step(this.#raft, this.#options.host.clock.nowMs(), next);
+        const effects = step(this.#raft, this.#options.platform.clock.nowMs(), next);
         for (const effect of effects) this.#perform(effect);
         this.#snapshotIfDue();
       }
     } catch (reason) {
       this.#closed = true;
-      this.#options.host.crash(reason);
+      this.#options.platform.crash(reason);
     } finally {
       this.#stepping = false;
     }
@@ -303,9 +304,9 @@ export class RaftNode {
         this.#store.persist(effect);
         return;
       case "send": {
-        const { messageType: type, host } = this.#options;
+        const { messageType: type, platform } = this.#options;
         const body = encodeRaftMessage(effect.message);
-        host.network.send(effect.to, { type, request: 0, reply: false, boot: 0, body });
+        platform.network.send(effect.to, { type, request: 0, reply: false, boot: 0, body });
         return;
       }
       case "apply":
@@ -336,7 +337,7 @@ export class RaftNode {
 
   #apply(entries: readonly Entry[]): void {
     const commands = entries.filter((entry) => entry.kind === "command");
-    const { clock } = this.#options.host;
+    const { clock } = this.#options.platform;
     const beganMs = clock.nowMs();
     if (commands.length > 0) this.#options.apply(commands);
     this.#applyMsSinceSnapshot += clock.nowMs() - beganMs;
@@ -385,13 +386,13 @@ export class RaftNode {
    * would take them all down. The log is kept until a later attempt succeeds.
    */
   #makeSnapshot(): Buffer | null {
-    const { host, snapshot } = this.#options;
+    const { platform, snapshot } = this.#options;
     try {
       const data = snapshot();
       if (data.length <= raftLimits.snapshotBytesMax) return data;
-      host.log(`raft: keeps its log: a snapshot of ${data.length} bytes is too large`);
+      platform.log(`raft: keeps its log: a snapshot of ${data.length} bytes is too large`);
     } catch (reason) {
-      host.log(`raft: keeps its log: no snapshot can be made: ${reason}`);
+      platform.log(`raft: keeps its log: no snapshot can be made: ${reason}`);
     }
     return null;
   }
@@ -402,21 +403,21 @@ export class RaftNode {
     this.#timer?.handle.cancel();
     this.#timer = null;
     if (atMs === Number.POSITIVE_INFINITY) return;
-    const { clock } = this.#options.host;
+    const { clock } = this.#options.platform;
     const delayMs = Math.max(0, atMs - clock.nowMs());
     this.#timer = { atMs, handle: clock.after(delayMs, () => this.#wake()) };
   }
 
   #wake(): void {
     this.#timer = null;
-    if (this.#options.host.clock.nowMs() >= this.#raft.wakeAtMs)
+    if (this.#options.platform.clock.nowMs() >= this.#raft.wakeAtMs)
       this.#handleEvent({ type: "wake" });
     else this.#arm();
   }
 
   #armSweep(): void {
     if (this.#sweep !== null || this.#closed) return;
-    const { clock } = this.#options.host;
+    const { clock } = this.#options.platform;
     this.#sweep = clock.after(this.#timing.retryMs, () => {
       this.#sweep = null;
       const nowMs = clock.nowMs();
@@ -475,19 +476,19 @@ function damageText({ damage, holes, lostThroughIndex, damagedSnapshots }: Store
 
 /** Opens Raft as the `RaftPort` that the control plane uses. */
 export function openRaft({
-  host,
+  platform,
   self,
   termFloor,
   timing,
 }: {
-  host: Host;
+  platform: Platform;
   self: BrickNumber;
   termFloor: number;
   timing?: Partial<RaftTiming>;
 }): OpenRaft {
   return async (bootstrap, callbacks) => {
     const node = await RaftNode.open({
-      host,
+      platform,
       self,
       termFloor,
       messageType: messageType.raft,

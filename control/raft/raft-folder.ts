@@ -1,5 +1,5 @@
-import type { Disk, DiskFile } from "../../brick/host/host.ts";
 import { SegmentReader } from "../../brick/log/segment-reader.ts";
+import type { Disk, DiskFile } from "../../brick/platform/platform.ts";
 import { decodeTail } from "./raft-log-format.ts";
 import { type LogFile, replayLog } from "./raft-log-replay.ts";
 import { decodeSnapshotFile } from "./raft-state-format.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../brick/host/prng.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { configurationOf } from "./raft-state.ts";
 import type { Entry, Hole } from "./raft-types.ts";
 import { Cluster, type Server } from "./testing/raft-cluster.ts";

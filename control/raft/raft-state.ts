@@ -1,5 +1,5 @@
 import { assert } from "../../brick/assert.ts";
-import type { Prng } from "../../brick/host/prng.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { decodeConfiguration, emptyConfiguration, isVoter } from "./configuration.ts";
 import { type Outbox, openOutbox } from "./outbox.ts";

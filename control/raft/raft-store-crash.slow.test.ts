@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../brick/host/prng.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { exploreCrashes, type StateCounts } from "../../brick/store/testing/crash-states.ts";
 import { recordRaft } from "./testing/story.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../brick/host/prng.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { RaftStore } from "./raft-store.ts";
 import type { Entry, Loaded } from "./raft-types.ts";
 import { FakeDisk } from "./testing/disk.ts";

@@ -1,4 +1,4 @@
-import { type Disk, DiskError, type DiskFile, isNoSpace } from "../../brick/host/host.ts";
+import { type Disk, DiskError, type DiskFile, isNoSpace } from "../../brick/platform/platform.ts";
 import {
   logName,
   readLogFiles,

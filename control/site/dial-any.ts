@@ -1,6 +1,6 @@
-import type { Clock } from "../../brick/host/host.ts";
-import { pauseFor } from "../../brick/host/pause.ts";
-import type { Pairing, SiteConnection, SiteNetwork } from "../../brick/host/site-network.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
+import type { Clock } from "../../brick/platform/platform.ts";
+import type { Pairing, SiteConnection, SiteNetwork } from "../../brick/platform/site-network.ts";
 
 export interface Dialed {
   readonly connection: SiteConnection;

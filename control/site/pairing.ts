@@ -1,8 +1,8 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import { type SiteRecord, siteAddressesMax } from "../../brick/cluster/sites.ts";
+import { type SiteRecord, siteAddressesMax } from "../../brick/cluster/records/sites.ts";
 import type { ClusterSecrets } from "../../brick/crypt/cluster-secrets.ts";
-import type { Clock } from "../../brick/host/host.ts";
-import type { Pairing, SiteConnection, SiteNetwork } from "../../brick/host/site-network.ts";
+import type { Clock } from "../../brick/platform/platform.ts";
+import type { Pairing, SiteConnection, SiteNetwork } from "../../brick/platform/site-network.ts";
 import { printable } from "../../brick/printable.ts";
 import {
   openSiteSecret,
@@ -13,8 +13,8 @@ import {
 } from "../api/secret-seal.ts";
 import type { Control } from "../control.ts";
 import type { CommandFault } from "../state/command-result.ts";
-import { credentialIdOf } from "../state/credential-commands.ts";
-import { pairingRefusal } from "../state/site-commands.ts";
+import { credentialIdOf } from "../state/hosts/credential-commands.ts";
+import { pairingRefusal } from "../state/mirrors/site-commands.ts";
 import { dialAny } from "./dial-any.ts";
 import { answerMsMax, askOnce, offer } from "./site-messages.ts";
 import type { SiteToken } from "./site-token.ts";

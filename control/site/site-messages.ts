@@ -1,10 +1,10 @@
 import { z } from "zod";
-import type { Codec } from "../../brick/host/codec.ts";
-import type { Clock } from "../../brick/host/host.ts";
-import type { SiteConnection } from "../../brick/host/site-network.ts";
+import type { Codec } from "../../brick/platform/codec.ts";
+import type { Clock } from "../../brick/platform/platform.ts";
+import type { SiteConnection } from "../../brick/platform/site-network.ts";
 import { jsonCodec } from "../../brick/rpc/typed-call.ts";
 import { id128 } from "../state/command-row.ts";
-import { siteAddresses } from "../state/site-commands.ts";
+import { siteAddresses } from "../state/mirrors/site-commands.ts";
 import { pairingSecretHex } from "./site-token.ts";
 
 /** The questions that sites ask about their pairing. An answer has the type of its question. */

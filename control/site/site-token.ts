@@ -1,9 +1,9 @@
 import { createHash, createHmac } from "node:crypto";
 import { z } from "zod";
-import type { Pairing } from "../../brick/host/site-network.ts";
+import type { Pairing } from "../../brick/platform/site-network.ts";
 import { jsonCodec } from "../../brick/rpc/typed-call.ts";
 import { counter, id128 } from "../state/command-row.ts";
-import { siteAddresses } from "../state/site-commands.ts";
+import { siteAddresses } from "../state/mirrors/site-commands.ts";
 
 /** A site token says where its cluster is, and opens that cluster's site ports for one pairing. */
 

@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from "node:util";
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
-import { pauseFor } from "../../brick/host/pause.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
 import type {
   Pairing,
   SiteConnection,
   SiteHandlers,
   SiteNetwork,
-} from "../../brick/host/site-network.ts";
+} from "../../brick/platform/site-network.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { secretInForce } from "../api/secret-seal.ts";
 import type { CommandFault } from "../state/command-result.ts";

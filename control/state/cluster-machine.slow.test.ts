@@ -3,7 +3,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { ownLevels } from "../../brick/rpc/feature-level.ts";
 import { identityMismatch, mismatchCode } from "../membership/membership.ts";
-import { bricksMax, noHealth } from "./brick-commands.ts";
+import { bricksMax, noHealth } from "./bricks/brick-commands.ts";
 import type { Command, CommandOf, Envelope } from "./commands.ts";
 import { commandBytesMax, decodeEnvelope, encodeEnvelope } from "./commands.ts";
 import {

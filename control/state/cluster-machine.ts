@@ -1,15 +1,17 @@
 import { z } from "zod";
 import { assert } from "../../brick/assert.ts";
-import { noAccounts, own } from "../../brick/cluster/accounts.ts";
 import { type ClusterState, shardsMax } from "../../brick/cluster/cluster-state.ts";
-import { machineAtStart } from "../../brick/cluster/machines.ts";
-import { accessCommands } from "./access-commands.ts";
-import { accountCommands } from "./account-commands.ts";
-import { maker } from "./account-schema.ts";
-import { attachCommands } from "./attach-commands.ts";
-import { backupCommands } from "./backup-commands.ts";
-import { brickCommands, brickFacts, newBrick } from "./brick-commands.ts";
-import { cloneCommands } from "./clone-commands.ts";
+import { machineAtStart } from "../../brick/cluster/placement/machines.ts";
+import { noAccounts, own } from "../../brick/cluster/records/accounts.ts";
+import { accountCommands } from "./accounts/account-commands.ts";
+import { maker } from "./accounts/account-schema.ts";
+import { backupCommands } from "./backups/backup-commands.ts";
+import { restoreCommands } from "./backups/restore-commands.ts";
+import { brickCommands, brickFacts, newBrick } from "./bricks/brick-commands.ts";
+import { forceCommands } from "./bricks/force-commands.ts";
+import { growthCommands } from "./bricks/growth-commands.ts";
+import { levelCommands } from "./bricks/levels.ts";
+import { secretCommands } from "./bricks/secret-commands.ts";
 import { type Applied, type CommandResult, done, refuse } from "./command-result.ts";
 import {
   addingCommand,
@@ -19,47 +21,45 @@ import {
   id128,
   leaderCommand,
 } from "./command-row.ts";
+import { accessCommands } from "./hosts/access-commands.ts";
 import {
   credentialCommands,
   makerRefusal,
   withoutExpiredTokens,
   withoutUsedJoinTokens,
-} from "./credential-commands.ts";
+} from "./hosts/credential-commands.ts";
+import { afterPowerLoss, unitCommands } from "./hosts/unit-commands.ts";
+import { mirrorCommands } from "./mirrors/mirror-commands.ts";
+import { mirrorSessionCommands } from "./mirrors/mirror-session-commands.ts";
+import { siteCommands } from "./mirrors/site-commands.ts";
+import { projectCommands, unknownProject } from "./projects/project-commands.ts";
+import { exceededQuota } from "./projects/project-quotas.ts";
+import { applyScoped } from "./projects/project-scope.ts";
+import { shareCommands } from "./projects/project-shares.ts";
+import { receiverCommands } from "./receivers/receiver-commands.ts";
+import { settingsCommands } from "./settings-commands.ts";
+import { firstView } from "./shards/first-view.ts";
+import { gcCommands } from "./shards/gc-commands.ts";
+import { lossCommands } from "./shards/loss-commands.ts";
+import { shardCommands, withShortage } from "./shards/shard-commands.ts";
+import { cloneCommands } from "./snapshots/clone-commands.ts";
+import { flattenCommands } from "./snapshots/flatten-commands.ts";
+import { journalCommands } from "./snapshots/journal-commands.ts";
+import { scheduleCommands } from "./snapshots/schedule-commands.ts";
+import { snapshotCommands } from "./snapshots/snapshot-commands.ts";
+import { joinTokenUses } from "./values.ts";
+import { attachCommands } from "./volumes/attach-commands.ts";
 import {
   deletionCommands,
   withoutStaleOrphans,
   withoutUnusedRecords,
-} from "./deletion-commands.ts";
-import { firstView } from "./first-view.ts";
-import { flattenCommands } from "./flatten-commands.ts";
-import { forceCommands } from "./force-commands.ts";
-import { gcCommands } from "./gc-commands.ts";
-import { growthCommands } from "./growth-commands.ts";
-import { journalCommands } from "./journal-commands.ts";
-import { keyCommands } from "./key-commands.ts";
-import { labelCommands } from "./label-commands.ts";
-import { levelCommands } from "./levels.ts";
-import { limitCommands } from "./limit-commands.ts";
-import { lossCommands } from "./loss-commands.ts";
-import { mirrorCommands } from "./mirror-commands.ts";
-import { mirrorSessionCommands } from "./mirror-session-commands.ts";
-import { withoutStaleKeys } from "./pending-keys.ts";
-import { pinCommands } from "./pin-commands.ts";
-import { projectCommands, unknownProject } from "./project-commands.ts";
-import { exceededQuota } from "./project-quotas.ts";
-import { applyScoped } from "./project-scope.ts";
-import { shareCommands } from "./project-shares.ts";
-import { receiverCommands } from "./receiver-commands.ts";
-import { restoreCommands } from "./restore-commands.ts";
-import { scheduleCommands } from "./schedule-commands.ts";
-import { secretCommands } from "./secret-commands.ts";
-import { settingsCommands } from "./settings-commands.ts";
-import { shardCommands, withShortage } from "./shard-commands.ts";
-import { siteCommands } from "./site-commands.ts";
-import { snapshotCommands } from "./snapshot-commands.ts";
-import { afterPowerLoss, unitCommands } from "./unit-commands.ts";
-import { joinTokenUses } from "./values.ts";
-import { volumeCommands } from "./volume-commands.ts";
+} from "./volumes/deletion-commands.ts";
+import { keyCommands } from "./volumes/key-commands.ts";
+import { labelCommands } from "./volumes/label-commands.ts";
+import { limitCommands } from "./volumes/limit-commands.ts";
+import { withoutStaleKeys } from "./volumes/pending-keys.ts";
+import { pinCommands } from "./volumes/pin-commands.ts";
+import { volumeCommands } from "./volumes/volume-commands.ts";
 
 /**
  * All bricks must agree on the cluster's bricks, volumes and shards. They get the same state by

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { keyDomainMax } from "../../brick/crypt/key-file.ts";
 import { type Applied, done } from "./command-result.ts";
-import { snapshotVolumesMax } from "./snapshot-schema.ts";
+import { snapshotVolumesMax } from "./snapshots/snapshot-schema.ts";
 
 /**
  * Each subject has a table of its commands. A row's key is the command's type, and the row holds

@@ -1,4 +1,4 @@
-import type { IoLimits } from "../../brick/cluster/io-limits.ts";
+import type { IoLimits } from "../../brick/cluster/records/io-limits.ts";
 import { type Code, codeName } from "../../brick/cluster/volume-codes.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { ChapRecord } from "../../brick/cluster/initiator-records.ts";
+import type { ChapRecord } from "../../brick/cluster/records/initiator-records.ts";
 import type { UnitChange } from "../../brick/logical-unit/unit-changes.ts";
-import { noHealth } from "./brick-commands.ts";
+import { noHealth } from "./bricks/brick-commands.ts";
 import type { Command, CommandOf, Envelope } from "./commands.ts";
 import { decodeEnvelope, encodeEnvelope } from "./commands.ts";
 import { type EventRecord, eventsSince, eventText } from "./events.ts";

@@ -6,27 +6,27 @@ import {
   volumeByUuid,
   volumeNamed,
 } from "../../brick/cluster/cluster-state.ts";
-import type { InitiatorRecord } from "../../brick/cluster/initiator-records.ts";
-import { mirrorOf } from "../../brick/cluster/mirrors.ts";
+import type { InitiatorRecord } from "../../brick/cluster/records/initiator-records.ts";
+import { mirrorOf } from "../../brick/cluster/records/mirrors.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { exactSizeText } from "../../brick/metrics/size-text.ts";
+import { accountEvents } from "./accounts/event-rules-accounts.ts";
+import { backupEvents } from "./backups/event-rules-backups.ts";
+import { brickEvents } from "./bricks/event-rules-bricks.ts";
+import { secretEvents } from "./bricks/event-rules-secret.ts";
 import type { Command, CommandOf } from "./commands.ts";
 import { bricksText, counted, limitsText, protectionName } from "./counted-text.ts";
-import { deletedMax, goneVolume } from "./deletion-commands.ts";
 import type { EventKind } from "./event-kinds.ts";
-import { accountEvents } from "./event-rules-accounts.ts";
-import { backupEvents } from "./event-rules-backups.ts";
-import { brickEvents } from "./event-rules-bricks.ts";
-import { lossEvents } from "./event-rules-losses.ts";
-import { mirrorEvents } from "./event-rules-mirrors.ts";
-import { projectEvents, quotaEvents } from "./event-rules-projects.ts";
-import { receiverEvents } from "./event-rules-receivers.ts";
-import { secretEvents } from "./event-rules-secret.ts";
-import { shardEvents } from "./event-rules-shards.ts";
-import { siteEvents } from "./event-rules-sites.ts";
-import { snapshotEvents } from "./event-rules-snapshots.ts";
 import type { EventDraft, Severity } from "./events.ts";
-import { lastingSnapshots, snapshotsOf } from "./snapshot-commands.ts";
+import { mirrorEvents } from "./mirrors/event-rules-mirrors.ts";
+import { siteEvents } from "./mirrors/event-rules-sites.ts";
+import { projectEvents, quotaEvents } from "./projects/event-rules-projects.ts";
+import { receiverEvents } from "./receivers/event-rules-receivers.ts";
+import { lossEvents } from "./shards/event-rules-losses.ts";
+import { shardEvents } from "./shards/event-rules-shards.ts";
+import { snapshotEvents } from "./snapshots/event-rules-snapshots.ts";
+import { lastingSnapshots, snapshotsOf } from "./snapshots/snapshot-commands.ts";
+import { deletedMax, goneVolume } from "./volumes/deletion-commands.ts";
 
 /**
  * Derives a command's events from the states before and after it. It is deterministic, so every

@@ -1,5 +1,5 @@
 import { brickOf, type ClusterState, isRemoved } from "../../brick/cluster/cluster-state.ts";
-import { withMachineNames } from "../../brick/cluster/machines.ts";
+import { withMachineNames } from "../../brick/cluster/placement/machines.ts";
 import { crc32 } from "../../brick/crc32.ts";
 import { advanceTime, apply, emptyClusterState } from "./cluster-machine.ts";
 import type { CommandFault, CommandResult } from "./command-result.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { bytesPerSecondMin, iopsMin } from "../../brick/cluster/io-limits.ts";
+import { bytesPerSecondMin, iopsMin } from "../../brick/cluster/records/io-limits.ts";
 import { codeNames } from "../../brick/cluster/volume-codes.ts";
 import { isWildcard, readAddress } from "../../brick/rpc/address.ts";
 import { volumeBytesMax, volumeBytesStep } from "../../brick/sizes.ts";

@@ -4,13 +4,13 @@ import { Calls } from "../../brick/rpc/calls.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { noLineage, withStart } from "../../brick/store/lineage.ts";
 import type { SnapshotRequest, SnapshotTaken } from "../../brick/volume/attach/snapshot-taker.ts";
-import { SimWorld } from "../../test/sim/host/sim-host.ts";
+import { SimWorld } from "../../test/sim/platform/sim-platform.ts";
 import { Control } from "../control.ts";
 import type { ShardStatus } from "../membership/keepalive.ts";
 import type { MapControl } from "../membership/map-control.ts";
 import type { RaftCallbacks, RaftPort } from "../raft/raft-port.ts";
 import type { Configuration, MembershipChange } from "../raft/raft-types.ts";
-import { noHealth } from "../state/brick-commands.ts";
+import { noHealth } from "../state/bricks/brick-commands.ts";
 import { emptyClusterState } from "../state/cluster-machine.ts";
 import { uuid } from "../state/testing/test-cluster.ts";
 
@@ -256,26 +256,26 @@ export class ControlCluster {
   }
 
   async start(number: BrickNumber, cut = false, addresses = addressesOf(number)): Promise<Brick> {
-    const host = this.world.host(number);
+    const platform = this.world.platform(number);
     const boot = (this.#boots.get(number) ?? 0) + 1;
     this.#boots.set(number, boot);
-    host.network.setBoot(boot);
+    platform.network.setBoot(boot);
     const map = new EmptyMap(number);
     const brick = { map, leaseUntilMs: Number.NEGATIVE_INFINITY } as Brick;
-    const { clock } = host;
+    const { clock } = platform;
     const wallMs = () => clock.wallMs() + this.wallAheadMs;
     const seeds = new Map([...this.bricks.keys()].map((number) => [number, `10.0.0.${number}:1`]));
     const opening = Control.open({
-      host: Object.create(host, {
+      platform: Object.create(platform, {
         clock: { value: Object.create(clock, { wallMs: { value: wallMs } }) },
       }),
-      calls: new Calls(host),
+      calls: new Calls(platform),
       superblock: {
         clusterId,
         brick: number,
         uuid: uuid(number),
         boot,
-        lineage: withStart(noLineage, host.prng.fill(Buffer.alloc(8)).toString("hex")),
+        lineage: withStart(noLineage, platform.prng.fill(Buffer.alloc(8)).toString("hex")),
       },
       addresses,
       ...(number === 1 && boot === 1 ? { bootstrap: { shardCount: 8, shardSpan: 2 } } : {}),

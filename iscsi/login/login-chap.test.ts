@@ -389,7 +389,7 @@ test("a non-login PDU during login is refused with status 020b", () => {
 test("no secret and no response is ever logged", () => {
   const lines: string[] = [];
   const portalGroup = guardedPortalGroup(account());
-  Object.assign(portalGroup, { audit: { write: (text: string) => lines.push(text) } });
+  Object.assign(portalGroup, { loginLog: { write: (text: string) => lines.push(text) } });
   new ChapInitiator(portalGroup).prove();
   new ChapInitiator(portalGroup).prove({ user: "mallory", secret: targetSecret });
   const all = lines.join("\n");

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { AuditLog } from "../session/audit.ts";
+import { LoginLog } from "../session/login-log.ts";
 import {
-  auditBurst,
-  auditLinesPerSecond,
+  loginLogBurst,
+  loginLogLinesPerSecond,
   loginPenaltiesMax,
   loginPenaltyForgottenMs,
   loginPenaltyFreeFailures,
@@ -60,13 +60,13 @@ test("the number of remembered failures is limited", () => {
   assert.equal(throttle.size, loginPenaltiesMax);
 });
 
-test("the audit log is rate-limited and counts the lines that it dropped", () => {
+test("the login log is rate-limited and counts the lines that it dropped", () => {
   const lines: string[] = [];
-  const audit = new AuditLog((line) => lines.push(line));
-  for (let at = 0; at < auditBurst + 10; at += 1) audit.write(`line ${at}`, 0);
-  assert.equal(lines.length, auditBurst);
-  audit.write("later", 1000 / auditLinesPerSecond);
+  const loginLog = new LoginLog((line) => lines.push(line));
+  for (let at = 0; at < loginLogBurst + 10; at += 1) loginLog.write(`line ${at}`, 0);
+  assert.equal(lines.length, loginLogBurst);
+  loginLog.write("later", 1000 / loginLogLinesPerSecond);
   assert.equal(lines.at(-1), "later (10 more lines were left out)");
-  audit.write("at once", 1000 / auditLinesPerSecond);
-  assert.equal(lines.length, auditBurst + 1);
+  loginLog.write("at once", 1000 / loginLogLinesPerSecond);
+  assert.equal(lines.length, loginLogBurst + 1);
 });

@@ -1,5 +1,5 @@
-import type { Clock } from "../../brick/host/host.ts";
 import { NumberMap } from "../../brick/memory/number-map.ts";
+import type { Clock } from "../../brick/platform/platform.ts";
 import { withHostFor } from "../../brick/rpc/address.ts";
 import type { VolumeDirectory } from "../../brick/volume/volume.ts";
 import { type Authority, grantIdOf } from "../login/authority.ts";
@@ -13,8 +13,8 @@ import { commandWindow } from "../wire/limits.ts";
 import { serialAdd } from "../wire/serial32.ts";
 import { abortTasks } from "./abort-tasks.ts";
 import { sessionRefusal } from "./admission.ts";
-import { AuditLog } from "./audit.ts";
 import { type ConnectionLimits, connectionLimitsDefault } from "./connection-limits.ts";
+import { LoginLog } from "./login-log.ts";
 import { attachLuns, detach, isOrphanOf, volumesOf } from "./session-luns.ts";
 import type { Connection, PortalGroup, Session, TargetMetrics } from "./session-state.ts";
 
@@ -48,7 +48,7 @@ export function makePortalGroup(options: PortalGroupOptions): PortalGroup {
     nexuses: new Map(),
     pendingChallenges: new Set(),
     throttle: new LoginThrottle(),
-    audit: new AuditLog(options.log),
+    loginLog: new LoginLog(options.log),
     draining: false,
     drainDueMs: null,
     lastTsih: 0,

@@ -1,7 +1,7 @@
-import type { Clock } from "../../brick/host/host.ts";
 import type { LentMemory } from "../../brick/memory/lent-memory.ts";
 import type { NumberMap } from "../../brick/memory/number-map.ts";
 import type { Stage, StageTimes } from "../../brick/metrics/stage-times.ts";
+import type { Clock } from "../../brick/platform/platform.ts";
 import type { HostConnection, VolumeDirectory, VolumeTask } from "../../brick/volume/volume.ts";
 import type { Authority } from "../login/authority.ts";
 import type { Login } from "../login/login.ts";
@@ -13,8 +13,8 @@ import type { AttachedUnit, LogicalUnit, Nexus } from "../scsi/logical-unit.ts";
 import type { Question, Sense } from "../scsi/sense.ts";
 import type { Outbox } from "../wire/outbox.ts";
 import type { PduStream } from "../wire/pdu-stream.ts";
-import type { AuditLog } from "./audit.ts";
 import type { ConnectionLimits } from "./connection-limits.ts";
+import type { LoginLog } from "./login-log.ts";
 
 /** The state types of the target: portal group, connection, session and task. */
 
@@ -71,7 +71,7 @@ export interface PortalGroup {
   /** CHAP challenges sent and not answered, hex: RFC 7143 §9.2.1 forbids answering our own. */
   readonly pendingChallenges: Set<string>;
   readonly throttle: LoginThrottle;
-  readonly audit: AuditLog;
+  readonly loginLog: LoginLog;
   /** Returns unpredictable random bytes, for CHAP challenges. */
   readonly secretBytes: (lengthBytes: number) => Buffer;
   /** Warns the operator that two hosts seem to share an initiator name. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { Clock, TimerHandle } from "../../brick/host/host.ts";
-import { Prng } from "../../brick/host/prng.ts";
+import type { Clock, TimerHandle } from "../../brick/platform/platform.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import type { VolumeDirectory } from "../../brick/volume/volume.ts";
 import { connectionLost, openConnection, receiveChunk } from "../connection.ts";
 import { followAuthority } from "../follow-authority.ts";

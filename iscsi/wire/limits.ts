@@ -40,8 +40,8 @@ export const loginWaitMsMax = 800;
 export const loginPenaltyForgottenMs = 60_000;
 export const loginPenaltiesMax = 4096;
 /** Rate limit for log lines about refused logins. */
-export const auditBurst = 32;
-export const auditLinesPerSecond = 4;
+export const loginLogBurst = 32;
+export const loginLogLinesPerSecond = 4;
 /** LUNs beyond this count are hidden from the initiator. */
 export const lunsPerSessionMax = 1024;
 /** How often to retry releasing the RESERVE(6) of a session that was lost. */

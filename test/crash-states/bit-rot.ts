@@ -1,4 +1,4 @@
-import { Prng } from "../../brick/host/prng.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { DamageScene } from "../sim/testing/damage-scene.ts";
 import type { RestDamage } from "../sim/testing/damage-table.ts";

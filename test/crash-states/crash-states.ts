@@ -1,4 +1,4 @@
-import { Prng } from "../../brick/host/prng.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import {
   exploreCrashes,
   type StateCounts,

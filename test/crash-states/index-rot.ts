@@ -9,15 +9,15 @@ import {
   writeFileSync,
 } from "node:fs";
 import path from "node:path";
-import { DiskError, type Host, type Kv } from "../../brick/host/host.ts";
-import { Prng } from "../../brick/host/prng.ts";
-import { openRealHost } from "../../brick/machine/host-io.ts";
+import { openRealPlatform } from "../../brick/platform/linux/platform-io.ts";
+import { DiskError, type Kv, type Platform } from "../../brick/platform/platform.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { StoreOpenError } from "../../brick/store/store-open.ts";
 import {
   openStore,
   StoreStory,
   StoreWork,
-  type StoryHost,
+  type StoryPlatform,
 } from "../../brick/store/testing/store-story.ts";
 import { damageBytes, pageDamages } from "./page-damage.ts";
 
@@ -46,16 +46,16 @@ export interface IndexRotReport {
 class Stopped extends Error {}
 
 /** A host with a real disk and a real RocksDB. `close` closes every store that a test opened. */
-class RotHost {
-  readonly host: StoryHost;
+class RotPlatform {
+  readonly platform: StoryPlatform;
   readonly #kvs: Kv[];
 
-  static async open(dataFolder: string): Promise<RotHost> {
+  static async open(dataFolder: string): Promise<RotPlatform> {
     const network = { send: () => {}, onMessage: () => {}, setPeers: () => {} };
-    return new RotHost(await openRealHost({ dataFolder, network, log: () => {} }));
+    return new RotPlatform(await openRealPlatform({ dataFolder, network, log: () => {} }));
   }
 
-  private constructor(real: Host) {
+  private constructor(real: Platform) {
     const kvs: Kv[] = [];
     const openKv = async (folder: string) => {
       const kv = await real.disk.openKv(folder);
@@ -66,7 +66,7 @@ class RotHost {
       throw new Stopped(String(reason));
     };
     this.#kvs = kvs;
-    this.host = { ...real, disk: { ...real.disk, openKv }, crash, mark: () => {} };
+    this.platform = { ...real, disk: { ...real.disk, openKv }, crash, mark: () => {} };
   }
 
   async close(): Promise<void> {
@@ -143,8 +143,8 @@ async function usedStore(prng: Prng, folder: string, image: string): Promise<Sto
   mkdirSync(folder, { recursive: true });
   const story = new StoreStory();
   for (let lives = prng.between(1, livesMax); lives > 0; lives -= 1) {
-    const real = await RotHost.open(folder);
-    const opened = await openStore(real.host);
+    const real = await RotPlatform.open(folder);
+    const opened = await openStore(real.platform);
     story.apply(story.restartMark(opened));
     const work = new StoreWork(opened, prng, story);
     await work.bursts(burstsPerLife);
@@ -168,9 +168,9 @@ async function examine(
   report: IndexRotReport,
   what: string,
 ): Promise<void> {
-  const real = await RotHost.open(folder);
+  const real = await RotPlatform.open(folder);
   try {
-    const { store, counting } = await openStore(real.host);
+    const { store, counting } = await openStore(real.platform);
     const known = store.tornTail || store.damaged;
     const forgets = counting.gap || counting.applied < story.ackedRecord;
     if (forgets && !known) {

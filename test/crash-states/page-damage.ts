@@ -1,4 +1,4 @@
-import type { Prng } from "../../brick/host/prng.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 
 /** Kinds of damage to a small file. Each affects sectors rather than whole pages. */
 export const pageDamages = ["bit flip", "zeros", "junk", "truncated", "swapped"] as const;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Prng } from "../../brick/host/prng.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import type { Loaded } from "../../control/raft/raft-types.ts";
 import type { FakeDisk } from "../../control/raft/testing/disk.ts";
 import { checkHarmed, filledStore, openStore } from "../../control/raft/testing/store.ts";

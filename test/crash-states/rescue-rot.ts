@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Prng } from "../../brick/host/prng.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import type { StoppedVolume } from "../../brick/rescue/stopped-volume.ts";
 import { KiB, MiB, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
 import type { Volume } from "../../brick/volume/volume.ts";

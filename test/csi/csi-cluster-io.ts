@@ -13,7 +13,7 @@ import {
   identityService,
 } from "../../tools/csi/specification.ts";
 import { capability, csiClient } from "../../tools/csi/testing/csi-client-io.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
 
 /** Three real bricks with a project for Kubernetes, and controllers as real processes. */
 

@@ -7,8 +7,8 @@ import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import type { Browser, Locator, Page } from "playwright-core";
 import { mailPassword, startMailServer } from "../../control/notify/testing/receivers-io.ts";
-import { freePort } from "../../tools/harness/free-port-io.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { freePort } from "../harness/free-port-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
 import { desk, launchBrowser, movedParts, visit } from "./browser-io.ts";
 
 /** Drives the dashboard of a real cluster in a browser. Each test builds on the ones before. */

@@ -4,7 +4,6 @@ import type { Route } from "../../control/api/admin/route.ts";
 import { routes } from "../../control/api/http/routes.ts";
 import { problemTable } from "../../control/health/problem-codes.ts";
 import { eventKinds } from "../../control/state/event-kinds.ts";
-import { exitCode, exitCodeMeanings } from "../../tools/endisk/command-line/exit-codes.ts";
 import {
   clusterOptionsHeading,
   commandsUnder,
@@ -12,6 +11,7 @@ import {
   helpOf,
 } from "../../tools/endisk/command-line/help.ts";
 import { endiskCommands } from "../../tools/endisk/command-tree.ts";
+import { exitCode, exitCodeMeanings } from "../../tools/exit-codes.ts";
 import { scrapedMetrics } from "./interfaces.ts";
 
 /**

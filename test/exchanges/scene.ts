@@ -2,7 +2,7 @@ import type { VolumeFault } from "../../brick/volume/volume.ts";
 import { type Portal, startPortal } from "../../iscsi/portal.ts";
 import { TestAuthority } from "../../iscsi/testing/authority.ts";
 import { MemoryVolume, memoryDirectory } from "../../iscsi/testing/memory-volume.ts";
-import type { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import type { RealCluster } from "../harness/real-cluster-io.ts";
 import type { BrickAction, Story } from "./story.ts";
 
 /** The target that a scripted exchange runs against: in-memory portals or a real cluster. */

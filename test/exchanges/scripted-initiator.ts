@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { senseText } from "../../tools/harness/load/initiator-io.ts";
+import { senseText } from "../harness/load/initiator-io.ts";
 import {
   commandHeader,
   dataOutHeader,
@@ -10,7 +10,7 @@ import {
   pingAnswer,
   type ReceivedPdu,
   withData,
-} from "../../tools/harness/load/pdus.ts";
+} from "../harness/load/pdus.ts";
 import { Wire } from "./wire-io.ts";
 
 /**

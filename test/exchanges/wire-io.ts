@@ -1,10 +1,5 @@
 import { connect, type Socket } from "node:net";
-import {
-  type Digests,
-  PduCutter,
-  type ReceivedPdu,
-  withDigests,
-} from "../../tools/harness/load/pdus.ts";
+import { type Digests, PduCutter, type ReceivedPdu, withDigests } from "../harness/load/pdus.ts";
 
 /** A TCP connection to a portal that sends and receives whole PDUs. */
 

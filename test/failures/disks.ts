@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { exitCode } from "../../tools/endisk/command-line/exit-codes.ts";
+import { exitCode } from "../../tools/exit-codes.ts";
 import { LoopDisk } from "./loop-disk-io.ts";
 import { type Scenario, type Setting, unharmed } from "./scenarios.ts";
 import type { Stage } from "./stage-io.ts";

@@ -10,7 +10,7 @@ import {
   opcode,
   textOf,
   withData,
-} from "../../tools/harness/load/pdus.ts";
+} from "../harness/load/pdus.ts";
 
 /**
  * A program that floods the ports of one brick until its standard input ends. It reads its `Target`

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, rmSync, statfsSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 import { CannotRun } from "./scenarios.ts";
 
 /** An ext4 file system on a loop device, which can be filled or turned read-only. */

@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
-import type { Machines } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import type { Machines } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 import { requireRoot } from "./loop-disk-io.ts";
 import { CannotRun } from "./scenarios.ts";
 

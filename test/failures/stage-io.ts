@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { grainsPerShardRun } from "../../brick/cluster/cluster-state.ts";
 import { grainBytes } from "../../brick/sizes.ts";
 import { votersWanted } from "../../control/planning/voters.ts";
-import { VerifiedLoad } from "../../tools/harness/load/verified-load-io.ts";
-import { type Machines, RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
+import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
+import { type Machines, RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 import type { CopiedBytes, Round } from "./rounds.ts";
 
 /** A cluster of brick processes under verified load, for one scenario. */

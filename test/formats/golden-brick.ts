@@ -1,11 +1,11 @@
 import { randomBytes } from "node:crypto";
 import { memorySecrets } from "../../brick/crypt/testing/memory-secrets.ts";
-import type { Message, Network } from "../../brick/host/host.ts";
-import { Prng } from "../../brick/host/prng.ts";
-import { openRealHost } from "../../brick/machine/host-io.ts";
+import { openRealPlatform } from "../../brick/platform/linux/platform-io.ts";
+import type { Message, Network } from "../../brick/platform/platform.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
 import { type BrickNode, type NodeOptions, openBrickNode } from "../../control/node/brick-node.ts";
-import { noSiteNetwork } from "../sim/host/no-site-network.ts";
+import { noSiteNetwork } from "../sim/platform/no-site-network.ts";
 
 /** The one-brick cluster whose data folder is kept as a reference for the on-disk formats. */
 
@@ -45,8 +45,8 @@ export async function openGolden(
   more: Partial<NodeOptions> = {},
 ): Promise<BrickNode> {
   const network = loopback();
-  const host = await openRealHost({ dataFolder, network, log: () => {} });
-  return openBrickNode(host, {
+  const platform = await openRealPlatform({ dataFolder, network, log: () => {} });
+  return openBrickNode(platform, {
     siteNetwork: noSiteNetwork,
     self: identity.brick,
     capacityBytes: 16 * MiB,
@@ -56,8 +56,8 @@ export async function openGolden(
     bootstrap: { shardCount: 2, shardSpan: 2 },
     keys: { masterKey, secrets: memorySecrets(), random: (bytes) => randomBytes(bytes) },
     inquiries: { ask: () => Promise.resolve(null), onQuestion: () => {} },
-    restart: () => host.crash("it has no peers, so it cannot be an older copy"),
-    refuse: (why) => host.crash(why),
+    restart: () => platform.crash("it has no peers, so it cannot be an older copy"),
+    refuse: (why) => platform.crash(why),
     onStoreOpen: (boot) => {
       network.boot = boot;
     },

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { linkMessages, sendLinkMessage } from "../../brick/mirror/link/link-messages.ts";
-import { packetsOf } from "../../brick/mirror/link/testing/link-ends.ts";
+import { packetsOf } from "../testing/mirror/link-ends.ts";
 
 /** Golden bytes of the link between sites. The key is the bytes 0 to 31, and the code is (8, 3). */
 

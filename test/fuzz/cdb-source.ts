@@ -1,4 +1,4 @@
-import type { Prng } from "../../brick/host/prng.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import { blockBytes } from "../../iscsi/scsi/cdb.ts";
 import type { CommandRow } from "../../iscsi/scsi/command.ts";
 import { commandRows } from "../../iscsi/scsi/command-table.ts";

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import type { Prng } from "../../brick/host/prng.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import type { TextPair } from "../../iscsi/wire/text-keys.ts";
 
 /** The initiator's side of CHAP (RFC 1994, RFC 7143 §12.1.3), independent of the target's code. */

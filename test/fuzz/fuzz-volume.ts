@@ -1,5 +1,5 @@
-import type { Prng } from "../../brick/host/prng.ts";
 import type { UnitChange } from "../../brick/logical-unit/unit-changes.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import type {
   UnitChanged,
   VolumeAllocation,

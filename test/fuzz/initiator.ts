@@ -1,4 +1,4 @@
-import type { Prng } from "../../brick/host/prng.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import {
   dataOut as dataOutLayout,
   encode,

@@ -1,4 +1,4 @@
-import type { Prng } from "../../brick/host/prng.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import { blockBytes } from "../../iscsi/scsi/cdb.ts";
 import { sendCommand, sendPing } from "./exchanges.ts";
 import { type CommandEnd, Initiator } from "./initiator.ts";

@@ -1,4 +1,4 @@
-import type { Prng } from "../../brick/host/prng.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import { connectionLost, receiveChunk } from "../../iscsi/connection.ts";
 import { admitTasks } from "../../iscsi/session/scsi-task.ts";
 import type { Connection } from "../../iscsi/session/session-state.ts";

@@ -1,4 +1,4 @@
-import type { Prng } from "../../brick/host/prng.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import { headerBytes, type WirePdu } from "./wire.ts";
 
 /** Corrupts a copy of a PDU in one or a few places. */

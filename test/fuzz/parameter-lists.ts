@@ -1,4 +1,4 @@
-import type { Prng } from "../../brick/host/prng.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import { blockBytes } from "../../iscsi/scsi/cdb.ts";
 import type { LogicalUnit } from "../../iscsi/scsi/logical-unit.ts";
 import { encodeTransportId } from "../../iscsi/scsi/transport-id.ts";

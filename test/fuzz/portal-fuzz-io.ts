@@ -1,6 +1,6 @@
 import { monitorEventLoopDelay } from "node:perf_hooks";
-import { Prng } from "../../brick/host/prng.ts";
 import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { type Portal, startPortal } from "../../iscsi/portal.ts";
 import { makeLogicalUnit } from "../../iscsi/scsi/logical-unit.ts";
 import { TestAuthority } from "../../iscsi/testing/authority.ts";

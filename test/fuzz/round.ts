@@ -1,5 +1,5 @@
-import { Prng } from "../../brick/host/prng.ts";
 import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { checkIdle, openConnection } from "../../iscsi/connection.ts";
 import { loginTimeoutMs, pingAfterIdleMs } from "../../iscsi/wire/limits.ts";
 import { Coverage } from "./coverage.ts";

@@ -1,5 +1,5 @@
 import net from "node:net";
-import type { Prng } from "../../brick/host/prng.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import { ConnectionCheck } from "./connection-check.ts";
 import type { Coverage } from "./coverage.ts";
 import type { Initiator } from "./initiator.ts";

@@ -1,4 +1,4 @@
-import type { Prng } from "../../brick/host/prng.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import { mutate } from "./mutate.ts";
 import { type Digests, type WirePdu, wireBytes } from "./wire.ts";
 

@@ -1,5 +1,5 @@
-import type { Prng } from "../../brick/host/prng.ts";
 import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import { followAuthority } from "../../iscsi/follow-authority.ts";
 import type { Proof } from "../../iscsi/login/authority.ts";
 import { type LogicalUnit, makeLogicalUnit } from "../../iscsi/scsi/logical-unit.ts";

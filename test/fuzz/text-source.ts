@@ -1,4 +1,4 @@
-import type { Prng } from "../../brick/host/prng.ts";
+import type { Prng } from "../../brick/platform/prng.ts";
 import { loginKeys } from "../../iscsi/login/login-keys.ts";
 import type { TextPair } from "../../iscsi/wire/text-keys.ts";
 

@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /**
  * Lists and runs the tests of `iscsi-test-cu`, libiscsi's suite for SCSI targets. Each test runs in

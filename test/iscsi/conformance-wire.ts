@@ -1,5 +1,5 @@
 import { connect, createServer, type Socket } from "node:net";
-import { headerBytes, PduCutter } from "../../tools/harness/load/pdus.ts";
+import { headerBytes, PduCutter } from "../harness/load/pdus.ts";
 
 /** A proxy between an initiator and a portal that records the PDUs. */
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
 import { examine, testNames, type Verdict } from "./conformance-examiner.ts";
 import { openWire } from "./conformance-wire.ts";
 

@@ -4,7 +4,7 @@ import { type Portal, startPortal } from "../../iscsi/portal.ts";
 import { connectionLimitsDefault } from "../../iscsi/session/connection-limits.ts";
 import { TestAuthority } from "../../iscsi/testing/authority.ts";
 import { MemoryVolume, memoryDirectory } from "../../iscsi/testing/memory-volume.ts";
-import { Initiator } from "../../tools/harness/load/initiator-io.ts";
+import { Initiator } from "../harness/load/initiator-io.ts";
 
 /** Opens a portal with many volumes. A hypervisor logs in to hundreds of them at once. */
 

@@ -6,7 +6,7 @@ import { openAuthority } from "../../iscsi/login/open-authority.ts";
 import { startPortal } from "../../iscsi/portal.ts";
 import { TestAuthority } from "../../iscsi/testing/authority.ts";
 import { MemoryVolume, memoryDirectory } from "../../iscsi/testing/memory-volume.ts";
-import { Initiator } from "../../tools/harness/load/initiator-io.ts";
+import { Initiator } from "../harness/load/initiator-io.ts";
 
 /** Common initiators against the target. Tests are skipped if a program is not installed. */
 

@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /** A Linux guest under QEMU without acceleration, which runs scenarios from test/kernel/guest/. */
 

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, type TestContext, test } from "node:test";
 import { writePrivateFile } from "../../control/api/api-secret-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
-import { RealSites } from "../../tools/harness/real-sites-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
+import { RealSites } from "../harness/real-sites-io.ts";
 import { buildGuest, type Guest, type GuestRun, runGuest } from "./guest-io.ts";
 
 /** The Linux kernel's initiator, in a guest, against portals of real clusters. */

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { outputOf, runProgram } from "../../tools/endisk/system/run-program-io.ts";
+import { outputOf, runProgram } from "../../tools/linux/run-program-io.ts";
 import { Lab } from "../operators/machines-io.ts";
 import { root } from "../tiers/tiers.ts";
 import { type Container, imageIn } from "./containers-io.ts";

@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { outputOf, runProgram } from "../../tools/endisk/system/run-program-io.ts";
+import { outputOf, runProgram } from "../../tools/linux/run-program-io.ts";
 import { buildImage } from "../../tools/packaging/image.ts";
 import type { Lab } from "../operators/machines-io.ts";
 import { until } from "./control-plane-io.ts";

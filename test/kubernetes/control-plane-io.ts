@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type ProgramOptions, runProgram } from "../../tools/endisk/system/run-program-io.ts";
+import { type ProgramOptions, runProgram } from "../../tools/linux/run-program-io.ts";
 import type { Lab } from "../operators/machines-io.ts";
 import { condaFolder } from "../tiers/tiers.ts";
 

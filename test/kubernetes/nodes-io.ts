@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
-import { runProgram } from "../../tools/endisk/system/run-program-io.ts";
+import { runProgram } from "../../tools/linux/run-program-io.ts";
 import { writeFile } from "../../tools/packaging/program-tree.ts";
 import { debianRoot } from "../operators/debian-root-io.ts";
 import { emulatorArgs } from "../operators/host-io.ts";

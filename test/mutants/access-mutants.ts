@@ -5,7 +5,7 @@ export const accessMutants: readonly Mutant[] = [
   ...inFile("control/api/http/roles.slow.test.ts", [
     {
       name: "access: an operator counts as an admin",
-      file: "brick/cluster/accounts.ts",
+      file: "brick/cluster/records/accounts.ts",
       text: "roles.indexOf(held) >= roles.indexOf(needed)",
       instead: 'held !== "viewer" || needed === "viewer"',
       scenario: "every route admits exactly the roles that the policy names, and audits the others",
@@ -32,7 +32,7 @@ export const accessMutants: readonly Mutant[] = [
       scenario: "the audit log says who did what, and neither it nor a refusal shows a secret",
     },
   ]),
-  ...inFile("tools/endisk/attach/attach-volume.test.ts", [
+  ...inFile("tools/linux/attach/attach-volume.test.ts", [
     {
       name: "access: a host attaches without proving its token",
       file: "control/api/hosts/attaching.ts",
@@ -41,52 +41,52 @@ export const accessMutants: readonly Mutant[] = [
       scenario: "a wrong token, or one for another volume, is refused and leaves nothing behind",
     },
   ]),
-  ...inFile("control/state/account-commands.test.ts", [
+  ...inFile("control/state/accounts/account-commands.test.ts", [
     {
       name: "access: the tokens of a revoked token live on",
-      file: "control/state/credential-commands.ts",
+      file: "control/state/hosts/credential-commands.ts",
       text: 'token.role === "admin" && hasMaker(token)',
       instead: 'token.role === "admin"',
       scenario: "tokens and links end with their maker, and so does all that was made with them",
     },
     {
       name: "access: the tokens of a demoted admin live on",
-      file: "control/state/account-commands.ts",
+      file: "control/state/accounts/account-commands.ts",
       text: "withoutOrphanedCredentials(withAccounts(state, { users }))",
       instead: "withAccounts(state, { users })",
       scenario: "tokens and links end with their maker, and so does all that was made with them",
     },
     {
       name: "access: a request in flight outlasts a demotion",
-      file: "control/state/credential-commands.ts",
+      file: "control/state/hosts/credential-commands.ts",
       text: "if (maker === undefined || adminsOf",
       instead: "if (maker !== null || adminsOf",
       scenario: "a request of an admin who was demoted meanwhile hands out nothing",
     },
     {
       name: "access: a used join token lives on",
-      file: "control/state/credential-commands.ts",
+      file: "control/state/hosts/credential-commands.ts",
       text: '.filter(({ status }) => status === "joining")',
       instead: "",
       scenario: "a used join token serves retries only until its brick starts, or is removed",
     },
     {
       name: "access: a link takes over an existing user",
-      file: "control/state/account-commands.ts",
+      file: "control/state/accounts/account-commands.ts",
       text: "link.user === undefined && known !== undefined",
       instead: 'known?.role === "admin"',
       scenario: "a link is for a new user, or for the one user that it names, whose role stays",
     },
     {
       name: "access: a replaced password still opens a session",
-      file: "control/state/account-commands.ts",
+      file: "control/state/accounts/account-commands.ts",
       text: "own(users, user)?.password.salt !== salt",
       instead: "own(users, user) === undefined",
       scenario:
         "a password that is reset while it is being checked opens no session, and sets no password",
     },
   ]),
-  ...inFile("test/sim/audit-log.test.ts", [
+  ...inFile("test/sim/api/audit-log.test.ts", [
     {
       name: "access: an audit entry is not copied before the reply",
       file: "control/audit/audit-log.ts",

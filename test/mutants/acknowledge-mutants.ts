@@ -13,9 +13,9 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
   {
     name: "a primary does not wait for its own flush",
     file: "brick/map/replica/primary.ts",
-    text: "  journalEntry(replica, entry, facts.commitOp, () => {\n",
+    text: "  journalEntry(replica, entry, metadata.commitOp, () => {\n",
     instead:
-      "  role.durableOp = entry.op;\n  advanceCommit(replica, role);\n  journalEntry(replica, entry, facts.commitOp, () => {\n",
+      "  role.durableOp = entry.op;\n  advanceCommit(replica, role);\n  journalEntry(replica, entry, metadata.commitOp, () => {\n",
     scenario: "a primary without backup replicas acknowledges a write once its log is flushed",
   },
   {
@@ -79,15 +79,15 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
   {
     name: "a candidate is not told which operations were applied before",
     file: "brick/map/replica/backup-replica.ts",
-    text: "  facts.windows = payload.windows;\n",
+    text: "  metadata.windows = payload.windows;\n",
     instead: "",
     scenario: "a newly joined replica that becomes primary does not reapply a retried operation",
   },
   {
     name: "the applied operations are not in the checkpoint",
     file: "brick/map/replica/replica-metadata.ts",
-    text: "encodeMetadata(shard, facts, 0, facts.windows, checkpoint)",
-    instead: "encodeMetadata(shard, facts, 0, null, checkpoint)",
+    text: "encodeMetadata(shard, metadata, 0, metadata.windows, checkpoint)",
+    instead: "encodeMetadata(shard, metadata, 0, null, checkpoint)",
     scenario: "retried operations are not reapplied after all bricks lost power",
   },
   {
@@ -123,7 +123,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
   {
     name: "a new primary answers look-ups before it has committed the entries it took over",
     file: "brick/map/replica/look-up.ts",
-    text: "return replica.facts.commitOp >= role.startOp;",
+    text: "return replica.metadata.commitOp >= role.startOp;",
     instead: "return true;",
     scenario: "a new primary serves no read before it has all acknowledged writes",
   },

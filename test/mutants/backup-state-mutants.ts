@@ -2,17 +2,17 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each of them lets the cluster lose a backup, or makes one that is not what it should be. */
 export const backupStateMutants: readonly Mutant[] = [
-  ...inFile("control/state/backup-commands.test.ts", [
+  ...inFile("control/state/backups/backup-commands.test.ts", [
     {
       name: "a snapshot can be deleted while it is being backed up",
-      file: "control/state/snapshot-commands.ts",
+      file: "control/state/snapshots/snapshot-commands.ts",
       text: "const isRead = runReading(state, id) !== undefined;",
       instead: "const isRead = false;",
       scenario: "a snapshot cannot be deleted during its backup, and is kept afterwards if locked",
     },
     {
       name: "a cancelled backup is reported as failed",
-      file: "control/state/backup-commands.ts",
+      file: "control/state/backups/backup-commands.ts",
       text: 'command.isCancelled === true ? "" : run.fault;',
       instead: "run.fault;",
       scenario:
@@ -20,14 +20,14 @@ export const backupStateMutants: readonly Mutant[] = [
     },
     {
       name: "the snapshot that the next backup compares with is deleted",
-      file: "control/state/backup-snapshots.ts",
+      file: "control/state/backups/backup-snapshots.ts",
       text: "[...Object.values(backupRuns), ...backedUp]",
       instead: "[...Object.values(backupRuns)]",
       scenario: "a backup's snapshot is kept until each of its volumes has a newer backup",
     },
     {
       name: "an encrypted volume is backed up to a repository that is not encrypted",
-      file: "control/state/backup-commands.ts",
+      file: "control/state/backups/backup-commands.ts",
       text: "if (volume.keyDomain === undefined || repository.isEncrypted) continue;",
       instead: "if (volume.keyDomain === undefined || repository !== undefined) continue;",
       scenario: "an encrypted volume is backed up to encrypted repositories only",
@@ -49,7 +49,7 @@ export const backupStateMutants: readonly Mutant[] = [
       scenario: "no run begins while its volumes are being backed up to that repository",
     },
   ]),
-  ...inFile("test/sim/backups.test.ts", [
+  ...inFile("test/sim/backups/backups.test.ts", [
     {
       name: "a backup has what was written after the command was answered",
       file: "control/api/backups/backups.ts",
@@ -70,7 +70,7 @@ export const backupStateMutants: readonly Mutant[] = [
       name: "a run is begun again while the news of its end is on the way",
       file: "control/backup/run-backups.ts",
       text: "untilMs: Number.POSITIVE_INFINITY }",
-      instead: "untilMs: this.#deps.host.clock.nowMs() + 1 }",
+      instead: "untilMs: this.#deps.platform.clock.nowMs() + 1 }",
       scenario: "a backup runs once, even if the cluster state is slow to record its completion",
     },
   ]),

@@ -2,19 +2,19 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant breaks one rule of which code a volume may have, or of where its fragments go. */
 export const codeRuleMutants: readonly Mutant[] = [
-  ...inFile("brick/cluster/placement.test.ts", [
+  ...inFile("brick/cluster/placement/placement.test.ts", [
     {
       name: "repair leaves the window of a chunk's holders",
-      file: "brick/cluster/placement.ts",
+      file: "brick/cluster/placement/placement.ts",
       text: "earliestPlace(holders) ?? ringPlaceOf(best.number)",
       instead: "ringPlaceOf(best.number)",
       scenario: "chunks that are placed by key, and then repaired, stay on neighbouring bricks",
     },
   ]),
-  ...inFile("control/health/coding.test.ts", [
+  ...inFile("control/health/volumes/coding.test.ts", [
     {
       name: "--wait believes the counts from before its request",
-      file: "control/health/coding.ts",
+      file: "control/health/volumes/coding.ts",
       text: "counted: isComplete,",
       instead: "counted: true,",
       scenario: "counts from before a request to code everything do not say that it is done",
@@ -29,13 +29,13 @@ export const codeRuleMutants: readonly Mutant[] = [
     },
     {
       name: "status does not say that a lost fragment has nowhere to go",
-      file: "control/health/copy-limit.ts",
+      file: "control/health/volumes/copy-limit.ts",
       text: "return fragmentLimit(state);",
       instead: "return fragmentLimit(state) && null;",
       scenario: "status asks for a brick when a lost fragment has nowhere to go",
     },
   ]),
-  ...inFile("control/state/volume-codes.test.ts", [
+  ...inFile("control/state/volumes/volume-codes.test.ts", [
     {
       name: "one failure domain gets m + 1 fragments",
       file: "brick/cluster/volume-codes.ts",
@@ -46,7 +46,7 @@ export const codeRuleMutants: readonly Mutant[] = [
     },
     {
       name: "a drain leaves too few bricks for a code",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: "uncarriedVolumes(after);",
       instead: "uncarriedVolumes(state);",
       scenario: "a drain that would leave too few bricks for a code is refused",

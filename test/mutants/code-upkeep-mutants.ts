@@ -8,7 +8,7 @@ const atRest = "a 4+2 volume with snapshots takes 1.6 times its data, and upkeep
 
 /** Each mutant breaks one rule of coding cold data, or of keeping their fragments. */
 export const codeUpkeepMutants: readonly Mutant[] = [
-  ...inFile("test/sim/codes.test.ts", [
+  ...inFile("test/sim/volumes/codes.test.ts", [
     {
       name: "coding: grains that only snapshots have are skipped",
       file: "brick/upkeep/rewrite/coder.ts",
@@ -67,7 +67,7 @@ export const codeUpkeepMutants: readonly Mutant[] = [
       scenario: "data go from code to code and back to copies",
     },
   ]),
-  ...inFile("test/sim/code-upkeep.test.ts", [
+  ...inFile("test/sim/volumes/code-upkeep.test.ts", [
     {
       name: "coding: marks omit parity",
       file: "brick/upkeep/gc/mark-walk.ts",

@@ -74,7 +74,7 @@ export const codedReadMutants: readonly Mutant[] = [
       scenario: "a frame that is too long, wants a large window or is damaged gives nothing",
     },
   ]),
-  ...inFile("test/sim/compression.test.ts", [
+  ...inFile("test/sim/volumes/compression.test.ts", [
     {
       name: "compression: the cache confuses a compressed chunk with its stored bytes",
       file: "brick/volume/gateway/chunk-sources.ts",

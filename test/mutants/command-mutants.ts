@@ -14,7 +14,7 @@ export const commandMutants: readonly Mutant[] = [
   ...inFile("control/state/any-command.slow.test.ts", [
     {
       name: "a reservation without a type is proposed",
-      file: "control/state/unit-change-schema.ts",
+      file: "control/state/hosts/unit-change-schema.ts",
       text: "reservation !== null ||",
       instead: "reservation !== undefined ||",
       scenario: "a command with any edge value either fails validation or applies without error",
@@ -34,12 +34,12 @@ export const commandMutants: readonly Mutant[] = [
     {
       name: "a failed snapshot stops every brick",
       file: "control/raft/raft-driver.ts",
-      text: "    } catch (reason) {\n      host.log(",
-      instead: "    } catch (reason) {\n      host.crash(reason);\n      host.log(",
+      text: "    } catch (reason) {\n      platform.log(",
+      instead: "    } catch (reason) {\n      platform.crash(reason);\n      platform.log(",
       scenario: "a brick that cannot make a snapshot keeps running and keeps its log",
     },
   ]),
-  ...inFile("test/sim/skipped-entry.test.ts", [
+  ...inFile("test/sim/bricks/skipped-entry.test.ts", [
     {
       name: "an unreadable committed entry stops every brick",
       file: "control/state/committed-entry.ts",

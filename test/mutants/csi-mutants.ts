@@ -38,7 +38,7 @@ export const csiMutants: readonly Mutant[] = [
     },
     {
       name: "csi: an undeleted volume admits the node that was unpublished meanwhile",
-      file: "control/state/deletion-commands.ts",
+      file: "control/state/volumes/deletion-commands.ts",
       text: "([, { secret }]) => secret === undefined",
       instead: "() => true",
       scenario: "a publication does not return with a volume that an admin has undeleted",
@@ -47,7 +47,7 @@ export const csiMutants: readonly Mutant[] = [
   ...inFile("test/csi/interrupted.test.ts", [
     {
       name: "csi: the access version of an allow or deny is ignored",
-      file: "control/state/access-commands.ts",
+      file: "control/state/hosts/access-commands.ts",
       text: "if (ifAccessVersion === accessVersion) return null;",
       instead: "return null;",
       scenario: "a late unpublish does not end the node's next publication",

@@ -48,23 +48,23 @@ export const cutMutants: readonly Mutant[] = [
     },
     {
       name: "a second try goes on with the shards that the first one has cut",
-      file: "control/state/snapshot-commands.ts",
+      file: "control/state/snapshots/snapshot-commands.ts",
       text: 'if (!("by" in known)) return',
       instead: 'if (!("by" in known) || known.by.boot === by.boot) return',
       scenario: taker,
     },
   ]),
-  ...inFile("control/state/snapshot-commands.test.ts", [
+  ...inFile("control/state/snapshots/snapshot-commands.test.ts", [
     {
       name: "the end of an earlier try makes the next one a snapshot",
-      file: "control/state/snapshot-commands.ts",
+      file: "control/state/snapshots/snapshot-commands.ts",
       text: "its !== (generation ?? its);",
       instead: "its !== (generation && its);",
       scenario: "taking a snapshot is idempotent by id, and a retry supersedes a pending attempt",
     },
     {
       name: "two snapshots cut a volume at the same time",
-      file: "control/state/snapshot-commands.ts",
+      file: "control/state/snapshots/snapshot-commands.ts",
       text: "  if (isBeingCut) return",
       instead: "  if (isBeingCut && name === uuid) return",
       scenario: "a volume has one pending snapshot at a time, and an aborted one leaves nothing",
@@ -132,7 +132,7 @@ export const cutMutants: readonly Mutant[] = [
       scenario: "a brick stops serving a volume that it handed over, even if its state is stale",
     },
   ]),
-  ...inFile("test/sim/snapshots.test.ts", [
+  ...inFile("test/sim/snapshots/snapshots.test.ts", [
     {
       name: "a volume that was rolled back keeps its old gateway",
       file: "brick/volume/attach/attachments.ts",
@@ -149,7 +149,7 @@ export const cutMutants: readonly Mutant[] = [
       scenario: goneBack,
     },
   ]),
-  ...inFile("test/sim/repair.test.ts", [
+  ...inFile("test/sim/upkeep/repair.test.ts", [
     {
       name: "repair ignores what only snapshots hold",
       file: "brick/upkeep/repair/repair.ts",

@@ -13,7 +13,7 @@ export const deletionMutants: readonly Mutant[] = [
       scenario: "an interrupted volume delete leaves the volume in place or restorable",
     },
   ]),
-  ...inFile("test/sim/deleted-volumes.test.ts", [
+  ...inFile("test/sim/volumes/deleted-volumes.test.ts", [
     {
       name: "the data of a deleted volume is garbage at once",
       file: "brick/cluster/branches.ts",
@@ -23,46 +23,46 @@ export const deletionMutants: readonly Mutant[] = [
     },
     {
       name: "deleted volumes are kept while writes are refused",
-      file: "control/state/deletion-commands.ts",
+      file: "control/state/volumes/deletion-commands.ts",
       text: "if (oldest.length === 0 || !isShortOfSpace(state)) return [];",
       instead: "if (oldest.length === 0 || isShortOfSpace(state)) return [];",
       scenario: "deleted volumes are destroyed before a write is refused for lack of space",
     },
   ]),
-  ...inFile("control/state/deletion-commands.test.ts", [
+  ...inFile("control/state/volumes/deletion-commands.test.ts", [
     {
       name: "QEMU reconnects with a new ISID to the next volume",
-      file: "control/state/deletion-commands.ts",
+      file: "control/state/volumes/deletion-commands.ts",
       text: "  return areRandom && initiatorNameOf(lostPort) === initiatorNameOf(port);",
       instead: "  return areRandom && lostPort === port;",
       scenario: "a new random ISID does not let a deleted volume's initiator reach its namesake",
     },
     {
       name: "a restored volume is served under its old epoch",
-      file: "control/state/deletion-commands.ts",
+      file: "control/state/volumes/deletion-commands.ts",
       text: "[uuid]: { ...attachment, epoch } };",
       instead: "[uuid]: { ...attachment } };",
       scenario: "an undeleted volume returns to its last gateway, with a new attachment epoch",
     },
     {
       name: "a volume is destroyed because bricks reboot",
-      file: "control/state/free-space.ts",
+      file: "control/state/bricks/free-space.ts",
       text: "filter((brick) => isLasting(brick));",
       instead: 'filter((brick) => isLasting(brick) && brick.status === "up");',
       scenario: "the oldest deleted volume is destroyed early only if running bricks lack space",
     },
     {
       name: "a restored volume admits initiators that were removed meanwhile",
-      file: "control/state/access-commands.ts",
+      file: "control/state/hosts/access-commands.ts",
       text: "const { [name]: _right, ...access } = volume.access;",
       instead: "const { access } = volume;",
       scenario: "restoring a volume does not bring back access that was revoked meanwhile",
     },
   ]),
-  ...inFile("control/state/access.test.ts", [
+  ...inFile("control/state/hosts/access.test.ts", [
     {
       name: "a volume without allowed initiators is open to all",
-      file: "control/state/access.ts",
+      file: "control/state/hosts/access.ts",
       text: "(isNamed || volume.loopback)",
       instead: "(isNamed || Object.keys(volume.access).length === 0)",
       scenario: "removing the last host from a volume's access list does not open it to others",

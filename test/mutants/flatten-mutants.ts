@@ -33,17 +33,17 @@ const merging = inFile("brick/map/merged-records.test.ts", [
 ]);
 
 const everyList = "snapshots, pending snapshots, journals and deleted volumes are flattened, too";
-const deciding = inFile("control/state/flatten-commands.test.ts", [
+const deciding = inFile("control/state/snapshots/flatten-commands.test.ts", [
   {
     name: "flattening: origins are replaced before the last shard is done",
-    file: "control/state/flatten-commands.ts",
+    file: "control/state/snapshots/flatten-commands.ts",
     text: "if (shardsLeft.length > 0) {",
     instead: "if (shardsLeft.length > 1) {",
     scenario: "origins are replaced once every shard has reported, and not before",
   },
   {
     name: "flattening: a pending snapshot keeps the old origins",
-    file: "control/state/flatten-commands.ts",
+    file: "control/state/snapshots/flatten-commands.ts",
     text: "    cuts: withEach(state.cuts, withParts),\n",
     instead: "",
     scenario: everyList,
@@ -57,7 +57,7 @@ const deciding = inFile("control/state/flatten-commands.test.ts", [
   },
   {
     name: "flattening: lost data are forgotten",
-    file: "control/state/flatten-commands.ts",
+    file: "control/state/snapshots/flatten-commands.ts",
     text: "hasLosses ? withAuditDue(after) : after",
     instead: "after",
     scenario: "lost data are audited again after a flattening",
@@ -65,7 +65,7 @@ const deciding = inFile("control/state/flatten-commands.test.ts", [
 ]);
 
 const backup = "a backup reads on through a flattening, and finds no more changes because of it";
-const walking = inFile("test/sim/flatten.test.ts", [
+const walking = inFile("test/sim/snapshots/flatten.test.ts", [
   {
     name: "flattening: a snapshot is read through origins that were replaced",
     file: "brick/map/replica/snapshot-lookup.ts",

@@ -36,7 +36,7 @@ export const grantMutants: readonly Mutant[] = [
     },
     {
       name: "grants: deny only takes the host off the list",
-      file: "control/state/access-commands.ts",
+      file: "control/state/hosts/access-commands.ts",
       text: "fenced(withAccess(state, volume, access), volume, initiator)",
       instead: "withAccess(state, volume, access)",
       scenario: "nothing lands after a deny while a portal or gateway is frozen, cut off or slow",
@@ -50,7 +50,7 @@ export const grantMutants: readonly Mutant[] = [
     },
     {
       name: "grants: a deny aborts the commands of other hosts",
-      file: "control/state/access-commands.ts",
+      file: "control/state/hosts/access-commands.ts",
       text: "isShared ? host : null",
       instead: "null",
       scenario: limited,
@@ -139,7 +139,7 @@ export const grantMutants: readonly Mutant[] = [
     },
     {
       name: "grants: a rotation forgets the secrets of grants",
-      file: "control/state/secret-commands.ts",
+      file: "control/state/bricks/secret-commands.ts",
       text: "    grantsToReseal(state).length > 0 ||\n",
       instead: "",
       scenario: "secrets of grants survive a rotation, and so do sessions",
@@ -152,17 +152,17 @@ export const grantMutants: readonly Mutant[] = [
       scenario: "the failing logins of a fenced host do not delay those to its other volumes",
     },
   ]),
-  ...inFile("control/state/access-commands.test.ts", [
+  ...inFile("control/state/hosts/access-commands.test.ts", [
     {
       name: "grants: a restored volume loses the terms of its grants",
-      file: "control/state/deletion-commands.ts",
+      file: "control/state/volumes/deletion-commands.ts",
       text: "{ ...grant, lun:",
       instead: "{ lun:",
       scenario: "an exclusive grant keeps everybody else out, also after its volume was restored",
     },
     {
       name: "grants: another project's host record stands for a grant",
-      file: "control/state/access.ts",
+      file: "control/state/hosts/access.ts",
       text: " && access[name].secret === undefined",
       instead: "",
       scenario:

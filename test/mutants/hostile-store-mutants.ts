@@ -150,7 +150,7 @@ export const hostileStoreMutants: readonly Mutant[] = [
         "a run does not resume from the checkpoint of another snapshot that had the same id",
     },
   ]),
-  ...inFile("test/sim/hostile-stores.test.ts", [
+  ...inFile("test/sim/backups/hostile-stores.test.ts", [
     {
       name: "a backup that a verification did not see counts as checked",
       file: "brick/backup/verify.ts",

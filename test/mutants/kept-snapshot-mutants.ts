@@ -2,7 +2,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant harms a snapshot that outlives its volume, or a clone: docs/guides/snapshots.md. */
 export const keptSnapshotMutants: readonly Mutant[] = [
-  ...inFile("test/sim/kept-snapshots.test.ts", [
+  ...inFile("test/sim/snapshots/kept-snapshots.test.ts", [
     {
       name: "the key of kept snapshots is destroyed with their volume",
       file: "brick/crypt/key-domains.ts",
@@ -19,37 +19,37 @@ export const keptSnapshotMutants: readonly Mutant[] = [
     },
     {
       name: "kept snapshots keep all data of their volume",
-      file: "control/state/deletion-commands.ts",
+      file: "control/state/volumes/deletion-commands.ts",
       text: "{ ...rest, branch, origins: [], access",
       instead: "{ ...rest, access",
       scenario: "deleting the last kept snapshot destroys the key before it answers, and frees all",
     },
     {
       name: "every project sees kept snapshots",
-      file: "control/state/project-scope.ts",
+      file: "control/state/projects/project-scope.ts",
       text: "kept(state.destroyed, isOwn)",
       instead: "state.destroyed",
       scenario:
         "kept snapshots are found by id and uuid, by their project only, and never as a namesake",
     },
   ]),
-  ...inFile("control/state/kept-snapshots.test.ts", [
+  ...inFile("control/state/snapshots/kept-snapshots.test.ts", [
     {
       name: "kept snapshots go when their deleted volume expires",
-      file: "control/state/deletion-commands.ts",
+      file: "control/state/volumes/deletion-commands.ts",
       text: "record!.keepSnapshots ?? isKeeping;",
       instead: "isKeeping;",
       scenario: "a locked snapshot outlives its volume, however that is destroyed later",
     },
     {
       name: "a clone of the present begins at an attempt that was given up",
-      file: "control/state/clone-commands.ts",
+      file: "control/state/snapshots/clone-commands.ts",
       text: "?.generation !== from.generation) return null;",
       instead: " === undefined) return null;",
       scenario: "only the latest attempt at a pending snapshot becomes a clone",
     },
   ]),
-  ...inFile("test/sim/clone-options.test.ts", [
+  ...inFile("test/sim/snapshots/clone-options.test.ts", [
     {
       name: "a refused clone of the present leaves its pending snapshot",
       file: "brick/volume/attach/snapshot-taker.ts",

@@ -2,7 +2,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant breaks one rule of limits, quotas of used space, or fair shares. */
 export const limitMutants: readonly Mutant[] = [
-  ...inFile("test/sim/limits.test.ts", [
+  ...inFile("test/sim/projects/limits.test.ts", [
     {
       name: "a limit holds only for the gateway's own portal",
       file: "brick/volume/forward/forward-service.ts",
@@ -55,7 +55,7 @@ export const limitMutants: readonly Mutant[] = [
       scenario: "when the volume moves, waiting commands end and the limit moves with it",
     },
   ]),
-  ...inFile("test/sim/limits.test.ts", [
+  ...inFile("test/sim/projects/limits.test.ts", [
     {
       name: "a write that waits holds back the low-water mark of all volumes",
       file: "brick/volume/forward/forward-client.ts",
@@ -64,7 +64,7 @@ export const limitMutants: readonly Mutant[] = [
       scenario: "a write that waits does not hold back another volume's low-water mark",
     },
   ]),
-  ...inFile("test/sim/project-shares.test.ts", [
+  ...inFile("test/sim/projects/project-shares.test.ts", [
     {
       name: "each brick gives a project its whole limit",
       file: "brick/volume/gateway/project-throttles.ts",
@@ -110,10 +110,10 @@ export const limitMutants: readonly Mutant[] = [
       scenario: "while a shard is not counted, used space may rise but not fall",
     },
   ]),
-  ...inFile("control/state/project-shares.test.ts", [
+  ...inFile("control/state/projects/project-shares.test.ts", [
     {
       name: "a brick that is away still earns",
-      file: "control/state/project-shares.ts",
+      file: "control/state/projects/project-shares.ts",
       text: 'brick?.status === "up"',
       instead: "brick",
       scenario: "a brick that runs half the time earns half, and a dead one fades slowly",

@@ -2,10 +2,10 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Bugs by which one machine would hold all copies, or most votes. */
 export const machineMutants: readonly Mutant[] = [
-  ...inFile("test/sim/witness.test.ts", [
+  ...inFile("test/sim/bricks/witness.test.ts", [
     {
       name: "can-stop: data with one copy is overlooked",
-      file: "control/health/stopping.ts",
+      file: "control/health/bricks/stopping.ts",
       text: "    ...dataObstacles(facts, gone),\n",
       instead: "",
       scenario:
@@ -13,7 +13,7 @@ export const machineMutants: readonly Mutant[] = [
     },
     {
       name: "witness: it takes the place of a lost brick",
-      file: "control/state/growth.ts",
+      file: "control/state/bricks/growth.ts",
       text: " && !brick.witness",
       instead: "",
       scenario: "a witness hands the leadership on, offers no portal, and replaces no lost brick",
@@ -85,21 +85,21 @@ export const machineMutants: readonly Mutant[] = [
     },
     {
       name: "machines: repair counts only bricks",
-      file: "brick/cluster/redundancy.ts",
+      file: "brick/cluster/placement/redundancy.ts",
       text: "if (!domainsOf(state).isShared) return false;",
       instead: "if (stayingCount >= copies) return false;",
       scenario: "data written while the other machine was down is copied there when it returns",
     },
     {
       name: "machines: a restart makes a new machine",
-      file: "brick/cluster/machines.ts",
+      file: "brick/cluster/placement/machines.ts",
       text: "before.kernel === kernel || before.name === name",
       instead: "before.kernel === kernel",
       scenario: "a machine that restarts stays one failure domain, and nothing is copied",
     },
     {
       name: "machines: a brick keeps its first machine",
-      file: "brick/cluster/machines.ts",
+      file: "brick/cluster/placement/machines.ts",
       text: "neighbour?.id ?? (isSame ? before.id : kernel)",
       instead: 'before?.id ?? neighbour?.id ?? (isSame ? "" : kernel)',
       scenario: "if a disk moves to the machine with its other copies, the copies are spread again",

@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { Command } from "commander";
 import { compileCache } from "../tiers/jobs.ts";
 import { Findings } from "./findings.ts";
-import type { Mutant } from "./mutant.ts";
+import { literally, type Mutant, mutate } from "./mutant.ts";
 import { mutants } from "./mutants.ts";
 import { type Part, partOf, readPart } from "./parts.ts";
 import { sourcesHash } from "./sources-hash.ts";
@@ -108,10 +108,7 @@ function isCaught(folder: string, mutant: Mutant): boolean {
   const path = join(folder, mutant.file);
   const sound = readFileSync(path, "utf8");
   const startedMs = performance.now();
-  writeFileSync(
-    path,
-    sound.replace(mutant.text, () => mutant.instead),
-  );
+  writeFileSync(path, mutate(sound, mutant));
   const { caughtBy, scenario } = mutant;
   const scenarios = scenario === undefined ? [] : [scenario];
   const { passed } = runTests(folder, { caughtBy, scenarios });
@@ -137,10 +134,6 @@ function runTests(
   });
   const output = `${run.stdout}\n${run.stderr}`.split("\n").slice(-40).join("\n");
   return { passed: run.status === 0, output };
-}
-
-function literally(text: string): string {
-  return text.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&");
 }
 
 function say(line: string): void {

@@ -2,7 +2,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant breaks one rule by which a secondary has what its mirror promises. */
 export const mirrorMutants: readonly Mutant[] = [
-  ...inFile("test/sim/mirror/guarantees.test.ts", [
+  ...inFile("test/sim/mirrors/guarantees.test.ts", [
     {
       name: "mirror: a read returns the data of a write that still waits",
       file: "brick/volume/gateway/gateway-reads.ts",
@@ -85,7 +85,7 @@ export const mirrorMutants: readonly Mutant[] = [
         "a strict mirror answers no write without the secondary, and goes on when it is back",
     },
   ]),
-  ...inFile("test/sim/mirror/stream.test.ts", [
+  ...inFile("test/sim/mirrors/stream.test.ts", [
     {
       name: "mirror: the secondary ignores what a record depends on",
       file: "brick/mirror/record-applier.ts",
@@ -125,7 +125,7 @@ export const mirrorMutants: readonly Mutant[] = [
     },
     {
       name: "mirror: a delayed, older session displaces a newer one",
-      file: "control/state/mirror-commands.ts",
+      file: "control/state/mirrors/mirror-commands.ts",
       text: "session[1] - before.session[1]) <= 0",
       instead: "session[1] - before.session[1]) === 0",
       scenario: "a greeting that comes late does not displace a newer session",
@@ -153,7 +153,7 @@ export const mirrorMutants: readonly Mutant[] = [
       scenario: "each session has a key of its own for its UDP packets, also after a restart",
     },
   ]),
-  ...inFile("test/sim/mirror/resync.test.ts", [
+  ...inFile("test/sim/mirrors/resync.test.ts", [
     {
       name: "mirror: a streaming resync sends its snapshot's data, without the range lock",
       file: "brick/mirror/resync.ts",
@@ -193,43 +193,43 @@ export const mirrorMutants: readonly Mutant[] = [
     },
     {
       name: "mirror: a second resync replaces the recovery snapshot",
-      file: "control/state/mirror-session-commands.ts",
+      file: "control/state/mirrors/mirror-session-commands.ts",
       text: "mirror.isConsistent ? mirror.snapshot : mirror.recovery;",
       instead: "mirror.snapshot;",
       scenario: "a second resync keeps the recovery snapshot of the first",
     },
     {
       name: "mirror: a failover during a resync does not roll back",
-      file: "control/state/mirror-session-commands.ts",
+      file: "control/state/mirrors/mirror-session-commands.ts",
       text: "const recovered = withRecovered(state, mirror, mirror.members);",
       instead: "const recovered = state;",
       scenario: "a failover during a resync goes back to the last consistent state",
     },
     {
       name: "mirror: an operator's snapshot captures an inconsistent secondary",
-      file: "control/state/mirror-rules.ts",
+      file: "control/state/mirrors/mirror-rules.ts",
       text: "volumes[uuid] = recovery.volumes[uuid];",
       instead: "",
       scenario: "an operator's snapshot during a resync has the last consistent state",
     },
     {
       name: "mirror: a journal takes recovery points of an inconsistent secondary",
-      file: "control/state/snapshot-commands.ts",
+      file: "control/state/snapshots/snapshot-commands.ts",
       text: ".filter(([uuid]) => !isInconsistent(state, uuid))",
       instead: "",
       scenario: "a journal takes no recovery point during a resync",
     },
   ]),
-  ...inFile("test/sim/mirror/hostile-site.test.ts", [
+  ...inFile("test/sim/mirrors/hostile-site.test.ts", [
     {
       name: "mirror: a site that may not take over fences the primary by claiming a higher term",
-      file: "control/state/mirror-commands.ts",
+      file: "control/state/mirrors/mirror-commands.ts",
       text: "term > mirror.term && mayTakeOver",
       instead: "term > mirror.term",
       scenario: "a site that may not take over cannot stop the primary, whatever it claims",
     },
   ]),
-  ...inFile("test/sim/mirror/members.test.ts", [
+  ...inFile("test/sim/mirrors/members.test.ts", [
     {
       name: "mirror: a copy does not lock its source in another volume",
       file: "brick/volume/gateway/change.ts",
@@ -238,10 +238,10 @@ export const mirrorMutants: readonly Mutant[] = [
       scenario: "the secondary never has a copy without the write to another volume that it copied",
     },
   ]),
-  ...inFile("test/sim/mirror/failures.test.ts", [
+  ...inFile("test/sim/mirrors/failures.test.ts", [
     {
       name: "mirror: a failover replaces an existing bookmark",
-      file: "control/state/mirror-session-commands.ts",
+      file: "control/state/mirrors/mirror-session-commands.ts",
       text: "bookmark: member.bookmark ?? own",
       instead: "bookmark: own",
       scenario:

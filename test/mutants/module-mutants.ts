@@ -209,7 +209,7 @@ export const moduleMutants: readonly Mutant[] = [
     },
     {
       name: "one copy is always enough",
-      file: "brick/cluster/redundancy.ts",
+      file: "brick/cluster/placement/redundancy.ts",
       text: "return Math.max(1, Math.min(volume.copies, writingCount(state)));",
       instead: "return Math.min(1, writingCount(state));",
       scenario:
@@ -226,49 +226,49 @@ export const moduleMutants: readonly Mutant[] = [
   ...inFile("control/state/cluster-machine.slow.test.ts", [
     {
       name: "a brick is kept for a volume that it served before it restarted",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: "attachments.filter((attachment) => isHeld(state, attachment)).length;",
       instead: "attachments.length;",
       scenario: "a drained brick can be removed despite an attachment from before its restart",
     },
     {
       name: "a brick is removed while it serves a volume",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: "if (held > 0)",
       instead: "if (held < 0)",
       scenario: "a drained brick can be removed despite an attachment from before its restart",
     },
     {
       name: "a view change may start from an outdated view",
-      file: "control/state/shard-commands.ts",
+      file: "control/state/shards/shard-commands.ts",
       text: "  if (shard.view !== command.expect) return",
       instead: "  if (shard.view < command.expect) return",
       scenario: "a view change must name the current view, and may keep only complete replicas",
     },
     {
       name: "an incomplete candidate becomes a member",
-      file: "control/state/shard-commands.ts",
+      file: "control/state/shards/shard-commands.ts",
       text: "    if (shard.members.includes(number) && !isDamaged(shard, number)) continue;\n",
       instead: "    if (holdsReplica(shard, number)) continue;\n",
       scenario: "a view change must name the current view, and may keep only complete replicas",
     },
     {
       name: "a primary is replaced while it may answer",
-      file: "control/state/shard-commands.ts",
+      file: "control/state/shards/shard-commands.ts",
       text: "const oldMayAnswer = isLed(state, shard);",
       instead: "const oldMayAnswer = false;",
       scenario: "a running primary is replaced only after it has stepped down or restarted",
     },
     {
       name: "a shard is recovered although a complete member answers",
-      file: "control/state/shard-commands.ts",
+      file: "control/state/shards/shard-commands.ts",
       text: "  if (live.length > 0) return",
       instead: "  if (live.length < 0) return",
       scenario: "a recovery is refused while a complete replica is up, and starts with one replica",
     },
     {
       name: "an attachment is taken from a gateway that may still serve",
-      file: "control/state/volume-commands.ts",
+      file: "control/state/volumes/volume-commands.ts",
       text: "held !== undefined && mayServe(state, held) &&",
       instead: "held !== undefined && held.epoch < 0 &&",
       scenario:
@@ -276,28 +276,28 @@ export const moduleMutants: readonly Mutant[] = [
     },
     {
       name: "a token lets in any number of bricks",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: "  if (usedBy.length >= uses) {\n",
       instead: "  if (usedBy.includes(uuid)) {\n",
       scenario: "a join token admits one brick, which gets the same number when it retries",
     },
     {
       name: "a brick that retries with a new token leaves its first number behind",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: 'known?.status === "joining" && roleOf(known) === role',
       instead: "known !== undefined && known.number < 0",
       scenario: "a brick whose answer was lost keeps its number when it retries with a new token",
     },
     {
       name: "a brick that truncated its log stays a complete member",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: "const damaged = (command.cut && restarted)",
       instead: "const damaged = (command.cut && !restarted)",
       scenario: "a brick that lost its log's tail is not a complete replica until it has caught up",
     },
     {
       name: "the end of an older boot's lease takes a brick down",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: "in question expired.\n  if (boot !== brick.boot) return otherBoot",
       instead: "in question expired.\n  if (boot < 0) return otherBoot",
       scenario: "a brick is marked down or up only under its current boot number, and only once",
@@ -328,7 +328,7 @@ export const moduleMutants: readonly Mutant[] = [
     },
     {
       name: "a brick that was declared lost returns with its replicas",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: 'if (brick.status === "failed" && !command.discarded) {',
       instead: 'if (brick.status === "failed" && command.boot < 0) {',
       scenario: "a brick down for permanentAfterMs fails, and must discard its replicas to rejoin",
@@ -374,7 +374,7 @@ export const moduleMutants: readonly Mutant[] = [
     },
     {
       name: "the chain of views ends while replicas are missing",
-      file: "control/state/shard-commands.ts",
+      file: "control/state/shards/shard-commands.ts",
       text: "if (next.candidates.length === 0 && next.members.length >= wanted) return [];",
       instead: "if (next.members.length >= Math.min(1, wanted)) return [];",
       scenario: "after any faults, no op is lost and every shard ends up fully replicated",
@@ -397,7 +397,7 @@ export const moduleMutants: readonly Mutant[] = [
     },
     {
       name: "a brick that was away during an epoch sweeps by its marks",
-      file: "control/state/gc-commands.ts",
+      file: "control/state/shards/gc-commands.ts",
       text: ".filter(([number]) => isSteady(state, Number(number)))",
       instead: '.filter(([number]) => number !== "")',
       scenario: "a brick that was down or restarted waits two whole epochs before it sweeps again",
@@ -415,13 +415,13 @@ export const moduleMutants: readonly Mutant[] = [
   ...inFile("brick/upkeep/repair/repair-plan.test.ts", [
     {
       name: "copies on a brick that is down are made again",
-      file: "brick/cluster/redundancy.ts",
+      file: "brick/cluster/placement/redundancy.ts",
       text: 'status === "up" || status === "down" || status === "joining"',
       instead: 'status === "up" || status === "joining"',
       scenario: "copies on a brick that is down or joining are not repaired",
     },
   ]),
-  ...inFile("test/sim/repair.test.ts", [
+  ...inFile("test/sim/upkeep/repair.test.ts", [
     {
       name: "new chunks on a leaving brick are missed after its shard was checked",
       file: "brick/upkeep/repair/repair.ts",
@@ -430,11 +430,11 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "chunks written to a draining brick after its shard was scanned are moved too",
     },
   ]),
-  ...inFile("test/sim/damage.test.ts", [
+  ...inFile("test/sim/bricks/damage.test.ts", [
     {
       name: "a brick that lost its records treats an unknown shard as new",
       file: "brick/map/map-log.ts",
-      text: "if (this.#hasLostRecords) replica.facts.damaged = true;",
+      text: "if (this.#hasLostRecords) replica.metadata.damaged = true;",
       instead: "",
       scenario: "a brick that lost a shard's records reports it, also after another restart",
     },
@@ -529,10 +529,10 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a finished segment is read with direct I/O, except for short reads",
     },
   ]),
-  ...inFile("brick/machine/uncached-file.real.test.ts", [
+  ...inFile("brick/platform/linux/uncached-file.real.test.ts", [
     {
       name: "a device buffer is given back before it is written",
-      file: "brick/machine/uncached-file-io.ts",
+      file: "brick/platform/linux/uncached-file-io.ts",
       text: "await this.#direct.write(offsetBytes, pieces);",
       instead:
         "for (const piece of pieces.splice(1)) giveBack(piece);" +
@@ -541,7 +541,7 @@ export const moduleMutants: readonly Mutant[] = [
     },
     {
       name: "a direct read returns bytes from beyond the end of the file",
-      file: "brick/machine/uncached-file-io.ts",
+      file: "brick/platform/linux/uncached-file-io.ts",
       text: "Math.min(count, skippedBytes + lengthBytes)",
       instead: "skippedBytes + lengthBytes",
       scenario: "whole pages bypass the page cache, and are read back unchanged",

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Findings } from "./findings.ts";
+import { mutate } from "./mutant.ts";
 import { mutants } from "./mutants.ts";
 import { partOf, readPart } from "./parts.ts";
 
@@ -13,14 +14,10 @@ const at = (path: string) => fileURLToPath(new URL(`../../${path}`, import.meta.
 test("every mutant can be made of the source as it is", () => {
   assert.ok(mutants.length >= 25);
   assert.equal(new Set(mutants.map(({ name }) => name)).size, mutants.length);
-  for (const { name, file, text, instead, caughtBy, scenario } of mutants) {
-    const parts = readFileSync(at(file), "utf8").split(text);
-    assert.equal(
-      parts.length,
-      2,
-      `"${name}": its text stands ${parts.length - 1} times in ${file}`,
-    );
-    assert.notEqual(text, instead);
+  for (const mutant of mutants) {
+    const { name, file, caughtBy, scenario } = mutant;
+    const source = readFileSync(at(file), "utf8");
+    assert.ok(mutate(source, mutant) !== source, `"${name}" changes nothing`);
     for (const path of caughtBy.filter((arg) => arg.endsWith(".ts"))) {
       assert.ok(existsSync(at(path)), `"${name}": there is no ${path}`);
     }
@@ -29,6 +26,13 @@ test("every mutant can be made of the source as it is", () => {
     const isThere = caughtBy.some((path) => readFileSync(at(path), "utf8").includes(named));
     assert.ok(isThere, `"${name}": ${caughtBy} has no test "${scenario}"`);
   }
+});
+
+test("a mutant's text is found however the source is formatted, but only once", () => {
+  const mutant = { name: "m", file: "f", text: "keep(a, b)", instead: "drop()", caughtBy: [] };
+  assert.equal(mutate("x = keep(\n  a,\n  b,\n);", mutant), "x = drop();");
+  assert.throws(() => mutate("keep(a, c)", mutant), /stands 0 times/);
+  assert.throws(() => mutate("keep(a,b); keep( a, b )", mutant), /stands 2 times/);
 });
 
 test("every scenario of test/sim/rules catches a mutant", () => {

@@ -51,7 +51,7 @@ const gatewayTests = [
   "brick/volume/gateway/gateway-faults.slow.test.ts",
   "brick/volume/portal/volumes.test.ts",
 ];
-const gcRace = ["test/sim/gc-race-main.ts", "--operations", "300000"];
+const gcRace = ["test/sim/upkeep/gc-race-main.ts", "--operations", "300000"];
 
 /**
  * Deliberate bugs, each of which breaks a rule that protects data. The tests must catch every one:
@@ -234,8 +234,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: "a replica without older records counts as complete",
     file: "brick/map/replica/replica.ts",
-    text: "  return replica.facts.overlayFrom === 0;\n",
-    instead: "  return replica.facts.overlayFrom >= 0;\n",
+    text: "  return replica.metadata.overlayFrom === 0;\n",
+    instead: "  return replica.metadata.overlayFrom >= 0;\n",
     caughtBy: mapTests,
   },
   {
@@ -297,7 +297,7 @@ export const mutants: readonly Mutant[] = [
     file: "brick/volume/gateway/split.ts",
     text: "return pieces.length <= 1 ? pieces : [groupOf(inGrains.map(withoutZeros))];",
     instead: "return pieces.length < 0 ? [groupOf(inGrains.map(withoutZeros))] : pieces;",
-    caughtBy: ["brick/volume/gateway/atomic.test.ts", "test/sim/atomic.test.ts"],
+    caughtBy: ["brick/volume/gateway/atomic.test.ts", "test/sim/volumes/atomic.test.ts"],
   },
   {
     name: "an entry for several grains changes only one",

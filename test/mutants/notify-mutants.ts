@@ -22,17 +22,17 @@ export const notifyMutants: readonly Mutant[] = [
       scenario: "an end waits for the problem that follows it",
     },
   ]),
-  ...inFile("test/sim/notifications.test.ts", [
+  ...inFile("test/sim/api/notifications.test.ts", [
     {
       name: "notify: the cluster state forgets what was announced",
-      file: "control/state/receiver-commands.ts",
+      file: "control/state/receivers/receiver-commands.ts",
       text: "{ ...known, sentCount, announced }",
       instead: "{ ...known, sentCount }",
       scenario: oneMessage,
     },
     {
       name: "notify: a rotation drops the secret that seals a URL",
-      file: "control/state/secret-commands.ts",
+      file: "control/state/bricks/secret-commands.ts",
       text: "    state.receivers?.some(({ sealed }) => isSealedBefore(state, sealed)) ||\n",
       instead: "",
       scenario: oneMessage,

@@ -58,10 +58,10 @@ const abandoned = [
   ]),
 ];
 
-const identities = inFile("test/sim/repeated-creates.test.ts", [
+const identities = inFile("test/sim/api/repeated-creates.test.ts", [
   {
     name: "a repeated uuid gives a repeated WWN",
-    file: "control/state/volume-commands.ts",
+    file: "control/state/volumes/volume-commands.ts",
     text: "newWwn(clusterId, uuid, branchNext)",
     instead: "newWwn(clusterId, uuid, 0)",
     scenario: "no two volumes have the same WWN, whatever uuids the caller chooses",
@@ -75,14 +75,14 @@ const identities = inFile("test/sim/repeated-creates.test.ts", [
   },
   {
     name: "a repeated uuid leads hosts of a destroyed volume to the new one",
-    file: "control/state/volume-commands.ts",
+    file: "control/state/volumes/volume-commands.ts",
     text: "if (orphan !== undefined) {",
     instead: "if (false) {",
     scenario: "a destroyed volume's uuid cannot be reused while a host still tries to reach it",
   },
   {
     name: "a repeated snapshot answers with one of more volumes",
-    file: "control/state/snapshot-commands.ts",
+    file: "control/state/snapshots/snapshot-commands.ts",
     text: " || hasMore",
     instead: "",
     scenario: "a repeated snapshot succeeds only if it names the same volumes",
@@ -128,7 +128,7 @@ const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
   {
     name: "what would reveal an older copy is forgotten in a power cut",
     file: "control/membership/lineage-guard.ts",
-    text: "this.#sightings = await readPeers(host, sightingsFile);",
+    text: "this.#sightings = await readPeers(platform, sightingsFile);",
     instead: "",
     scenario: "after a power cut of all bricks, only the reverted one is flagged as an older copy",
   },
@@ -169,7 +169,7 @@ const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
   },
   {
     name: "an older copy at another address takes the number of a brick that is up",
-    file: "control/state/brick-commands.ts",
+    file: "control/state/bricks/brick-commands.ts",
     text: "isReachable(brick) && peerAddress !== brick.peerAddress",
     instead: "false",
     scenario: "a brick at a new address is admitted only after its old lease has expired",
@@ -210,7 +210,7 @@ export const oldDataMutants: readonly Mutant[] = [
     file: "control/api/backups/repositories.ts",
     text: "request.encrypt && !isEncrypted",
     instead: "false",
-    caughtBy: ["test/sim/backups.test.ts"],
+    caughtBy: ["test/sim/backups/backups.test.ts"],
     scenario: "repeating a create request with encryption fails if the repository is unencrypted",
   },
 ];

@@ -12,7 +12,7 @@ export const operatorMutants: readonly Mutant[] = [
   ...inFile("tools/endisk/client/find-cluster.test.ts", [
     {
       name: "operator: a restart adds bricks to a small cluster",
-      file: "tools/endisk/commands/up-plan.ts",
+      file: "tools/endisk/commands/bricks/up-plan.ts",
       text: "isNew ? Math.max(bricksDefault, last) : last",
       instead: "Math.max(bricksDefault, last)",
       scenario: "without --bricks, `endisk up` adds no bricks to a cluster that it finds",
@@ -34,7 +34,7 @@ export const operatorMutants: readonly Mutant[] = [
       scenario: "a restore overwrites a file only if told to, and never the recovery file",
     },
   ]),
-  ...inFile("test/sim/deleted-volumes.test.ts", [
+  ...inFile("test/sim/volumes/deleted-volumes.test.ts", [
     {
       name: "operator: a volume that no host ever used waits for hosts",
       file: "control/api/volumes/volume-use.ts",
@@ -59,7 +59,7 @@ export const operatorMutants: readonly Mutant[] = [
       scenario: "a no-quorum error is passed on without the client's own connection errors added",
     },
   ]),
-  ...inFile("test/sim/round-trip.test.ts", [
+  ...inFile("test/sim/volumes/round-trip.test.ts", [
     {
       name: "operator: a time's milliseconds are dropped",
       file: "control/api/read-time.ts",
@@ -106,16 +106,16 @@ export const operatorMutants: readonly Mutant[] = [
   ...inFile("test/sim/verbs/rename.test.ts", [
     {
       name: "operator: a shrink hits the next volume of the same name",
-      file: "control/state/volume-commands.ts",
+      file: "control/state/volumes/volume-commands.ts",
       text: "if ((command.uuid ?? volume.uuid) !== volume.uuid) {",
       instead: 'if (volume.uuid === "") {',
       scenario: "a shrink in flight does not affect another volume that takes over the name",
     },
   ]),
-  ...inFile("control/state/deletion-commands.test.ts", [
+  ...inFile("control/state/volumes/deletion-commands.test.ts", [
     {
       name: "operator: a name may be another volume's uuid",
-      file: "control/state/volume-commands.ts",
+      file: "control/state/volumes/volume-commands.ts",
       text: "clientId.safeParse(name).success",
       instead: "false",
       scenario: "a volume cannot take a name that has the form of a uuid",

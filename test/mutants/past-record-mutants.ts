@@ -119,7 +119,7 @@ const dropping = inFile("brick/upkeep/gc/unread-records.test.ts", [
   },
 ]);
 
-const rewriting = inFile("test/sim/defrag.test.ts", [
+const rewriting = inFile("test/sim/upkeep/defrag.test.ts", [
   {
     name: "a grain is stored twice because a snapshot needs its old chunks",
     file: "brick/upkeep/rewrite/grain-rewriter.ts",
@@ -181,7 +181,7 @@ const reading = [
       scenario: "after a restart, comparing snapshots scans all records until the next snapshot",
     },
   ]),
-  ...inFile("test/sim/past-reads.test.ts", [
+  ...inFile("test/sim/snapshots/past-reads.test.ts", [
     {
       name: "a snapshot counts as there because this brick has not heard of its deletion",
       file: "brick/volume/snapshot/snapshot-reader.ts",

@@ -28,7 +28,7 @@ export const pinMutants: readonly Mutant[] = [
   ...inFile("brick/upkeep/gc/mark-page.test.ts", [
     {
       name: "the copy on the pinned brick counts as surplus",
-      file: "brick/cluster/redundancy.ts",
+      file: "brick/cluster/placement/redundancy.ts",
       text: "all.filter((brick) => pins.includes(brick));",
       instead: "all.filter((brick) => pins.includes(brick) && copies === 0);",
       scenario: "a pinned copy is never dropped as surplus, even while its brick is down",
@@ -60,26 +60,26 @@ export const pinMutants: readonly Mutant[] = [
     },
     {
       name: "the map forgets a pinned brick that is away",
-      file: "control/state/shard-commands.ts",
+      file: "control/state/shards/shard-commands.ts",
       text: "return chain.length === 0 && holdsReplica(shard, brick) ? [{ brick, view: oldest.view }] : [];",
       instead: "return [];",
       scenario:
         "a pinned brick's replicas are replaced during a long outage, and restored on return",
     },
   ]),
-  ...inFile("control/state/pin-commands.test.ts", [
+  ...inFile("control/state/volumes/pin-commands.test.ts", [
     {
       name: "a volume keeps a removed brick as its pinned brick",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: "const unpinned = withoutPinsOn(state, number);",
       instead: "const unpinned = number === 0 ? withoutPinsOn(state, number) : state;",
       scenario: "removing a brick unpins its volumes, including deleted ones",
     },
   ]),
-  ...inFile("test/sim/defrag.test.ts", [
+  ...inFile("test/sim/upkeep/defrag.test.ts", [
     {
       name: "grains are rewritten without the pinned brick",
-      file: "brick/cluster/redundancy.ts",
+      file: "brick/cluster/placement/redundancy.ts",
       text: "pins: [...new Set(all.flatMap(({ pins }) => pins))]",
       instead: "pins: []",
       scenario: "grains are not defragmented while the brick with the pinned copy is down",
@@ -89,8 +89,8 @@ export const pinMutants: readonly Mutant[] = [
     {
       name: "a pinned brick that was away for long drops its records of the map",
       file: "brick/map/map-service.ts",
-      text: "if (isNews && !inChain && !isAwaited && (facts.lastOp > 0 || facts.baseOp > 0)) {",
-      instead: "if (isNews && !inChain && (facts.lastOp > 0 || facts.baseOp > 0)) {",
+      text: "if (isNews && !inChain && !isAwaited && (metadata.lastOp > 0 || metadata.baseOp > 0)) {",
+      instead: "if (isNews && !inChain && (metadata.lastOp > 0 || metadata.baseOp > 0)) {",
       scenario: "a pinned brick that was down for long keeps its map and applies missed unmaps",
     },
   ]),

@@ -174,10 +174,10 @@ export const portMutants: readonly Mutant[] = [
         "connections that linger after a refusal are evicted before another address's login",
     },
   ]),
-  ...inFile("brick/machine/tcp-server.test.ts", [
+  ...inFile("brick/platform/linux/tcp-server.test.ts", [
     {
       name: "port: accepts fill a turn of the event loop",
-      file: "brick/machine/tcp-server-io.ts",
+      file: "brick/platform/linux/tcp-server-io.ts",
       text: "cpuMs() < untilCpuMs",
       instead: "true",
       scenario: "costly accepts do not fill a turn of the event loop",

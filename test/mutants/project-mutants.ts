@@ -1,12 +1,12 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-const quotas = "control/state/project-quotas.ts";
-const scope = "control/state/project-scope.ts";
+const quotas = "control/state/projects/project-quotas.ts";
+const scope = "control/state/projects/project-scope.ts";
 const everyRoute = "with a foreign project's token, every route changes nothing and names nothing";
 
 /** Each mutant lets a project exceed a quota, or reach what belongs to others. */
 export const projectMutants: readonly Mutant[] = [
-  ...inFile("control/state/project-commands.test.ts", [
+  ...inFile("control/state/projects/project-commands.test.ts", [
     {
       name: "projects: undelete passes the quota",
       file: quotas,
@@ -29,7 +29,7 @@ export const projectMutants: readonly Mutant[] = [
       scenario: "a project above its quotas can shrink, rename, delete and move out",
     },
   ]),
-  ...inFile("control/state/project-scope.slow.test.ts", [
+  ...inFile("control/state/projects/project-scope.slow.test.ts", [
     {
       name: "projects: the state machine does not check the project",
       file: scope,
@@ -47,7 +47,7 @@ export const projectMutants: readonly Mutant[] = [
     },
     {
       name: "projects: a project replaces the secret of another's host",
-      file: "control/state/access-commands.ts",
+      file: "control/state/hosts/access-commands.ts",
       text: "(command.project ?? project) !== project",
       instead: "false",
       scenario: "a conflict with another project's object is refused without naming it",

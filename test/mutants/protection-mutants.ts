@@ -2,7 +2,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant breaks one rule of how a volume gets more copies, or fewer. */
 export const protectionMutants: readonly Mutant[] = [
-  ...inFile("test/sim/protect.test.ts", [
+  ...inFile("test/sim/volumes/protect.test.ts", [
     {
       name: "repair does not look again when a volume wants more copies",
       file: "brick/upkeep/repair/repair-plan.ts",
@@ -20,10 +20,10 @@ export const protectionMutants: readonly Mutant[] = [
       scenario: "a lower copy count requests three urgent epochs, one more than a rollback",
     },
   ]),
-  ...inFile("control/state/protection.test.ts", [
+  ...inFile("control/state/volumes/protection.test.ts", [
     {
       name: "snapshots keep the copies that their volume had",
-      file: "control/state/volume-commands.ts",
+      file: "control/state/volumes/volume-commands.ts",
       text: "Object.hasOwn(snapshot.volumes, uuid) ? { ...snapshot } : snapshot,",
       instead: "snapshot,",
       scenario: "snapshots of the volume get as many copies as it does",

@@ -60,21 +60,21 @@ export const repositoryUseMutants: readonly Mutant[] = [
     {
       name: "an upkeep that is dated in the future stops all later ones",
       file: "control/backup/repository-upkeep.ts",
-      text: "Math.abs(host.clock.wallMs() - repository.tendedMs)",
-      instead: "host.clock.wallMs() - repository.tendedMs",
+      text: "Math.abs(platform.clock.wallMs() - repository.tendedMs)",
+      instead: "platform.clock.wallMs() - repository.tendedMs",
       scenario: "a repository is pruned and verified daily, with a retry an hour after a failure",
     },
   ]),
   ...inFile("control/health/problems.test.ts", [
     {
       name: "a backup that is dated in the future is never overdue",
-      file: "control/health/backup-status.ts",
+      file: "control/health/backups/backup-status.ts",
       text: "Math.abs(wallMs - sinceMs)",
       instead: "wallMs - sinceMs",
       scenario: "a brick that is down causes a stalled backup run, which causes an overdue backup",
     },
   ]),
-  ...inFile("test/sim/backup-routes.test.ts", [
+  ...inFile("test/sim/backups/backup-routes.test.ts", [
     {
       name: "listings use up a repository's jobs",
       file: "control/backup/repository-work.ts",

@@ -5,7 +5,7 @@ const ownData =
 
 /** Each mutant shows zeros or old data in a volume that is being restored from a backup. */
 export const restoreMutants: readonly Mutant[] = [
-  ...inFile("test/sim/restore.test.ts", [
+  ...inFile("test/sim/backups/restore.test.ts", [
     {
       name: "backed up data are written over those of hosts",
       file: "brick/volume/restore/backup-gateway.ts",
@@ -58,10 +58,10 @@ export const restoreMutants: readonly Mutant[] = [
       scenario: "restored grains are tracked as a contiguous prefix plus single grains beyond it",
     },
   ]),
-  ...inFile("control/state/restore-commands.test.ts", [
+  ...inFile("control/state/backups/restore-commands.test.ts", [
     {
       name: "a gateway whose time is over ends a restore",
-      file: "control/state/restore-commands.ts",
+      file: "control/state/backups/restore-commands.ts",
       text: "if (held !== epoch) {",
       instead: "if (held < epoch) {",
       scenario: "only the current gateway may report restore progress, and it never decreases",

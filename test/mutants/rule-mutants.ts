@@ -87,22 +87,22 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
   {
     name: "a replica that lost acknowledged records gets only what it missed",
     file: "brick/map/replica/backup-replica.ts",
-    text: "accepted: facts.damaged ? 0 : role.acceptedBefore,",
+    text: "accepted: metadata.damaged ? 0 : role.acceptedBefore,",
     instead: "accepted: role.acceptedBefore,",
     scenario: "a replica that lost an acknowledged unmap rebuilds from an empty table",
   },
   {
     name: "a member with an emptied table counts as complete",
     file: "brick/map/replica/backup-replica.ts",
-    text: "  if (replica.view!.members.includes(replica.self)) facts.damaged = true;\n",
+    text: "  if (replica.view!.members.includes(replica.self)) metadata.damaged = true;\n",
     instead: "",
     scenario: "a replica that lost acknowledged records reports damage until it is rebuilt",
   },
   {
     name: "records cut from the log are valid again after a restart",
     file: "brick/map/replica/replay.ts",
-    text: "if (entry.op <= facts.commitOp || replica.cuts.some((cut) => entry.op > cut.keptTo)) return;",
-    instead: "if (entry.op <= facts.commitOp) return;",
+    text: "if (entry.op <= metadata.commitOp || replica.cuts.some((cut) => entry.op > cut.keptTo)) return;",
+    instead: "if (entry.op <= metadata.commitOp) return;",
     scenario: "a log truncation by a view change survives a crash if only a checkpoint records it",
   },
 ]);
@@ -120,7 +120,7 @@ const leasing = inFile("test/sim/rules/lease.test.ts", [
     file: "control/control.ts",
     text: "takeGrant(this.#lease, answer, this.state().version);",
     instead:
-      "takeGrant(this.#lease, { ...answer, sentMs: this.#options.host.clock.nowMs() }, this.state().version);",
+      "takeGrant(this.#lease, { ...answer, sentMs: this.#options.platform.clock.nowMs() }, this.state().version);",
     scenario: "a lease starts when it was requested, not when it was granted",
   },
   {
@@ -222,7 +222,7 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
   },
   {
     name: "a view change restarts the transfer delay",
-    file: "control/state/shard-commands.ts",
+    file: "control/state/shards/shard-commands.ts",
     text: "    shortSinceMs: shard.shortSinceMs,\n",
     instead: "    shortSinceMs: shard.shortSinceMs && state.clusterTimeMs,\n",
     scenario: "a view change does not restart the delay before a map rebuild",
@@ -309,7 +309,7 @@ const logging = inFile("test/sim/rules/log.test.ts", [
   {
     name: "a brick goes on after a failed flush",
     file: "brick/log/log.ts",
-    text: "this.#commit(taken).catch((error: unknown) => this.#host.crash(error));",
+    text: "this.#commit(taken).catch((error: unknown) => this.#platform.crash(error));",
     instead: "this.#commit(taken).catch(() => {});",
     scenario: "a failed flush stops the brick, and the waiting write is not answered",
   },
@@ -336,14 +336,14 @@ const copying = inFile("test/sim/rules/copies.test.ts", [
   },
   {
     name: "copies on a brick that is down do not count",
-    file: "brick/cluster/redundancy.ts",
+    file: "brick/cluster/placement/redundancy.ts",
     text: 'status === "up" || status === "down" ||',
     instead: 'status === "up" ||',
     scenario: "a brick that is down for 20 seconds and returns causes no chunk copies",
   },
 ]);
 
-const defragmenting = inFile("test/sim/defrag.test.ts", [
+const defragmenting = inFile("test/sim/upkeep/defrag.test.ts", [
   {
     name: "a grain is rewritten over newer writes",
     file: "brick/upkeep/rewrite/rewrite-plan.ts",
@@ -406,7 +406,7 @@ const ciphertext = inFile("brick/upkeep/rewrite/rewrite-plan.slow.test.ts", [
 ]);
 
 const levelling = [
-  ...inFile("test/sim/rolling-upgrade.test.ts", [
+  ...inFile("test/sim/bricks/rolling-upgrade.test.ts", [
     {
       name: "a brick is sent messages of a level that it does not know",
       file: "brick/rpc/calls.ts",
@@ -417,22 +417,22 @@ const levelling = [
     {
       name: "a brick continues in a cluster with a newer level",
       file: "control/control.ts",
-      text: "if (level !== null) this.#options.host.crash(",
-      instead: 'if (level === "") this.#options.host.crash(',
+      text: "if (level !== null) this.#options.platform.crash(",
+      instead: 'if (level === "") this.#options.platform.crash(',
       scenario: "a brick with a build older than the cluster's level stops and says what to do",
     },
   ]),
-  ...inFile("control/state/levels.test.ts", [
+  ...inFile("control/state/bricks/levels.test.ts", [
     {
       name: "the level rises while a brick does not know it",
-      file: "control/state/levels.ts",
+      file: "control/state/bricks/levels.ts",
       text: "(reports.get(number)?.levels.newest ?? 0) < level",
       instead: "!reports.has(number)",
       scenario: "the feature level rises once every brick has reported support for the next",
     },
     {
       name: "the level rises while a brick is away",
-      file: "control/state/levels.ts",
+      file: "control/state/bricks/levels.ts",
       text: "levels.newest ?? 0) < level",
       instead: "levels.newest ?? level) < level",
       scenario: "a brick that is down blocks a feature level upgrade until it is declared lost",
@@ -533,14 +533,14 @@ const filling = inFile("test/sim/rules/space.test.ts", [
   },
   {
     name: "a full brick stays in its views",
-    file: "brick/cluster/full-bricks.ts",
+    file: "brick/cluster/placement/full-bricks.ts",
     text: "return new Set(bricks.filter(isOut).map(({ number }) => number));",
     instead: "return new Set();",
     scenario: "a full file system on one of three bricks does not stop a three-copy volume",
   },
   {
     name: "full bricks leave their views even if no brick can replace them",
-    file: "brick/cluster/full-bricks.ts",
+    file: "brick/cluster/placement/full-bricks.ts",
     text: "if (writing.length < (lasting.length > 2 ? 2 : 1)) return new Set();",
     instead: "",
     scenario: "when all file systems are full, writes are refused and reads continue",
@@ -548,7 +548,7 @@ const filling = inFile("test/sim/rules/space.test.ts", [
   {
     name: "dropped records stay accepted",
     file: "brick/map/replica/replica.ts",
-    text: "  facts.accepted = Math.max(replica.acceptedDurable, ...acceptedInFlight);\n",
+    text: "  metadata.accepted = Math.max(replica.acceptedDurable, ...acceptedInFlight);\n",
     instead: "",
     scenario: "a replica that was too full to record a view change cannot truncate a peer's log",
   },

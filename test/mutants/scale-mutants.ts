@@ -40,7 +40,7 @@ export const scaleMutants: readonly Mutant[] = [
   ...inFile("test/real/index-filters.test.ts", [
     {
       name: "scale: the index's filters push each other out of the cache",
-      file: "brick/machine/kv-io.ts",
+      file: "brick/platform/linux/kv-io.ts",
       text: "cacheIndexAndFilterBlocks: false,",
       instead: "cacheIndexAndFilterBlocks: true,",
       scenario: "a key that is not in a large index is rejected without reading the index",
@@ -87,7 +87,7 @@ export const scaleMutants: readonly Mutant[] = [
       scenario: "a query does not use what it fetched before a checkpoint",
     },
   ]),
-  ...inFile("test/sim/listings.test.ts", [
+  ...inFile("test/sim/api/listings.test.ts", [
     {
       name: "scale: a list of snapshots goes through all volumes for each",
       file: "control/api/snapshots/snapshots.ts",
@@ -96,7 +96,7 @@ export const scaleMutants: readonly Mutant[] = [
       scenario: "the cost of every listing is linear in volumes, snapshots and backups",
     },
   ]),
-  ...inFile("test/sim/scrub.test.ts", [
+  ...inFile("test/sim/upkeep/scrub.test.ts", [
     {
       name: "scale: the scrub begins anew at every start",
       file: "brick/store/upkeep/scrub.ts",
@@ -105,7 +105,7 @@ export const scaleMutants: readonly Mutant[] = [
       scenario: "a brick that crashes every day and takes no writes still completes its scrub",
     },
   ]),
-  ...inFile("test/sim/repair-pace.test.ts", [
+  ...inFile("test/sim/upkeep/repair-pace.test.ts", [
     {
       name: "scale: repair gives way to its own writes",
       file: "brick/store/store.ts",

@@ -44,31 +44,31 @@ export const secretMutants: readonly Mutant[] = [
     },
     {
       name: "the previous secret is dropped while the TLS key or a host still needs it",
-      file: "control/state/secret-commands.ts",
+      file: "control/state/bricks/secret-commands.ts",
       text: "credentialsToReseal(state).length > 0 ||",
       instead: "",
       scenario:
         "sealed secrets open at every step of a rotation, and afterwards not with the old secret",
     },
   ]),
-  ...inFile("control/state/secret-commands.test.ts", [
+  ...inFile("control/state/bricks/secret-commands.test.ts", [
     {
       name: "login links outlive a rotation",
-      file: "control/state/credential-commands.ts",
+      file: "control/state/hosts/credential-commands.ts",
       text: "tokens, links: {} }",
       instead: "tokens }",
       scenario: "login links end with the old secret, and its API tokens do on request",
     },
     {
       name: "a repeated rotation calls off the revocation of tokens",
-      file: "control/state/secret-commands.ts",
+      file: "control/state/bricks/secret-commands.ts",
       text: "command.revokeTokens || rotation?.revokesTokens",
       instead: "command.revokeTokens || undefined",
       scenario: "login links end with the old secret, and its API tokens do on request",
     },
     {
       name: "a secret that a removed brick knows comes into force",
-      file: "control/state/secret-commands.ts",
+      file: "control/state/bricks/secret-commands.ts",
       text: " || !isDrawCurrent(state)) {",
       instead: ") {",
       scenario:
@@ -76,14 +76,14 @@ export const secretMutants: readonly Mutant[] = [
     },
     {
       name: "a rotation shuts out the quorum",
-      file: "control/state/secret-commands.ts",
+      file: "control/state/bricks/secret-commands.ts",
       text: "2 * kept.length > voters.length",
       instead: "kept.length > 0",
       scenario: "a rotation leaves out neither a running brick nor the quorum",
     },
     {
       name: "sealing anew overwrites a newer CHAP secret",
-      file: "control/state/secret-commands.ts",
+      file: "control/state/bricks/secret-commands.ts",
       text: "    if (!isSealedBefore(state, known?.secret.sealed)) continue;\n",
       instead: "",
       scenario: "sealing anew does not bring back a CHAP secret that was replaced meanwhile",
@@ -109,7 +109,7 @@ export const secretMutants: readonly Mutant[] = [
         "a listener who has seen the cluster state cannot join with what it says of a token",
     },
   ]),
-  ...inFile("test/sim/cluster-time.test.ts", [
+  ...inFile("test/sim/bricks/cluster-time.test.ts", [
     {
       name: "a lock is counted from a leader's wrong date",
       file: "control/api/snapshots/snapshot-routes.ts",

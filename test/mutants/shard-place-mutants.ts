@@ -2,31 +2,31 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant breaks one rule of where the shards of a volume are placed. */
 export const shardPlaceMutants: readonly Mutant[] = [
-  ...inFile("control/state/shard-choice.test.ts", [
+  ...inFile("control/state/shards/shard-choice.test.ts", [
     {
       name: "an epoch ends although a shard that was just added has not marked",
-      file: "control/state/gc-commands.ts",
+      file: "control/state/shards/gc-commands.ts",
       text: "if (shards !== state.shards.length) return uncounted(state, epoch, shards);\n  return",
       instead: "return",
       scenario: "an epoch does not end by a count of marked shards from before a shard was added",
     },
     {
       name: "a volume that holds data gets other shards at a later attachment",
-      file: "control/state/shard-choice.ts",
+      file: "control/state/shards/shard-choice.ts",
       text: "  if (!isNew) return state;\n",
       instead: "",
       scenario: "a volume keeps its shards once it was attached, pinned or in a snapshot",
     },
     {
       name: "a new shard begins with fewer replicas than it needs",
-      file: "control/state/shard-choice.ts",
+      file: "control/state/shards/shard-choice.ts",
       text: "if (members.length < wanted) return null;",
       instead: "if (members.length === 0) return null;",
       scenario: "no shard is added while too few bricks are up for its replicas",
     },
     {
       name: "a new shard begins with its replicas in one failure domain",
-      file: "control/state/shard-choice.ts",
+      file: "control/state/shards/shard-choice.ts",
       text: "spreadOverDomains(state, [], takersOf(state, gateway))",
       instead: "takersOf(state, gateway)",
       scenario: "new shards have all their replicas at once, in different failure domains",

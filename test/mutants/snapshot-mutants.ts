@@ -2,7 +2,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant loses something of a volume's past, or keeps what was to be gone. */
 export const snapshotMutants: readonly Mutant[] = [
-  ...inFile("control/state/snapshot-histories.slow.test.ts", [
+  ...inFile("control/state/snapshots/snapshot-histories.slow.test.ts", [
     {
       name: "only the oldest recovery point of a journal keeps its data",
       file: "brick/cluster/branches.ts",
@@ -19,20 +19,20 @@ export const snapshotMutants: readonly Mutant[] = [
     },
     {
       name: "a clone of a clone reads only the nearer one",
-      file: "control/state/clone-commands.ts",
+      file: "control/state/snapshots/clone-commands.ts",
       text: "[{ branch, generation }, ...origins]",
       instead: "[{ branch, generation }]",
       scenario: "under random commands, snapshots and clones keep their content and nothing leaks",
     },
     {
       name: "the recovery points of a destroyed volume are kept for ever",
-      file: "control/state/snapshot-commands.ts",
+      file: "control/state/snapshots/snapshot-commands.ts",
       text: "journal === undefined ? state.journals : journals",
       instead: "state.journals",
       scenario: "under random commands, snapshots and clones keep their content and nothing leaks",
     },
   ]),
-  ...inFile("control/state/clone-commands.test.ts", [
+  ...inFile("control/state/snapshots/clone-commands.test.ts", [
     {
       name: "a key is gone with the volume that it was made for",
       file: "brick/crypt/key-domains.ts",
@@ -43,30 +43,30 @@ export const snapshotMutants: readonly Mutant[] = [
     },
     {
       name: "any snapshot counts as the one that undoes a rollback",
-      file: "control/state/clone-commands.ts",
+      file: "control/state/snapshots/clone-commands.ts",
       text: "?.volumes[uuid]?.branch !== volume.branch",
       instead: "?.volumes[uuid] === undefined",
       scenario: "a rollback requires an undo snapshot, and notifies the initiators",
     },
   ]),
-  ...inFile("control/state/snapshot-commands.test.ts", [
+  ...inFile("control/state/snapshots/snapshot-commands.test.ts", [
     {
       name: "a volume is deleted with a locked snapshot",
-      file: "control/state/deletion-commands.ts",
+      file: "control/state/volumes/deletion-commands.ts",
       text: "if (locked !== undefined) {",
       instead: "if (locked !== undefined && keepMs === 0) {",
       scenario: "a locked snapshot is kept until the lock expires, and a lock can only be extended",
     },
     {
       name: "a snapshot is ready although its brick has restarted",
-      file: "control/state/snapshot-commands.ts",
+      file: "control/state/snapshots/snapshot-commands.ts",
       text: "!isHeld(state, by) || nowMs",
       instead: "nowMs",
       scenario: "a pending snapshot is aborted when its brick restarts, or after a timeout",
     },
     {
       name: "a sanitize leaves the data to a clone",
-      file: "control/state/unit-commands.ts",
+      file: "control/state/hosts/unit-commands.ts",
       text: "other.family === family && other.uuid !== uuid",
       instead: "other.branch === family && other.uuid !== uuid",
       scenario:
@@ -85,7 +85,7 @@ export const snapshotMutants: readonly Mutant[] = [
   ...inFile("control/planning/journal-planner.test.ts", [
     {
       name: "the window of a journal goes by the wall clock",
-      file: "control/state/journal-commands.ts",
+      file: "control/state/snapshots/journal-commands.ts",
       text: "  const nowMs = state.clusterTimeMs;\n  const clusterS = Math.floor(nowMs / 1000);\n",
       instead: "  const nowMs = state.wallTimeMs;\n  const clusterS = Math.floor(nowMs / 1000);\n",
       scenario: "a jump of the wall clock deletes no recovery points",

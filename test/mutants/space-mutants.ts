@@ -8,7 +8,7 @@ const trimmed = "a trim under a snapshot frees no space, and status names the sn
  * (docs/internals/space.md).
  */
 export const spaceMutants: readonly Mutant[] = [
-  ...inFile("test/sim/gc-checks.test.ts", [
+  ...inFile("test/sim/upkeep/gc-checks.test.ts", [
     {
       name: "marks: a brick that has restarted checks the marks that it has left",
       file: "brick/cluster/epochs.ts",
@@ -47,7 +47,7 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "a second pass covers the doubted bricks' records, and all under a new primary",
     },
   ]),
-  ...inFile("test/sim/gc-race.test.ts", [
+  ...inFile("test/sim/upkeep/gc-race.test.ts", [
     {
       name: "marks: a check passes although a marked chunk is missing",
       file: "brick/store/upkeep/marks.ts",
@@ -84,7 +84,7 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "no operation that races with garbage collection loses a chunk",
     },
   ]),
-  ...inFile("test/sim/overwrite.test.ts", [
+  ...inFile("test/sim/upkeep/overwrite.test.ts", [
     {
       name: "space: chunks are never split",
       file: "brick/upkeep/rewrite/split-rule.ts",
@@ -116,7 +116,7 @@ export const spaceMutants: readonly Mutant[] = [
         "partly overwritten chunks that a copy shares are not split, as that would cost space",
     },
   ]),
-  ...inFile("test/sim/full-cluster.test.ts", [
+  ...inFile("test/sim/upkeep/full-cluster.test.ts", [
     {
       name: "space: a deleted snapshot waits for the next garbage",
       file: "brick/upkeep/gc/gc.ts",
@@ -140,17 +140,17 @@ export const spaceMutants: readonly Mutant[] = [
     },
     {
       name: "space: a brick that is down counts as full",
-      file: "brick/cluster/full-bricks.ts",
+      file: "brick/cluster/placement/full-bricks.ts",
       text: "return !brick.full || (isReachable(brick) &&",
       instead: "return (!brick.full && isReachable(brick)) || (isReachable(brick) &&",
       scenario:
         "if only a brick that is down has free space, writes wait for it instead of failing",
     },
   ]),
-  ...inFile("control/state/growth.test.ts", [
+  ...inFile("control/state/bricks/growth.test.ts", [
     {
       name: "space: writes are refused while data move to a new brick",
-      file: "brick/cluster/full-bricks.ts",
+      file: "brick/cluster/placement/full-bricks.ts",
       text: "return !isBalancing && !isDestroying",
       instead: "return !isDestroying",
       scenario: "writes wait while data move to a new brick, also with a pinned volume",
@@ -167,20 +167,20 @@ export const spaceMutants: readonly Mutant[] = [
     },
     {
       name: "space: a volume with three copies keeps a full file system in all views",
-      file: "brick/cluster/full-bricks.ts",
+      file: "brick/cluster/placement/full-bricks.ts",
       text: "(lasting.length > 2 ? 2 : 1)",
       instead: "Math.max(...Object.values(state.volumes).map(({ copies }) => copies))",
       scenario: "a full file system on one of three bricks does not stop a three-copy volume",
     },
     {
       name: "space: a full file system refuses writes while another brick reboots",
-      file: "brick/cluster/full-bricks.ts",
+      file: "brick/cluster/placement/full-bricks.ts",
       text: "leavingForSpace(state, [], () => true)",
       instead: "leavingForSpace(state)",
       scenario: "with one file system full and another brick down, writes do not fail as no_space",
     },
   ]),
-  ...inFile("test/sim/backups.test.ts", [
+  ...inFile("test/sim/backups/backups.test.ts", [
     {
       name: "space: the snapshot of a finished backup is kept in a full cluster",
       file: "control/planning/backup-planner.ts",
@@ -190,7 +190,7 @@ export const spaceMutants: readonly Mutant[] = [
         "the last backup's snapshot is deleted when writes need space; a full backup follows",
     },
   ]),
-  ...inFile("test/sim/overwrite.test.ts", [
+  ...inFile("test/sim/upkeep/overwrite.test.ts", [
     {
       name: "space: the news of a shortage waits for the leader's next check",
       file: "control/membership/membership.ts",
@@ -217,17 +217,17 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "a blocked brick declares a stall only after a long wait with no space freed",
     },
   ]),
-  ...inFile("control/state/deletion-commands.test.ts", [
+  ...inFile("control/state/volumes/deletion-commands.test.ts", [
     {
       name: "space: a shortage of a second destroys a deleted volume",
-      file: "control/state/deletion-commands.ts",
+      file: "control/state/volumes/deletion-commands.ts",
       text: "  if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];\n",
       instead: "",
       scenario:
         "low space destroys deleted volumes only after ten minutes, or if writes are blocked",
     },
   ]),
-  ...inFile("test/sim/overwrite.test.ts", [
+  ...inFile("test/sim/upkeep/overwrite.test.ts", [
     {
       name: "space: garbage that no sweep finds stops all splits",
       file: "brick/cluster/space-pressure.ts",
@@ -243,17 +243,17 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "rewriting identical data is not counted as garbage",
     },
   ]),
-  ...inFile("test/sim/full-cluster.test.ts", [
+  ...inFile("test/sim/upkeep/full-cluster.test.ts", [
     {
       name: "space: deleted volumes go one by one while writes wait",
-      file: "control/state/deletion-commands.ts",
+      file: "control/state/volumes/deletion-commands.ts",
       text: "doHostsWait ? Math.max(1, destroyedForSpace(state, nowMs)) : 1;",
       instead: "1;",
       scenario: "purging a hundred empty deleted volumes for space does not delay a write for long",
     },
     {
       name: "space: writes are refused as the last deleted volume goes",
-      file: "brick/cluster/full-bricks.ts",
+      file: "brick/cluster/placement/full-bricks.ts",
       text: "isSpaceComing(state.spaceFreed, state.clusterTimeMs, true);",
       instead: "false;",
       scenario: "writes are not refused just after the last deleted volume is destroyed",

@@ -7,9 +7,9 @@ export const statusMutants: readonly Mutant[] = [
     file: "brick/rpc/relay.ts",
     text: "return isHeard(link) && link.hearsUs;",
     instead: "return isHeard(link);",
-    caughtBy: ["test/sim/broken-links.test.ts"],
+    caughtBy: ["test/sim/bricks/broken-links.test.ts"],
   },
-  ...inFile("test/sim/broken-links.test.ts", [
+  ...inFile("test/sim/bricks/broken-links.test.ts", [
     {
       name: "status: a brick that is down counts as a broken link",
       file: "brick/rpc/relay.ts",
@@ -41,7 +41,7 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "in a large cluster, no peer accepts a clone, however old its last sighting is",
     },
   ]),
-  ...inFile("test/sim/starvation.test.ts", [
+  ...inFile("test/sim/bricks/starvation.test.ts", [
     {
       name: "status: the hold of a snapshot does not grow",
       file: "brick/volume/attach/snapshot-taker.ts",
@@ -50,7 +50,7 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "a snapshot succeeds although all bricks are starved of CPU",
     },
   ]),
-  ...inFile("test/sim/lost-data.test.ts", [
+  ...inFile("test/sim/bricks/lost-data.test.ts", [
     {
       name: "loss: a chunk that cannot be healed begins no audit",
       file: "brick/upkeep/repair/heal.ts",
@@ -68,14 +68,14 @@ export const statusMutants: readonly Mutant[] = [
     },
     {
       name: "loss: a new primary does not look at recorded losses",
-      file: "brick/upkeep/loss/audit.ts",
+      file: "brick/upkeep/loss/loss-check.ts",
       text: "noted?.loss !== undefined || ",
       instead: "",
       scenario: "single-copy data is unavailable while its brick is down, and lost on removal",
     },
     {
       name: "loss: the removal of a brick begins no audit",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: "moving ? withAuditDue(unpinned) : unpinned",
       instead: "unpinned",
       scenario: "single-copy data is unavailable while its brick is down, and lost on removal",
@@ -96,14 +96,14 @@ export const statusMutants: readonly Mutant[] = [
     },
     {
       name: "loss: the last replicas of a shard are given up after a day",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: "if (isAwaited(state, brick.number)) {",
       instead: "if (false) {",
       scenario: "the bricks of an unavailable shard are never declared lost automatically",
     },
     {
       name: "loss: a lost shard begins again under its volume",
-      file: "control/state/loss-commands.ts",
+      file: "control/state/shards/loss-commands.ts",
       text: "if (volume !== undefined) {",
       instead: "if (false) {",
       scenario: "a lost shard is reported with its volumes, and is reset once they are destroyed",
@@ -119,7 +119,7 @@ export const statusMutants: readonly Mutant[] = [
     },
     {
       name: "force: generations go on where the survivor's log ends",
-      file: "control/state/force-commands.ts",
+      file: "control/state/bricks/force-commands.ts",
       text: "volume.generation + counterLeap",
       instead: "volume.generation",
       scenario:
@@ -127,7 +127,7 @@ export const statusMutants: readonly Mutant[] = [
     },
     {
       name: "force: branches go on where the survivor's log ends",
-      file: "control/state/force-commands.ts",
+      file: "control/state/bricks/force-commands.ts",
       text: "branchNext + counterLeap",
       instead: "branchNext",
       scenario: "after force-quorum, a new volume does not inherit the data of a forgotten volume",
@@ -147,7 +147,7 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "an old majority that returns after force-quorum is expelled and reported",
     },
   ]),
-  ...inFile("test/sim/status-watch.test.ts", [
+  ...inFile("test/sim/engine/status-watch.test.ts", [
     {
       name: "status: broken links are not told",
       file: "control/health/problems.ts",
@@ -186,7 +186,7 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "a portal with possibly stale access rules makes every refusal retryable",
     },
   ]),
-  ...inFile("test/sim/starvation.test.ts", [
+  ...inFile("test/sim/bricks/starvation.test.ts", [
     {
       name: "status: a starved brick is not named",
       file: "control/health/problems.ts",
@@ -220,7 +220,7 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "a brick that restarts without a quorum still knows the API tokens",
     },
   ]),
-  ...inFile("test/sim/lost-data.test.ts", [
+  ...inFile("test/sim/bricks/lost-data.test.ts", [
     {
       name: "loss: volumes that are whole are said to have no copy",
       file: "brick/cluster/losses.ts",
@@ -229,7 +229,7 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "single-copy data is unavailable while its brick is down, and lost on removal",
     },
   ]),
-  ...inFile("test/sim/repeated-creates.test.ts", [
+  ...inFile("test/sim/api/repeated-creates.test.ts", [
     {
       name: "status: cached reports leave out a brick that has come up",
       file: "control/api/admin/cluster-watch.ts",
@@ -241,14 +241,14 @@ export const statusMutants: readonly Mutant[] = [
   ...inFile("control/health/causes.test.ts", [
     {
       name: "status: a repair without space advises to wait",
-      file: "control/health/absence-problems.ts",
+      file: "control/health/bricks/absence-problems.ts",
       text: "const limit = copyHindrance(facts);",
       instead: "const limit = repairLimit(facts.state);",
       scenario: "a rebuild without free space advises adding a brick instead of waiting",
     },
     {
       name: "status: a refused clone is shown until the clock has caught up",
-      file: "control/health/brick-problems.ts",
+      file: "control/health/bricks/brick-problems.ts",
       text: "Math.abs(wallMs - event.wallMs)",
       instead: "wallMs - event.wallMs",
       scenario: "a refused duplicate brick is reported for an hour, even if the clock is set back",

@@ -15,20 +15,20 @@ export const verbMutants: readonly Mutant[] = [
     },
     {
       name: "an unused encryption key is kept forever",
-      file: "control/state/pending-keys.ts",
+      file: "control/state/volumes/pending-keys.ts",
       text: "([, { endsMs }]) => endsMs > toMs",
       instead: "([, { endsMs }]) => endsMs > 0",
       scenario: "after a power cut, a new encryption key is either used by its volume or destroyed",
     },
     {
       name: "a join token is used up by a lost answer",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: 'usedBy.includes(uuid) && known?.status === "joining"',
       instead: "false",
       scenario: "a joining brick gets only one brick number, even if the reply is lost",
     },
   ]),
-  ...inFile("test/sim/deleted-volumes.test.ts", [
+  ...inFile("test/sim/volumes/deleted-volumes.test.ts", [
     {
       name: "a volume is deleted before the hosts of a dead brick can log in again",
       file: "control/api/volumes/volume-use.ts",
@@ -38,16 +38,16 @@ export const verbMutants: readonly Mutant[] = [
         "deleting a volume waits for a dead brick's hosts to reconnect, and is then refused",
     },
   ]),
-  ...inFile("control/state/deletion-commands.test.ts", [
+  ...inFile("control/state/volumes/deletion-commands.test.ts", [
     {
       name: "the host of a renamed volume logs in to the next one of the old name",
-      file: "control/state/deletion-commands.ts",
+      file: "control/state/volumes/deletion-commands.ts",
       text: "  return done(withOrphans(renamed, volume, sessions));",
       instead: "  return done(withOrphans(renamed, volume, sessions.slice(0, 0)));",
       scenario: "a session of a renamed volume cannot reach a new volume with the old name",
     },
   ]),
-  ...inFile("test/sim/repeated-requests.test.ts", [
+  ...inFile("test/sim/api/repeated-requests.test.ts", [
     {
       name: "a repeated rollback discards what was written since the first",
       file: "control/api/snapshots/point-in-time.ts",
@@ -93,7 +93,7 @@ export const verbMutants: readonly Mutant[] = [
       scenario: "a change goes to the next brick only if the first has certainly done nothing",
     },
   ]),
-  ...inFile("test/sim/jobs.test.ts", [
+  ...inFile("test/sim/api/jobs.test.ts", [
     {
       name: "a brick is removed before its copies are elsewhere",
       file: "control/api/bricks/brick-removal.ts",
@@ -105,7 +105,7 @@ export const verbMutants: readonly Mutant[] = [
   ...inFile("control/state/cluster-machine.slow.test.ts", [
     {
       name: "a late command removes a brick whose drain has begun again",
-      file: "control/state/brick-commands.ts",
+      file: "control/state/bricks/brick-commands.ts",
       text: "  if (!drained || brick.moving)",
       instead: "  if (!drained)",
       scenario: "a delayed removal from a cancelled drain is refused until the new drain is done",

@@ -22,7 +22,7 @@ export const walkMutants: Mutant[] = [
     {
       name: "walk: a primary that has missed a view keeps its walks",
       file: "brick/map/replica/primary.ts",
-      text: "facts.accepted === view.view - 1 ? replica.role : null;",
+      text: "metadata.accepted === view.view - 1 ? replica.role : null;",
       instead: "replica.role;",
       scenario: "a walk outlasts a new view, unless this brick has not led the view before",
     },
@@ -43,7 +43,7 @@ export const walkMutants: Mutant[] = [
       scenario: "one entry relocates several chunks of one record, on every replica",
     },
   ]),
-  ...inFile("test/sim/defrag.test.ts", [
+  ...inFile("test/sim/upkeep/defrag.test.ts", [
     {
       name: "walk: defragmentation does not use idle moments",
       file: "brick/upkeep/rewrite/defrag.ts",

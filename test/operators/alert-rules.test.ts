@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { runProgram } from "../../tools/endisk/system/run-program-io.ts";
+import { runProgram } from "../../tools/linux/run-program-io.ts";
 import { root } from "../testing/source-files.ts";
 
 /** Runs docs/alerts.yml in `promtool`, on made-up clusters of two bricks. */

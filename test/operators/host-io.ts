@@ -5,7 +5,7 @@ import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ProgramResult } from "../../tools/endisk/system/run-program-io.ts";
+import type { ProgramResult } from "../../tools/linux/run-program-io.ts";
 import { debianRoot } from "./debian-root-io.ts";
 import type { Lab } from "./machines-io.ts";
 

@@ -10,7 +10,7 @@ import {
   type ProgramOptions,
   type RunProgram,
   runProgram,
-} from "../../tools/endisk/system/run-program-io.ts";
+} from "../../tools/linux/run-program-io.ts";
 import { debianRoot } from "./debian-root-io.ts";
 
 /**

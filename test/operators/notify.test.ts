@@ -9,7 +9,7 @@ import {
   startMailServer,
   startWebServer,
 } from "../../control/notify/testing/receivers-io.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
 
 /** `endisk notify` with real bricks, a real HTTP server and a real SMTP server. */
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, test } from "node:test";
 import { buildVersion } from "../../brick/build-version-io.ts";
-import { outputOf, runProgram } from "../../tools/endisk/system/run-program-io.ts";
+import { outputOf, runProgram } from "../../tools/linux/run-program-io.ts";
 import { root } from "../tiers/tiers.ts";
 import { Lab } from "./machines-io.ts";
 

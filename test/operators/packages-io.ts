@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { outputOf, runProgram } from "../../tools/endisk/system/run-program-io.ts";
+import { outputOf, runProgram } from "../../tools/linux/run-program-io.ts";
 import { root } from "../tiers/tiers.ts";
 
 const buildMsMax = 300_000;

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { outputOf, runProgram } from "../../tools/endisk/system/run-program-io.ts";
+import { outputOf, runProgram } from "../../tools/linux/run-program-io.ts";
 import { root } from "../tiers/tiers.ts";
 
 /** Its arguments are this checkout, a new folder, and the commit. */

@@ -5,13 +5,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Prng } from "../../brick/host/prng.ts";
 import { memoryBytesDefault, memoryRuntime } from "../../brick/memory/memory-budget.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
-import { outputOf, runProgram } from "../../tools/endisk/system/run-program-io.ts";
-import { endProcess } from "../../tools/harness/end-process-io.ts";
-import { freePort } from "../../tools/harness/free-port-io.ts";
+import { outputOf, runProgram } from "../../tools/linux/run-program-io.ts";
 import { unpackPackages } from "../../tools/packaging/debian-archive.ts";
+import { endProcess } from "../harness/end-process-io.ts";
+import { freePort } from "../harness/free-port-io.ts";
 import { root as checkout } from "../tiers/tiers.ts";
 import { buildPackage } from "./packages-io.ts";
 

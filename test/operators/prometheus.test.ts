@@ -5,10 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { writeHealthFile } from "../../tools/endisk/disk-health/health-file-io.ts";
-import { outputOf, runProgram } from "../../tools/endisk/system/run-program-io.ts";
-import { endProcess } from "../../tools/harness/end-process-io.ts";
-import { freePort } from "../../tools/harness/free-port-io.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { outputOf, runProgram } from "../../tools/linux/run-program-io.ts";
+import { endProcess } from "../harness/end-process-io.ts";
+import { freePort } from "../harness/free-port-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
 import { root } from "../testing/source-files.ts";
 
 /** Debian's Prometheus finds and scrapes real bricks, and answers the queries of the dashboard. */

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Status } from "../../control/api/resources/cluster-resources.ts";
-import { exitCode } from "../../tools/endisk/command-line/exit-codes.ts";
-import { runProgram } from "../../tools/endisk/system/run-program-io.ts";
+import { exitCode } from "../../tools/exit-codes.ts";
+import { runProgram } from "../../tools/linux/run-program-io.ts";
 import { Lab, type Machine } from "./machines-io.ts";
 import { buildPackage } from "./packages-io.ts";
 

@@ -6,7 +6,7 @@ import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
 import { buildVersion } from "../../brick/build-version-io.ts";
 import type { Brick } from "../../control/api/resources/cluster-resources.ts";
-import type { LoadReport } from "../../tools/harness/load/verified-load-io.ts";
+import type { LoadReport } from "../harness/load/verified-load-io.ts";
 import { root } from "../tiers/tiers.ts";
 import { Lab, type Machine } from "./machines-io.ts";
 import { buildPackage } from "./packages-io.ts";
@@ -47,7 +47,7 @@ const { target } = JSON.parse(await a.sh("endisk volume show db --json"));
 const portals = machines.map(({ address }) => `${address}:3260`);
 const loadArgs = [target, "--seconds=3600", "--depth=4", "--rate=100", "--portal", ...portals];
 const load = spawn(
-  ...lab.onBridge(process.execPath, [join(root, "tools/harness/load/main.ts"), ...loadArgs]),
+  ...lab.onBridge(process.execPath, [join(root, "test/harness/load/main.ts"), ...loadArgs]),
   { stdio: ["ignore", "pipe", "ignore"] },
 );
 after(() => load.kill());

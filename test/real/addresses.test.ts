@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { Initiator } from "../../tools/harness/load/initiator-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
+import { Initiator } from "../harness/load/initiator-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 
 /** Bricks find each other again after their network addresses have changed. */
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
-import { CounterStorm } from "../../tools/harness/load/counter-storm-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
+import { CounterStorm } from "../harness/load/counter-storm-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 
 /**
  * COMPARE AND WRITE by four sessions through three portals, as ESXi uses it for locks and

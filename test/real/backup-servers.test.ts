@@ -4,10 +4,10 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { endProcess } from "../../tools/harness/end-process-io.ts";
-import { openBackupServerProcess } from "../../tools/harness/open-backup-server-io.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { endProcess } from "../harness/end-process-io.ts";
+import { openBackupServerProcess } from "../harness/open-backup-server-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /**
  * A cluster backs a volume up to four backup servers. Then the cluster and two servers are lost.

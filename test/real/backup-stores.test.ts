@@ -6,9 +6,9 @@ import { after, before, test } from "node:test";
 import { s3Place } from "../../brick/backup/store/s3-address.ts";
 import { S3Client } from "../../brick/backup/store/s3-client-io.ts";
 import { S3Store } from "../../brick/backup/store/s3-store.ts";
-import { Prng } from "../../brick/host/prng.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
-import { endProcess } from "../../tools/harness/end-process-io.ts";
+import { endProcess } from "../harness/end-process-io.ts";
 import {
   type RunningStore,
   startGarage,
@@ -16,10 +16,10 @@ import {
   storeKey,
   storesMissing,
   untilDone,
-} from "../../tools/harness/object-stores-io.ts";
-import { openBackupServerProcess } from "../../tools/harness/open-backup-server-io.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+} from "../harness/object-stores-io.ts";
+import { openBackupServerProcess } from "../harness/open-backup-server-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /**
  * A cluster backs a volume up to backup servers and to real object stores, and is then lost. A new

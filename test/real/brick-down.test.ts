@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
 
 /** Tests the command line while the first brick that it contacts is frozen, dead or starting. */
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { Initiator } from "../../tools/harness/load/initiator-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { Initiator } from "../harness/load/initiator-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /** Runs libiscsi's and QEMU's initiators against each portal of a cluster of three bricks. */
 

@@ -15,8 +15,8 @@ import { fileURLToPath } from "node:url";
 import type { RouteName } from "../../control/api/client/api-call.ts";
 import { routes } from "../../control/api/http/routes.ts";
 import type { Job } from "../../control/api/resources/cluster-resources.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /** Tests the `endisk` executable: its output, error messages and exit codes. */
 

@@ -2,13 +2,9 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import type { DeletedVolume } from "../../control/api/resources/cluster-resources.ts";
-import {
-  type CommandResult,
-  Initiator,
-  transferCdb,
-} from "../../tools/harness/load/initiator-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { type CommandResult, Initiator, transferCdb } from "../harness/load/initiator-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /** Deletes, undeletes, destroys and renames volumes on the command line while hosts use them. */
 

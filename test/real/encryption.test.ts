@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { VerifiedLoad } from "../../tools/harness/load/verified-load-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
+import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 
 const bricks = [1, 2, 3];
 const cluster = new RealCluster({ restart: false, volumes: ["disk0:1GiB"], capacity: "1GiB" });

@@ -3,8 +3,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import type { Event, Problem } from "../../control/api/resources/cluster-resources.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /** The events that an operator sees when a brick dies and returns. */
 

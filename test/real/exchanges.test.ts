@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
 import { replay } from "../exchanges/replay.ts";
 import { clusterScene } from "../exchanges/scene.ts";
 import { storiesOver } from "../exchanges/stories.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
 
 /** Replays the iSCSI exchanges in test/exchanges/ against a cluster of three bricks. */
 

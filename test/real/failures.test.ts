@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { after, afterEach, beforeEach, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { readPid } from "../../tools/endisk/server/pid-file-io.ts";
-import { Initiator } from "../../tools/harness/load/initiator-io.ts";
-import { type LoadReport, VerifiedLoad } from "../../tools/harness/load/verified-load-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
+import { Initiator } from "../harness/load/initiator-io.ts";
+import { type LoadReport, VerifiedLoad } from "../harness/load/verified-load-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 
 /**
  * Processes are killed with -9 while initiators write; every acknowledged write must be read back.

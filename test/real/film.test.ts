@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MiB } from "../../brick/sizes.ts";
-import { showFilm, startCluster, storeFilm, type Trial } from "../../tools/bench/film/trial.ts";
+import { showFilm, startCluster, storeFilm, type Trial } from "../bench/film/trial.ts";
 
 /** The video streaming demo of `npm run film`, played at eight times its speed. */
 const film = { filmBytes: 30 * MiB, bytesPerSecond: 4 * MiB, bufferMs: 2_000 };

@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import { after, test } from "node:test";
 import { flattenFromCount } from "../../brick/cluster/flattening.ts";
 import { grainBytes } from "../../brick/sizes.ts";
-import { Initiator, transferCdb } from "../../tools/harness/load/initiator-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
+import { Initiator, transferCdb } from "../harness/load/initiator-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 
 /** Restores a volume from its snapshot again and again, and deletes the older one each time. */
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { MiB } from "../../brick/sizes.ts";
-import { VerifiedLoad } from "../../tools/harness/load/verified-load-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
+import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 
 const cluster = new RealCluster({ bricks: 2, volumes: ["disk0:1GiB"], capacity: "512MiB" });
 after(() => cluster.dispose());

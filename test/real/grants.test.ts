@@ -3,11 +3,11 @@ import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { leaveCluster, showGrant } from "../../control/api/client/attach-client-io.ts";
-import { transferCdb } from "../../tools/harness/load/initiator-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
 import { loginWithChap } from "../exchanges/chap-login.ts";
 import { ScriptedInitiator } from "../exchanges/scripted-initiator.ts";
 import { logIn } from "../exchanges/two-portals.ts";
+import { transferCdb } from "../harness/load/initiator-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 
 /** Grants with secrets of their own on real bricks, given and revoked with the command line. */
 

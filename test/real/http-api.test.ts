@@ -7,7 +7,7 @@ import type { RouteName } from "../../control/api/client/api-call.ts";
 import { sessionKeyHeader } from "../../control/api/http/caller.ts";
 import { routes } from "../../control/api/http/routes.ts";
 import { fault } from "../../control/api/resources/cluster-resources.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
 
 /** Tests the HTTP API of a real cluster: the replies of all routes, and authentication. */
 

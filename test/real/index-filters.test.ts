@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { openRealKv } from "../../brick/machine/kv-io.ts";
+import { openRealKv } from "../../brick/platform/linux/kv-io.ts";
 import { KiB, MiB } from "../../brick/sizes.ts";
 
 const keyCount = 200_000;

@@ -3,8 +3,8 @@ import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from "
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /** Runs a real brick whose index is in another folder (`--index`). */
 

@@ -3,8 +3,8 @@ import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Status } from "../../control/api/resources/cluster-resources.ts";
 import { ownMachine } from "../../tools/endisk/runtime/machine-io.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 const cluster = new RealCluster({ restart: false, capacity: "256MiB", volumes: ["disk0:64MiB"] });
 after(() => cluster.dispose());

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { routes } from "../../control/api/http/routes.ts";
-import type { RealCluster } from "../../tools/harness/real-cluster-io.ts";
-import { RealSites } from "../../tools/harness/real-sites-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import type { RealCluster } from "../harness/real-cluster-io.ts";
+import { RealSites } from "../harness/real-sites-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /** What `endisk mirror` prints and how it ends, at two real sites of one brick each. */
 

@@ -1,12 +1,16 @@
 import assert from "node:assert/strict";
 import { after, before, type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { isSynchronous, type MirrorMode, mirrorModes } from "../../brick/cluster/mirrors.ts";
+import {
+  isSynchronous,
+  type MirrorMode,
+  mirrorModes,
+} from "../../brick/cluster/records/mirrors.ts";
 import { KiB, MiB } from "../../brick/sizes.ts";
 import type { Mirror } from "../../control/api/resources/mirror-resources.ts";
-import { TimedWrites, writeBytes } from "../../tools/harness/load/timed-writes-io.ts";
-import type { RealCluster } from "../../tools/harness/real-cluster-io.ts";
-import { RealSites } from "../../tools/harness/real-sites-io.ts";
+import { TimedWrites, writeBytes } from "../harness/load/timed-writes-io.ts";
+import type { RealCluster } from "../harness/real-cluster-io.ts";
+import { RealSites } from "../harness/real-sites-io.ts";
 
 /** One mirror between two real clusters loses its primary site in each mode, and fails back. */
 

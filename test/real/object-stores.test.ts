@@ -10,7 +10,7 @@ import {
   storeKey,
   storesMissing,
   untilDone,
-} from "../../tools/harness/object-stores-io.ts";
+} from "../harness/object-stores-io.ts";
 
 /** Runs the test suite of backup stores against real S3-compatible servers. */
 

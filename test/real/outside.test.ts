@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { pidFileHolder, readPid } from "../../tools/endisk/server/pid-file-io.ts";
-import { endProcess } from "../../tools/harness/end-process-io.ts";
-import { freePort } from "../../tools/harness/free-port-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { endProcess } from "../harness/end-process-io.ts";
+import { freePort } from "../harness/free-port-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /**
  * Tests how `endisk up` and bricks cope with closed pipes, closed terminals and missing addresses.

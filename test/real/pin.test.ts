@@ -3,10 +3,10 @@ import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { Prng } from "../../brick/host/prng.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 const cluster = new RealCluster({ bricks: 4, restart: false, volumes: ["disk0:64MiB"] });
 after(() => cluster.dispose());

@@ -16,11 +16,11 @@ import {
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { Prng } from "../../brick/host/prng.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { KiB, MiB } from "../../brick/sizes.ts";
-import { exitCode } from "../../tools/endisk/command-line/exit-codes.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { exitCode } from "../../tools/exit-codes.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /** Runs `endisk rescue` on the folder of the only surviving brick of three. */
 

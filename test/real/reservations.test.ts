@@ -1,11 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import {
-  type CommandResult,
-  Initiator,
-  transferCdb,
-} from "../../tools/harness/load/initiator-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
+import { type CommandResult, Initiator, transferCdb } from "../harness/load/initiator-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 
 /**
  * Persistent reservations survive the death of the brick that received them. With APTPL they also

@@ -10,9 +10,9 @@ import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { sessionKeyHeader } from "../../control/api/http/caller.ts";
 import { selfSignedCertificate } from "../../control/api/self-signed.ts";
-import { endProcess } from "../../tools/harness/end-process-io.ts";
-import { freePort } from "../../tools/harness/free-port-io.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { endProcess } from "../harness/end-process-io.ts";
+import { freePort } from "../harness/free-port-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
 
 /** Runs the guide's example for nginx. Only its ports and the paths of its files are changed. */
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { after, test } from "node:test";
 import { GiB, MiB } from "../../brick/sizes.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
 
 /** `endisk up` applies its options at every start, or reports why it cannot. */
 

@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { MiB } from "../../brick/sizes.ts";
-import { VerifiedLoad } from "../../tools/harness/load/verified-load-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 const endiskPath = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const cluster = new RealCluster({

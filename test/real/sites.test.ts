@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { RealSites } from "../../tools/harness/real-sites-io.ts";
+import { RealSites } from "../harness/real-sites-io.ts";
 
 test("an operator pairs two clusters, changes the site, and removes it", async (context) => {
   const sites = new RealSites({ bricks: 1, capacity: "256MiB", delayMs: 20, lossChance: 0 });

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
-import { Prng } from "../../brick/host/prng.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { failureOf } from "../../tools/endisk/command-line/failure.ts";
 import { ask } from "../../tools/endisk/commands/admin.ts";
@@ -15,8 +15,8 @@ import { exportImage } from "../../tools/endisk/transfer/export-io.ts";
 import { type ImageFormat, imageFormats } from "../../tools/endisk/transfer/image-checks.ts";
 import { importImage } from "../../tools/endisk/transfer/import-io.ts";
 import type { TransferDeps } from "../../tools/endisk/transfer/transfer-io.ts";
-import { RealCluster } from "../../tools/harness/real-cluster-io.ts";
-import { runTool } from "../../tools/harness/run-tool-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /** Imports and exports with the real `qemu-img`. Most calls skip the start of a new process. */
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Prng } from "../../brick/host/prng.ts";
+import { Prng } from "../../brick/platform/prng.ts";
 import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
 import { SimCluster } from "./sim-cluster.ts";
 
@@ -54,7 +54,7 @@ async function measure(chunks: number): Promise<string> {
     const { primary } = cluster.anyNode()!.control.state().shards[0]!;
     const { map } = cluster.nodes.get(primary)!;
     const [replica] = map.replicas();
-    const { entries } = map.table.scan("base", 0, replica!.facts.incarnation, null, 1000);
+    const { entries } = map.table.scan("base", 0, replica!.metadata.incarnation, null, 1000);
     return entries.reduce((sum, { bytes }) => sum + bytes.length, 0) / entries.length;
   };
   const aged = { us: await cost(), bytes: recordBytes() };

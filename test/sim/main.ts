@@ -1,8 +1,8 @@
 import { parseArgs } from "node:util";
-import { type DialGroup, dialGroups } from "./fault-dials.ts";
-import { type SimulationReport, simulate } from "./simulate.ts";
-import { addRun, drawRun, noRuns, runLine, sumLine } from "./soak.ts";
-import { readRecord, writeRecord } from "./soak-record-io.ts";
+import { type DialGroup, dialGroups } from "./engine/fault-dials.ts";
+import { type SimulationReport, simulate } from "./engine/simulate.ts";
+import { addRun, drawRun, noRuns, runLine, sumLine } from "./engine/soak.ts";
+import { readRecord, writeRecord } from "./engine/soak-record-io.ts";
 
 const help = `npm run sim -- [--seed N] [--bricks N] [--hours H] [--pause MS] [--clients N] [--dials LIST] [--damage MS] [--gc MS] [--log]
 npm run sim -- --soak [--minutes M] [--runs N] [--record FILE] [--seed N] [--bricks N] [--hours H] [--pause MS] [--dials LIST] [--damage MS]

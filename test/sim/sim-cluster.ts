@@ -1,9 +1,9 @@
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import { type ClusterState, isReachable, keptVolumes } from "../../brick/cluster/cluster-state.ts";
-import { DiskError, type Host } from "../../brick/host/host.ts";
-import { Prng } from "../../brick/host/prng.ts";
-import type { SiteNetwork } from "../../brick/host/site-network.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../brick/memory/memory-budget.ts";
+import { DiskError, type Platform } from "../../brick/platform/platform.ts";
+import { Prng } from "../../brick/platform/prng.ts";
+import type { SiteNetwork } from "../../brick/platform/site-network.ts";
 import type { FeatureLevels } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { GiB, KiB, MiB } from "../../brick/sizes.ts";
@@ -17,12 +17,12 @@ import { type BrickNode, type MemoryUse, openBrickNode } from "../../control/nod
 import { planVoters, voterCommands } from "../../control/planning/voters.ts";
 import type { Command, CommandOf } from "../../control/state/commands.ts";
 import type { applyEntry } from "../../control/state/committed-entry.ts";
-import { noSiteNetwork } from "./host/no-site-network.ts";
-import type { EventOwner, SimClock } from "./host/sim-clock.ts";
-import type { DiskDials } from "./host/sim-disk.ts";
-import { SimWorld } from "./host/sim-host.ts";
-import { Machines } from "./machines.ts";
-import { SecretFiles } from "./secret-files.ts";
+import { Machines } from "./engine/machines.ts";
+import { SecretFiles } from "./engine/secret-files.ts";
+import { noSiteNetwork } from "./platform/no-site-network.ts";
+import type { EventOwner, SimClock } from "./platform/sim-clock.ts";
+import type { DiskDials } from "./platform/sim-disk.ts";
+import { SimWorld } from "./platform/sim-platform.ts";
 
 const clusterIdDefault = "0123456789abcdef".repeat(2);
 export const volumeName = "disk0";
@@ -60,7 +60,7 @@ export interface SimClusterOptions {
   readonly disk?: Partial<DiskDials>;
   readonly memory?: Partial<MemoryParts>;
   /** Creates the source from which a brick restores backups. */
-  readonly backups?: (host: Host) => BackupSource;
+  readonly backups?: (platform: Platform) => BackupSource;
   /** Creates the worker for repository operations. Called at each start of a brick. */
   readonly backupWorker?: () => BackupWorker;
   /** Replaces the function by which each brick applies a committed Raft entry. */
@@ -342,14 +342,14 @@ export class SimCluster {
     if (this.starting.has(brick) || this.gone.has(brick)) return;
     this.starting.add(brick);
     Object.assign(this.world.machine(brick).disk.dials, this.options.disk ?? {});
-    const host = this.world.host(brick);
+    const platform = this.world.platform(brick);
     const addresses = this.addressesOf(brick);
     const told = this.#seedPeers.get(brick) ?? [];
     const { bootCount } = this.world.machine(brick);
     const seeds = new Map(told.map((peer) => [peer, this.addressesOf(peer).peerAddress]));
     const machine = this.machines.factsAtStart(brick, this.starting);
     const { site } = this.options;
-    const opened = openBrickNode(host, {
+    const opened = openBrickNode(platform, {
       self: brick,
       ...this.#bytesOf(brick),
       ...this.#timing(),
@@ -363,7 +363,7 @@ export class SimCluster {
         defragOptions: this.options.defragOptions,
       }),
       ...(this.options.memory !== undefined && { memory: memoryOf(this.options.memory) }),
-      ...(this.options.backups !== undefined && { backups: this.options.backups(host) }),
+      ...(this.options.backups !== undefined && { backups: this.options.backups(platform) }),
       ...(this.options.backupWorker !== undefined && {
         backupWorker: this.options.backupWorker(),
       }),
@@ -377,16 +377,16 @@ export class SimCluster {
         api: addresses.apiAddress,
       },
       seeds,
-      keys: { ...this.#keysOf(brick, bootCount), secrets: this.secretFiles.open(brick, host) },
-      inquiries: host.network,
+      keys: { ...this.#keysOf(brick, bootCount), secrets: this.secretFiles.open(brick, platform) },
+      inquiries: platform.network,
       restart: () => {
         this.world.machine(brick).kill();
         this.start(brick);
       },
-      refuse: (why) => host.crash(new Error(why)),
+      refuse: (why) => platform.crash(new Error(why)),
       onStoreOpen: (boot) => {
-        host.network.setBoot(boot);
-        host.network.listen(addresses.peerAddress);
+        platform.network.setBoot(boot);
+        platform.network.listen(addresses.peerAddress);
       },
       onState: (state) => {
         this.#noteMembership(brick, state);

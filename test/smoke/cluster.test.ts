@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { buildVersion } from "../../brick/build-version-io.ts";
 import { MiB } from "../../brick/sizes.ts";
-import { VerifiedLoad } from "../../tools/harness/load/verified-load-io.ts";
-import { RealCluster, targetOf } from "../../tools/harness/real-cluster-io.ts";
+import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
+import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 
 /**
  * The part of `npm test` that runs real bricks: three processes, written to over iSCSI by END's own

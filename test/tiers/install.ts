@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { installStores, storesMissing } from "../../tools/harness/object-stores-io.ts";
+import { installStores, storesMissing } from "../harness/object-stores-io.ts";
 import { condaFolder, missingCondaPackages, missingPackages, tiers } from "./tiers.ts";
 
 /** `npm run test:install [-- TIER...]` installs any missing programs that the tests need. */

@@ -1,4 +1,4 @@
-import { type DialGroup, dialGroups } from "../sim/fault-dials.ts";
+import { type DialGroup, dialGroups } from "../sim/engine/fault-dials.ts";
 
 /**
  * Regression seeds of the simulator. Add a seed that failed once its bug is fixed, with a line that

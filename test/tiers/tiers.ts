@@ -45,12 +45,13 @@ export const cacheFolder = join(
 export const condaFolder = join(cacheFolder, "conda");
 
 const product = "{brick,control,iscsi,tools}/**";
-const testTools = "test/{crash-states,failures,formats,fuzz,host,mutants,tiers}/**";
+const testTools =
+  "test/{bench,crash-states,failures,formats,fuzz,harness,mutants,platform,tiers}/**";
 const quickName = "!(*.slow|*.real).test.ts";
 
 /** Unit tests that start threads or servers, measure memory, or change the environment. */
 const ownProcess = [
-  `brick/{backup/store,machine,memory}/${quickName}`,
+  `brick/{backup/store,platform/linux,memory}/${quickName}`,
   `tools/endisk/{backup-server,client,data-folder}/${quickName}`,
 ];
 
@@ -58,14 +59,14 @@ const ownProcess = [
 const longUnitTests = [
   "brick/backup/server/backup-server.test.ts",
   "brick/chunk/chunk-cache.test.ts",
-  "brick/cluster/placement.test.ts",
+  "brick/cluster/placement/placement.test.ts",
   "brick/log/segments.test.ts",
   "brick/map/{catch-up,map-cluster-faults}.test.ts",
   "brick/store/space/space-gauge.test.ts",
   "brick/volume/gateway/split.test.ts",
   "brick/volume/portal/{throttled-volumes,volumes}.test.ts",
   "control/api/api.test.ts",
-  "control/state/shard-choice.test.ts",
+  "control/state/shards/shard-choice.test.ts",
 ];
 
 /** Scenarios of the simulator that take only seconds. */
@@ -109,7 +110,11 @@ export const tiers: readonly Tier[] = [
   },
   {
     name: "real",
-    serial: [`${product}/*.real.test.ts`, "test/{csi,iscsi,real}/*.test.ts"],
+    serial: [
+      `${product}/*.real.test.ts`,
+      `${testTools}/*.real.test.ts`,
+      "test/{csi,iscsi,real}/*.test.ts",
+    ],
     packages: {
       "libiscsi-bin": "/usr/bin/iscsi-inq",
       "qemu-utils": "/usr/bin/qemu-img",

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { initiatorName } from "../../control/state/access-schema.ts";
+import { initiatorName } from "../../control/state/hosts/access-schema.ts";
 import {
   chapSecretOf,
   hostNameOf,

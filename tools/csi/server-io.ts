@@ -3,9 +3,9 @@ import { dirname } from "node:path";
 import { promisify } from "node:util";
 import { type handleUnaryCall, Server, ServerCredentials, status } from "@grpc/grpc-js";
 import { printable } from "../../brick/printable.ts";
-import { exitCode } from "../endisk/command-line/exit-codes.ts";
 import { failureOf } from "../endisk/command-line/failure.ts";
 import { UsageError } from "../endisk/command-line/options.ts";
+import { exitCode } from "../exit-codes.ts";
 import { CsiError, quoted, type StatusName } from "./csi-error.ts";
 import { definitionOf, type ReplyOf, type RequestOf, type Sent, type Service } from "./protobuf.ts";
 

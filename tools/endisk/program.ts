@@ -1,5 +1,5 @@
 import { CommanderError } from "commander";
-import { exitCode } from "./command-line/exit-codes.ts";
+import { exitCode } from "../exit-codes.ts";
 import { failureOf } from "./command-line/failure.ts";
 import { logText, outliveReaders } from "./command-line/output-io.ts";
 import { rootCommand } from "./command-line/root-command.ts";

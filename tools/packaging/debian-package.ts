@@ -3,7 +3,7 @@ import { hash } from "node:crypto";
 import { cpSync, mkdirSync, readFileSync, statSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { systemRocksPackage } from "../../brick/machine/rocks-binding-io.ts";
+import { systemRocksPackage } from "../../brick/platform/linux/rocks-binding-io.ts";
 import { completionScript } from "../endisk/command-line/shell-scripts.ts";
 import { endiskCommands } from "../endisk/command-tree.ts";
 import { manPages } from "./manual.ts";

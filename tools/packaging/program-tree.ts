@@ -37,7 +37,8 @@ export const cacheFolder = join(
 );
 
 const programFiles = [
-  "{brick,control,iscsi,tools/csi,tools/endisk}/**/*.*",
+  "{brick,control,iscsi,tools/csi,tools/endisk,tools/linux}/**/*.*",
+  "tools/exit-codes.ts",
   "tools/bin/*",
   "LICENSE",
 ];

@@ -2,14 +2,17 @@ import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
 import fs from "node:fs";
 import { join } from "node:path";
-import { systemBindingPath, systemRocksPackage } from "../../brick/machine/rocks-binding-io.ts";
+import {
+  systemBindingPath,
+  systemRocksPackage,
+} from "../../brick/platform/linux/rocks-binding-io.ts";
 import { unpackPackages } from "./debian-archive.ts";
 import { type Architecture, architectures, cacheFolder, root } from "./program-tree.ts";
 
 /**
  * Users on arm64, or without AVX2, are to compile nothing. So each package has a second binding of
- * RocksDB, for the library of Debian 13 (brick/machine/rocks-binding-io.ts chooses). Only the
- * binding's one file is compiled, with a cross compiler where needed.
+ * RocksDB, for the library of Debian 13 (brick/platform/linux/rocks-binding-io.ts chooses). Only
+ * the binding's one file is compiled, with a cross compiler where needed.
  */
 
 const triplets = { amd64: "x86_64-linux-gnu", arm64: "aarch64-linux-gnu" };

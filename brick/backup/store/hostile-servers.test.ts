@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { pauseFor } from "../../host/pause.ts";
+import { pauseFor } from "../../platform/pause.ts";
 import { MemoryServers } from "./testing/memory-servers.ts";
 import { namesIn } from "./testing/store-suite.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { FakeTime } from "../../volume/testing/fake-time.ts";
+import { FakeTime } from "../../platform/testing/fake-time.ts";
 import { clockOf } from "./testing/fake-clock.ts";
 import { MemoryStore } from "./testing/memory-store.ts";
 import { examineStore, rejectsWith } from "./testing/store-suite.ts";

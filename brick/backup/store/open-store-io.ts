@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { isAbsolute } from "node:path";
-import { realClock } from "../../machine/host-io.ts";
+import { realClock } from "../../platform/linux/platform-io.ts";
 import { type AccessToken, parseServerGroup } from "./access-token.ts";
 import { type BackupStore, StoreError } from "./backup-store.ts";
 import { FolderStore } from "./folder-store-io.ts";

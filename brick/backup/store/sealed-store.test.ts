@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
-import { Prng } from "../../host/prng.ts";
+import { Prng } from "../../platform/prng.ts";
+import { FakeTime } from "../../platform/testing/fake-time.ts";
 import { KiB } from "../../sizes.ts";
-import { FakeTime } from "../../volume/testing/fake-time.ts";
 import { BackupScene } from "../testing/backup-scene.ts";
 import { DamagedObjectError } from "./backup-store.ts";
 import { newIdentity } from "./repository-key.ts";

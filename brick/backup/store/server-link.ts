@@ -1,5 +1,5 @@
 import { crc32 } from "../../crc32.ts";
-import type { Clock } from "../../host/host.ts";
+import type { Clock } from "../../platform/platform.ts";
 import {
   type BackupStore,
   type FoundObject,

@@ -1,4 +1,4 @@
-import type { Clock } from "../../host/host.ts";
+import type { Clock } from "../../platform/platform.ts";
 import { StoreError } from "./backup-store.ts";
 import { decodeFragmentHeader, type FragmentHeader, fragmentHeaderBytes } from "./fragment.ts";
 import { compareNames } from "./object-name.ts";

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { Placement } from "../../cluster/placement.ts";
+import { Placement } from "../../cluster/placement/placement.ts";
 import { StoreError } from "./backup-store.ts";
 import { type CodeName, fragmentsMax } from "./fragment.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { Prng } from "../../host/prng.ts";
+import { Prng } from "../../platform/prng.ts";
 import { accessTokenText, parseServerGroup } from "./access-token.ts";
 import { DamagedObjectError } from "./backup-store.ts";
 import { requireCode, usualCode } from "./server-placement.ts";

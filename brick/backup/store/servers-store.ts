@@ -1,4 +1,4 @@
-import type { Clock } from "../../host/host.ts";
+import type { Clock } from "../../platform/platform.ts";
 import { askAlone, askServers, type ServerAnswer } from "./ask-servers.ts";
 import {
   type BackupStore,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../host/prng.ts";
-import { FakeTime } from "../../volume/testing/fake-time.ts";
+import { Prng } from "../../platform/prng.ts";
+import { FakeTime } from "../../platform/testing/fake-time.ts";
 import { testStore } from "./test-store.ts";
 import { clockOf } from "./testing/fake-clock.ts";
 import { MemoryServers } from "./testing/memory-servers.ts";

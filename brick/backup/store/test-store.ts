@@ -1,5 +1,5 @@
-import type { Clock } from "../../host/host.ts";
-import { pauseFor } from "../../host/pause.ts";
+import { pauseFor } from "../../platform/pause.ts";
+import type { Clock } from "../../platform/platform.ts";
 import { MiB } from "../../sizes.ts";
 import { type BackupStore, StoreError, type StoreFault } from "./backup-store.ts";
 

@@ -1,4 +1,4 @@
-import type { Clock, TimerHandle } from "../../host/host.ts";
+import type { Clock, TimerHandle } from "../../platform/platform.ts";
 import {
   type BackupStore,
   type FoundObject,

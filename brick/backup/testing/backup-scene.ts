@@ -1,7 +1,7 @@
-import type { Clock } from "../../host/host.ts";
-import { Prng } from "../../host/prng.ts";
+import { grainState, type SnapshotSource } from "../../cluster/snapshot-source.ts";
+import type { Clock } from "../../platform/platform.ts";
+import { Prng } from "../../platform/prng.ts";
 import { grainBytes, MiB } from "../../sizes.ts";
-import { grainState, type SnapshotSource } from "../backup-data.ts";
 import type { BackupMetadata, RunDeps } from "../backup-run.ts";
 import { KnownBlocks } from "../known-blocks.ts";
 import { prune } from "../prune.ts";

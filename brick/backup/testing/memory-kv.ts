@@ -1,4 +1,4 @@
-import type { Kv } from "../../host/host.ts";
+import type { Kv } from "../../platform/platform.ts";
 
 /** A minimal in-memory `Kv` for tests. Its asynchronous calls are not implemented. */
 export function memoryKv(): Kv {

@@ -1,6 +1,6 @@
-import type { KeepRule } from "../../cluster/keep-rule.ts";
+import type { KeepRule } from "../../cluster/records/keep-rule.ts";
+import type { SnapshotSource, VolumeBackup } from "../../cluster/snapshot-source.ts";
 import type { Progress } from "../../metrics/progress.ts";
-import type { SnapshotSource, VolumeBackup } from "../backup-data.ts";
 import type { FoundBackup } from "../found-backup.ts";
 import { StoreError } from "../store/backup-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";

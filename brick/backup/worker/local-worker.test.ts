@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Clock } from "../../host/host.ts";
+import type { Clock } from "../../platform/platform.ts";
 import { MiB } from "../../sizes.ts";
 import { backupsFolder } from "../backup-record.ts";
 import type { BackupStore } from "../store/backup-store.ts";

@@ -1,7 +1,7 @@
 import { chunkKey } from "../../chunk/key.ts";
-import type { Clock, Kv, TimerHandle } from "../../host/host.ts";
+import type { SnapshotSource, VolumeBackup } from "../../cluster/snapshot-source.ts";
 import { progressOf } from "../../metrics/progress.ts";
-import type { SnapshotSource, VolumeBackup } from "../backup-data.ts";
+import type { Clock, Kv, TimerHandle } from "../../platform/platform.ts";
 import { BackupReader } from "../backup-reader.ts";
 import { backupIdOf, backupsFolder, type NamedBackup } from "../backup-record.ts";
 import { backUpVolume, SnapshotGoneError } from "../backup-run.ts";

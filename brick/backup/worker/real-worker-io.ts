@@ -1,9 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Kv } from "../../host/host.ts";
-import { realClock } from "../../machine/host-io.ts";
-import { openRealKv } from "../../machine/kv-io.ts";
+import { openRealKv } from "../../platform/linux/kv-io.ts";
+import { realClock } from "../../platform/linux/platform-io.ts";
+import type { Kv } from "../../platform/platform.ts";
 import { MiB } from "../../sizes.ts";
 import { openStore } from "../store/open-store-io.ts";
 import { LocalWorker } from "./local-worker.ts";

@@ -1,8 +1,8 @@
 import { writeFile } from "node:fs/promises";
 import { setPriority } from "node:os";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
+import type { SnapshotSource } from "../../cluster/snapshot-source.ts";
 import { grainBytes } from "../../sizes.ts";
-import type { SnapshotSource } from "../backup-data.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { BackupRunDone, VolumeToBackUp } from "./backup-worker.ts";
 import { realWorker } from "./real-worker-io.ts";

@@ -2,7 +2,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { BirpcReturn } from "birpc";
-import type { SnapshotSource, VolumeBackup } from "../backup-data.ts";
+import type { SnapshotSource, VolumeBackup } from "../../cluster/snapshot-source.ts";
 import { inParallelRuns } from "../pack-reader.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { BackupRun, BackupRunDone, BackupWorker } from "./backup-worker.ts";

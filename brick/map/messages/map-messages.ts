@@ -1,8 +1,8 @@
 import { assert } from "../../assert.ts";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
-import type { Codec } from "../../host/codec.ts";
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
+import type { Codec } from "../../platform/codec.ts";
 import { type BrickNumber, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import {
   type ChunkPart,

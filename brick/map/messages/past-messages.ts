@@ -1,6 +1,6 @@
 import { assert } from "../../assert.ts";
-import { grainState } from "../../backup/backup-data.ts";
 import { grainsPerShardRun, type Point } from "../../cluster/cluster-state.ts";
+import { grainState } from "../../cluster/snapshot-source.ts";
 import { isScannable } from "../table/map-table-keys.ts";
 import { type MapStatus, readReplyStart, writeReplyStart } from "./map-messages.ts";
 

@@ -51,18 +51,18 @@ function targetOf({ branch, generation, op }: Entry): RecordTarget {
 }
 
 /** Tells the table which records a logged write will read when it is applied. */
-export function expectEntry({ table, shard, facts }: Replica, entry: Entry): void {
-  if (facts.overlayFrom !== 0) return;
+export function expectEntry({ table, shard, metadata }: Replica, entry: Entry): void {
+  if (metadata.overlayFrom !== 0) return;
   const { branch } = entry;
   for (const { grain, key, isHandoff } of changesOf(entry)) {
     if (key === null || isHandoff) continue;
-    table.expect(shard, facts.incarnation, { branch, grain, generation: 0 });
+    table.expect(shard, metadata.incarnation, { branch, grain, generation: 0 });
   }
 }
 
 /** Applies a log entry to the base or overlay table, and to the request dedup windows. */
 export function applyEntry(replica: Replica, entry: Entry, kind: TableKind): void {
-  const { windows } = replica.facts;
+  const { windows } = replica.metadata;
   for (const { grain, record } of entry.preserved) {
     // Save the old record for snapshots, keyed by the generation that overwrites it.
     const key = { branch: pastBranch(entry.branch), grain, generation: entry.generation };
@@ -173,10 +173,10 @@ function applyUnmap(
     unmapGrain(replica, target, kind, first, change, hidesOrigin(change, first));
     return;
   }
-  const { table, shard, facts } = replica;
+  const { table, shard, metadata } = replica;
   const mapped = new Set<number>();
   if (kind === "base") {
-    const found = table.lookup(shard, facts.incarnation, target.branch, first, grainCount);
+    const found = table.lookup(shard, metadata.incarnation, target.branch, first, grainCount);
     for (const { grain } of found) mapped.add(grain);
   }
   for (let grain = first; grain < first + grainCount; grain += 1) {
@@ -251,10 +251,10 @@ function updateGrain(
 /** Whether `old`, which this generation overwrites, has been saved for a snapshot. */
 function isPreserved(replica: Replica, key: GrainKey, old: Grain, generation: number): boolean {
   if (old.generation >= generation || ownBranch(key.branch) !== key.branch) return false;
-  const { table, shard, facts, mapped } = replica;
+  const { table, shard, metadata, mapped } = replica;
   const past = { branch: pastBranch(key.branch), grain: key.grain, generation };
   if (!mapped.has(past.branch)) return false;
-  return table.getRecord("base", shard, facts.incarnation, past) !== undefined;
+  return table.getRecord("base", shard, metadata.incarnation, past) !== undefined;
 }
 
 /**
@@ -271,8 +271,8 @@ function noteGarbage(replica: Replica, branch: number, replaced: number, moreHid
   replica.effects.counters.releasedBytes += (replaced - hidden) * sectorBytes;
 }
 
-function incarnationOf({ facts }: Replica, kind: TableKind): number {
-  return kind === "base" ? facts.incarnation : facts.overlayIncarnation;
+function incarnationOf({ metadata }: Replica, kind: TableKind): number {
+  return kind === "base" ? metadata.incarnation : metadata.overlayIncarnation;
 }
 
 /**
@@ -286,12 +286,12 @@ export function putBase(
   grain: Grain,
   old: Grain | undefined,
 ): number {
-  const { table, shard, facts } = replica;
+  const { table, shard, metadata } = replica;
   const more = mappedSectors(grain) - mappedSectors(old);
   noteMapped(replica, key.branch, more);
   const { view } = replica;
   const keep = grain.extents.length > 0 || view === null || isReturnAwaited(view);
-  table.put("base", shard, facts.incarnation, key, keep ? grain : null);
+  table.put("base", shard, metadata.incarnation, key, keep ? grain : null);
   replica.changedGrains.note(key, grain.op);
   return more;
 }
@@ -319,7 +319,7 @@ export function mergeOverlay(replica: Replica, incarnation: number): boolean {
 
 /** Merges one overlay record into the base, unless the base record is at least as new. */
 export function mergeRecord(replica: Replica, key: GrainKey, overlay: Grain): void {
-  const base = replica.table.get("base", replica.shard, replica.facts.incarnation, key);
+  const base = replica.table.get("base", replica.shard, replica.metadata.incarnation, key);
   if (base !== undefined && base.op >= overlay.op) return;
   putBase(replica, key, overlayOver(base, overlay), base);
 }

@@ -44,7 +44,7 @@ export function becomeBackupReplica(replica: Replica): void {
   replica.role = {
     is: "backup",
     greeted: false,
-    acceptedBefore: replica.facts.accepted,
+    acceptedBefore: replica.metadata.accepted,
     validatedOp: 0,
     durableOp: 0,
     startLastOp: 0,
@@ -67,28 +67,28 @@ export function onStart(
   body: Buffer,
 ): void {
   const payload = decodeStart(body);
-  const { facts } = replica;
+  const { metadata } = replica;
   const { view } = replica.view!;
-  if (payload === null || facts.promised > view) return;
+  if (payload === null || metadata.promised > view) return;
   role.startLastOp = Math.max(payload.lastOp, commitOp);
   if (!role.greeted) {
     role.greeted = true;
     // Entries that the primary's log lacks never committed, so drop them. From here on this log is
     // a prefix of the primary's, even before the view is accepted.
-    truncate(replica, sharedTo(facts, payload.starts));
-    recordTruncation(replica, facts.lastOp);
-    facts.starts = payload.starts;
-    facts.promised = view;
-    role.validatedOp = facts.lastOp;
+    truncate(replica, sharedTo(metadata, payload.starts));
+    recordTruncation(replica, metadata.lastOp);
+    metadata.starts = payload.starts;
+    metadata.promised = view;
+    role.validatedOp = metadata.lastOp;
     journalMetadata(replica, 0, () => {});
   }
   const hello = {
     boot: replica.effects.boot(),
     // A damaged log may have lost acknowledged unmaps whose tombstones no longer exist elsewhere.
     // Reporting 0 makes the primary rebuild this replica from an empty table.
-    accepted: facts.damaged ? 0 : role.acceptedBefore,
-    commitOp: facts.commitOp,
-    baseOp: facts.baseOp,
+    accepted: metadata.damaged ? 0 : role.acceptedBefore,
+    commitOp: metadata.commitOp,
+    baseOp: metadata.baseOp,
   };
   send(replica, from, "hello", role.validatedOp, [encodeJson(hello)]);
   acceptWhenReady(replica, role);
@@ -105,17 +105,17 @@ export function onOverlay(replica: Replica, role: Backup, commitOp: number, body
     recordTruncation(replica, role.validatedOp);
     setOverlayAside(replica);
   }
-  const { facts } = replica;
+  const { metadata } = replica;
   replica.pending.clear();
-  facts.promised = replica.view!.view;
-  facts.commitOp = commitOp;
-  facts.lastOp = commitOp;
-  facts.overlayFrom = commitOp + 1;
-  facts.windows = payload.windows;
+  metadata.promised = replica.view!.view;
+  metadata.commitOp = commitOp;
+  metadata.lastOp = commitOp;
+  metadata.overlayFrom = commitOp + 1;
+  metadata.windows = payload.windows;
   replica.newWindows = payload.windows;
-  facts.starts = payload.starts;
+  metadata.starts = payload.starts;
   // The control plane assumes that members hold the whole shard. Report that this one does not.
-  if (replica.view!.members.includes(replica.self)) facts.damaged = true;
+  if (replica.view!.members.includes(replica.self)) metadata.damaged = true;
   role.validatedOp = commitOp;
   journalMetadata(replica, 0, () => {});
   acceptWhenReady(replica, role);
@@ -123,24 +123,24 @@ export function onOverlay(replica: Replica, role: Backup, commitOp: number, body
 
 /** Starts a new overlay table. The current one is kept, because a shard recovery may need it. */
 function setOverlayAside(replica: Replica): void {
-  const { facts } = replica;
-  const overlays = overlaysOf(facts);
-  if (overlays.length === facts.overlays.length) return;
+  const { metadata } = replica;
+  const overlays = overlaysOf(metadata);
+  if (overlays.length === metadata.overlays.length) return;
   if (overlays.length > overlaysMax) {
     overlays.shift();
-    facts.damaged = true;
+    metadata.damaged = true;
   }
-  facts.overlays = overlays;
-  facts.incarnationLast += 1;
-  facts.overlayIncarnation = facts.incarnationLast;
+  metadata.overlays = overlays;
+  metadata.incarnationLast += 1;
+  metadata.overlayIncarnation = metadata.incarnationLast;
 }
 
 /** Resets the replica to empty tables. The table sweep removes the old tables' records. */
 export function startAfresh(replica: Replica): void {
-  const { promised, incarnationLast, number } = replica.facts;
+  const { promised, incarnationLast, number } = replica.metadata;
   recordTruncation(replica, 0);
-  replica.facts = { ...emptyMetadata(incarnationLast + 1), promised, number };
-  replica.newWindows = replica.facts.windows;
+  replica.metadata = { ...emptyMetadata(incarnationLast + 1), promised, number };
+  replica.newWindows = replica.metadata.windows;
   replica.acceptedDurable = 0;
   replica.pending.clear();
   replica.mapped.clear();
@@ -148,17 +148,17 @@ export function startAfresh(replica: Replica): void {
 
 /** Accepts the view once this log has all entries that the primary had when the view began. */
 function acceptWhenReady(replica: Replica, role: Backup): void {
-  const { facts } = replica;
-  const lacking = role.validatedOp < role.startLastOp || role.validatedOp < facts.commitOp;
+  const { metadata } = replica;
+  const lacking = role.validatedOp < role.startLastOp || role.validatedOp < metadata.commitOp;
   if (role.accepting || lacking) return;
   role.accepting = true;
   const { view } = replica.view!;
-  facts.accepted = view;
-  facts.promised = view;
+  metadata.accepted = view;
+  metadata.promised = view;
   // Members must hold the whole shard, so `damaged` is cleared only when rejoining as a candidate.
   if (replica.view!.candidates.includes(replica.self)) {
-    facts.damaged = false;
-    delete facts.lostToOp;
+    metadata.damaged = false;
+    delete metadata.lostToOp;
   }
   for (const entry of replica.pending.values()) entry.view = view;
   const acceptedTo = role.validatedOp;
@@ -190,10 +190,10 @@ export function onPrepare(replica: Replica, role: Backup, commitOp: number, body
     if (role.startDurable) acknowledge(replica, role);
     return;
   }
-  assert(entry.op === replica.facts.lastOp + 1, "a log that its primary does not know");
+  assert(entry.op === replica.metadata.lastOp + 1, "a log that its primary does not know");
   entry.view = view.view;
   replica.pending.set(entry.op, entry);
-  replica.facts.lastOp = entry.op;
+  replica.metadata.lastOp = entry.op;
   role.validatedOp = entry.op;
   journalEntry(replica, entry, commitOp, () => {
     if (replica.role !== role) return;
@@ -261,21 +261,21 @@ export function onRecords(replica: Replica, role: Backup, part: number, body: Bu
 
 /** On a timer: requests `start` again, or merges the overlay once the base table is received. */
 export function wakeBackup(replica: Replica, role: Backup): void {
-  const { facts, effects, shard } = replica;
+  const { metadata, effects, shard } = replica;
   if (!role.greeted) {
     requestResend(replica, role, 0);
     effects.wakeAfter(shard, askAfterMs);
     return;
   }
-  if (!role.incoming.end || facts.overlayFrom === 0 || !role.startDurable) {
-    if (role.incoming.end && facts.overlayFrom !== 0) effects.wakeAfter(shard, 10);
+  if (!role.incoming.end || metadata.overlayFrom === 0 || !role.startDurable) {
+    if (role.incoming.end && metadata.overlayFrom !== 0) effects.wakeAfter(shard, 10);
     return;
   }
-  if (!mergeOverlay(replica, facts.overlayIncarnation)) {
+  if (!mergeOverlay(replica, metadata.overlayIncarnation)) {
     effects.wakeAfter(shard, 0);
     return;
   }
-  completeAt(facts, facts.commitOp);
+  completeAt(metadata, metadata.commitOp);
   effects.checkpoint(() => {
     if (replica.role === role) role.completeDurable = true;
   });

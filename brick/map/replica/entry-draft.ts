@@ -39,11 +39,11 @@ export interface EntryDraft {
 
 /** Turns the draft into the next entry of the shard's log. */
 export function nextEntry(replica: Replica, draft: EntryDraft): Entry {
-  const { effects, facts, view, shard } = replica;
+  const { effects, metadata, view, shard } = replica;
   const entry = {
     kind: draft.kind,
     shard,
-    op: facts.lastOp + 1,
+    op: metadata.lastOp + 1,
     view: view!.view,
     branch: draft.branch,
     generation: draft.generation ?? 0,

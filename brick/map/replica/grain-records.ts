@@ -8,15 +8,15 @@ const pageRecords = 64;
 
 /** A grain's live map record, if any, then the records kept for snapshots, oldest first. */
 export function recordsOfGrain(replica: Replica, branch: number, grain: number): TableEntry[] {
-  const { table, shard, facts } = replica;
-  const present = table.lookup(shard, facts.incarnation, branch, grain, 1);
+  const { table, shard, metadata } = replica;
+  const present = table.lookup(shard, metadata.incarnation, branch, grain, 1);
   const records: TableEntry[] = present.map((found) => ({ ...found, branch, generation: 0 }));
   if (!replica.mapped.has(pastBranch(branch))) return records;
   const key = { branch: pastBranch(branch), grain };
   const last = { ...key, generation: liveGeneration };
   let after: GrainKey | null = { ...key, generation: 0 };
   while (after !== null) {
-    const page = table.scan("base", shard, facts.incarnation, after, pageRecords, last);
+    const page = table.scan("base", shard, metadata.incarnation, after, pageRecords, last);
     records.push(...page.entries);
     after = page.next;
   }

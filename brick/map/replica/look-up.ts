@@ -25,8 +25,8 @@ const handoffScanRecords = 64;
  */
 export function lookUp(replica: Replica, request: MapLookupRequest): MapLookupReply {
   const view = replica.view?.view ?? 0;
-  const { facts } = replica;
-  const window = facts.windows.get(request.branch);
+  const { metadata } = replica;
+  const window = metadata.windows.get(request.branch);
   const generation = window?.generation ?? 0;
   const refuse = (status: MapStatus): MapLookupReply => {
     return { status, view, generation, coveredCount: 0, grains: new Map() };
@@ -54,7 +54,7 @@ export function lookUp(replica: Replica, request: MapLookupRequest): MapLookupRe
 export function isUpToDate(replica: Replica): boolean {
   const role = leadingRole(replica);
   if (role === null || !role.startDurable) return false;
-  return replica.facts.commitOp >= role.startOp;
+  return replica.metadata.commitOp >= role.startOp;
 }
 
 /** Takes as many of the found grains as fit into one reply. */
@@ -85,20 +85,26 @@ function readPresent(
     const points = [{ branch, generation: liveGeneration }, ...origins];
     return readThrough(replica, points, firstGrain, grainCount);
   }
-  const { table, shard, facts } = replica;
-  const found = table.lookup(shard, facts.incarnation, branch, firstGrain, grainCount);
+  const { table, shard, metadata } = replica;
+  const found = table.lookup(shard, metadata.incarnation, branch, firstGrain, grainCount);
   return new Map(found.map(({ grain, value }) => [grain, value.extents]));
 }
 
 /** The next grain of the range for which some layer may have a record, or the range's end. */
 function nextRecorded(
-  { table, shard, facts }: Replica,
+  { table, shard, metadata }: Replica,
   { branch, firstGrain, grainCount }: MapLookupRequest,
   origins: readonly Point[],
 ): number {
   const layers = [branch, ...origins.flatMap(({ branch }) => [branch, pastBranch(branch)])];
   const nextIn = (layer: number) =>
-    table.firstRecorded(shard, facts.incarnation, layer, firstGrain + 1, firstGrain + grainCount);
+    table.firstRecorded(
+      shard,
+      metadata.incarnation,
+      layer,
+      firstGrain + 1,
+      firstGrain + grainCount,
+    );
   return Math.min(...layers.map(nextIn));
 }
 
@@ -117,7 +123,7 @@ function unmappedIn(
 
 /** The first grains from `firstGrain` on that must still be forwarded to another shard. */
 function findHandoffs(
-  { table, shard, facts }: Replica,
+  { table, shard, metadata }: Replica,
   request: MapLookupRequest,
 ): Pick<MapLookupReply, "coveredCount" | "grains"> {
   const branch = handoffBranch(request.branch);
@@ -131,7 +137,7 @@ function findHandoffs(
   };
   let first: number | null = null;
   while (after !== null) {
-    const page = table.scan("base", shard, facts.incarnation, after, handoffScanRecords);
+    const page = table.scan("base", shard, metadata.incarnation, after, handoffScanRecords);
     for (const { branch: recordBranch, grain, value } of page.entries) {
       if (recordBranch !== branch || grain >= (first ?? grain) + groupPartsMax) return found;
       if (value.extents.length === 0) continue;

@@ -20,13 +20,13 @@ interface StaleRecord {
  * op must be identical on all replicas.
  */
 export function newHints(replica: Replica): EntryDraft[] {
-  const { facts, pending } = replica;
+  const { metadata, pending } = replica;
   const bricks = inlineHolders(replica.view!);
   const isStale = ({ holders }: Pick<Entry, "holders">) =>
     holders.length !== bricks.length || !bricks.every((brick) => holders.includes(brick));
   const stale = new Map<string, StaleRecord>();
   const nameOf = ({ branch, grain, generation }: GrainKey) => `${branch}/${grain}/${generation}`;
-  for (let op = facts.commitOp + 1; op <= facts.lastOp; op += 1) {
+  for (let op = metadata.commitOp + 1; op <= metadata.lastOp; op += 1) {
     const entry = pending.get(op)!;
     const { kind, branch, generation, key, inlineBytes } = entry;
     // A copy of the record saved for a snapshot has the same outdated chunk locations.

@@ -13,11 +13,11 @@ import type { Replica } from "./replica-state.ts";
  * order, so the table and the in-flight entries together determine the record's future content.
  */
 export function findPendingChange(
-  { facts, pending }: Replica,
+  { metadata, pending }: Replica,
   key: GrainKey,
   matches: (entry: Entry) => boolean = () => true,
 ): Entry | undefined {
-  for (let op = facts.lastOp; op > facts.commitOp; op -= 1) {
+  for (let op = metadata.lastOp; op > metadata.commitOp; op -= 1) {
     const entry = pending.get(op)!;
     if (matches(entry) && changesRecord(entry, key)) return entry;
   }

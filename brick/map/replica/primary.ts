@@ -57,19 +57,19 @@ const commitNewsAfterMs = 20;
  */
 export function becomePrimary(replica: Replica): void {
   abandonQueuedRecords(replica);
-  const { facts, effects } = replica;
+  const { metadata, effects } = replica;
   const view = replica.view!;
-  const mayLead = isComplete(replica) && !facts.damaged && facts.promised <= view.view;
+  const mayLead = isComplete(replica) && !metadata.damaged && metadata.promised <= view.view;
   if (!mayLead || view.primaryBoot !== effects.boot()) {
     replica.role = { is: "idle" };
     return;
   }
-  const before = facts.accepted === view.view - 1 ? replica.role : null;
+  const before = metadata.accepted === view.view - 1 ? replica.role : null;
   const role: Primary = {
     is: "primary",
     sinceView: before?.is === "primary" ? before.sinceView : view.view,
     peers: new Map(),
-    startOp: facts.lastOp,
+    startOp: metadata.lastOp,
     hintedOp: 0,
     durableOp: 0,
     startDurable: false,
@@ -86,10 +86,10 @@ export function becomePrimary(replica: Replica): void {
     released: false,
   };
   replica.role = role;
-  facts.promised = view.view;
-  facts.accepted = view.view;
-  rememberStart(facts, view.view, facts.lastOp);
-  for (let op = facts.commitOp + 1; op <= facts.lastOp; op += 1) {
+  metadata.promised = view.view;
+  metadata.accepted = view.view;
+  rememberStart(metadata, view.view, metadata.lastOp);
+  for (let op = metadata.commitOp + 1; op <= metadata.lastOp; op += 1) {
     const entry = replica.pending.get(op);
     assert(entry !== undefined, "a pending entry is missing");
     if (entry.view < view.view) effects.counters.settleBytes += entry.inline?.length ?? 0;
@@ -97,9 +97,9 @@ export function becomePrimary(replica: Replica): void {
     trackEntry(role, entry);
   }
   for (const brick of otherReplicas(replica)) {
-    role.peers.set(brick, newPeer(brick, facts.commitOp));
+    role.peers.set(brick, newPeer(brick, metadata.commitOp));
   }
-  const startOp = facts.lastOp;
+  const startOp = metadata.lastOp;
   journalMetadata(replica, startOp, () => {
     if (replica.role !== role) return;
     role.startDurable = true;
@@ -110,7 +110,7 @@ export function becomePrimary(replica: Replica): void {
   effects.wakeAfter(replica.shard, resendAfterMs);
   if (replica.pending.size > pendingHintedMax || effects.isLogShort()) return;
   for (const hint of newHints(replica)) {
-    role.hintedOp = facts.lastOp + 1;
+    role.hintedOp = metadata.lastOp + 1;
     propose(replica, role, hint, () => {});
   }
 }
@@ -182,8 +182,10 @@ export function findInFlight(
 
 /** Whether the limits on in-flight entries and bytes allow one more entry. */
 export function hasPipelineSlot(replica: Replica, role: Primary): boolean {
-  const { facts } = replica;
-  return facts.lastOp - facts.commitOp < pipelineOpsMax && role.pendingBytes < pipelineBytesMax;
+  const { metadata } = replica;
+  return (
+    metadata.lastOp - metadata.commitOp < pipelineOpsMax && role.pendingBytes < pipelineBytesMax
+  );
 }
 
 /** Appends the draft to the log on all replicas, and calls `committed` when it commits. */
@@ -193,10 +195,10 @@ export function propose(
   draft: EntryDraft,
   committed: (entry: Entry) => void,
 ): Entry {
-  const { facts } = replica;
+  const { metadata } = replica;
   assert(replica.role === role && !role.released);
   const entry = nextEntry(replica, draft);
-  facts.lastOp = entry.op;
+  metadata.lastOp = entry.op;
   replica.pending.set(entry.op, entry);
   trackEntry(role, entry);
   awaitCommit(role, entry, committed);
@@ -205,7 +207,7 @@ export function propose(
   if (sinceMs > 0) awaitCommit(role, entry, () => stages.took(stage.writeCommit, sinceMs));
   for (const peer of role.peers.values()) sendEntries(replica, role, peer);
   if (role.peers.size > 0) replica.effects.wakeAfter(replica.shard, resendAfterMs);
-  journalEntry(replica, entry, facts.commitOp, () => {
+  journalEntry(replica, entry, metadata.commitOp, () => {
     if (replica.role !== role) return;
     role.durableOp = entry.op;
     advanceCommit(replica, role);
@@ -222,25 +224,25 @@ export function awaitCommit(role: Primary, entry: Entry, done: (entry: Entry) =>
 /** Sends the peer the entries that it has not been sent yet. */
 function sendEntries(replica: Replica, role: Primary, peer: PeerReplica): void {
   if (peer.state !== "streaming") return;
-  const { facts } = replica;
-  while (peer.nextOp <= facts.lastOp) {
+  const { metadata } = replica;
+  while (peer.nextOp <= metadata.lastOp) {
     const entry = replica.pending.get(peer.nextOp);
     if (entry === undefined) {
-      assert(peer.nextOp <= facts.commitOp, "an entry to send is missing");
-      peer.nextOp = facts.commitOp + 1;
+      assert(peer.nextOp <= metadata.commitOp, "an entry to send is missing");
+      peer.nextOp = metadata.commitOp + 1;
       continue;
     }
-    const head = encodeEntryHead(entry, facts.commitOp, entry.inline !== null);
+    const head = encodeEntryHead(entry, metadata.commitOp, entry.inline !== null);
     const parts = entry.inline === null ? [head] : [head, entry.inline];
-    send(replica, peer.brick, "prepare", facts.commitOp, parts);
+    send(replica, peer.brick, "prepare", metadata.commitOp, parts);
     peer.nextOp += 1;
     noteCommitSent(replica, peer);
   }
   assert(replica.role === role);
 }
 
-function noteCommitSent({ facts, effects }: Replica, peer: PeerReplica): void {
-  peer.sentCommitOp = facts.commitOp;
+function noteCommitSent({ metadata, effects }: Replica, peer: PeerReplica): void {
+  peer.sentCommitOp = metadata.commitOp;
   peer.sentCommitMs = effects.nowMs();
 }
 
@@ -249,7 +251,7 @@ function advanceCommit(replica: Replica, role: Primary): void {
   if (!role.startDurable) return;
   let op = role.durableOp;
   for (const peer of role.peers.values()) op = Math.min(op, peer.acked ? peer.ackedOp : 0);
-  if (op <= replica.facts.commitOp || op < role.hintedOp) return;
+  if (op <= replica.metadata.commitOp || op < role.hintedOp) return;
   commitTo(replica, op, (entry) => {
     untrackEntry(role, entry);
     const waiting = role.waiting.get(entry.op);
@@ -261,11 +263,11 @@ function advanceCommit(replica: Replica, role: Primary): void {
 }
 
 function sendStart(replica: Replica, peer: PeerReplica): void {
-  const { facts } = replica;
+  const { metadata } = replica;
   const role = replica.role as Primary;
   peer.lastHeardMs = replica.effects.nowMs();
-  const payload = encodeJson({ lastOp: role.startOp, starts: facts.starts });
-  send(replica, peer.brick, "start", facts.commitOp, [payload]);
+  const payload = encodeJson({ lastOp: role.startOp, starts: metadata.starts });
+  send(replica, peer.brick, "start", metadata.commitOp, [payload]);
 }
 
 /** Handles a peer's report of its log, which matches ours up to `matchOp`. */
@@ -279,20 +281,20 @@ export function onHello(
   const peer = role.peers.get(from);
   const hello = decodeHello(body);
   if (peer === undefined || hello === null) return;
-  const { facts } = replica;
+  const { metadata } = replica;
   if (peer.state !== "greeting") {
     if (hello.boot > peer.boot) greetAgain(replica, peer);
     return;
   }
   peer.boot = hello.boot;
   // The peer knows of a commit that we lack, so this replica is not complete after all.
-  if (hello.commitOp > facts.lastOp) {
-    facts.damaged = true;
+  if (hello.commitOp > metadata.lastOp) {
+    metadata.damaged = true;
     return;
   }
   peer.state = "streaming";
   peer.lastHeardMs = replica.effects.nowMs();
-  if (matchOp >= facts.commitOp) {
+  if (matchOp >= metadata.commitOp) {
     peer.nextOp = matchOp + 1;
     // The peer's log reaches our commit point, but its base table is still incomplete.
     if (hello.baseOp < hello.commitOp) peer.transfer = beginTransfer(role, hello.baseOp);
@@ -301,17 +303,21 @@ export function onHello(
     // rebuilds from an empty table. No recovery needs its old content.
     const fresh = hello.accepted < tombstonesSince(replica.view!, from);
     const overlaid = hello.baseOp < hello.commitOp;
-    peer.nextOp = facts.commitOp + 1;
+    peer.nextOp = metadata.commitOp + 1;
     peer.transfer = beginTransfer(role, fresh ? 0 : overlaid ? hello.baseOp : matchOp);
-    const payload = encodeJson({ fresh, windows: imageOf(facts.windows), starts: facts.starts });
-    send(replica, from, "overlay", facts.commitOp, [payload]);
+    const payload = encodeJson({
+      fresh,
+      windows: imageOf(metadata.windows),
+      starts: metadata.starts,
+    });
+    send(replica, from, "overlay", metadata.commitOp, [payload]);
   }
   sendEntries(replica, role, peer);
 }
 
 export function onAck(replica: Replica, role: Primary, from: BrickNumber, op: number): void {
   const peer = role.peers.get(from);
-  if (peer === undefined || peer.state !== "streaming" || op > replica.facts.lastOp) return;
+  if (peer === undefined || peer.state !== "streaming" || op > replica.metadata.lastOp) return;
   peer.lastHeardMs = replica.effects.nowMs();
   const isFirst = !peer.acked;
   if (!isFirst && op <= peer.ackedOp) return;
@@ -324,7 +330,7 @@ export function onAck(replica: Replica, role: Primary, from: BrickNumber, op: nu
 export function onNeed(replica: Replica, role: Primary, from: BrickNumber, op: number): void {
   const peer = role.peers.get(from);
   if (peer === undefined || peer.state !== "streaming" || op > peer.nextOp) return;
-  if (op <= replica.facts.commitOp) {
+  if (op <= replica.metadata.commitOp) {
     // The peer restarted during this view, or lacks entries that we no longer hold.
     greetAgain(replica, peer);
     return;
@@ -334,7 +340,7 @@ export function onNeed(replica: Replica, role: Primary, from: BrickNumber, op: n
 }
 
 function greetAgain(replica: Replica, peer: PeerReplica): void {
-  Object.assign(peer, newPeer(peer.brick, replica.facts.commitOp));
+  Object.assign(peer, newPeer(peer.brick, replica.metadata.commitOp));
   sendStart(replica, peer);
   // The message may be lost, and nothing else may wake this shard to send it again.
   replica.effects.wakeAfter(replica.shard, resendAfterMs);
@@ -342,7 +348,7 @@ function greetAgain(replica: Replica, peer: PeerReplica): void {
 
 /** Resends unanswered messages and sends the commit point to the backup replicas. */
 export function wakePrimary(replica: Replica, role: Primary): void {
-  const { facts, effects } = replica;
+  const { metadata, effects } = replica;
   const nowMs = effects.nowMs();
   let again = false;
   for (const peer of role.peers.values()) {
@@ -352,22 +358,22 @@ export function wakePrimary(replica: Replica, role: Primary): void {
       again = true;
       continue;
     }
-    const behind = !peer.acked || peer.ackedOp < facts.lastOp;
+    const behind = !peer.acked || peer.ackedOp < metadata.lastOp;
     if (behind && late) {
       // Repeat the handshake: a peer that missed the `overlay` message never acknowledges.
       if (!peer.acked) greetAgain(replica, peer);
       else {
-        peer.nextOp = Math.max(peer.ackedOp, facts.commitOp) + 1;
+        peer.nextOp = Math.max(peer.ackedOp, metadata.commitOp) + 1;
         peer.lastHeardMs = nowMs;
         sendEntries(replica, role, peer);
       }
     }
-    const isNews = peer.sentCommitOp < facts.commitOp;
+    const isNews = peer.sentCommitOp < metadata.commitOp;
     if (isNews && nowMs - peer.sentCommitMs < commitNewsAfterMs) {
       // Under load the next entry carries the commit point, so wait before sending it alone.
       effects.wakeAfter(replica.shard, commitNewsAfterMs);
     } else if (isNews) {
-      send(replica, peer.brick, "commit", facts.commitOp);
+      send(replica, peer.brick, "commit", metadata.commitOp);
       noteCommitSent(replica, peer);
     }
     sendNextPart(replica, peer);

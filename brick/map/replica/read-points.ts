@@ -72,12 +72,12 @@ export function isWhole(extents: readonly Extent[]): boolean {
  * grain was unmapped. Records without extents are ignored.
  */
 export function readPoint(
-  { table, shard, facts }: Replica,
+  { table, shard, metadata }: Replica,
   { branch, generation }: Point,
   firstGrain: number,
   count: number,
 ): FoundRecord[] {
-  const { incarnation } = facts;
+  const { incarnation } = metadata;
   const present = table.lookup(shard, incarnation, branch, firstGrain, count);
   if (generation === liveGeneration) return present;
   const isOlder = ({ value }: FoundRecord) =>

@@ -28,21 +28,21 @@ import { imageOf, windowsFrom } from "./windows.ts";
 
 /** Describes the replica for a recovery. Its promise to ignore older views must be durable. */
 export function reportOf(replica: Replica): ReplicaReport {
-  const { facts, pending, self } = replica;
-  let pendingFrom = facts.lastOp + 1;
-  while (pendingFrom > facts.commitOp + 1 && pending.has(pendingFrom - 1)) pendingFrom -= 1;
-  const { promised, accepted, baseOp, commitOp, lastOp, starts, windows } = facts;
+  const { metadata, pending, self } = replica;
+  let pendingFrom = metadata.lastOp + 1;
+  while (pendingFrom > metadata.commitOp + 1 && pending.has(pendingFrom - 1)) pendingFrom -= 1;
+  const { promised, accepted, baseOp, commitOp, lastOp, starts, windows } = metadata;
   return {
     brick: self,
     promised,
     accepted,
     baseOp,
-    overlays: overlaysOf(facts),
+    overlays: overlaysOf(metadata),
     commitOp,
     lastOp,
     pendingFrom,
-    damaged: facts.damaged,
-    ...(facts.lostToOp !== undefined && { lostToOp: facts.lostToOp }),
+    damaged: metadata.damaged,
+    ...(metadata.lostToOp !== undefined && { lostToOp: metadata.lostToOp }),
     windows: imageOf(windows),
     starts,
     ...(!replica.effects.mayCheckpoint() && { noSpace: true }),
@@ -115,11 +115,11 @@ export function decodeFetch(body: Buffer): FetchRequest | null {
  * no longer holds what it reported for that view.
  */
 export function answerFetch(replica: Replica, request: FetchRequest): Buffer[] | null {
-  const { facts, table, shard } = replica;
-  if (facts.promised !== request.view || replica.view !== null) return null;
+  const { metadata, table, shard } = replica;
+  if (metadata.promised !== request.view || replica.view !== null) return null;
   const { what, firstOp, lastOp } = request;
   if (what.kind === "overlay") {
-    const overlay = overlaysOf(facts).find(
+    const overlay = overlaysOf(metadata).find(
       ({ fromOp, toOp }) => fromOp === firstOp && toOp === lastOp,
     );
     if (overlay === undefined) return null;
@@ -133,7 +133,7 @@ export function answerFetch(replica: Replica, request: FetchRequest): Buffer[] |
   for (; op <= lastOp && bytes < fetchEntriesBytesMax; op += 1) {
     const entry = replica.pending.get(op);
     if (entry === undefined) return null;
-    const head = encodeEntryHead(entry, facts.commitOp, entry.inline !== null);
+    const head = encodeEntryHead(entry, metadata.commitOp, entry.inline !== null);
     parts.push(head);
     if (entry.inline !== null) parts.push(entry.inline);
     bytes += head.length + (entry.inline?.length ?? 0);
@@ -156,8 +156,8 @@ export async function mergeLogs(
   store: (entry: Entry) => Promise<boolean>,
   durable: () => Promise<void>,
 ): Promise<boolean> {
-  const { facts } = replica;
-  if (facts.promised !== view || replica.view !== null) return false;
+  const { metadata } = replica;
+  if (metadata.promised !== view || replica.view !== null) return false;
   // Nothing to fetch, and what this replica reported is already durable: skip the checkpoint.
   if (isHeldAlready(replica, plan)) return true;
   if (!replica.effects.mayCheckpoint()) return false;
@@ -182,11 +182,12 @@ export async function mergeLogs(
     if (!("entries" in got)) continue;
     if (!(await Promise.all(got.entries.map(store))).every(Boolean)) return false;
   }
-  if (replica.facts !== facts || facts.promised !== view || replica.view !== null) return false;
+  if (replica.metadata !== metadata || metadata.promised !== view || replica.view !== null)
+    return false;
   // 3. Apply what was fetched, in order. Entries after the last overlay table stay uncommitted.
   const lastOverlay = plan.steps.findLastIndex((step) => step.kind === "overlay");
   const rest: Entry[] = [];
-  let baseOp = facts.baseOp;
+  let baseOp = metadata.baseOp;
   for (const [index, step] of plan.steps.entries()) {
     const got = gathered[index]!;
     if ("entries" in got) {
@@ -204,12 +205,12 @@ export async function mergeLogs(
       baseOp = step.lastOp;
     }
   }
-  facts.windows = windows;
-  facts.starts = plan.starts;
-  facts.accepted = plan.accepted;
-  completeAt(facts, baseOp);
-  facts.commitOp = baseOp;
-  facts.lastOp = plan.endOp;
+  metadata.windows = windows;
+  metadata.starts = plan.starts;
+  metadata.accepted = plan.accepted;
+  completeAt(metadata, baseOp);
+  metadata.commitOp = baseOp;
+  metadata.lastOp = plan.endOp;
   replica.pending.clear();
   for (const entry of rest) replica.pending.set(entry.op, entry);
   // 4. Make it durable by a checkpoint: this brick's log does not have these entries.
@@ -218,21 +219,21 @@ export async function mergeLogs(
   replica.isMergingLogs = true;
   await durable();
   replica.isMergingLogs = false;
-  return replica.facts === facts && facts.promised === view;
+  return replica.metadata === metadata && metadata.promised === view;
 }
 
 /** Whether this replica already holds everything in the plan, so that the merge is a no-op. */
-function isHeldAlready({ facts, self }: Replica, plan: MergePlan): boolean {
+function isHeldAlready({ metadata, self }: Replica, plan: MergePlan): boolean {
   const isOwn = plan.steps.every(({ kind, from }) => kind === "entries" && from === self);
-  const isWhole = facts.overlayFrom === 0 && !facts.damaged;
+  const isWhole = metadata.overlayFrom === 0 && !metadata.damaged;
   const reached = [plan.endOp, plan.windowsOp, plan.accepted];
-  const held = [facts.lastOp, facts.commitOp, facts.accepted];
+  const held = [metadata.lastOp, metadata.commitOp, metadata.accepted];
   return isOwn && isWhole && reached.every((op, at) => op === held[at]);
 }
 
 function mergeOwn(replica: Replica, step: { firstOp: number; lastOp: number }): void {
   const { firstOp, lastOp } = step;
-  const own = overlaysOf(replica.facts);
+  const own = overlaysOf(replica.metadata);
   const overlay = own.find(({ fromOp, toOp }) => fromOp === firstOp && toOp === lastOp);
   assert(overlay !== undefined, "an overlay to merge is missing");
   while (!mergeOverlay(replica, overlay.incarnation));

@@ -13,14 +13,14 @@ import type { Replica } from "./replica-state.ts";
  * unflushed entries are left out.
  */
 export function checkpointImage(replica: Replica): Buffer {
-  const { facts, pending, undurable, shard, mapped, cuts } = replica;
-  let { lastOp } = facts;
+  const { metadata, pending, undurable, shard, mapped, cuts } = replica;
+  let { lastOp } = metadata;
   for (const { op } of undurable) lastOp = Math.min(lastOp, op - 1);
   // Committed entries are always included, even if unflushed: the tables already reflect them.
-  lastOp = Math.max(lastOp, facts.commitOp);
+  lastOp = Math.max(lastOp, metadata.commitOp);
   const kept: Entry[] = [];
-  for (let op = facts.commitOp + 1; op <= lastOp; op += 1) kept.push(pending.get(op)!);
-  const durable = { ...facts, lastOp, accepted: replica.acceptedDurable };
+  for (let op = metadata.commitOp + 1; op <= lastOp; op += 1) kept.push(pending.get(op)!);
+  const durable = { ...metadata, lastOp, accepted: replica.acceptedDurable };
   return encodeCheckpoint(shard, durable, { mapped, cuts }, kept);
 }
 
@@ -28,8 +28,8 @@ export function checkpointImage(replica: Replica): Buffer {
 export function restore(replica: Replica, bytes: Buffer): boolean {
   const image = decodeCheckpoint(bytes);
   if (image === null || image.shard !== replica.shard) return false;
-  replica.facts = image.facts;
-  replica.acceptedDurable = image.facts.accepted;
+  replica.metadata = image.metadata;
+  replica.acceptedDurable = image.metadata.accepted;
   replica.cuts = image.cuts;
   replica.pending.clear();
   for (const entry of image.pending) replica.pending.set(entry.op, entry);
@@ -65,46 +65,48 @@ export function replayRecord(replica: Replica, record: Buffer): void {
   }
   const { entry, commitOp } = decoded;
   if (!replica.broken) replayEntry(replica, entry, commitOp);
-  const { facts } = replica;
-  if (replica.broken) facts.lostToOp = Math.max(facts.lostToOp ?? 0, Math.min(commitOp, entry.op));
+  const { metadata } = replica;
+  if (replica.broken)
+    metadata.lostToOp = Math.max(metadata.lostToOp ?? 0, Math.min(commitOp, entry.op));
 }
 
 function replayEntry(replica: Replica, entry: Entry, commitOp: number): void {
-  const { facts, pending } = replica;
-  if (entry.op <= facts.commitOp || replica.cuts.some((cut) => entry.op > cut.keptTo)) return;
-  if (entry.op > facts.lastOp + 1) {
+  const { metadata, pending } = replica;
+  if (entry.op <= metadata.commitOp || replica.cuts.some((cut) => entry.op > cut.keptTo)) return;
+  if (entry.op > metadata.lastOp + 1) {
     replica.broken = true;
     return;
   }
   pending.set(entry.op, entry);
-  facts.lastOp = Math.max(facts.lastOp, entry.op);
-  commitTo(replica, Math.min(Math.max(commitOp, facts.commitOp), entry.op));
+  metadata.lastOp = Math.max(metadata.lastOp, entry.op);
+  commitTo(replica, Math.min(Math.max(commitOp, metadata.commitOp), entry.op));
 }
 
 function replayMetadata(replica: Replica, image: MetadataImage): void {
-  const next = image.facts;
-  const { facts, pending } = replica;
+  const next = image.metadata;
+  const { metadata, pending } = replica;
   replica.cuts = replica.cuts.filter((cut) => cut.number > next.number);
-  if (next.number <= facts.number) {
+  if (next.number <= metadata.number) {
     // The checkpoint was taken while this metadata record was being written. It already includes
     // everything in the record except the accepted view.
-    if (next.incarnation !== facts.incarnation) return;
+    if (next.incarnation !== metadata.incarnation) return;
     for (const entry of pending.values()) {
       if (entry.op <= image.acceptedTo) entry.view = Math.max(entry.view, next.accepted);
     }
-    facts.accepted = Math.max(facts.accepted, next.accepted);
-    replica.acceptedDurable = facts.accepted;
+    metadata.accepted = Math.max(metadata.accepted, next.accepted);
+    replica.acceptedDurable = metadata.accepted;
     return;
   }
-  const goesOn = next.incarnation === facts.incarnation && next.overlayFrom === facts.overlayFrom;
+  const goesOn =
+    next.incarnation === metadata.incarnation && next.overlayFrom === metadata.overlayFrom;
   if (!image.hasWindows && !goesOn) {
     replica.broken = true;
     return;
   }
-  if (next.incarnation > facts.incarnation) {
+  if (next.incarnation > metadata.incarnation) {
     pending.clear();
     replica.mapped.clear();
-  } else if (next.overlayFrom > 0 && next.overlayFrom !== facts.overlayFrom) {
+  } else if (next.overlayFrom > 0 && next.overlayFrom !== metadata.overlayFrom) {
     // The replica fell behind here: it skipped some entries and began an overlay table after them.
     const closed = next.overlays.at(-1)?.toOp ?? 0;
     commitAvailable(replica, Math.max(next.baseOp, closed));
@@ -112,33 +114,33 @@ function replayMetadata(replica: Replica, image: MetadataImage): void {
     pending.clear();
   } else {
     // Catch-up ends only in a checkpoint. If a log record shows it ended, the log has a hole.
-    if (next.overlayFrom !== facts.overlayFrom) replica.broken = true;
+    if (next.overlayFrom !== metadata.overlayFrom) replica.broken = true;
     else commitAvailable(replica, next.commitOp);
     if (replica.broken) return;
-    truncate(replica, Math.max(next.lastOp, facts.commitOp));
+    truncate(replica, Math.max(next.lastOp, metadata.commitOp));
   }
-  if (pending.size < next.lastOp - Math.max(next.commitOp, facts.commitOp)) {
+  if (pending.size < next.lastOp - Math.max(next.commitOp, metadata.commitOp)) {
     replica.broken = true;
     return;
   }
   for (const entry of pending.values()) {
     if (entry.op <= image.acceptedTo) entry.view = next.accepted;
   }
-  if (next.incarnation === facts.incarnation && next.commitOp < facts.commitOp) {
+  if (next.incarnation === metadata.incarnation && next.commitOp < metadata.commitOp) {
     // Earlier entries carried a newer commit point than this metadata record has.
-    next.commitOp = facts.commitOp;
-    next.windows = facts.windows;
-    next.lastOp = Math.max(next.lastOp, facts.commitOp);
-    if (next.overlayFrom === 0) next.baseOp = facts.commitOp;
+    next.commitOp = metadata.commitOp;
+    next.windows = metadata.windows;
+    next.lastOp = Math.max(next.lastOp, metadata.commitOp);
+    if (next.overlayFrom === 0) next.baseOp = metadata.commitOp;
   }
-  if (!image.hasWindows) next.windows = facts.windows;
-  replica.facts = next;
+  if (!image.hasWindows) next.windows = metadata.windows;
+  replica.metadata = next;
   replica.acceptedDurable = next.accepted;
 }
 
 function commitAvailable(replica: Replica, op: number): void {
-  const { facts, pending } = replica;
-  let to = facts.commitOp;
+  const { metadata, pending } = replica;
+  let to = metadata.commitOp;
   while (to < op && pending.has(to + 1)) to += 1;
   commitTo(replica, to);
   if (to < op) replica.broken = true;

@@ -122,7 +122,7 @@ export interface Cut {
 }
 
 export interface MetadataImage {
-  facts: ReplicaMetadata;
+  metadata: ReplicaMetadata;
   hasWindows: boolean;
   shard: number;
   acceptedTo: number;
@@ -136,12 +136,12 @@ export interface MetadataImage {
  */
 export function encodeMetadata(
   shard: number,
-  facts: ReplicaMetadata,
+  metadata: ReplicaMetadata,
   acceptedTo: number,
   windows: DedupWindows | null,
   checkpoint?: { mapped: ReadonlyMap<number, number>; cuts: readonly Cut[] },
 ): Buffer {
-  const { starts, windows: _, ...plain } = facts;
+  const { starts, windows: _, ...plain } = metadata;
   const image = {
     version: 1,
     shard,
@@ -169,14 +169,14 @@ export function decodeMetadata(bytes: Buffer): MetadataImage | null {
   const { version: _, shard, acceptedTo, starts, mapped, cuts, ...rest } = parsed.data;
   const windows = windowsFrom(rest.windows ?? "");
   if (windows === null) return null;
-  const facts: ReplicaMetadata = {
+  const metadata: ReplicaMetadata = {
     ...rest,
     starts: starts.map(([view, lastOp]) => ({ view, lastOp })),
     windows,
   };
   const cutList = (cuts ?? []).map(([number, keptTo]) => ({ number, keptTo }));
   const hasWindows = rest.windows !== undefined;
-  return { facts, hasWindows, shard, acceptedTo, mapped: new Map(mapped ?? []), cuts: cutList };
+  return { metadata, hasWindows, shard, acceptedTo, mapped: new Map(mapped ?? []), cuts: cutList };
 }
 
 /**
@@ -185,11 +185,11 @@ export function decodeMetadata(bytes: Buffer): MetadataImage | null {
  */
 export function encodeCheckpoint(
   shard: number,
-  facts: ReplicaMetadata,
+  metadata: ReplicaMetadata,
   checkpoint: { mapped: ReadonlyMap<number, number>; cuts: readonly Cut[] },
   pending: Iterable<Entry>,
 ): Buffer {
-  const image = encodeMetadata(shard, facts, 0, facts.windows, checkpoint);
+  const image = encodeMetadata(shard, metadata, 0, metadata.windows, checkpoint);
   const length = Buffer.alloc(4);
   length.writeUInt32BE(image.length);
   const heads: Buffer[] = [];

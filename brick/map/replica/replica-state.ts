@@ -1,7 +1,7 @@
 import type { Point, ShardRecord } from "../../cluster/cluster-state.ts";
 import type { Flattening } from "../../cluster/flattening.ts";
-import type { SpaceInView } from "../../cluster/full-bricks.ts";
-import type { GrainRange } from "../../cluster/restore.ts";
+import type { SpaceInView } from "../../cluster/placement/full-bricks.ts";
+import type { GrainRange } from "../../cluster/records/restore.ts";
 import type { LinkedSet } from "../../memory/linked-set.ts";
 import type { NumberMap } from "../../memory/number-map.ts";
 import type { StageTimes } from "../../metrics/stage-times.ts";
@@ -218,7 +218,7 @@ export interface Replica {
   readonly self: BrickNumber;
   readonly table: MapTable;
   readonly effects: ReplicaEffects;
-  facts: ReplicaMetadata;
+  metadata: ReplicaMetadata;
   /** Logged entries that have not committed, by op: commitOp + 1 to lastOp. */
   readonly pending: NumberMap<Entry>;
   /** Pending entries that no flush has covered yet. A checkpoint leaves them out. */

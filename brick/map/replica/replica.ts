@@ -33,7 +33,7 @@ export function newReplica(
     self,
     table,
     effects,
-    facts: emptyMetadata(1),
+    metadata: emptyMetadata(1),
     pending: new NumberMap(),
     undurable: new LinkedSet(),
     acceptedDurable: 0,
@@ -53,7 +53,7 @@ export function newReplica(
 
 /** Whether the base table has the effect of every committed entry. */
 export function isComplete(replica: Replica): boolean {
-  return replica.facts.overlayFrom === 0;
+  return replica.metadata.overlayFrom === 0;
 }
 
 /** Whether this brick leads the shard in the current view, as far as it knows. */
@@ -92,7 +92,7 @@ export function send(
 export const recordType = { entry: 1, facts: 2 } as const;
 
 const entryTag = Buffer.from([recordType.entry, 0, 0, 0]);
-const factsTag = Buffer.from([recordType.facts, 0, 0, 0]);
+const metadataTag = Buffer.from([recordType.facts, 0, 0, 0]);
 /** The prefix of every log record: its type and three zero bytes. */
 export const recordTagBytes = 4;
 
@@ -133,12 +133,12 @@ export function journalEntry(
 
 /** Logs the replica's metadata. Entries up to `acceptedTo` count as accepted in its view. */
 export function journalMetadata(replica: Replica, acceptedTo: number, durable: () => void): void {
-  replica.facts.number += 1;
-  const { accepted, promised, number } = replica.facts;
+  replica.metadata.number += 1;
+  const { accepted, promised, number } = replica.metadata;
   const { newWindows } = replica;
-  const image = encodeMetadata(replica.shard, replica.facts, acceptedTo, newWindows);
+  const image = encodeMetadata(replica.shard, replica.metadata, acceptedTo, newWindows);
   const listNode = replica.acceptedInFlight.enter(accepted);
-  const record = { parts: [factsTag, image], inline: null, control: true };
+  const record = { parts: [metadataTag, image], inline: null, control: true };
   replica.effects.journal(replica.shard, record, (isDurable) => {
     replica.acceptedInFlight.leave(listNode);
     if (!isDurable) return;
@@ -157,44 +157,44 @@ export function journalMetadata(replica: Replica, acceptedTo: number, durable: (
  * log.
  */
 export function abandonQueuedRecords(replica: Replica): void {
-  const { facts, effects, undurable, acceptedInFlight, shard } = replica;
+  const { metadata, effects, undurable, acceptedInFlight, shard } = replica;
   const before = undurable.members();
-  if (before.some(({ op }) => op <= facts.commitOp) || !effects.abandonQueued(shard)) return;
+  if (before.some(({ op }) => op <= metadata.commitOp) || !effects.abandonQueued(shard)) return;
   const left = new Set(undurable);
   const given = before.filter((entry) => !left.has(entry)).map(({ op }) => op);
-  if (given.length > 0) truncate(replica, Math.max(facts.commitOp, Math.min(...given) - 1));
+  if (given.length > 0) truncate(replica, Math.max(metadata.commitOp, Math.min(...given) - 1));
   // A dropped log record may have accepted a view. That acceptance must be rolled back.
-  facts.accepted = Math.max(replica.acceptedDurable, ...acceptedInFlight);
+  metadata.accepted = Math.max(replica.acceptedDurable, ...acceptedInFlight);
 }
 
 /** Invalidates logged entries above `keptTo`. The next metadata record makes this durable. */
 export function recordTruncation(replica: Replica, keptTo: number): void {
-  replica.cuts.push({ number: replica.facts.number + 1, keptTo });
+  replica.cuts.push({ number: replica.metadata.number + 1, keptTo });
 }
 
-export function rememberStart(facts: ReplicaMetadata, view: number, lastOp: number): void {
-  if (facts.starts.some((start) => start.view === view)) return;
-  facts.starts = [...facts.starts, { view, lastOp }].slice(-viewStartsMax);
+export function rememberStart(metadata: ReplicaMetadata, view: number, lastOp: number): void {
+  if (metadata.starts.some((start) => start.view === view)) return;
+  metadata.starts = [...metadata.starts, { view, lastOp }].slice(-viewStartsMax);
 }
 
 /** Drops the pending entries above `op`, which have never committed. */
 export function truncate(replica: Replica, op: number): void {
-  const { facts, pending } = replica;
-  assert(op >= facts.commitOp, "a committed entry cannot be taken back");
-  for (let above = op + 1; above <= facts.lastOp; above += 1) pending.delete(above);
-  facts.lastOp = Math.min(facts.lastOp, op);
+  const { metadata, pending } = replica;
+  assert(op >= metadata.commitOp, "a committed entry cannot be taken back");
+  for (let above = op + 1; above <= metadata.lastOp; above += 1) pending.delete(above);
+  metadata.lastOp = Math.min(metadata.lastOp, op);
 }
 
 /** Commits the entries up to `op`. `applied` is called for each after it was applied. */
 export function commitTo(replica: Replica, op: number, applied?: (entry: Entry) => void): void {
-  const { facts, pending, effects } = replica;
-  while (facts.commitOp < op) {
-    const entry = pending.get(facts.commitOp + 1);
+  const { metadata, pending, effects } = replica;
+  while (metadata.commitOp < op) {
+    const entry = pending.get(metadata.commitOp + 1);
     assert(entry !== undefined, "an entry to commit is missing");
-    applyEntry(replica, entry, facts.overlayFrom === 0 ? "base" : "overlay");
+    applyEntry(replica, entry, metadata.overlayFrom === 0 ? "base" : "overlay");
     pending.delete(entry.op);
-    facts.commitOp = entry.op;
-    if (facts.overlayFrom === 0) facts.baseOp = entry.op;
+    metadata.commitOp = entry.op;
+    if (metadata.overlayFrom === 0) metadata.baseOp = entry.op;
     effects.counters.commits += 1;
     effects.committed(replica, entry);
     applied?.(entry);
@@ -202,27 +202,32 @@ export function commitTo(replica: Replica, op: number, applied?: (entry: Entry) 
 }
 
 /** Records that the base table is complete up to `op`, and discards all overlays. */
-export function completeAt(facts: ReplicaMetadata, op: number): void {
-  facts.overlayFrom = 0;
-  facts.overlays = [];
-  facts.damaged = false;
-  delete facts.lostToOp;
-  facts.incarnationLast += 1;
-  facts.overlayIncarnation = facts.incarnationLast;
-  facts.baseOp = op;
+export function completeAt(metadata: ReplicaMetadata, op: number): void {
+  metadata.overlayFrom = 0;
+  metadata.overlays = [];
+  metadata.damaged = false;
+  delete metadata.lostToOp;
+  metadata.incarnationLast += 1;
+  metadata.overlayIncarnation = metadata.incarnationLast;
+  metadata.baseOp = op;
 }
 
-export function isLiveIncarnation(facts: ReplicaMetadata, incarnation: number): boolean {
+export function isLiveIncarnation(metadata: ReplicaMetadata, incarnation: number): boolean {
   return (
-    incarnation === facts.incarnation ||
-    incarnation === facts.overlayIncarnation ||
-    facts.overlays.some((overlay) => overlay.incarnation === incarnation)
+    incarnation === metadata.incarnation ||
+    incarnation === metadata.overlayIncarnation ||
+    metadata.overlays.some((overlay) => overlay.incarnation === incarnation)
   );
 }
 
 /** The op ranges of all the replica's overlay (catch-up) tables, the current one last. */
-export function overlaysOf(facts: ReplicaMetadata): OverlayInterval[] {
-  const { overlays, overlayFrom: fromOp, commitOp: toOp, overlayIncarnation: incarnation } = facts;
+export function overlaysOf(metadata: ReplicaMetadata): OverlayInterval[] {
+  const {
+    overlays,
+    overlayFrom: fromOp,
+    commitOp: toOp,
+    overlayIncarnation: incarnation,
+  } = metadata;
   return fromOp > 0 && toOp >= fromOp
     ? [...overlays, { incarnation, fromOp, toOp }]
     : [...overlays];

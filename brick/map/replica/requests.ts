@@ -27,8 +27,9 @@ type Answer = (reply: MapReply) => void;
 
 /** The primary's state, if this replica may take requests now: it leads, under a valid lease. */
 export function leadingRole(replica: Replica): Primary | null {
-  const { role, facts, effects } = replica;
-  if (role.is !== "primary" || role.released || facts.damaged || !effects.leaseValid()) return null;
+  const { role, metadata, effects } = replica;
+  if (role.is !== "primary" || role.released || metadata.damaged || !effects.leaseValid())
+    return null;
   return role;
 }
 
@@ -75,8 +76,8 @@ function holdersInForce(
   { branch, grain, key }: SequencedRequest,
 ): readonly BrickNumber[] {
   if (grain === undefined || !key) return [];
-  const { table, shard, facts } = replica;
-  const found = table.lookup(shard, facts.incarnation, branch, grain, 1);
+  const { table, shard, metadata } = replica;
+  const found = table.lookup(shard, metadata.incarnation, branch, grain, 1);
   const extents = found
     .flatMap(({ value }) => value.extents)
     .filter((extent) => extent.key.equals(key) && extent.dataFragments === undefined);
@@ -90,7 +91,7 @@ function answerKnown(
   request: SequencedRequest,
   answer: Answer,
 ): boolean {
-  const { windows } = replica.facts;
+  const { windows } = replica.metadata;
   const window = windows.get(request.branch);
   const fencing = Math.max(role.fencing.get(request.branch)?.epoch ?? 0, window?.epoch ?? 0);
   if (request.epoch < fencing) answerStatus(replica, answer, "fenced");
@@ -121,7 +122,7 @@ function leadingForNew(
 ): Primary | null {
   const role = leadingRole(replica);
   if (role !== null && answerKnown(replica, role, request, answer)) return null;
-  const mayBegin = !replica.facts.windows.isRagged || request.sequence === request.lowWater;
+  const mayBegin = !replica.metadata.windows.isRagged || request.sequence === request.lowWater;
   if (role !== null && hasPipelineSlot(replica, role) && mayBegin) return role;
   answerStatus(replica, answer, "not_now");
   return null;
@@ -255,7 +256,7 @@ export function onFence(replica: Replica, request: MapFenceRequest, answer: Answ
     return;
   }
   const { branch, epoch, generation } = request;
-  const { windows } = replica.facts;
+  const { windows } = replica.metadata;
   const present = windows.get(branch) ?? { epoch: 0, generation: 0 };
   const inFlight = role.fencing.get(branch);
   const covers = (fence: { epoch: number; generation: number } | undefined) =>
@@ -282,7 +283,7 @@ const retiredAtOnceMax = pipelineOpsMax;
  * on each fence. A late write then finds no window and changes nothing.
  */
 function retireDead(replica: Replica, role: Primary): void {
-  const { windows } = replica.facts;
+  const { windows } = replica.metadata;
   if (role.retiringCount > 0 || windows.size < role.retireFromCount) return;
   // With a full log these entries would queue, and block the shard's later fences.
   if (replica.effects.isLogShort()) return;

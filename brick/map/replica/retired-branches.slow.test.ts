@@ -1,10 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import {
+  branch,
+  type MapCluster,
+  replicaOf,
+  volumesOf,
+} from "../../../test/testing/map/map-cluster.ts";
+import { begin, verify, writeAll } from "../../../test/testing/map/map-cluster-writes.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { KiB } from "../../sizes.ts";
 import { decodeMapReply, encodeMapFence, type MapStatus } from "../messages/map-messages.ts";
-import { branch, type MapCluster, replicaOf, volumesOf } from "../testing/map-cluster.ts";
-import { begin, verify, writeAll } from "../testing/map-cluster-writes.ts";
 import { windowsMax } from "./windows.ts";
 
 const epoch = 9;
@@ -42,7 +47,7 @@ test("a shard frees the request dedup state of any number of deleted volumes", a
   const { cluster, expected } = await begin(1, 4);
   await turnOver(cluster, windowsMax + 2000);
   for (const brick of [1, 2]) {
-    assert.ok(replicaOf(cluster, brick).facts.windows.size < 2000, `brick ${brick}`);
+    assert.ok(replicaOf(cluster, brick).metadata.windows.size < 2000, `brick ${brick}`);
   }
   // After a view change, the remaining volume is still served.
   cluster.view({ primary: 2, members: [1, 2] });
@@ -60,7 +65,7 @@ test("the log record that begins a view does not grow with the number of volumes
   for (let from = 0; from < branches.length; from += 500) {
     await fenceAll(cluster, branches.slice(from, from + 500));
   }
-  assert.equal(replicaOf(cluster, 1).facts.windows.size, 5001);
+  assert.equal(replicaOf(cluster, 1).metadata.windows.size, 5001);
   const written = () => cluster.nodes.get(1)!.store.counters.logBytesWritten;
   const before = written();
   cluster.view({ primary: 1, members: [1, 2] });
@@ -82,7 +87,7 @@ test("a replica that was down frees the request dedup state of volumes deleted m
   cluster.view({ primary: 2, members: [1, 2], chain: [] });
   await verify(cluster, expected);
   const [first, second] = [1, 2].map((brick) => [
-    ...replicaOf(cluster, brick).facts.windows.branches(),
+    ...replicaOf(cluster, brick).metadata.windows.branches(),
   ]);
   assert.deepEqual(second, first);
   assert.ok(first!.length < 1000);
@@ -93,7 +98,7 @@ test("a late fence for a deleted volume does not recreate its request dedup stat
   await turnOver(cluster, 1000);
   // The next fence removes the dedup windows of deleted volumes, including branch 2.
   await fenceAll(cluster, [branch]);
-  const { windows } = replicaOf(cluster, 1).facts;
+  const { windows } = replicaOf(cluster, 1).metadata;
   assert.equal(windows.get(2), undefined);
   assert.deepEqual(await fenceAll(cluster, [2]), ["fenced"]);
   assert.equal(windows.get(2), undefined);
@@ -103,7 +108,7 @@ test("freeing request dedup state waits while the log is full, so fences are not
   const { cluster } = await begin(5, 1);
   await turnOver(cluster, 1000);
   const { store } = cluster.nodes.get(1)!;
-  const { windows } = replicaOf(cluster, 1).facts;
+  const { windows } = replicaOf(cluster, 1).metadata;
   Object.defineProperty(store.mapRecords, "isWaitingForSpace", { value: true, configurable: true });
   const before = windows.size;
   await fenceAll(cluster, [branch]);

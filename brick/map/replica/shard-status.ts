@@ -21,14 +21,14 @@ export function statusOf(
   present: ShardRecord | undefined,
   markedIn: (replica: Replica) => number | undefined,
 ): ShardStatus | null {
-  const { shard, view, role, facts } = replica;
+  const { shard, view, role, metadata } = replica;
   if (view === null) return releasedByPromise(replica, present);
   const status: ShardStatus = { shard, view: view.view };
-  if (facts.damaged) status.damaged = true;
+  if (metadata.damaged) status.damaged = true;
   if (role.is === "backup" && role.completeDurable) status.complete = true;
   if (role.is === "primary") {
     if (role.released) status.released = true;
-    if (facts.lastOp === 0) status.empty = true;
+    if (metadata.lastOp === 0) status.empty = true;
     const marked = markedIn(replica);
     if (marked !== undefined) status.marked = marked;
   }
@@ -37,9 +37,9 @@ export function statusOf(
 
 /** A primary that has promised to ignore views as old as its own is reported as stepped down. */
 function releasedByPromise(
-  { shard, facts, self }: Replica,
+  { shard, metadata, self }: Replica,
   present: ShardRecord | undefined,
 ): ShardStatus | null {
-  if (present?.primary !== self || facts.promised <= present.view) return null;
+  if (present?.primary !== self || metadata.promised <= present.view) return null;
   return { shard, view: present.view, released: true };
 }

@@ -1,6 +1,6 @@
-import { grainState } from "../../backup/backup-data.ts";
 import { pastBranch } from "../../cluster/branch-numbers.ts";
 import { grainsPerShardRun, type Point, runOf } from "../../cluster/cluster-state.ts";
+import { grainState } from "../../cluster/snapshot-source.ts";
 import type { MapLookupReply } from "../messages/map-messages.ts";
 import type { MapChangesReply, MapPastRequest } from "../messages/past-messages.ts";
 import { hasChunk } from "../table/grain.ts";
@@ -65,9 +65,11 @@ function withPresentOrigins({ effects }: Replica, request: MapPastRequest): MapP
 }
 
 /** False if the run is known to be the same as in the older snapshot. */
-function mayDiffer({ facts }: Replica, { points, since }: MapPastRequest, run: number): boolean {
+function mayDiffer({ metadata }: Replica, { points, since }: MapPastRequest, run: number): boolean {
   const { branch } = points[0]!;
-  return since === 0 || facts.windows.mayHaveChangedSince(branch, since, run * grainsPerShardRun);
+  return (
+    since === 0 || metadata.windows.mayHaveChangedSince(branch, since, run * grainsPerShardRun)
+  );
 }
 
 /** The grain at which the runs end for which `mayDiffer` says the same as for the requested one. */
@@ -81,11 +83,11 @@ function stretchEnd(replica: Replica, request: MapPastRequest): number {
 
 /** The first grain from `fromGrain` on for which some layer may have a live or preserved record. */
 function emptyEnd(replica: Replica, request: MapPastRequest, fromGrain: number): number {
-  const { table, shard, facts } = replica;
+  const { table, shard, metadata } = replica;
   let end = stretchEnd(replica, request);
   for (const branch of request.points.flatMap(({ branch }) => [branch, pastBranch(branch)])) {
     if (fromGrain < end)
-      end = table.firstRecorded(shard, facts.incarnation, branch, fromGrain, end);
+      end = table.firstRecorded(shard, metadata.incarnation, branch, fromGrain, end);
   }
   return end;
 }
@@ -95,11 +97,11 @@ function emptyEnd(replica: Replica, request: MapPastRequest, fromGrain: number):
  * started here, or its volume must be no longer written (and may have lost its dedup window).
  */
 function isFinalAt(replica: Replica, points: readonly Point[]): boolean {
-  const { facts, effects } = replica;
+  const { metadata, effects } = replica;
   return (
     isUpToDate(replica) &&
     points.every(({ branch, generation }) => {
-      const begun = facts.windows.get(branch)?.generation ?? 0;
+      const begun = metadata.windows.get(branch)?.generation ?? 0;
       return begun >= generation || effects.isDead(branch);
     })
   );

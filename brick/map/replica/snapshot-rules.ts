@@ -48,7 +48,7 @@ export function termsOf(
   branch: number,
   changes: readonly ChangedGrains[],
 ): ChangeTerms | Wait {
-  const generation = replica.facts.windows.get(branch)?.generation ?? firstGeneration;
+  const generation = replica.metadata.windows.get(branch)?.generation ?? firstGeneration;
   const fencing = role.fencing.get(branch);
   if (fencing !== undefined && fencing.generation > generation) return { entry: fencing.last };
   const preserved: PreservedRecord[] = [];
@@ -70,11 +70,11 @@ export function termsOf(
 
 /** The live records that the changes touch, except those forwarded to another shard. */
 function* recordsIn(
-  { table, shard, facts }: Replica,
+  { table, shard, metadata }: Replica,
   branch: number,
   changes: readonly ChangedGrains[],
 ): IterableIterator<PreservedRecord> {
-  const { incarnation } = facts;
+  const { incarnation } = metadata;
   for (const { grain, grainCount, isHandoff } of changes) {
     if (isHandoff === true) continue;
     if (grainCount > 0) {
@@ -89,7 +89,7 @@ function* recordsIn(
 
 /** Whether a snapshot or clone reads this record, and it has not been preserved yet. */
 function isToPreserve(
-  { effects, table, shard, facts }: Replica,
+  { effects, table, shard, metadata }: Replica,
   role: Primary,
   branch: number,
   generation: number,
@@ -101,7 +101,7 @@ function isToPreserve(
   if (!effects.isReadBetween(branch, changedIn, generation)) return false;
   // An earlier change may have preserved the record and then been abandoned.
   const key = { branch: pastBranch(branch), grain, generation };
-  const past = table.getRecord("base", shard, facts.incarnation, key);
+  const past = table.getRecord("base", shard, metadata.incarnation, key);
   return past === undefined || isEmpty(past);
 }
 

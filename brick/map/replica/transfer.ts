@@ -31,11 +31,11 @@ export function beginTransfer(role: Primary, sinceOp: number): Transfer {
 /** Sends the next batch of map records, or resends the last if its acknowledgement is overdue. */
 export function sendNextPart(replica: Replica, peer: PeerReplica): void {
   const { transfer } = peer;
-  const { role, facts } = replica;
+  const { role, metadata } = replica;
   if (transfer === null || transfer.done || replica.view?.transfer !== true) return;
   // The receiver may lack entries that this primary inherited from an older view. Wait until they
   // have committed here, or the table scan would miss them.
-  if (role.is !== "primary" || facts.commitOp < role.startOp) return;
+  if (role.is !== "primary" || metadata.commitOp < role.startOp) return;
   // Until the peer has acknowledged, the handshake may be repeated, and the transfer with it.
   if (!peer.acked) return;
   if (isStandInOnly(replica, role, peer)) return;
@@ -104,7 +104,14 @@ function* pagesBetween(replica: Replica, from: GrainKey | null, last: GrainKey |
   const { table, shard } = replica;
   let after = from;
   do {
-    const page = table.scan("base", shard, replica.facts.incarnation, after, pageRecordsMax, last);
+    const page = table.scan(
+      "base",
+      shard,
+      replica.metadata.incarnation,
+      after,
+      pageRecordsMax,
+      last,
+    );
     yield page.entries;
     after = page.next;
   } while (after !== null);
@@ -156,12 +163,12 @@ export function receiveRecords(
 }
 
 function putRecords(replica: Replica, records: readonly RecordPart[]): boolean {
-  const { table, shard, facts } = replica;
+  const { table, shard, metadata } = replica;
   for (const { branch, grain, generation, bytes } of records) {
     const key = { branch, grain, generation };
     const value = decodeGrain(bytes);
     if (value === null) return false;
-    const old = table.get("base", shard, facts.incarnation, key);
+    const old = table.get("base", shard, metadata.incarnation, key);
     if (old === undefined || old.op < value.op) putBase(replica, key, value, old);
   }
   return true;

@@ -46,8 +46,8 @@ test("dedup windows keep every request's outcome through encoding and decoding",
 });
 
 test("the maximum number of dedup windows fits into one log record", () => {
-  const facts = emptyMetadata(1);
-  const { windows } = facts;
+  const metadata = emptyMetadata(1);
+  const { windows } = metadata;
   const epoch = 2 ** 47;
   for (let branch = 1; branch <= windowsMax; branch += 1) windows.fence(2 ** 46 + branch, epoch, 0);
   for (let branch = 1; !windows.isRagged; branch += 1) {
@@ -55,7 +55,7 @@ test("the maximum number of dedup windows fits into one log record", () => {
       windows.settle({ branch: 2 ** 46 + branch, epoch, sequence, lowWater: 1 }, []);
     }
   }
-  const bytes = encodeMetadata(1, facts, 0, windows).length;
+  const bytes = encodeMetadata(1, metadata, 0, windows).length;
   assert.ok(bytes > settledRunsMax * 4 && bytes <= recordBodyBytesMax, `${bytes} bytes`);
 });
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { overwriteSectors } from "../testing/grain-model.ts";
+import { overwriteSectors } from "../../../test/testing/map/grain-model.ts";
 import {
   decodeGrain,
   encodeGrain,

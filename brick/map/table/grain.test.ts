@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { overwriteSectors } from "../../../test/testing/map/grain-model.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
-import { overwriteSectors } from "../testing/grain-model.ts";
 import {
   asWhole,
   decodeGrain,

@@ -1,5 +1,5 @@
 import { assert } from "../../assert.ts";
-import { keyAfter } from "../../host/kv-key.ts";
+import { keyAfter } from "../../platform/kv-key.ts";
 
 /**
  * The key of a map record. `branch` is one line of a volume's history; `generation` is the counter

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { openSimKv, SimKvStore } from "../../../test/sim/host/sim-kv.ts";
-import type { Kv } from "../../host/host.ts";
-import { Prng } from "../../host/prng.ts";
+import { openSimKv, SimKvStore } from "../../../test/sim/platform/sim-kv.ts";
+import type { Kv } from "../../platform/platform.ts";
+import { Prng } from "../../platform/prng.ts";
 import { encodeGrain, type Grain } from "./grain.ts";
 import { MapTable } from "./map-table.ts";
 import { type GrainKey, MapTableError, type TableKind } from "./map-table-keys.ts";

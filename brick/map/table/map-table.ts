@@ -1,7 +1,7 @@
 import { assert } from "../../assert.ts";
-import type { Kv, KvChange } from "../../host/host.ts";
-import { keyAfter } from "../../host/kv-key.ts";
 import { LinkedSet } from "../../memory/linked-set.ts";
+import { keyAfter } from "../../platform/kv-key.ts";
+import type { Kv, KvChange } from "../../platform/platform.ts";
 import {
   addCached,
   type Bucket,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SimulatedLink } from "../../../tools/bench/smoke-and-mirrors/simulated-link.ts";
-import { Prng } from "../../host/prng.ts";
+import { SimulatedLink } from "../../../test/bench/smoke-and-mirrors/simulated-link.ts";
+import { Prng } from "../../platform/prng.ts";
 
 /** Both ends on lines that FEC cannot mend. The link itself checks every byte that arrives. */
 

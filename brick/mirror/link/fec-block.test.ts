@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../host/prng.ts";
+import { fecOf } from "../../../test/testing/mirror/link-ends.ts";
+import { Prng } from "../../platform/prng.ts";
 import { BlockAssembly, BlockCode } from "./fec-block.ts";
 import { PacketCipher, payloadBytesMax } from "./packet.ts";
-import { fecOf } from "./testing/link-ends.ts";
 
 const prng = new Prng(47);
 

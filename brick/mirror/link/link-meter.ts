@@ -1,4 +1,4 @@
-import type { Clock, TimerHandle } from "../../host/host.ts";
+import type { Clock, TimerHandle } from "../../platform/platform.ts";
 
 /** Both ends of a link count. The sender learns of losses from the receiver. */
 export interface LinkCounts {

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../host/prng.ts";
+import { fecOf, loneReceiver, packetsOf } from "../../../test/testing/mirror/link-ends.ts";
+import { Prng } from "../../platform/prng.ts";
 import { tagOfPacket } from "./packet.ts";
 import { SharedBuffer } from "./shared-buffer.ts";
-import { fecOf, loneReceiver, packetsOf } from "./testing/link-ends.ts";
 
 const prng = new Prng(7);
 const stream = prng.fill(Buffer.alloc(20_000));

@@ -1,4 +1,4 @@
-import type { Clock } from "../../host/host.ts";
+import type { Clock } from "../../platform/platform.ts";
 import { BlockAssembly, BlockCode } from "./fec-block.ts";
 import { readLinkMessage, type SendMessage, sendLinkMessage } from "./link-messages.ts";
 import { Alarm, type LinkCounts, LinkMeter } from "./link-meter.ts";

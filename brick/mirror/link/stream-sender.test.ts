@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { loneSender } from "./testing/link-ends.ts";
+import { loneSender } from "../../../test/testing/mirror/link-ends.ts";
 
 const write = Buffer.alloc(4096, 1);
 

@@ -1,5 +1,5 @@
-import type { Clock } from "../../host/host.ts";
 import { takeFront } from "../../memory/parts.ts";
+import type { Clock } from "../../platform/platform.ts";
 import { KiB } from "../../sizes.ts";
 import { BlockCode } from "./fec-block.ts";
 import { readLinkMessage, type SendMessage, sendLinkMessage } from "./link-messages.ts";

@@ -7,7 +7,7 @@ import {
   siteMessageBytesMax,
   siteQueueBytesMax,
   siteSilenceMsMax,
-} from "../../host/site-network.ts";
+} from "../../platform/site-network.ts";
 
 /** The tests that the real and the simulated network between sites must both pass. */
 

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Kv } from "../../host/host.ts";
-import { TraceHost } from "../testing/trace-disk.ts";
+import type { Kv } from "../../platform/platform.ts";
+import { TracePlatform } from "../testing/trace-disk.ts";
 import { ChunkIndex, keyName } from "./chunk-index.ts";
 import type { ChunkEntry } from "./store-keys.ts";
 import { checkpoint, entryOf, keyOf, segments } from "./testing/chunk-index.ts";
 
 /** Counts look-ups in the key-value store. */
 async function countedKv(): Promise<{ kv: Kv; gets: () => number }> {
-  const kv = await new TraceHost().disk.openKv("index");
+  const kv = await new TracePlatform().disk.openKv("index");
   let gets = 0;
   const get = (key: Buffer) => {
     gets += 1;

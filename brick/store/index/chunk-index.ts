@@ -1,8 +1,8 @@
-import type { Kv, KvChange } from "../../host/host.ts";
-import { KvLookUps } from "../../host/kv-look-ups.ts";
 import { recordBytesInBatch } from "../../log/batch-format.ts";
 import type { SegmentTable } from "../../log/segment-table.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../memory/memory-budget.ts";
+import { KvLookUps } from "../../platform/kv-look-ups.ts";
+import type { Kv, KvChange } from "../../platform/platform.ts";
 import { ChangedLocations } from "./changed-locations.ts";
 import { LocationCache } from "./location-cache.ts";
 import {

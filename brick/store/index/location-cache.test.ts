@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { Prng } from "../../host/prng.ts";
 import { locationSlotBytes } from "../../memory/memory-budget.ts";
+import { Prng } from "../../platform/prng.ts";
 import { LocationCache } from "./location-cache.ts";
 
 /** Keys that collide: the tag's first bytes select one of five sets, the rest tell keys apart. */

@@ -1,12 +1,12 @@
 import { assert } from "../../assert.ts";
 import { chunkKeyBytes } from "../../chunk/key.ts";
 import { crc32 } from "../../crc32.ts";
-import type { KvChange } from "../../host/host.ts";
 import type { RecordChunk } from "../../log/batch-format.ts";
 import type { RecordLocation } from "../../log/log.ts";
 import type { Segment } from "../../log/segment.ts";
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
+import type { KvChange } from "../../platform/platform.ts";
 
 /**
  * The store's entries in the key-value store, big-endian:

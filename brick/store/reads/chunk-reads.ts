@@ -1,8 +1,8 @@
 import { assert } from "../../assert.ts";
 import { isIntact } from "../../chunk/fragment.ts";
-import { DiskError } from "../../host/host.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
+import { DiskError } from "../../platform/platform.ts";
 import type { ChunkIndex } from "../index/chunk-index.ts";
 import type { ChunkEntry } from "../index/store-keys.ts";
 import { type ChunkRun, runsOf } from "./chunk-runs.ts";

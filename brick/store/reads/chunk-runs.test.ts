@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../host/prng.ts";
+import { Prng } from "../../platform/prng.ts";
 import { KiB } from "../../sizes.ts";
 import type { ChunkEntry } from "../index/store-keys.ts";
 import { runBytesMax, runsOf } from "./chunk-runs.ts";

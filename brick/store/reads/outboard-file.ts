@@ -5,7 +5,7 @@ import {
   outboardBytes,
   slicedBytesMin,
 } from "../../chunk/outboard.ts";
-import { type Disk, DiskError, type DiskFile } from "../../host/host.ts";
+import { type Disk, DiskError, type DiskFile } from "../../platform/platform.ts";
 import type { ChunkEntry } from "../index/store-keys.ts";
 
 export const outboardsPath = "outboards";

@@ -9,13 +9,13 @@ import {
   outboardBytes,
   outboardOf,
 } from "../../chunk/outboard.ts";
-import type { Host } from "../../host/host.ts";
-import { Prng } from "../../host/prng.ts";
 import { logFolder } from "../../log/segment-files.ts";
 import { memoryPartsDefault } from "../../memory/memory-budget.ts";
+import type { Platform } from "../../platform/platform.ts";
+import { Prng } from "../../platform/prng.ts";
 import { KiB, MiB } from "../../sizes.ts";
 import { Store } from "../store.ts";
-import { TraceHost } from "../testing/trace-disk.ts";
+import { TracePlatform } from "../testing/trace-disk.ts";
 import { outboardsPath } from "./outboard-file.ts";
 
 const identity = { clusterId: "00112233445566778899aabbccddeeff", brick: 7, uuid: "ab".repeat(16) };
@@ -24,10 +24,10 @@ const chunkBytes = 64 * KiB;
 const partBytes = outboardBytes(chunkBytes) + hashSliceBytes;
 
 /** Opens a store with too little memory to cache slice hashes, so that they are read from disk. */
-function openStore(host: Host, outboardCacheBytes = 0): Promise<Store> {
+function openStore(platform: Platform, outboardCacheBytes = 0): Promise<Store> {
   const sizes = { capacityBytes: 16 * MiB, segmentBytes: 1 * MiB, diskFloorBytes: 0 };
   const memory = { ...memoryPartsDefault, outboardCacheBytes };
-  return Store.open(host, { ...sizes, memory, participants: [], identity });
+  return Store.open(platform, { ...sizes, memory, participants: [], identity });
 }
 
 async function fill(store: Store, count: number, { isOwn = false } = {}): Promise<Buffer[]> {
@@ -46,9 +46,9 @@ async function fill(store: Store, count: number, { isOwn = false } = {}): Promis
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
 /** The same machine, with reads and writes of one path delayed by some turns of the event loop. */
-function withSlow(host: TraceHost, slowPath: string, turns: number): Host {
-  const open: Host["disk"]["open"] = async (path, options) => {
-    const file = await host.disk.open(path, options);
+function withSlow(platform: TracePlatform, slowPath: string, turns: number): Platform {
+  const open: Platform["disk"]["open"] = async (path, options) => {
+    const file = await platform.disk.open(path, options);
     if (!path.startsWith(slowPath)) return file;
     let inFlight = 0;
     const slowly = async <T>(act: () => Promise<T>): Promise<T> => {
@@ -64,19 +64,19 @@ function withSlow(host: TraceHost, slowPath: string, turns: number): Host {
       close: async () => assert.equal(inFlight, 0, `${path} is closed while it is in use`),
     };
   };
-  const { clock, network, prng } = host;
-  const disk = { ...host.disk, open };
-  return { clock, network, prng, disk, log: () => {}, crash: (reason) => host.crash(reason) };
+  const { clock, network, prng } = platform;
+  const disk = { ...platform.disk, open };
+  return { clock, network, prng, disk, log: () => {}, crash: (reason) => platform.crash(reason) };
 }
 
 /** Reads and checks a slice; returns how many bytes were read from the disk. */
 async function readSlice(
-  host: TraceHost,
+  platform: TracePlatform,
   store: Store,
   chunk: Buffer,
   slice: number,
 ): Promise<number> {
-  const before = host.readBytes;
+  const before = platform.readBytes;
   const key = chunkKey(chunk);
   const read = await store.chunks.slices.read(key, slice, 1);
   assert(read.ok);
@@ -84,107 +84,110 @@ async function readSlice(
   assert.deepEqual(read.bytes, chunk.subarray(fromBytes, fromBytes + hashSliceBytes));
   assert(isOutboardOf(read.outboard, key) && areSlicesOf(read.outboard, slice, read.bytes));
   await turn();
-  return host.readBytes - before;
+  return platform.readBytes - before;
 }
 
 test("after a chunk was read whole once, only the requested slices are read", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   const [first, second] = await fill(store, 2);
-  assert.equal(await readSlice(host, store, first!, 3), chunkBytes);
-  assert.equal(await readSlice(host, store, first!, 15), partBytes);
-  assert.equal((await readSlice(host, store, second!, 0)) >= chunkBytes, true);
-  assert.equal(await readSlice(host, store, first!, 0), partBytes);
-  assert.equal(await readSlice(host, store, second!, 1), partBytes);
+  assert.equal(await readSlice(platform, store, first!, 3), chunkBytes);
+  assert.equal(await readSlice(platform, store, first!, 15), partBytes);
+  assert.equal((await readSlice(platform, store, second!, 0)) >= chunkBytes, true);
+  assert.equal(await readSlice(platform, store, first!, 0), partBytes);
+  assert.equal(await readSlice(platform, store, second!, 1), partBytes);
   await store.close();
-  const reopened = await openStore(host);
-  assert.equal(await readSlice(host, reopened, second!, 2), partBytes);
+  const reopened = await openStore(platform);
+  assert.equal(await readSlice(platform, reopened, second!, 2), partBytes);
 });
 
 test("the slice hashes that a gateway supplies are stored with one write", async () => {
-  const host = new TraceHost();
-  const store = await openStore(withSlow(host, logFolder, 20), 4 * MiB);
+  const platform = new TracePlatform();
+  const store = await openStore(withSlow(platform, logFolder, 20), 4 * MiB);
   const chunks = await fill(store, 12, { isOwn: true });
-  const outboardWrites = host.trace.filter(
+  const outboardWrites = platform.trace.filter(
     (event) => event.type === "write" && event.path === outboardsPath,
   );
   assert.equal(outboardWrites.length, 1);
   await store.close();
-  const reopened = await openStore(host);
+  const reopened = await openStore(platform);
   for (const [at, chunk] of chunks.entries()) {
-    assert.equal(await readSlice(host, reopened, chunk, at), partBytes);
+    assert.equal(await readSlice(platform, reopened, chunk, at), partBytes);
   }
 });
 
 test("a chunk moved by the segment cleaner keeps its slice hashes", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   const chunks = await fill(store, 40);
   const kept = chunks[1]!;
-  await readSlice(host, store, kept, 0);
+  await readSlice(platform, store, kept, 0);
   for (const chunk of chunks.slice(0, 14)) if (chunk !== kept) store.chunks.drop(chunkKey(chunk));
   const step = await store.upkeep.cleanStep(4 * MiB, 0.5);
   await turn();
   assert.equal(step.copiedBytes >= chunkBytes, true);
-  assert.equal(await readSlice(host, store, kept, 1), partBytes);
+  assert.equal(await readSlice(platform, store, kept, 1), partBytes);
 });
 
 test("closing the store waits for slice hashes that are being moved", async () => {
-  const host = new TraceHost();
+  const platform = new TracePlatform();
   const turns = 200;
-  const store = await openStore(withSlow(host, outboardsPath, turns));
+  const store = await openStore(withSlow(platform, outboardsPath, turns));
   const chunks = await fill(store, 40);
   const kept = chunks[1]!;
-  await readSlice(host, store, kept, 0);
+  await readSlice(platform, store, kept, 0);
   for (let left = 2 * turns; left > 0; left -= 1) await turn();
   for (const chunk of chunks.slice(0, 14)) if (chunk !== kept) store.chunks.drop(chunkKey(chunk));
   await store.upkeep.cleanStep(4 * MiB, 0.5);
   await store.close();
-  const reopened = await openStore(host);
-  assert.equal(await readSlice(host, reopened, kept, 1), partBytes);
+  const reopened = await openStore(platform);
+  assert.equal(await readSlice(platform, reopened, kept, 1), partBytes);
 });
 
 test("damaged, wrong or unreadable slice hashes are computed again", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   const [chunk] = await fill(store, 1);
-  await readSlice(host, store, chunk!, 0);
-  const file = await host.disk.open(outboardsPath);
+  await readSlice(platform, store, chunk!, 0);
+  const file = await platform.disk.open(outboardsPath);
   const size = await file.sizeBytes();
   for (const fillByte of [0, 0xa5]) {
     await file.write(0, [Buffer.alloc(size, fillByte)]);
-    assert.equal(await readSlice(host, store, chunk!, 1), partBytes - hashSliceBytes + chunkBytes);
-    assert.equal(await readSlice(host, store, chunk!, 2), partBytes);
+    assert.equal(
+      await readSlice(platform, store, chunk!, 1),
+      partBytes - hashSliceBytes + chunkBytes,
+    );
+    assert.equal(await readSlice(platform, store, chunk!, 2), partBytes);
   }
   await file.truncate(size - 1);
-  assert.equal((await readSlice(host, store, chunk!, 1)) >= chunkBytes, true);
+  assert.equal((await readSlice(platform, store, chunk!, 1)) >= chunkBytes, true);
   for (const kind of ["read", "write"]) {
-    host.fail = (call, path) => (call === kind && path === outboardsPath ? "EIO" : null);
-    await readSlice(host, store, chunk!, 4);
+    platform.fail = (call, path) => (call === kind && path === outboardsPath ? "EIO" : null);
+    await readSlice(platform, store, chunk!, 4);
   }
-  host.fail = null;
+  platform.fail = null;
   await store.close();
-  host.fail = (call, path) => (call === "open" && path === outboardsPath ? "EIO" : null);
-  const reopened = await openStore(host);
-  assert.equal(await readSlice(host, reopened, chunk!, 5), chunkBytes);
-  assert.equal(host.crashed, null);
+  platform.fail = (call, path) => (call === "open" && path === outboardsPath ? "EIO" : null);
+  const reopened = await openStore(platform);
+  assert.equal(await readSlice(platform, reopened, chunk!, 5), chunkBytes);
+  assert.equal(platform.crashed, null);
   await reopened.close();
 });
 
 test("slice hashes are not stored on a full file system", async () => {
-  const host = new TraceHost();
-  const store = await openStore(host);
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
   const [chunk] = await fill(store, 1);
-  host.fail = (call, path) => (call === "write" && path === outboardsPath ? "ENOSPC" : null);
-  assert.equal(await readSlice(host, store, chunk!, 0), chunkBytes);
-  assert.equal(await readSlice(host, store, chunk!, 1), chunkBytes);
-  host.fail = null;
-  assert.equal(await readSlice(host, store, chunk!, 2), chunkBytes);
-  assert.equal(await readSlice(host, store, chunk!, 3), partBytes);
+  platform.fail = (call, path) => (call === "write" && path === outboardsPath ? "ENOSPC" : null);
+  assert.equal(await readSlice(platform, store, chunk!, 0), chunkBytes);
+  assert.equal(await readSlice(platform, store, chunk!, 1), chunkBytes);
+  platform.fail = null;
+  assert.equal(await readSlice(platform, store, chunk!, 2), chunkBytes);
+  assert.equal(await readSlice(platform, store, chunk!, 3), partBytes);
 });
 
 test("a data fragment gives its slices with the chunk's outboard, and parity gives none", async () => {
-  const store = await openStore(new TraceHost());
+  const store = await openStore(new TracePlatform());
   const chunk = new Prng(6).fill(Buffer.alloc(chunkBytes));
   const key = chunkKey(chunk);
   const nameOf = (index: number) => fragmentName(key, 4, index);

@@ -1,10 +1,10 @@
 import { ChunkCache, outboardPart } from "../../chunk/chunk-cache.ts";
 import { isFragmentLength, slicesInFragment } from "../../chunk/fragment.ts";
 import { hashSliceBytes, isOutboardOf, isSliced, outboardOf } from "../../chunk/outboard.ts";
-import { DiskError } from "../../host/host.ts";
 import type { RecordLocation } from "../../log/log.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
+import { DiskError } from "../../platform/platform.ts";
 import type { ChunkIndex } from "../index/chunk-index.ts";
 import type { ChunkEntry } from "../index/store-keys.ts";
 import type { ChunkReadFault, ChunkReads } from "./chunk-reads.ts";

@@ -1,12 +1,12 @@
 import { assert } from "../../assert.ts";
 import {
   type EncodedBatch,
-  type Host,
   indexDiskOf,
   isNoSpace,
   type Kv,
   type KvChange,
-} from "../../host/host.ts";
+  type Platform,
+} from "../../platform/platform.ts";
 
 /** How often a full file system is checked again. */
 const retryMs = 1000;
@@ -34,7 +34,7 @@ export function indexFloors(reopenBytes: number): IndexFloors {
  * job, RocksDB refuses all writes; it is reopened once there is space. Reads always work.
  */
 export class IndexSpace {
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #kv: Kv;
   readonly #floors: IndexFloors;
   /** Called when postponed batches can be written. */
@@ -43,8 +43,8 @@ export class IndexSpace {
   #isWriting = false;
   #isStopped = false;
 
-  constructor(host: Host, kv: Kv, floors: IndexFloors, onWritable: () => void) {
-    this.#host = host;
+  constructor(platform: Platform, kv: Kv, floors: IndexFloors, onWritable: () => void) {
+    this.#platform = platform;
     this.#kv = kv;
     this.#floors = floors;
     this.#onWritable = onWritable;
@@ -94,19 +94,19 @@ export class IndexSpace {
 
   #postponeWrites(why: string): void {
     this.#isOutOfSpace = true;
-    this.#host.log(`index: the file system has no space, checkpoints wait (${why})`);
+    this.#platform.log(`index: the file system has no space, checkpoints wait (${why})`);
     this.#retryLater();
   }
 
   #retryLater(): void {
-    this.#host.clock.after(retryMs, () => {
-      if (!this.#isStopped) this.#retry().catch((error: unknown) => this.#host.crash(error));
+    this.#platform.clock.after(retryMs, () => {
+      if (!this.#isStopped) this.#retry().catch((error: unknown) => this.#platform.crash(error));
     });
   }
 
   /** Tests whether a file as large as the space kept for one index batch can be written. */
   async #canWriteProbe(): Promise<boolean> {
-    const disk = indexDiskOf(this.#host.disk);
+    const disk = indexDiskOf(this.#platform.disk);
     try {
       const file = await disk.open(probePath, { create: true });
       try {
@@ -124,7 +124,7 @@ export class IndexSpace {
   }
 
   async #retry(): Promise<void> {
-    const freeBytes = await indexDiskOf(this.#host.disk).freeBytes();
+    const freeBytes = await indexDiskOf(this.#platform.disk).freeBytes();
     if (this.#isStopped) return;
     const failed = this.#kv.hasFailed();
     const { batchBytes, reopenBytes } = this.#floors;
@@ -143,7 +143,7 @@ export class IndexSpace {
       if (this.#isStopped) return;
     }
     this.#isOutOfSpace = false;
-    this.#host.log(`index: there is space again${failed ? ", it was reopened" : ""}`);
+    this.#platform.log(`index: there is space again${failed ? ", it was reopened" : ""}`);
     this.#onWritable();
   }
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SimWorld } from "../../../test/sim/host/sim-host.ts";
+import { SimWorld } from "../../../test/sim/platform/sim-platform.ts";
 import { chunkKey, type PutPurpose } from "../../chunk/key.ts";
 import { KiB, MiB } from "../../sizes.ts";
 import { Store } from "../store.ts";
@@ -16,7 +16,7 @@ async function storeWithHiddenBytes() {
   const world = new SimWorld(1);
   const sizes = { capacityBytes: 16 * MiB, segmentBytes: 256 * KiB };
   const store = await world.complete(
-    Store.open(world.host(1), { ...sizes, participants: [], identity }),
+    Store.open(world.platform(1), { ...sizes, participants: [], identity }),
   );
   const { gauge } = store;
   gauge.garbage = () => ({ releasedBytes: 0, hiddenBytes: gauge.storedBytes() / 2, roundMs: 1000 });

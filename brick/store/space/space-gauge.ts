@@ -1,7 +1,7 @@
 import { chunkBytesMax, type PutPurpose } from "../../chunk/key.ts";
-import type { Clock } from "../../host/host.ts";
 import { recordHeaderBytes } from "../../log/batch-format.ts";
 import type { Segments } from "../../log/segments.ts";
+import type { Clock } from "../../platform/platform.ts";
 import { GiB } from "../../sizes.ts";
 import type { ChunkIndex } from "../index/chunk-index.ts";
 import type { IndexSpace } from "./index-space.ts";

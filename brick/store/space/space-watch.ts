@@ -1,5 +1,5 @@
-import type { Host, Kv } from "../../host/host.ts";
 import type { Segments } from "../../log/segments.ts";
+import type { Kv, Platform } from "../../platform/platform.ts";
 import type { IndexSpace } from "./index-space.ts";
 import type { SpaceGauge } from "./space-gauge.ts";
 import type { StartupReserve } from "./startup-reserve.ts";
@@ -12,7 +12,7 @@ const grownShare = 1 / 64;
 const pieceRestMs = 20;
 
 interface WatchDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly segments: Segments;
   readonly indexSpace: IndexSpace;
   readonly startupReserve: StartupReserve;
@@ -37,10 +37,10 @@ export class SpaceWatch {
   }
 
   start(afterMs = checkEveryMs): void {
-    const { host, isClosed } = this.#deps;
-    host.clock.after(afterMs, () => {
+    const { platform, isClosed } = this.#deps;
+    platform.clock.after(afterMs, () => {
       if (isClosed()) return;
-      this.#checking = this.#check().catch((error: unknown) => host.crash(error));
+      this.#checking = this.#check().catch((error: unknown) => platform.crash(error));
     });
   }
 
@@ -63,9 +63,9 @@ export class SpaceWatch {
   }
 
   async #check(): Promise<void> {
-    const { host, segments, indexSpace, startupReserve, isClosed } = this.#deps;
-    const freeBytes = await host.disk.freeBytes();
-    const { indexDisk } = host.disk;
+    const { platform, segments, indexSpace, startupReserve, isClosed } = this.#deps;
+    const freeBytes = await platform.disk.freeBytes();
+    const { indexDisk } = platform.disk;
     const indexFreeBytes = indexDisk === undefined ? freeBytes : await indexDisk.freeBytes();
     if (isClosed()) return;
     segments.noteFreeSpace(freeBytes);

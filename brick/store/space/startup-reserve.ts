@@ -1,7 +1,13 @@
-import { DiskError, type DiskFile, type Host, indexDiskOf, isNoSpace } from "../../host/host.ts";
-import { pauseFor } from "../../host/pause.ts";
 import { zeroBlockBytes, zeros } from "../../memory/zero-block.ts";
 import { sizeText } from "../../metrics/size-text.ts";
+import { pauseFor } from "../../platform/pause.ts";
+import {
+  DiskError,
+  type DiskFile,
+  indexDiskOf,
+  isNoSpace,
+  type Platform,
+} from "../../platform/platform.ts";
 import { MiB } from "../../sizes.ts";
 
 /** A file of zeros that holds disk space for the next startup. It is never read. */
@@ -31,7 +37,7 @@ export const startRetryMs = 2000;
  * a start waits until that disk has space.
  */
 export class StartupReserve {
-  readonly #host: Host;
+  readonly #platform: Platform;
   #sizeBytes = 0;
   /** Bytes that startups have taken from the reserve file and that are not refilled yet. */
   #releasedBytes = 0;
@@ -39,12 +45,12 @@ export class StartupReserve {
   /** True if the last refill stopped early and should continue soon. */
   #hasMoreToRefill = false;
 
-  private constructor(host: Host) {
-    this.#host = host;
+  private constructor(platform: Platform) {
+    this.#platform = platform;
   }
 
-  static async open(host: Host): Promise<StartupReserve> {
-    const reserve = new StartupReserve(host);
+  static async open(platform: Platform): Promise<StartupReserve> {
+    const reserve = new StartupReserve(platform);
     await reserve.#withFile(false, async (file) => {
       reserve.#sizeBytes = await file.sizeBytes();
       // An earlier startup may have used the reserve, and the process ended before refilling it.
@@ -59,14 +65,14 @@ export class StartupReserve {
 
   /** Resolves when there is enough disk space to start, shrinking the reserve file if necessary. */
   async waitForSpace(): Promise<void> {
-    const { disk } = this.#host;
+    const { disk } = this.#platform;
     for (let isFirst = true; ; isFirst = false) {
       const logBytes = disk.indexDisk === undefined ? await this.#indexLogBytes() : 0;
       const indexBytes = indexStartBytes + logBytes;
       const freeBytes = await disk.freeBytes();
       if (freeBytes + this.#sizeBytes >= indexBytes) {
         await this.#release(indexBytes + otherStartBytes - freeBytes);
-        if (!isFirst) this.#host.log("store: there is enough space now, starting");
+        if (!isFirst) this.#platform.log("store: there is enough space now, starting");
         return;
       }
       await this.#logAndWait(isFirst, freeBytes, indexBytes);
@@ -81,12 +87,13 @@ export class StartupReserve {
       } catch (error) {
         if (!isNoSpace(error)) throw error;
       }
-      const { disk } = this.#host;
+      const { disk } = this.#platform;
       const isApart = disk.indexDisk !== undefined;
       const freeBytes = await indexDiskOf(disk).freeBytes();
       const neededBytes = indexStartBytes + (await this.#indexLogBytes());
       if (!isApart) await this.#release(this.#sizeBytes);
-      if (isApart && isFirst) this.#host.log("store: the index's own disk (--index) has no space");
+      if (isApart && isFirst)
+        this.#platform.log("store: the index's own disk (--index) has no space");
       // A quota can refuse writes despite free space, so always log a need above what is free.
       await this.#logAndWait(isFirst, freeBytes, Math.max(neededBytes, freeBytes + 1));
     }
@@ -120,7 +127,7 @@ export class StartupReserve {
       } while (slices < pieceSlicesMax && mayGoOn());
       this.#hasMoreToRefill = mayGoOn();
     });
-    if (this.#sizeBytes <= zeroBlockBytes) await this.#host.disk.syncFolder("");
+    if (this.#sizeBytes <= zeroBlockBytes) await this.#platform.disk.syncFolder("");
     return this.#hasMoreToRefill;
   }
 
@@ -134,20 +141,20 @@ export class StartupReserve {
     this.#sizeBytes -= given;
     this.#releasedBytes += given;
     const reserve = `${sizeText(given)} that were reserved for it`;
-    this.#host.log(`store: the file system is full, this start uses ${reserve}`);
+    this.#platform.log(`store: the file system is full, this start uses ${reserve}`);
   }
 
   async #logAndWait(isFirst: boolean, freeBytes: number, neededBytes: number): Promise<void> {
-    const { clock } = this.#host;
+    const { clock } = this.#platform;
     const amounts = `${sizeText(freeBytes)} are free, ${sizeText(neededBytes)} are needed`;
     const again = `it is asked again every ${startRetryMs / 1000} s`;
     const why = `the file system is full: ${amounts}`;
-    if (isFirst) this.#host.log(`store: cannot start, ${why}; ${again}`);
+    if (isFirst) this.#platform.log(`store: cannot start, ${why}; ${again}`);
     await pauseFor(clock, startRetryMs);
   }
 
   async #indexLogBytes(): Promise<number> {
-    const disk = indexDiskOf(this.#host.disk);
+    const disk = indexDiskOf(this.#platform.disk);
     let bytes = 0;
     for (const name of await disk.list(indexFolder)) {
       if (!indexLogPattern.test(name)) continue;
@@ -161,7 +168,7 @@ export class StartupReserve {
   /** Runs `action` on the file. Does nothing if the file is missing or there is no space. */
   async #withFile(create: boolean, action: (file: DiskFile) => Promise<void>): Promise<void> {
     try {
-      const file = await this.#host.disk.open(startupReservePath, { create });
+      const file = await this.#platform.disk.open(startupReservePath, { create });
       try {
         await action(file);
       } finally {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SimWorld } from "../../../test/sim/host/sim-host.ts";
+import { SimWorld } from "../../../test/sim/platform/sim-platform.ts";
 import { KiB, MiB } from "../../sizes.ts";
 import { Throttle, waitMsMax } from "./throttle.ts";
 
@@ -9,7 +9,7 @@ const chunkBytes = 4 * KiB;
 function bench(rates: { hosts: number; upkeep: number }) {
   const world = new SimWorld(1);
   const bytesPerSecond = (isUpkeep: boolean) => (isUpkeep ? rates.upkeep : rates.hosts);
-  const { clock } = world.host(1);
+  const { clock } = world.platform(1);
   const throttle = new Throttle({ clock, waitingBytesMax: 8 * MiB, bytesPerSecond });
   /** Keeps eight chunks queued, and counts the admitted bytes and the rejected chunks. */
   const press = (isUpkeep: boolean) => {

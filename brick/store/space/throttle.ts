@@ -1,5 +1,5 @@
 import { assert } from "../../assert.ts";
-import type { Clock } from "../../host/host.ts";
+import type { Clock } from "../../platform/platform.ts";
 
 /**
  * Back-pressure: delays chunks while they arrive faster than space is reclaimed. Hosts and upkeep

@@ -1,6 +1,6 @@
-import type { Prng } from "../../host/prng.ts";
+import type { Prng } from "../../platform/prng.ts";
 import { checkpointKvKey } from "../index/store-keys.ts";
-import { type DiskImage, type TraceEvent, TraceHost } from "./trace-disk.ts";
+import { type DiskImage, type TraceEvent, TracePlatform } from "./trace-disk.ts";
 
 /**
  * Generates every disk state that a power cut could leave of a recorded run. Power is cut after
@@ -17,7 +17,7 @@ export interface Story {
    * Opens the crashed disk; throws if that fails or data is lost or invented. `isWhole` means that
    * no write arrived partly, so no torn tail may be reported.
    */
-  recover(host: TraceHost, what: string, isWhole?: boolean): Promise<Recovered>;
+  recover(platform: TracePlatform, what: string, isWhole?: boolean): Promise<Recovered>;
 }
 
 export interface Recovered {
@@ -79,15 +79,15 @@ async function exploreState(
   story: Story,
   { prng, counts, isBusy }: { prng: Prng; counts: StateCounts; isBusy: boolean },
 ): Promise<void> {
-  const host = new TraceHost(left);
-  const recovered = await story.recover(host, what, isWhole);
+  const platform = new TracePlatform(left);
+  const recovered = await story.recover(platform, what, isWhole);
   count(counts, kind);
   if (isBusy) {
     await recovered.work(prng);
     // Then the power fails again, possibly during the recovery.
-    const stopAt = prng.between(0, host.trace.length);
+    const stopAt = prng.between(0, platform.trace.length);
     await cutAgain(
-      host,
+      platform,
       left,
       recovered.story,
       { stopAt, arrives: prng.pick([0, 1, 0.5]), prng },
@@ -96,25 +96,25 @@ async function exploreState(
     count(counts, "second cut, in recovery or later work");
     return;
   }
-  const stopAt = host.trace.length;
-  await cutAgain(host, left, recovered.story, { stopAt, arrives: 0, prng }, what);
+  const stopAt = platform.trace.length;
+  await cutAgain(platform, left, recovered.story, { stopAt, arrives: 0, prng }, what);
   count(counts, "second cut, right after recovery");
 }
 
 async function cutAgain(
-  host: TraceHost,
+  platform: TracePlatform,
   before: DiskImage,
   story: Story,
   { stopAt, arrives, prng }: { stopAt: number; arrives: number; prng: Prng },
   what: string,
 ): Promise<void> {
   const image = before.copy();
-  for (const event of host.trace.slice(0, stopAt)) {
+  for (const event of platform.trace.slice(0, stopAt)) {
     image.note(event);
     story.note(event);
   }
   const left = image.afterPowerCut(() => prng.chance(arrives));
-  await story.recover(new TraceHost(left), `${what}; again at ${stopAt}, share ${arrives}`);
+  await story.recover(new TracePlatform(left), `${what}; again at ${stopAt}, share ${arrives}`);
 }
 
 /**

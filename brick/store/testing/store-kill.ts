@@ -1,6 +1,6 @@
 import { chunkKey } from "../../chunk/key.ts";
-import { Prng } from "../../host/prng.ts";
-import { openRealHost } from "../../machine/host-io.ts";
+import { openRealPlatform } from "../../platform/linux/platform-io.ts";
+import { Prng } from "../../platform/prng.ts";
 import { KiB, MiB } from "../../sizes.ts";
 import { Store } from "../store.ts";
 import { Counting } from "./store-story.ts";
@@ -15,10 +15,10 @@ const origin = { branch: 1, grain: 2, firstSector: 0, sequence: 3 };
 
 export async function openRealStore(dataFolder: string) {
   const network = { send: () => {}, onMessage: () => {}, setPeers: () => {} };
-  const host = await openRealHost({ dataFolder, network, log: () => {} });
+  const platform = await openRealPlatform({ dataFolder, network, log: () => {} });
   const counting = new Counting();
   const sizes = { capacityBytes: 16 * MiB, segmentBytes: 256 * KiB };
-  const store = await Store.open(host, { ...sizes, participants: [counting], identity });
+  const store = await Store.open(platform, { ...sizes, participants: [counting], identity });
   return { store, counting };
 }
 

@@ -1,7 +1,7 @@
-import type { Prng } from "../../host/prng.ts";
+import type { Prng } from "../../platform/prng.ts";
 import { type Recording, settle, writesOf } from "./crash-states.ts";
 import { type KnownChunk, openStore, StoreStory, StoreWork } from "./store-story.ts";
-import { DiskImage, TraceHost } from "./trace-disk.ts";
+import { DiskImage, TracePlatform } from "./trace-disk.ts";
 
 /** Records store workloads for power-cut tests: one long random run, and all short sequences. */
 
@@ -15,41 +15,41 @@ export interface StoreRecording extends Recording {
  * close or with a kill at a random point, which leaves the page cache intact.
  */
 export async function recordStore(prng: Prng, writesMin: number): Promise<StoreRecording> {
-  const host = new TraceHost();
-  host.allocates = prng.chance(0.5);
+  const platform = new TracePlatform();
+  platform.allocates = prng.chance(0.5);
   const work = new StoreStory();
   const counters = { recycledSegments: 0, cleanerCopiedBytes: 0, dedupHits: 0 };
   for (;;) {
-    const opened = await openStore(host);
+    const opened = await openStore(platform);
     const restart = work.restartMark(opened);
     work.apply(restart);
-    host.mark(restart);
+    platform.mark(restart);
     const working = new StoreWork(opened, prng, work);
     const isKilled = prng.chance(0.5);
     const before = prng.pick(["write", "sync"] as const);
     const killed = isKilled
-      ? host.killAfter(prng.between(1, 60), before)
+      ? platform.killAfter(prng.between(1, 60), before)
       : new Promise<void>(() => {});
     const life = async () => {
-      for (let left = prng.between(2, 12); left > 0 && !isLong(host, writesMin); left -= 1) {
+      for (let left = prng.between(2, 12); left > 0 && !isLong(platform, writesMin); left -= 1) {
         await working.bursts(4);
       }
       await working.close();
     };
     await Promise.race([life(), killed]);
     await settle();
-    host.kill();
+    platform.kill();
     const { recycledSegments, cleanerCopiedBytes, dedupHits } = opened.store.counters;
     counters.recycledSegments += recycledSegments;
     counters.cleanerCopiedBytes += cleanerCopiedBytes;
     counters.dedupHits += dedupHits;
-    if (isLong(host, writesMin)) break;
+    if (isLong(platform, writesMin)) break;
   }
-  return { before: new DiskImage(), trace: host.trace, story: new StoreStory(), counters };
+  return { before: new DiskImage(), trace: platform.trace, story: new StoreStory(), counters };
 }
 
-function isLong(host: TraceHost, writesMin: number): boolean {
-  return writesOf(host.trace).writes >= writesMin;
+function isLong(platform: TracePlatform, writesMin: number): boolean {
+  return writesOf(platform.trace).writes >= writesMin;
 }
 
 const operations = {
@@ -96,16 +96,16 @@ export function* sequences(
 
 /** A used store: segments that are mostly dead, some to recycle, and a few live chunks. */
 export async function usedStore(prng: Prng): Promise<{ image: DiskImage; story: StoreStory }> {
-  const host = new TraceHost();
+  const platform = new TracePlatform();
   const story = new StoreStory();
-  const opened = await openStore(host);
+  const opened = await openStore(platform);
   const work = new StoreWork(opened, prng, story);
   await work.bursts(12);
   await work.makeSpace();
   await work.close();
   const image = new DiskImage();
   const told = new StoreStory();
-  for (const event of host.trace) {
+  for (const event of platform.trace) {
     image.note(event);
     told.note(event);
   }
@@ -117,18 +117,18 @@ export async function recordSequence(
   used: { image: DiskImage; story: StoreStory },
   sequence: readonly Operation[],
 ): Promise<Recording> {
-  const host = new TraceHost(used.image);
+  const platform = new TracePlatform(used.image);
   const working = used.story.copy();
-  let work = new StoreWork(await openStore(host), prng, working);
+  let work = new StoreWork(await openStore(platform), prng, working);
   const reopen = async () => {
-    work = new StoreWork(await openStore(host), prng, working);
+    work = new StoreWork(await openStore(platform), prng, working);
   };
   const given = { unwanted: working.live(), reopen };
   await settle();
   // All sequences share the same startup, so power cuts begin after it.
-  const fromEvent = host.trace.length;
+  const fromEvent = platform.trace.length;
   for (const operation of sequence) await operations[operation](work, given);
   await work.flush();
   await settle();
-  return { before: used.image, trace: host.trace, story: used.story.copy(), fromEvent };
+  return { before: used.image, trace: platform.trace, story: used.story.copy(), fromEvent };
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { chunkKey } from "../../chunk/key.ts";
-import type { Host, Kv } from "../../host/host.ts";
-import { Prng } from "../../host/prng.ts";
+import type { Kv, Platform } from "../../platform/platform.ts";
+import { Prng } from "../../platform/prng.ts";
 import { KiB } from "../../sizes.ts";
 import { keyName } from "../index/chunk-index.ts";
 import { checkpointKvKey, chunkKvKey, kvPrefix } from "../index/store-keys.ts";
@@ -72,26 +72,26 @@ export class Counting implements StoreParticipant {
 }
 
 /** A host that also records the test's markers in its trace, in order with the disk operations. */
-export interface StoryHost extends Host {
+export interface StoryPlatform extends Platform {
   mark(mark: unknown): void;
 }
 
 export interface OpenStore {
-  readonly host: StoryHost;
+  readonly platform: StoryPlatform;
   readonly store: Store;
   readonly counting: Counting;
 }
 
-export async function openStore(host: StoryHost): Promise<OpenStore> {
+export async function openStore(platform: StoryPlatform): Promise<OpenStore> {
   const counting = new Counting();
-  const store = await Store.open(host, {
+  const store = await Store.open(platform, {
     capacityBytes: 12 * 16 * KiB,
     segmentBytes: 16 * KiB,
     diskFloorBytes: 0,
     participants: [counting],
     identity,
   });
-  return { host, store, counting };
+  return { platform, store, counting };
 }
 
 export class StoreStory implements Story {
@@ -151,8 +151,8 @@ export class StoreStory implements Story {
     return fates.map(({ chunk }) => chunk);
   }
 
-  async recover(host: StoryHost, what: string, isWhole = false): Promise<Recovered> {
-    const opened = await openStore(host);
+  async recover(platform: StoryPlatform, what: string, isWhole = false): Promise<Recovered> {
+    const opened = await openStore(platform);
     await this.verify(opened, what);
     assert.ok(!isWhole || !opened.store.tornTail, `${what}: nothing was torn`);
     const story = this.afterCrash(opened);
@@ -367,7 +367,7 @@ export class StoreWork {
 
   #mark(mark: Mark): void {
     this.#story.apply(mark);
-    this.#opened.host.mark(mark);
+    this.#opened.platform.mark(mark);
   }
 }
 

@@ -1,14 +1,14 @@
 import { assert } from "../../assert.ts";
+import { decodeBatch, encodeBatch } from "../../platform/kv-batch.ts";
 import {
   type Disk,
   DiskError,
   type DiskFile,
-  type Host,
   type Kv,
   type KvChange,
-} from "../../host/host.ts";
-import { decodeBatch, encodeBatch } from "../../host/kv-batch.ts";
-import { Prng } from "../../host/prng.ts";
+  type Platform,
+} from "../../platform/platform.ts";
+import { Prng } from "../../platform/prng.ts";
 
 /**
  * A disk in memory that records every operation, so that a test can make and open every state that
@@ -215,7 +215,7 @@ class BrickCrash extends Error {
 }
 
 /** A machine for tests. The brick sees its page cache; `trace` records what happened. */
-export class TraceHost implements Host {
+export class TracePlatform implements Platform {
   readonly trace: TraceEvent[] = [];
   readonly prng = new Prng(1);
   readonly lines: string[] = [];

@@ -1,6 +1,6 @@
 import { chunkKeyBytes } from "../../chunk/key.ts";
 import { crc32 } from "../../crc32.ts";
-import { type Disk, DiskError, type DiskFile } from "../../host/host.ts";
+import { type Disk, DiskError, type DiskFile } from "../../platform/platform.ts";
 import { chunkKvKey, indexEnd } from "../index/store-keys.ts";
 import { MarkTable, markWords, tableSlotBytes, writeMark } from "./mark-table.ts";
 

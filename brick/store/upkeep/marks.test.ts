@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { MiB } from "../../sizes.ts";
 import { ChunkIndex, keyName } from "../index/chunk-index.ts";
 import { checkpoint, entryOf, keyOf, segments } from "../index/testing/chunk-index.ts";
-import { TraceHost } from "../testing/trace-disk.ts";
+import { TracePlatform } from "../testing/trace-disk.ts";
 import { Marks, type PassPace } from "./marks.ts";
 import { Protection } from "./protection.ts";
 
@@ -15,7 +15,7 @@ const moved = { ...entryOf(100), gcEpoch: epoch };
 
 /** Chunks 0 to 19, all old and durable. The even ones are marked, and chunk 3 is pinned. */
 async function checked() {
-  const { disk } = new TraceHost();
+  const { disk } = new TracePlatform();
   const kv = await disk.openKv("index");
   const index = new ChunkIndex(kv, segments, { count: 0, bytes: 0 });
   for (const number of numbers) index.set(keyName(keyOf(number)), entryOf(number), null);

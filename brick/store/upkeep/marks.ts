@@ -1,6 +1,6 @@
 import { chunkKeyBytes } from "../../chunk/key.ts";
-import type { Kv } from "../../host/host.ts";
-import { visitPairs } from "../../host/kv-batch.ts";
+import { visitPairs } from "../../platform/kv-batch.ts";
+import type { Kv } from "../../platform/platform.ts";
 import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
 import { type ChunkEntry, decodeChunkEntry, readChunkKey } from "../index/store-keys.ts";
 import { MarkFile, type MarkFileDeps, removeMarkFiles } from "./mark-file.ts";

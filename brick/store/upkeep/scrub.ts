@@ -1,7 +1,4 @@
 import { isIntact } from "../../chunk/fragment.ts";
-import { type Clock, DiskError, type DiskFile, type Kv, type KvChange } from "../../host/host.ts";
-import { visitPairs } from "../../host/kv-batch.ts";
-import { ShortTurns } from "../../host/short-turns.ts";
 import { decodeBatch } from "../../log/batch.ts";
 import { alignUp, batchAlignBytes, decodeBatchHeader } from "../../log/batch-format.ts";
 import type { LogIdentity } from "../../log/log.ts";
@@ -9,6 +6,15 @@ import type { Segment } from "../../log/segment.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import { SegmentReader } from "../../log/segment-reader.ts";
 import type { SegmentTable } from "../../log/segment-table.ts";
+import { visitPairs } from "../../platform/kv-batch.ts";
+import {
+  type Clock,
+  DiskError,
+  type DiskFile,
+  type Kv,
+  type KvChange,
+} from "../../platform/platform.ts";
+import { ShortTurns } from "../../platform/short-turns.ts";
 import type { ChunkIndex } from "../index/chunk-index.ts";
 import {
   type ChunkEntry,

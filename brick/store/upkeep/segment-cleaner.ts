@@ -1,7 +1,5 @@
 import { assert } from "../../assert.ts";
 import { isIntact } from "../../chunk/fragment.ts";
-import { type Clock, DiskError, type DiskFile } from "../../host/host.ts";
-import { ShortTurns } from "../../host/short-turns.ts";
 import { decodeBatch } from "../../log/batch.ts";
 import {
   alignUp,
@@ -16,6 +14,8 @@ import type { Segment } from "../../log/segment.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import { SegmentReader } from "../../log/segment-reader.ts";
 import type { SegmentTable } from "../../log/segment-table.ts";
+import { type Clock, DiskError, type DiskFile } from "../../platform/platform.ts";
+import { ShortTurns } from "../../platform/short-turns.ts";
 import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
 import { type ChunkEntry, chunkEntry } from "../index/store-keys.ts";
 import type { ChunkReads } from "../reads/chunk-reads.ts";

@@ -3,14 +3,14 @@ import { ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { type Flattening, flattenFromCount } from "../../cluster/flattening.ts";
-import type { Host } from "../../host/host.ts";
-import type { TimeShare } from "../../host/time-share.ts";
 import { preservedBytesMax, preservedBytesOf } from "../../map/messages/entry-tail.ts";
 import { mergedRecords } from "../../map/replica/merged-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { mayProposeMerged, proposeMerged } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { extentBytes, recordHeaderBytes } from "../../map/table/grain.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
 import { commitsInView } from "../walk/commit-wait.ts";
 import type { MapWalk, Page } from "../walk/map-walk.ts";
@@ -32,7 +32,7 @@ const reportEveryMs = 2000;
 const urgentFromCount = 2 * flattenFromCount;
 
 interface FlattenerDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly walk: MapWalk;
   readonly share: TimeShare;
   state(): ClusterState;
@@ -81,8 +81,8 @@ class FlattenWalk extends ShardWalk {
 
   /** Most of the branches have no records, and on a busy brick each pass is followed by a rest. */
   #isEmpty(): boolean {
-    const { table, shard, facts } = this.#hooks.replica;
-    const { entries } = table.scan("base", shard, facts.incarnation, this.after, 1, this.last);
+    const { table, shard, metadata } = this.#hooks.replica;
+    const { entries } = table.scan("base", shard, metadata.incarnation, this.after, 1, this.last);
     return entries.length === 0;
   }
 }
@@ -113,7 +113,7 @@ export function addFlattener(deps: FlattenerDeps): void {
     if (records === null || records.length === 0) return records !== null;
     const { promise, resolve } = Promise.withResolvers<void>();
     proposeMerged(replica, flattening.branch, records, resolve);
-    return commitsInView(deps.host.clock, replica, promise);
+    return commitsInView(deps.platform.clock, replica, promise);
   };
 
   deps.walk.add({

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
+import { branch, type MapCluster } from "../../../test/testing/map/map-cluster.ts";
+import { begin, writeAll } from "../../../test/testing/map/map-cluster-writes.ts";
+import { cut } from "../../../test/testing/map/map-snapshots.ts";
+import { walkOn } from "../../../test/testing/map/walk-on.ts";
 import type { VolumeRecord } from "../../cluster/cluster-state.ts";
-import { TimeShare } from "../../host/time-share.ts";
-import { branch, type MapCluster } from "../../map/testing/map-cluster.ts";
-import { begin, writeAll } from "../../map/testing/map-cluster-writes.ts";
-import { cut } from "../../map/testing/map-snapshots.ts";
+import { TimeShare } from "../../platform/time-share.ts";
 import { KiB } from "../../sizes.ts";
-import { walkOn } from "../walk/testing/walk-on.ts";
 import { Gc } from "./gc.ts";
 
 /** Starts garbage collection on the primary. No leader runs the epochs that it requests. */
@@ -18,7 +18,7 @@ function gcOn(cluster: MapCluster) {
     ...node,
     self: 1,
     walk: walkOn(node),
-    share: new TimeShare({ clock: node.host.clock, share: () => 0.1, servedCount: () => 0 }),
+    share: new TimeShare({ clock: node.platform.clock, share: () => 0.1, servedCount: () => 0 }),
     state: () => state,
     nudge: () => {},
     suspect: () => {},

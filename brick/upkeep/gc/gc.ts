@@ -3,12 +3,12 @@ import { decodeChunkMark } from "../../chunk/mark-messages.ts";
 import type { SpacePressure } from "../../cluster/brick-reports.ts";
 import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { markPassOf, mayKeepMarks } from "../../cluster/epochs.ts";
-import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
+import { slackOf, splitSlackMax } from "../../cluster/placement/slack.ts";
 import { type GarbageBytes, garbageShares } from "../../cluster/space-pressure.ts";
-import type { Host, TimerHandle } from "../../host/host.ts";
-import type { TimeShare } from "../../host/time-share.ts";
 import type { MapService } from "../../map/map-service.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
+import type { Platform, TimerHandle } from "../../platform/platform.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -40,7 +40,7 @@ const shortUrgency = 1 / 2;
 const reclaimingMsMax = 60_000;
 
 interface GcDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly map: MapService;
@@ -207,7 +207,7 @@ export class Gc {
   }
 
   #nowMs(): number {
-    return this.#deps.host.clock.nowMs();
+    return this.#deps.platform.clock.nowMs();
   }
 
   #totals(): GarbageTotals {
@@ -338,7 +338,7 @@ export class Gc {
 
   #repeatAfter(delayMs: number, action: () => Promise<number>): void {
     if (this.#closed) return;
-    const timer = this.#deps.host.clock.after(delayMs, () => this.#repeat(action));
+    const timer = this.#deps.platform.clock.after(delayMs, () => this.#repeat(action));
     this.#timers.set(action, timer);
   }
 

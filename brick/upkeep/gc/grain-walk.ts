@@ -1,7 +1,7 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import type { Host } from "../../host/host.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
+import type { Platform } from "../../platform/platform.ts";
 import type { MapWalk, WalkJob } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 
@@ -12,7 +12,7 @@ const pausePerCount = 4;
 
 /** What the counts of space need from the brick. */
 export interface CountDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly walk: MapWalk;
   replicas(): Iterable<Replica>;
   state(): ClusterState;

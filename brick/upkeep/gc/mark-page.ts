@@ -1,8 +1,8 @@
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
-import { areTogether, inOtherDomains } from "../../cluster/failure-domain.ts";
-import { mayHoldChunks, readPlacement } from "../../cluster/placement.ts";
-import { compare } from "../../cluster/redundancy.ts";
+import { areTogether, inOtherDomains } from "../../cluster/placement/failure-domain.ts";
+import { mayHoldChunks, readPlacement } from "../../cluster/placement/placement.ts";
+import { compare } from "../../cluster/placement/redundancy.ts";
 import { holdersMax } from "../../map/table/grain.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";

@@ -4,15 +4,15 @@ import { type ChunkMarks, encodeChunkMark, markKeysMax } from "../../chunk/mark-
 import { ownBranch } from "../../cluster/branch-numbers.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isDoubted, isSteady, markPassOf, markSourceOf } from "../../cluster/epochs.ts";
-import type { Host } from "../../host/host.ts";
-import { pauseFor } from "../../host/pause.ts";
-import type { TimeShare } from "../../host/time-share.ts";
 import { chunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeHints } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
 import { copyBytesOf, partsOf, type StoredPart } from "../../map/table/stored-parts.ts";
+import { pauseFor } from "../../platform/pause.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -48,7 +48,7 @@ export interface MarkCounters {
 }
 
 interface MarkDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly store: Store;
@@ -128,7 +128,7 @@ export class MarkWalk {
 
   constructor(deps: MarkDeps) {
     this.#deps = deps;
-    this.#unread = new UnreadRecords(deps.host.clock, deps.state);
+    this.#unread = new UnreadRecords(deps.platform.clock, deps.state);
     const finish = () => {
       this.counters.walks += 1;
       deps.nudge();
@@ -183,7 +183,7 @@ export class MarkWalk {
   /** Marks a page of records, in batches. False if it has to be marked again. */
   async #visit(marking: Marking): Promise<boolean> {
     const { replica, walk, entries } = marking;
-    const { host, share, urgency } = this.#deps;
+    const { platform, share, urgency } = this.#deps;
     const { pending } = walk;
     const isListedAsked = await this.#askFor(marking, pending, "byHolder");
     if (!isListedAsked || !(await this.#settle(marking, pending))) {
@@ -193,7 +193,7 @@ export class MarkWalk {
     }
     walk.pending = new MarkPage();
     for (let at = 0; at < entries.length; ) {
-      const begunMs = host.clock.nowMs();
+      const begunMs = platform.clock.nowMs();
       const first = at;
       const chunks: NamedChunk[] = [];
       const unread: TableEntry[] = [];
@@ -210,12 +210,12 @@ export class MarkWalk {
       this.counters.droppedRecords += records;
       const marked = this.#mark(marking, chunks);
       // Time spent waiting for other bricks does not count towards this brick's share.
-      const restMs = share.book(host.clock.nowMs() - begunMs, urgency());
+      const restMs = share.book(platform.clock.nowMs() - begunMs, urgency());
       const page = await marked;
       if (page === null) return false;
       this.#correct(replica, marking, page, entries.slice(first, at));
       for (const key of page.unfound(this.#deps.state())) this.#deps.suspect(key);
-      if (restMs > 0) await pauseFor(host.clock, restMs);
+      if (restMs > 0) await pauseFor(platform.clock, restMs);
     }
     return true;
   }
@@ -327,7 +327,7 @@ export class MarkWalk {
         note(has);
         return true;
       }
-      await pauseFor(this.#deps.host.clock, retryMs);
+      await pauseFor(this.#deps.platform.clock, retryMs);
     }
   }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { makeCluster } from "../../../test/testing/volume/gateway-bench.ts";
 import type { ClusterState, SnapshotRecord } from "../../cluster/cluster-state.ts";
-import { makeCluster } from "../../volume/testing/gateway-bench.ts";
 import { releaseBetween } from "./released-data.ts";
 
 const scheduled: SnapshotRecord = {

@@ -52,7 +52,7 @@ export class SnapshotSpaceWalk {
   }
 
   *#countShard(replica: Replica): Count {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     const [begunMs, changeCount] = [clock.nowMs(), this.#changeCount];
     const last = this.#counted.get(replica);
     if (last?.changeCount === changeCount && begunMs < last.dueMs) return;
@@ -65,14 +65,14 @@ export class SnapshotSpaceWalk {
   }
 
   *#count(replica: Replica, branch: number): Count<SnapshotSpace> {
-    const { table, shard, facts } = replica;
+    const { table, shard, metadata } = replica;
     const space = new SnapshotSpace();
     const add = (records: readonly TableEntry[]) =>
       space.addGrain(this.#branches, this.#deps.state(), branch, records);
     yield {
       branch: pastBranch(branch),
       take: (past) => {
-        const present = table.lookup(shard, facts.incarnation, branch, past[0]!.grain, 1);
+        const present = table.lookup(shard, metadata.incarnation, branch, past[0]!.grain, 1);
         add([...past, ...present.map((found) => ({ ...found, branch, generation: 0 }))]);
       },
     };
@@ -82,7 +82,7 @@ export class SnapshotSpaceWalk {
       branch,
       take: (present) => {
         const { grain } = present[0]!;
-        const past = table.lookupPast(shard, facts.incarnation, pastBranch(branch), grain, 1, 1);
+        const past = table.lookupPast(shard, metadata.incarnation, pastBranch(branch), grain, 1, 1);
         if (past.length === 0) add(present);
       },
     };

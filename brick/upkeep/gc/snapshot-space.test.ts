@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { branch } from "../../../test/testing/map/map-cluster.ts";
+import { begin, writeAll } from "../../../test/testing/map/map-cluster-writes.ts";
+import { cut } from "../../../test/testing/map/map-snapshots.ts";
+import { walkOn } from "../../../test/testing/map/walk-on.ts";
 import { pastBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState, Point } from "../../cluster/cluster-state.ts";
 import { encodeRecoveryPoints } from "../../cluster/recovery-points.ts";
-import { branch } from "../../map/testing/map-cluster.ts";
-import { begin, writeAll } from "../../map/testing/map-cluster-writes.ts";
-import { cut } from "../../map/testing/map-snapshots.ts";
 import { KiB } from "../../sizes.ts";
-import { walkOn } from "../walk/testing/walk-on.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
 import { SnapshotSpaceWalk } from "./snapshot-space-walk.ts";
 
@@ -110,9 +110,9 @@ test("after a rollback, the volume's discarded data counts as snapshot space", (
 
 test("the snapshot space walk counts every grain once, including unchanged ones", async () => {
   const { cluster, expected } = await begin(1);
-  const { host, map } = cluster.nodes.get(1)!;
+  const { platform, map } = cluster.nodes.get(1)!;
   const walk = new SnapshotSpaceWalk({
-    host,
+    platform,
     replicas: () => map.replicas(),
     state: () => cluster.state(),
     walk: walkOn(cluster.nodes.get(1)!),

@@ -1,10 +1,10 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isCheckDue, sweepBefore } from "../../cluster/epochs.ts";
-import type { Host } from "../../host/host.ts";
-import type { TimeShare } from "../../host/time-share.ts";
 import { chunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { Throughput } from "../../metrics/throughput.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import type { Store } from "../../store/store.ts";
@@ -23,7 +23,7 @@ const urgentIdleMs = 100;
 const burstMs = 1500;
 
 interface SweepDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly self: BrickNumber;
   readonly store: Store;
   readonly share: TimeShare;
@@ -111,14 +111,14 @@ export class Sweeper {
   }
 
   #pace(mayGoOn: () => boolean): PassPace {
-    const { host, share, options } = this.#deps;
-    let begunMs = host.clock.nowMs();
+    const { platform, share, options } = this.#deps;
+    let begunMs = platform.clock.nowMs();
     return {
       stepChunks: options.sweepStepChunks,
       mayGoOn: () => !this.#deps.isClosed() && mayGoOn(),
       rest: async () => {
-        await share.rest(host.clock.nowMs() - begunMs, this.#deps.urgency(), options.pauseMs);
-        begunMs = host.clock.nowMs();
+        await share.rest(platform.clock.nowMs() - begunMs, this.#deps.urgency(), options.pauseMs);
+        begunMs = platform.clock.nowMs();
       },
     };
   }
@@ -173,8 +173,8 @@ export class Sweeper {
 
   /** Returns the write rate up to the previous call, then records the bytes written since. */
   #writtenPerSecond(): number {
-    const { host, store } = this.#deps;
-    const nowMs = host.clock.nowMs();
+    const { platform, store } = this.#deps;
+    const nowMs = platform.clock.nowMs();
     const perSecond = this.#written.bytesPerSecond(nowMs);
     const writtenBytes = store.counters.logBytesWritten - store.counters.cleanerCopiedBytes;
     this.#written.add(nowMs, writtenBytes - this.#writtenBytes);

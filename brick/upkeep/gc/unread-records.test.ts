@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { MapScene } from "../../../test/sim/rules/testing/map-scene.ts";
+import { branch, type MapCluster, replicaOf } from "../../../test/testing/map/map-cluster.ts";
+import { begin, verify, writeAll } from "../../../test/testing/map/map-cluster-writes.ts";
+import { MapScene } from "../../../test/testing/map/map-scene.ts";
+import { clone, cut, keysAt, pointsAt } from "../../../test/testing/map/map-snapshots.ts";
 import { ownBranch } from "../../cluster/branch-numbers.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { branch, type MapCluster, replicaOf } from "../../map/testing/map-cluster.ts";
-import { begin, verify, writeAll } from "../../map/testing/map-cluster-writes.ts";
-import { clone, cut, keysAt, pointsAt } from "../../map/testing/map-snapshots.ts";
 import { UnreadRecords } from "./unread-records.ts";
 
 function recordsOf(cluster: MapCluster): TableEntry[] {
-  const { table, facts } = replicaOf(cluster, 1);
-  return table.scan("base", 0, facts.incarnation, null, 1000).entries;
+  const { table, metadata } = replicaOf(cluster, 1);
+  return table.scan("base", 0, metadata.incarnation, null, 1000).entries;
 }
 
 /** Lists the map records as "branch grain", with the generation appended for older versions. */
@@ -24,7 +24,7 @@ function namesOf(cluster: MapCluster): string[] {
 async function collect(cluster: MapCluster): Promise<{ runs: number; records: number }> {
   const state = cluster.state();
   const replica = replicaOf(cluster, 1);
-  const unread = new UnreadRecords(cluster.nodes.get(1)!.host.clock, () => state);
+  const unread = new UnreadRecords(cluster.nodes.get(1)!.platform.clock, () => state);
   const walk = async () => {
     const garbage = [];
     for (const entry of recordsOf(cluster)) {

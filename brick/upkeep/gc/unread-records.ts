@@ -5,14 +5,14 @@ import {
   grainsPerShardRun,
   isReturnAwaited,
 } from "../../cluster/cluster-state.ts";
-import { type Redundancy, redundancyOf } from "../../cluster/redundancy.ts";
-import type { Clock } from "../../host/host.ts";
-import { ShortTurns } from "../../host/short-turns.ts";
+import { type Redundancy, redundancyOf } from "../../cluster/placement/redundancy.ts";
 import type { DroppedKey } from "../../map/messages/entry-tail.ts";
 import { reaches, readersOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { proposeDrop, proposeUnmap } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
+import type { Clock } from "../../platform/platform.ts";
+import { ShortTurns } from "../../platform/short-turns.ts";
 
 /**
  * Finds the map records that no volume or snapshot reads any more, and removes them from the map.

@@ -1,18 +1,18 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { branch, replicaOf } from "../../../test/testing/map/map-cluster.ts";
+import { begin, writeAll } from "../../../test/testing/map/map-cluster-writes.ts";
+import { clone, cut } from "../../../test/testing/map/map-snapshots.ts";
+import { walkOn } from "../../../test/testing/map/walk-on.ts";
 import { proposeDrop } from "../../map/replica/upkeep-changes.ts";
-import { branch, replicaOf } from "../../map/testing/map-cluster.ts";
-import { begin, writeAll } from "../../map/testing/map-cluster-writes.ts";
-import { clone, cut } from "../../map/testing/map-snapshots.ts";
 import { KiB, sectorBytes } from "../../sizes.ts";
-import { walkOn } from "../walk/testing/walk-on.ts";
 import { VisibleSpace } from "./visible-space.ts";
 
 test("a clone's size includes its origin's data, but not the origin's later writes", async () => {
   const { cluster, expected } = await begin(1);
-  const { host, map } = cluster.nodes.get(1)!;
+  const { platform, map } = cluster.nodes.get(1)!;
   const space = new VisibleSpace({
-    host,
+    platform,
     replicas: () => map.replicas(),
     state: () => cluster.state(),
     walk: walkOn(cluster.nodes.get(1)!),
@@ -41,7 +41,7 @@ test("a clone's size stays right when GC drops the origin's records that it over
   const node = cluster.nodes.get(1)!;
   const gc = { ...cluster.state().gc };
   const space = new VisibleSpace({
-    host: node.host,
+    platform: node.platform,
     replicas: () => node.map.replicas(),
     state: () => ({ ...cluster.state(), gc }),
     walk: walkOn(node),

@@ -90,7 +90,7 @@ export class VisibleSpace {
 
   /** Recounts the clones that are due. */
   *#countShard(replica: Replica): Count {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     const counts = this.#countsOf(replica);
     const { marked } = this.#deps.state().gc;
     if (marked !== counts.marked) counts.origins.clear();
@@ -127,7 +127,7 @@ function* countSectors(
   const compare = (grain: number) => {
     sectors += sectorsIn(replica, points, grain) - sectorsIn(replica, others, grain);
   };
-  const { table, shard, facts } = replica;
+  const { table, shard, metadata } = replica;
   const { branch, generation } = nearest;
   yield { branch, take: ([record]) => compare(record!.grain) };
   if (generation === liveGeneration) return sectors;
@@ -135,7 +135,7 @@ function* countSectors(
     branch: pastBranch(branch),
     take: ([record]) => {
       const { grain } = record!;
-      if (table.lookup(shard, facts.incarnation, branch, grain, 1).length === 0) compare(grain);
+      if (table.lookup(shard, metadata.incarnation, branch, grain, 1).length === 0) compare(grain);
     },
   };
   known.set(name, sectors);

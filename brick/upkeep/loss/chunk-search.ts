@@ -1,7 +1,7 @@
 import { decodeChunkHasReply, encodeChunkHas, hasKeysMax } from "../../chunk/chunk-messages.ts";
 import { fragmentNames } from "../../chunk/fragment.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import { mayHoldChunks } from "../../cluster/placement.ts";
+import { mayHoldChunks } from "../../cluster/placement/placement.ts";
 import { type HeldChunk, partsOf } from "../../map/table/stored-parts.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";

@@ -10,7 +10,7 @@ import {
   lostBranchesMax,
   lostGenerationsMax,
   lostRangesMax,
-} from "../../cluster/loss-records.ts";
+} from "../../cluster/records/loss-records.ts";
 import { readThrough } from "../../map/replica/read-points.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { formKeyOf } from "../../map/table/stored-parts.ts";

@@ -1,8 +1,7 @@
 import { Branches, type PinnedCopy } from "../../cluster/branches.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import { isPinOpen, volumesWithPin } from "../../cluster/pins.ts";
-import { pinsOfRecord } from "../../cluster/redundancy.ts";
-import type { Host } from "../../host/host.ts";
+import { isPinOpen, volumesWithPin } from "../../cluster/placement/pins.ts";
+import { pinsOfRecord } from "../../cluster/placement/redundancy.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
@@ -10,6 +9,7 @@ import type { TableEntry } from "../../map/table/cached-records.ts";
 import { holdersMax } from "../../map/table/grain.ts";
 import { copyBytesOf } from "../../map/table/stored-parts.ts";
 import { Throughput } from "../../metrics/throughput.ts";
+import type { Platform } from "../../platform/platform.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { ChunkMover, Move } from "../repair/chunk-mover.ts";
 import { extentsByChunk } from "../repair/repair-plan.ts";
@@ -27,7 +27,7 @@ export interface PinProgress {
 }
 
 interface PinDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly mover: ChunkMover;
   readonly map: MapService;
   readonly walk: MapWalk;
@@ -62,7 +62,7 @@ export class PinnedCopies {
   }
 
   bytesPerSecond(): number {
-    return this.#copying.bytesPerSecond(this.#deps.host.clock.nowMs());
+    return this.#copying.bytesPerSecond(this.#deps.platform.clock.nowMs());
   }
 
   progress(): PinProgress[] {
@@ -99,7 +99,7 @@ export class PinnedCopies {
     const pins = pinsOfEntry(this.#branches, state, entry);
     if (pins.length === 0) return;
     const chunks = newChunksOf(entry);
-    const nowMs = this.#deps.host.clock.nowMs();
+    const nowMs = this.#deps.platform.clock.nowMs();
     for (const { uuid, brick } of pins) {
       if (chunks.every((chunk) => !chunk.dataFragments && chunk.holders.includes(brick))) continue;
       walk.noteMissed(uuid, isPinOpen(state, brick), nowMs);
@@ -119,7 +119,8 @@ export class PinnedCopies {
         this.copiedBytes += bytes;
         walk.noteFetched(volumes, to.chunkBytes, done);
         // Measure progress, not transferred bytes: the pinned brick may have had the chunk already.
-        if (done) this.#copying.add(this.#deps.host.clock.nowMs(), to.chunkBytes * volumes.length);
+        if (done)
+          this.#copying.add(this.#deps.platform.clock.nowMs(), to.chunkBytes * volumes.length);
       },
     });
   }

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BrickRecord, ClusterState } from "../../cluster/cluster-state.ts";
-import { domainCount } from "../../cluster/failure-domain.ts";
-import { lastingPlacement } from "../../cluster/placement.ts";
-import { Prng } from "../../host/prng.ts";
+import { domainCount } from "../../cluster/placement/failure-domain.ts";
+import { lastingPlacement } from "../../cluster/placement/placement.ts";
 import type { Extent } from "../../map/table/grain.ts";
+import { Prng } from "../../platform/prng.ts";
 import { type BrickNumber, GiB } from "../../sizes.ts";
 import { growingBricks, planMove } from "./balance-plan.ts";
 

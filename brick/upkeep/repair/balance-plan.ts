@@ -4,9 +4,9 @@ import {
   isReachable,
   usedShareOf,
 } from "../../cluster/cluster-state.ts";
-import { domainCount } from "../../cluster/failure-domain.ts";
-import { lastingPlacement } from "../../cluster/placement.ts";
-import { compare, type Redundancy } from "../../cluster/redundancy.ts";
+import { domainCount } from "../../cluster/placement/failure-domain.ts";
+import { lastingPlacement } from "../../cluster/placement/placement.ts";
+import { compare, type Redundancy } from "../../cluster/placement/redundancy.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { copyBytesOf } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";

@@ -1,8 +1,8 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import type { Redundancy } from "../../cluster/redundancy.ts";
-import type { Host } from "../../host/host.ts";
-import type { TimeShare } from "../../host/time-share.ts";
+import type { Redundancy } from "../../cluster/placement/redundancy.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import type { MapWalk } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import { growingBricks, planMoves } from "./balance-plan.ts";
@@ -15,7 +15,7 @@ const quietAfterMs = 10_000;
 const retryMs = 30_000;
 
 interface BalanceDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly mover: ChunkMover;
   readonly state: () => ClusterState;
   readonly walk: MapWalk;
@@ -31,13 +31,13 @@ export function addBalance(deps: BalanceDeps): void {
   deps.walk.add({
     newWalk: () => new ShardWalk(),
     goalOf: () => growingBricks(deps.state()) || null,
-    mayRun: (_replica, walk) => walk.isDue(deps.host.clock.nowMs()) && mayMove(deps),
+    mayRun: (_replica, walk) => walk.isDue(deps.platform.clock.nowMs()) && mayMove(deps),
     visit: (page) =>
       deps.mover.move(page, movesIn(deps, page.entries), {
         urgency: "balance",
         moved: ({ to }, { bytes, done }) => {
           deps.moved(bytes);
-          if (!done) page.walk.repeatBy(deps.host.clock.nowMs() + retryMs);
+          if (!done) page.walk.repeatBy(deps.platform.clock.nowMs() + retryMs);
           // The old copy is garbage now, like data that was overwritten.
           else page.replica.effects.counters.releasedBytes += to.chunkBytes;
         },

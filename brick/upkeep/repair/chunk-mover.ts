@@ -2,13 +2,13 @@ import { assert } from "../../assert.ts";
 import { decodeChunkHasReply } from "../../chunk/chunk-messages.ts";
 import { encodeChunkMark } from "../../chunk/mark-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import type { Host } from "../../host/host.ts";
-import type { TimeShare } from "../../host/time-share.ts";
 import { hintsMax } from "../../map/messages/entry-tail.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { proposeHints } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { holdersMax } from "../../map/table/grain.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
@@ -55,7 +55,7 @@ export interface MoveWork<Planned extends Move> {
 }
 
 export interface MoverDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly state: () => ClusterState;
   readonly share: TimeShare;
@@ -152,7 +152,7 @@ export class ChunkMover {
       const hints = fittingHints(replica, this.#deps.state(), branch, planned);
       const { promise, resolve } = Promise.withResolvers<void>();
       if (hints.length === 0 || !proposeHints(replica, { branch, hints }, gcEpoch, resolve)) return;
-      if (!(await commitsInView(this.#deps.host.clock, replica, promise))) return;
+      if (!(await commitsInView(this.#deps.platform.clock, replica, promise))) return;
       for (const [at, { move, isComplete }] of some.entries()) {
         if (isComplete && hints.includes(planned[at]!)) done.add(move);
       }

@@ -1,6 +1,6 @@
 import { getKeysMax } from "../../chunk/chunk-messages.ts";
-import type { Host, TimerHandle } from "../../host/host.ts";
-import type { TimeShare } from "../../host/time-share.ts";
+import type { Platform, TimerHandle } from "../../platform/platform.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { KiB, MiB } from "../../sizes.ts";
@@ -39,7 +39,7 @@ interface Pending {
 }
 
 interface ServiceDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly store: Store;
   readonly share: TimeShare;
@@ -76,7 +76,7 @@ export class CopyService {
   }
 
   async #accept(request: CopyRequest, reply: (outcomes: CopyOutcome[]) => void): Promise<void> {
-    const { store, host } = this.#deps;
+    const { store, platform } = this.#deps;
     const keys = request.chunks.map(({ key }) => key);
     const has = await store.chunks.protectMany({ gcEpoch: request.gcEpoch, source: "other", keys });
     if (request.areHostsBusy) this.#deps.share.noteBusy();
@@ -89,7 +89,7 @@ export class CopyService {
       outcomes,
       waiting: outcomes.flatMap((outcome, at) => (outcome === "later" ? at : [])),
       stepCount: 0,
-      timer: host.clock.after(requestMsMax, () => {
+      timer: platform.clock.after(requestMsMax, () => {
         pending.waiting.length = 0;
         this.#answerIfOver(pending);
       }),
@@ -114,7 +114,7 @@ export class CopyService {
   }
 
   #startSteps(): void {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     while (!this.#closed && this.#timer === null) {
       const { bytes, inFlightMax } = this.#areHostsBusy() ? steps.whileBusy : steps.whileIdle;
       const rank = ({ request }: Pending) => copyUrgencies.indexOf(request.urgency);
@@ -133,7 +133,7 @@ export class CopyService {
   }
 
   async #step(pending: Pending, bytesMax: number): Promise<void> {
-    const { host, share, copyBytesPerSecondMax = Number.POSITIVE_INFINITY } = this.#deps;
+    const { platform, share, copyBytesPerSecondMax = Number.POSITIVE_INFINITY } = this.#deps;
     const { chunks } = pending.request;
     const taken: number[] = [];
     let bytes = 0;
@@ -144,7 +144,7 @@ export class CopyService {
     // The request goes to the back of the queue.
     this.#pending.delete(pending);
     this.#pending.add(pending);
-    const begunMs = host.clock.nowMs();
+    const begunMs = platform.clock.nowMs();
     this.#restEndMs = begunMs + (1000 * bytes) / copyBytesPerSecondMax;
     this.#stepCount += 1;
     pending.stepCount += 1;
@@ -156,7 +156,7 @@ export class CopyService {
     await Promise.all(gets);
     this.#stepCount -= 1;
     pending.stepCount -= 1;
-    const nowMs = host.clock.nowMs();
+    const nowMs = platform.clock.nowMs();
     if (this.#areHostsBusy()) {
       const partMin = pending.request.urgency === "repair" ? repairPartMin : undefined;
       const restEndMs = nowMs + share.book(nowMs - begunMs, 0, partMin);

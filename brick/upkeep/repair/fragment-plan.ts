@@ -1,8 +1,8 @@
 import { fragmentName } from "../../chunk/fragment.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
-import { takesNew } from "../../cluster/placement.ts";
-import { stays } from "../../cluster/redundancy.ts";
+import { takesNew } from "../../cluster/placement/placement.ts";
+import { stays } from "../../cluster/placement/redundancy.ts";
 import { type Code, fragmentBricks, mayTakeFragment, widthOf } from "../../cluster/volume-codes.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";

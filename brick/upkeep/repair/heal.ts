@@ -1,9 +1,9 @@
 import { decodeChunkHeal } from "../../chunk/heal-messages.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { brickOf, isReachable } from "../../cluster/cluster-state.ts";
-import { readPlacement } from "../../cluster/placement.ts";
-import { DiskError, type Host } from "../../host/host.ts";
-import type { TimeShare } from "../../host/time-share.ts";
+import { readPlacement } from "../../cluster/placement/placement.ts";
+import { DiskError, type Platform } from "../../platform/platform.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
@@ -19,7 +19,7 @@ export interface HealCounters {
 }
 
 interface HealDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly store: Store;
@@ -57,7 +57,7 @@ export class Heal {
   constructor(deps: HealDeps) {
     this.#deps = deps;
     this.#options = { ...healOptionsDefault, ...deps.options };
-    this.#scrubSavedMs = deps.host.clock.nowMs();
+    this.#scrubSavedMs = deps.platform.clock.nowMs();
     const { store, calls } = deps;
     store.chunks.onDamaged = (key) => this.noteDamaged(key);
     for (const key of store.damagedAtOpen) this.noteDamaged(key);
@@ -95,12 +95,12 @@ export class Heal {
     running.then((delayMs) => {
       this.#running.delete(running);
       if (delayMs === null) return;
-      this.#deps.host.clock.after(delayMs, () => this.#repeat(action));
+      this.#deps.platform.clock.after(delayMs, () => this.#repeat(action));
     });
   }
 
   async #healNext(): Promise<number | null> {
-    const nowMs = this.#deps.host.clock.nowMs();
+    const nowMs = this.#deps.platform.clock.nowMs();
     let nextMs = Number.POSITIVE_INFINITY;
     for (const [name, { key, atMs }] of this.#queue) {
       nextMs = Math.min(nextMs, atMs);
@@ -156,24 +156,24 @@ export class Heal {
 
   async #scrub(): Promise<number> {
     const { store, share } = this.#deps;
-    const host: Host = this.#deps.host;
+    const platform: Platform = this.#deps.platform;
     const bytesPerSecond = scrubBytesPerSecond(store.gauge.logBytes(), this.#options);
     const stepBytes = Math.min(bytesPerSecond, scrubStepBytesMax);
-    const begunMs = host.clock.nowMs();
+    const begunMs = platform.clock.nowMs();
     let stepMs = 1000;
     try {
       const { finished } = await store.upkeep.scrubStep(stepBytes);
       if (!finished) stepMs *= stepBytes / bytesPerSecond;
     } catch (error) {
-      if (!(error instanceof DiskError)) host.crash(error);
-      host.log(`scrub: ${error.message}`);
+      if (!(error instanceof DiskError)) platform.crash(error);
+      platform.log(`scrub: ${error.message}`);
     }
     // Save the scrub's position periodically, since a brick without writes never checkpoints.
-    if (host.clock.nowMs() - this.#scrubSavedMs >= this.#options.scrubSaveEveryMs) {
-      this.#scrubSavedMs = host.clock.nowMs();
+    if (platform.clock.nowMs() - this.#scrubSavedMs >= this.#options.scrubSaveEveryMs) {
+      this.#scrubSavedMs = platform.clock.nowMs();
       store.checkpoint();
     }
-    const workMs = host.clock.nowMs() - begunMs;
+    const workMs = platform.clock.nowMs() - begunMs;
     return Math.max(stepMs - workMs, share.book(workMs, share.usualUrgency));
   }
 }

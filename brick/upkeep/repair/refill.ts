@@ -1,7 +1,7 @@
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
 import { isRefilling } from "../../cluster/losses.ts";
-import { mayHoldChunks } from "../../cluster/placement.ts";
+import { mayHoldChunks } from "../../cluster/placement/placement.ts";
 import type { BrickNumber } from "../../sizes.ts";
 
 /**

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { newBrick } from "../../../control/state/brick-commands.ts";
+import { newBrick } from "../../../control/state/bricks/brick-commands.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
 import { withLayout } from "../../../control/state/testing/machine-layout.ts";
 import { uuid } from "../../../control/state/testing/test-cluster.ts";
 import type { BrickRecord, BrickStatus, ClusterState } from "../../cluster/cluster-state.ts";
-import { Prng } from "../../host/prng.ts";
 import { type Extent, zeroKey } from "../../map/table/grain.ts";
+import { Prng } from "../../platform/prng.ts";
 import { type BrickNumber, GiB } from "../../sizes.ts";
 import { planRepairs, type RepairTask, repairCause } from "./repair-plan.ts";
 

@@ -5,9 +5,9 @@ import {
   replicasWanted,
   widenedVolumes,
 } from "../../cluster/cluster-state.ts";
-import { domainsOf, isLasting } from "../../cluster/failure-domain.ts";
-import { repairPlacement, takesNew } from "../../cluster/placement.ts";
-import { compare, isShort, type Redundancy, stays } from "../../cluster/redundancy.ts";
+import { domainsOf, isLasting } from "../../cluster/placement/failure-domain.ts";
+import { repairPlacement, takesNew } from "../../cluster/placement/placement.ts";
+import { compare, isShort, type Redundancy, stays } from "../../cluster/placement/redundancy.ts";
 import { type Extent, hasChunk, holdersMax } from "../../map/table/grain.ts";
 import { copyBytesOf, formKeyOf } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";

@@ -1,10 +1,8 @@
 import { Branches } from "../../cluster/branches.ts";
 import { brickOf, type ClusterState, widenedVolumes } from "../../cluster/cluster-state.ts";
-import { areTogether } from "../../cluster/failure-domain.ts";
 import { isGone } from "../../cluster/losses.ts";
-import { isShort, type Redundancy, redundancyOf } from "../../cluster/redundancy.ts";
-import type { Host } from "../../host/host.ts";
-import type { TimeShare } from "../../host/time-share.ts";
+import { areTogether } from "../../cluster/placement/failure-domain.ts";
+import { isShort, type Redundancy, redundancyOf } from "../../cluster/placement/redundancy.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
@@ -13,6 +11,8 @@ import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
 import { formKeyOf, fragmentIndexOf, type HeldChunk } from "../../map/table/stored-parts.ts";
 import { Throughput } from "../../metrics/throughput.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
@@ -62,7 +62,7 @@ export interface DataMove {
 }
 
 interface RepairDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly map: MapService;
@@ -115,7 +115,7 @@ export class Repair {
       isInOrder: () => this.pendingShards().length === 0,
       moved: (bytes) => {
         this.counters.rebalanceBytes += bytes;
-        this.#filling.add(deps.host.clock.nowMs(), bytes);
+        this.#filling.add(deps.platform.clock.nowMs(), bytes);
       },
     });
     this.#service = new CopyService(deps);
@@ -197,7 +197,7 @@ export class Repair {
       leftBytes: leftOf.get(brick) ?? 0,
     }));
     const uncounted = this.#ledWithout((walk) => walk.scannedGoal).length;
-    const nowMs = this.#deps.host.clock.nowMs();
+    const nowMs = this.#deps.platform.clock.nowMs();
     const bytesPerSecond = this.#copying.bytesPerSecond(nowMs);
     const fillBytesPerSecond = this.#filling.bytesPerSecond(nowMs);
     const speeds = { bytesPerSecond, fillBytesPerSecond };
@@ -226,7 +226,7 @@ export class Repair {
         ? isShort(state, { copies }, chunk.holders)
         : lacksFragments(state, copies, chunk),
     );
-    if (isAnyShort) this.#walkOf(replica)!.noteCommittedShort(this.#deps.host.clock.nowMs());
+    if (isAnyShort) this.#walkOf(replica)!.noteCommittedShort(this.#deps.platform.clock.nowMs());
     const isThin = isAnyShort || chunks.some(({ holders }) => areTogether(state, holders, copies));
     if (isThin || copies === 1) noteThin(this.#walkOf(replica)!, state, copies, chunks);
   }
@@ -289,7 +289,7 @@ export class Repair {
     if (!done) return;
     // A new repair job starts with a new rate measurement.
     if (this.#copied.size === 0) this.#copying = new Throughput();
-    this.#copying.add(this.#deps.host.clock.nowMs(), copiedBytes(task));
+    this.#copying.add(this.#deps.platform.clock.nowMs(), copiedBytes(task));
     this.#copied.set(task.from, (this.#copied.get(task.from) ?? 0) + copiedBytes(task));
   }
 }

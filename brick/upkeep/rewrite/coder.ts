@@ -1,16 +1,16 @@
 import { isPastBranch, ownBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import { isPinOpen } from "../../cluster/pins.ts";
-import { writingCount } from "../../cluster/redundancy.ts";
-import { growSlackMin, slackOf } from "../../cluster/slack.ts";
+import { isPinOpen } from "../../cluster/placement/pins.ts";
+import { writingCount } from "../../cluster/placement/redundancy.ts";
+import { growSlackMin, slackOf } from "../../cluster/placement/slack.ts";
 import { changesForm, fragmentBricks } from "../../cluster/volume-codes.ts";
-import type { TimeShare } from "../../host/time-share.ts";
 import { recordsOfGrain } from "../../map/replica/grain-records.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { isAsWritten, zeroKey } from "../../map/table/grain.ts";
 import { Throughput } from "../../metrics/throughput.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import { sectorBytes } from "../../sizes.ts";
 import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
 import { addCounts, type CodeCounts } from "./code-counts.ts";
@@ -63,11 +63,11 @@ export class Coder {
     this.#deps = deps;
     this.#options = { ...defragOptionsDefault, ...deps.options };
     this.#rewriter = new GrainRewriter(deps, "new");
-    const { clock } = deps.host;
+    const { clock } = deps.platform;
     const requests = () => codeGoal(deps.state()).coldAtMs;
     this.#walkOf = deps.walk.add({
-      newWalk: ({ facts }) =>
-        new CodeWalk(clock.nowMs(), facts.lastOp, this.#options.coldAfterMs, requests),
+      newWalk: ({ metadata }) =>
+        new CodeWalk(clock.nowMs(), metadata.lastOp, this.#options.coldAfterMs, requests),
       goalOf: () => this.#scanGoal(),
       mayRun: (replica, walk) =>
         isLeadConfirmed(replica) && !(walk.isRewriting && deps.isRepairing()),
@@ -90,7 +90,7 @@ export class Coder {
 
   /** The counts of the shards that have been scanned for the `goal` (see `codeGoal`). */
   progress() {
-    const { map, host, state } = this.#deps;
+    const { map, platform, state } = this.#deps;
     const all = new Map<number, CodeCounts>();
     const scanned = map.led().filter((replica) => this.#walkOf(replica)!.counted !== null);
     for (const replica of scanned) {
@@ -99,7 +99,7 @@ export class Coder {
     return {
       goal: codeGoal(state()).fingerprint,
       shards: scanned.map(({ shard }) => shard),
-      bytesPerSecond: this.#rate.bytesPerSecond(host.clock.nowMs()),
+      bytesPerSecond: this.#rate.bytesPerSecond(platform.clock.nowMs()),
       branches: [...all].map(([branch, counts]) => ({ branch, ...counts })),
     };
   }
@@ -143,19 +143,19 @@ export class Coder {
   async #carryOut(page: Page<CodeWalk>, { task, counts, lastOp }: Plan): Promise<Plan | null> {
     const { walk } = page;
     const { found } = walk;
-    const { host, share, state } = this.#deps;
-    const begunMs = host.clock.nowMs();
+    const { platform, share, state } = this.#deps;
+    const begunMs = platform.clock.nowMs();
     const isDone = await this.#rewriter.rewrite(task);
     const after = page.mayGoOn() ? this.#plan(task.at, walk) : null;
     // A grain that has changed meanwhile is warm, and hosts must not keep a pass from ending.
     if (!isDone) found.hasFailed ||= (after?.lastOp ?? lastOp) === lastOp;
     else if (after !== null && walk.counted !== null) {
-      this.#rate.add(host.clock.nowMs(), Math.max(0, counts.dueBytes - after.counts.dueBytes));
+      this.#rate.add(platform.clock.nowMs(), Math.max(0, counts.dueBytes - after.counts.dueBytes));
       const sum = addCounts(walk.counted, task.at.branch, after.counts, counts);
       // The last scan has not counted what hosts wrote since. Only the next one can say "done".
       sum.dueBytes ||= sectorBytes;
     }
-    await share.rest(host.clock.nowMs() - begunMs, share.usualUrgency);
+    await share.rest(platform.clock.nowMs() - begunMs, share.usualUrgency);
     if (!isDone || task.chunks.length < rewriteChunksMax || !page.mayGoOn()) return null;
     return after?.task.chunks.length && canStore(state(), after.task) ? after : null;
   }
@@ -186,7 +186,7 @@ export class Coder {
     if (form === null || records.length === 0) return null;
     const isRequested = state.clusterTimeMs - (form.coldAtMs ?? -Infinity) < requestLastsMs;
     const isAllCold = isRequested && walk.metRequests.get(at.branch) !== form.coldAtMs;
-    const coldOp = isAllCold ? Infinity : walk.coldOp(this.#deps.host.clock.nowMs());
+    const coldOp = isAllCold ? Infinity : walk.coldOp(this.#deps.platform.clock.nowMs());
     const wanted = { ...this.#rewriter.redundancyOf(records), ...form };
     const { counts, chunks } = planCoding(records, wanted, coldOp, this.#options);
     const lastOp = Math.max(...records.map(({ value }) => value.op));

@@ -1,12 +1,12 @@
 import { pastBranch } from "../../cluster/branch-numbers.ts";
 import type { VolumeRecord } from "../../cluster/cluster-state.ts";
-import { isPinOpen } from "../../cluster/pins.ts";
-import { packSlackMin, slackOf } from "../../cluster/slack.ts";
+import { isPinOpen } from "../../cluster/placement/pins.ts";
+import { packSlackMin, slackOf } from "../../cluster/placement/slack.ts";
 import { changesForm } from "../../cluster/volume-codes.ts";
-import type { TimeShare } from "../../host/time-share.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import { isAsWritten } from "../../map/table/grain.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import { type MapWalk, type Page, runTasks } from "../walk/map-walk.ts";
 import { type DefragOptions, defragOptionsDefault } from "./defrag-options.ts";
 import { DefragWalk } from "./defrag-walk.ts";
@@ -64,7 +64,7 @@ export class Defrag {
   }
 
   #nowMs(): number {
-    return this.#deps.host.clock.nowMs();
+    return this.#deps.platform.clock.nowMs();
   }
 
   #urgency(): number {

@@ -1,10 +1,13 @@
 import { chunkKey, type PutPurpose } from "../../chunk/key.ts";
 import { Branches, type ColdForm } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import { replacingOrder } from "../../cluster/placement.ts";
-import { type Redundancy, redundancyOf, stays, strictestOf } from "../../cluster/redundancy.ts";
-import type { Host } from "../../host/host.ts";
-import { pauseFor } from "../../host/pause.ts";
+import { replacingOrder } from "../../cluster/placement/placement.ts";
+import {
+  type Redundancy,
+  redundancyOf,
+  stays,
+  strictestOf,
+} from "../../cluster/placement/redundancy.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { encodeMapForget } from "../../map/messages/forget-messages.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
@@ -14,6 +17,8 @@ import { plainKeyOf } from "../../map/table/grain.ts";
 import { formKeyOf, storedBytesOf } from "../../map/table/stored-parts.ts";
 import { giveBack, LentMemory } from "../../memory/lent-memory.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
+import { pauseFor } from "../../platform/pause.ts";
+import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
@@ -57,7 +62,7 @@ export interface RewriteCounters {
 }
 
 export interface RewriterDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly map: MapService;
@@ -89,17 +94,17 @@ export class GrainRewriter {
 
   /** With the purpose `upkeep`, the new chunks may use the space reserve. */
   constructor(deps: RewriterDeps, purpose: "new" | "upkeep") {
-    const { host, calls, self, state } = deps;
+    const { platform, calls, self, state } = deps;
     this.#deps = deps;
     this.#purpose = purpose;
     const context: ChunkContext = {
-      host,
+      platform,
       calls,
       self,
       state,
       options: volumeOptionsDefault,
       // Separate statistics, so that rewrites do not count as host I/O.
-      stats: new VolumeStats(new StageTimes(host.clock)),
+      stats: new VolumeStats(new StageTimes(platform.clock)),
       hooks: noHooks,
       health: new BrickLatency(volumeOptionsDefault.hedgeMs),
     };
@@ -205,7 +210,7 @@ export class GrainRewriter {
     const stored: StoredChunk[] = [];
     let leftCount = chunks.length;
     const { promise, resolve } = Promise.withResolvers<boolean>();
-    const timer = this.#deps.host.clock.after(storeTimeoutMs, () => resolve(false));
+    const timer = this.#deps.platform.clock.after(storeTimeoutMs, () => resolve(false));
     const orderFor = (source: Source) => replacingOrder(this.#deps.state(), copies, source, pins);
     const handles = chunks.flatMap((chunk, at) => {
       const { content, ...form } = storedFormOf(task, chunk, contents[at]!);
@@ -245,7 +250,7 @@ export class GrainRewriter {
     chunks: readonly StoredChunk[],
     gcEpoch: number,
   ): Promise<Outcome> {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     const { replica, branch, grain } = at;
     for (let tries = 1; tries <= namingTriesMax && isLeadConfirmed(replica); tries += 1) {
       // A drain ends when repair finds nothing on the brick, and it may have looked already.

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { dataKeyBytes, Xts } from "../../crypt/xts.ts";
-import { Prng } from "../../host/prng.ts";
 import { type Extent, layOver } from "../../map/table/grain.ts";
+import { Prng } from "../../platform/prng.ts";
 import { sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import {
   contentOf,

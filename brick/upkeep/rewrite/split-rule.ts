@@ -1,5 +1,5 @@
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
+import { slackOf, splitSlackMax } from "../../cluster/placement/slack.ts";
 import { heldBytesOf, logBytesOf, type NewChunk, planSplit, type Source } from "./rewrite-plan.ts";
 
 /**

@@ -2,8 +2,8 @@ import { decodeChunkHasReply, encodeChunkHas, hasKeysMax } from "../../chunk/chu
 import { isPastBranch, ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
 import { brickOf, isReachable } from "../../cluster/cluster-state.ts";
 import { isSteady, sweepBefore } from "../../cluster/epochs.ts";
-import { writingCount } from "../../cluster/redundancy.ts";
-import { slackOf, splitSlackMax } from "../../cluster/slack.ts";
+import { writingCount } from "../../cluster/placement/redundancy.ts";
+import { slackOf, splitSlackMax } from "../../cluster/placement/slack.ts";
 import { recordsOfGrain } from "../../map/replica/grain-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
@@ -93,7 +93,7 @@ export class Splitter {
    * The bytes that splits would free in this primary's shards, over all copies, as counted so far.
    */
   get hiddenBytes(): number {
-    const atMs = this.#deps.host.clock.nowMs();
+    const atMs = this.#deps.platform.clock.nowMs();
     if (atMs - this.#counted.atMs >= countLastsMs) {
       const bytesIn = (replica: Replica) =>
         this.#walkOf(replica)!.hiddenBytes(hiddenByHosts(replica));
@@ -138,7 +138,7 @@ export class Splitter {
   async #visit(page: Page<SplitWalk>): Promise<boolean> {
     const { replica, entries, walk } = page;
     // The shard goes to the back of the queue.
-    if (slackOf(this.#deps.state()) < splitSlackMax) walk.rank = this.#deps.host.clock.nowMs();
+    if (slackOf(this.#deps.state()) < splitSlackMax) walk.rank = this.#deps.platform.clock.nowMs();
     const tasks = await this.#tasksFor(this.#findIn(replica, entries, walk), walk);
     const isDone = await runTasks(page, tasks, this.#inFlightMax(), async (split) => {
       if (!(await this.#rewriter.rewrite(split.task))) return walk.noteFailure();

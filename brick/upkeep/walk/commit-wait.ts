@@ -1,5 +1,5 @@
-import type { Clock } from "../../host/host.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
+import type { Clock } from "../../platform/platform.ts";
 
 const timeoutMs = 10_000;
 const viewCheckMs = 100;

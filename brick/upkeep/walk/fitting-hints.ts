@@ -48,9 +48,9 @@ export function fittingHints(
 
 /** The record that the hint is for, as the table has it now. */
 export function recordOfHint(
-  { table, shard, facts }: Replica,
+  { table, shard, metadata }: Replica,
   branch: number,
   { grain, generation }: Hint,
 ): Grain | undefined {
-  return table.get("base", shard, facts.incarnation, { branch, grain, generation });
+  return table.get("base", shard, metadata.incarnation, { branch, grain, generation });
 }

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { begin } from "../../map/testing/map-cluster-writes.ts";
+import { begin } from "../../../test/testing/map/map-cluster-writes.ts";
+import { walkOn } from "../../../test/testing/map/walk-on.ts";
 import { pageRecordsDefault, type WalkJob } from "./map-walk.ts";
 import { ShardWalk } from "./shard-walk.ts";
-import { walkOn } from "./testing/walk-on.ts";
 
 /** The records that `begin` writes. */
 const recordCount = 20;

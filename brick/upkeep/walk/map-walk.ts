@@ -1,8 +1,8 @@
-import type { Clock, TimerHandle } from "../../host/host.ts";
-import type { TimeShare } from "../../host/time-share.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import type { GrainKey } from "../../map/table/map-table-keys.ts";
+import type { Clock, TimerHandle } from "../../platform/platform.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import { readPage } from "./read-page.ts";
 import type { ShardWalk } from "./shard-walk.ts";
 
@@ -141,10 +141,10 @@ export class MapWalk {
   async #take(steps: readonly Step[]): Promise<void> {
     const { clock, share } = this.#deps;
     const { lane, replica, walk } = steps[0]!;
-    const { table, shard, facts } = replica;
+    const { table, shard, metadata } = replica;
     const begunMs = clock.nowMs();
     const limit = pageRecordsOf(lane);
-    const read = readPage(table, { ...walk, shard, incarnation: facts.incarnation, limit });
+    const read = readPage(table, { ...walk, shard, incarnation: metadata.incarnation, limit });
     this.#reads.add(read);
     const page = await read;
     this.#reads.delete(read);

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { openSimKv, SimKvStore } from "../../../test/sim/host/sim-kv.ts";
-import { Prng } from "../../host/prng.ts";
+import { openSimKv, SimKvStore } from "../../../test/sim/platform/sim-kv.ts";
 import { MapTable } from "../../map/table/map-table.ts";
 import type { GrainKey } from "../../map/table/map-table-keys.ts";
+import { Prng } from "../../platform/prng.ts";
 import { readPage } from "./read-page.ts";
 
 /** A table that evicts every record that it may, over a store that reads before it is asked to. */

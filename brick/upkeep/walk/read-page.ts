@@ -1,6 +1,6 @@
-import { decodeBatch } from "../../host/kv-batch.ts";
 import type { MapTable } from "../../map/table/map-table.ts";
 import { type GrainKey, keysBetween, tablePrefix } from "../../map/table/map-table-keys.ts";
+import { decodeBatch } from "../../platform/kv-batch.ts";
 
 /** A read that checkpoints overtake this often is done on the brick's own thread. */
 const triesMax = 4;

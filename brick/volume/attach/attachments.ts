@@ -7,9 +7,9 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../cluster/cluster-state.ts";
-import { mirrorOf, uuidsOf } from "../../cluster/mirrors.ts";
-import type { Host } from "../../host/host.ts";
-import { pauseFor } from "../../host/pause.ts";
+import { mirrorOf, uuidsOf } from "../../cluster/records/mirrors.ts";
+import { pauseFor } from "../../platform/pause.ts";
+import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -32,7 +32,7 @@ export interface AttachCommand {
 }
 
 export interface AttachmentsDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   boot(): number;
@@ -241,7 +241,7 @@ export class Attachments {
     if (this.#attaching.has(uuid) || this.#closed) return;
     this.#attaching.add(uuid);
     this.#deps.submit({ type: "attach", uuid, ...command }).then(() => {
-      this.#deps.host.clock.after(attachAgainMs, () => this.#attaching.delete(uuid));
+      this.#deps.platform.clock.after(attachAgainMs, () => this.#attaching.delete(uuid));
       this.#deps.wake();
     });
   }
@@ -266,7 +266,7 @@ export class Attachments {
     const stopped = mirror === undefined ? [uuid] : uuidsOf(mirror);
     if (stopped.some((moving) => this.#handingOver.has(moving))) return;
     for (const moving of stopped) this.#handingOver.add(moving);
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     const untilMs = clock.nowMs() + handOverMsMax;
     const isBusy = () => stopped.some((moving) => this.#gateways.get(moving)?.isIdle() === false);
     while (isBusy() && clock.nowMs() < untilMs) await pauseFor(clock, handOverPollMs);

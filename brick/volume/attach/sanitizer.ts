@@ -1,9 +1,9 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import type { CipherSource } from "../../crypt/volume-cipher.ts";
-import type { Host } from "../../host/host.ts";
-import { pauseFor } from "../../host/pause.ts";
 import { isRekeyWanted, sanitizeWhole } from "../../logical-unit/sanitize.ts";
 import type { UnitChange } from "../../logical-unit/unit-changes.ts";
+import { pauseFor } from "../../platform/pause.ts";
+import type { Platform } from "../../platform/platform.ts";
 import { GiB, grainBytes, MiB } from "../../sizes.ts";
 import type { Gateway } from "../gateway/gateway.ts";
 import type { Attachments } from "./attachments.ts";
@@ -26,7 +26,7 @@ const retryMs = 500;
  * which of these steps are done.
  */
 export class Sanitizer {
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #attachments: Attachments;
   readonly #keys: CipherSource;
   readonly #state: () => ClusterState;
@@ -34,13 +34,13 @@ export class Sanitizer {
   readonly #running = new Set<string>();
 
   constructor(deps: {
-    host: Host;
+    platform: Platform;
     attachments: Attachments;
     keys: CipherSource;
     state: () => ClusterState;
     submit: (uuid: string, change: UnitChange) => Promise<{ ok: boolean }>;
   }) {
-    this.#host = deps.host;
+    this.#platform = deps.platform;
     this.#attachments = deps.attachments;
     this.#keys = deps.keys;
     this.#state = deps.state;
@@ -65,7 +65,7 @@ export class Sanitizer {
 
   async #run(uuid: string, gateway: Gateway): Promise<void> {
     this.#running.add(uuid);
-    const { clock } = this.#host;
+    const { clock } = this.#platform;
     const pause = () => pauseFor(clock, retryMs);
     let notedMs = Number.NEGATIVE_INFINITY;
     let noted = this.#progress(uuid, gateway) ?? 0;

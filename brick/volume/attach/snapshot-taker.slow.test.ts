@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { CutScene } from "../testing/cut-scene.ts";
+import { CutScene } from "../../../test/testing/volume/cut-scene.ts";
 
 const seeds = 80;
 

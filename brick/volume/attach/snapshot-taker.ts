@@ -8,9 +8,9 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../cluster/cluster-state.ts";
-import type { Labels } from "../../cluster/labels.ts";
-import type { Host } from "../../host/host.ts";
-import { pauseFor } from "../../host/pause.ts";
+import type { Labels } from "../../cluster/records/labels.ts";
+import { pauseFor } from "../../platform/pause.ts";
+import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -66,7 +66,7 @@ export type SnapshotTaken =
   | { readonly ok: false; readonly fault: { readonly code: string; readonly message: string } };
 
 export interface SnapshotTakerDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly attachments: Attachments;
@@ -133,8 +133,8 @@ export class SnapshotTaker {
   }
 
   async #take({ commit, ...request }: SnapshotRequest): Promise<SnapshotTaken> {
-    const { host, submit, self, boot } = this.#deps;
-    let deadlineMs = host.clock.nowMs() + takeMsMax;
+    const { platform, submit, self, boot } = this.#deps;
+    let deadlineMs = platform.clock.nowMs() + takeMsMax;
     let holdMs = holdMsFirst;
     const by = { brick: self, boot: boot() };
     for (;;) {
@@ -147,24 +147,24 @@ export class SnapshotTaker {
           by,
         });
         if (!begun.ok && begun.fault.code !== "not_now") return begun;
-        const begunMs = host.clock.nowMs();
+        const begunMs = platform.clock.nowMs();
         const outcome = begun.ok
           ? await this.#finish(request.id, { generation: begun.value, holdMs }, deadlineMs, commit)
           : begun.fault.message;
         if (typeof outcome !== "string") return outcome;
         obstacle = outcome;
-        if (host.clock.nowMs() - begunMs >= holdMs && holdMs < holdMsMax) {
+        if (platform.clock.nowMs() - begunMs >= holdMs && holdMs < holdMsMax) {
           holdMs *= 2;
-          deadlineMs = Math.max(deadlineMs, host.clock.nowMs() + holdMs);
+          deadlineMs = Math.max(deadlineMs, platform.clock.nowMs() + holdMs);
         }
       }
-      if (host.clock.nowMs() >= deadlineMs) {
+      if (platform.clock.nowMs() >= deadlineMs) {
         // Strip the control plane's own "cannot take ..." prefix, so that it does not appear twice.
         const why = obstacle.replace(/^cannot take .*?: /, "");
         const message = `cannot take ${snapshotText(request)}: ${why}; try again`;
         return { ok: false, fault: { code: "unavailable", message } };
       }
-      await pauseFor(host.clock, againMs);
+      await pauseFor(platform.clock, againMs);
     }
   }
 
@@ -202,14 +202,14 @@ export class SnapshotTaker {
 
   /** Waits until every volume is served. Returns null, or the obstacle at the deadline. */
   async #whenServed(uuids: readonly string[], deadlineMs: number): Promise<string | null> {
-    const { host, state, attachments, changed } = this.#deps;
+    const { platform, state, attachments, changed } = this.#deps;
     for (;;) {
       const volumes = uuids.flatMap((uuid) => volumeByUuid(state(), uuid) ?? []);
       // All are requested at once: one after the other, a large group would outlast the deadline.
       const [waiting] = volumes.filter(({ uuid }) => attachments.locateOrAttach(uuid) === null);
       const unled = volumes.find((volume) => !isWhollyLed(state(), volume));
       if (waiting === undefined && unled === undefined) return null;
-      if (host.clock.nowMs() >= deadlineMs) {
+      if (platform.clock.nowMs() >= deadlineMs) {
         return waiting === undefined
           ? `a part of volume ${unled!.name} is not available`
           : `no brick serves volume ${waiting.name}`;
@@ -224,13 +224,13 @@ export class SnapshotTaker {
     generation: number,
     deadlineMs: number,
   ): Promise<PendingSnapshot | "ready" | null> {
-    const { host, state, changed } = this.#deps;
+    const { platform, state, changed } = this.#deps;
     for (;;) {
       if (snapshotById(state(), id) !== undefined) return "ready";
       const cut = state().cuts[id];
       const known = Object.values(cut?.volumes ?? {})[0]?.generation ?? 0;
       if (cut !== undefined && known >= generation) return cut;
-      if (host.clock.nowMs() >= deadlineMs) return null;
+      if (platform.clock.nowMs() >= deadlineMs) return null;
       await changed(deadlineMs);
     }
   }

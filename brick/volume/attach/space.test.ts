@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { makeCluster } from "../testing/gateway-bench.ts";
+import { makeCluster } from "../../../test/testing/volume/gateway-bench.ts";
 import { spaceOf } from "./space.ts";
 
 test("a failure domain that must hold a copy of every chunk limits the free space", () => {

@@ -1,10 +1,10 @@
 import { type ClusterState, isReachable, type VolumeRecord } from "../../cluster/cluster-state.ts";
-import { writableBytesOn } from "../../cluster/fill-weights.ts";
-import { projectOf, quotaOf } from "../../cluster/projects.ts";
+import { writableBytesOn } from "../../cluster/placement/fill-weights.ts";
+import { projectOf, quotaOf } from "../../cluster/records/projects.ts";
 import { freeBytesOf } from "../../cluster/space-pressure.ts";
 import { costOf } from "../../cluster/volume-codes.ts";
-import type { Host } from "../../host/host.ts";
-import { pauseFor } from "../../host/pause.ts";
+import { pauseFor } from "../../platform/pause.ts";
+import type { Platform } from "../../platform/platform.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { VolumeSpace } from "../volume.ts";
 
@@ -56,7 +56,7 @@ const askedForMs = 10_000;
  * primaries of the volumes that callers read are asked, or every brick would ask every other.
  */
 export class MappedBytes {
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #state: () => ClusterState;
   readonly #ask: (brick: BrickNumber) => Promise<ReadonlyMap<number, number> | null>;
   /** Each brick's last report about the shards that it leads. */
@@ -67,18 +67,18 @@ export class MappedBytes {
   #closed = false;
 
   constructor(deps: {
-    host: Host;
+    platform: Platform;
     state: () => ClusterState;
     /** Fetches a brick's report. Returns null if the brick does not answer. */
     ask: (brick: BrickNumber) => Promise<ReadonlyMap<number, number> | null>;
   }) {
-    this.#host = deps.host;
+    this.#platform = deps.platform;
     this.#state = deps.state;
     this.#ask = deps.ask;
   }
 
   of({ branch, shards }: VolumeRecord): number {
-    for (const shard of shards) this.#askedMs.set(shard, this.#host.clock.nowMs());
+    for (const shard of shards) this.#askedMs.set(shard, this.#platform.clock.nowMs());
     if (!this.#refreshing && !this.#closed) this.#refresh();
     let bytes = 0;
     for (const mapped of this.#reports.values()) bytes += mapped.get(branch) ?? 0;
@@ -91,7 +91,7 @@ export class MappedBytes {
 
   async #refresh(): Promise<void> {
     this.#refreshing = true;
-    const { clock } = this.#host;
+    const { clock } = this.#platform;
     while (!this.#closed) {
       const leaders = new Set<BrickNumber>();
       for (const [shard, askedMs] of this.#askedMs) {

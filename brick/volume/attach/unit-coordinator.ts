@@ -1,9 +1,9 @@
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import type { Host } from "../../host/host.ts";
-import { pauseFor } from "../../host/pause.ts";
 import type { UnitChange } from "../../logical-unit/unit-changes.ts";
 import type { UnitOutcome } from "../../logical-unit/unit-record.ts";
 import { newUnit, type UnitRecord } from "../../logical-unit/unit-record.ts";
+import { pauseFor } from "../../platform/pause.ts";
+import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -28,7 +28,7 @@ export type Submitted =
   | { readonly ok: false; readonly fault: { readonly code: string; readonly message: string } };
 
 export interface UnitCoordinatorDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   state(): ClusterState;
   /** Commits a change of the volume's SCSI state through the control plane. */
@@ -103,7 +103,7 @@ export class UnitCoordinator {
    * for it to settle.
    */
   async change(uuid: string, change: UnitChange, deadlineMs: number): Promise<UnitChanged> {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     const { noticeNext } = this.unit(uuid);
     let result = await this.#deps.submit(uuid, change, noticeNext);
     while (!result.ok && result.fault.code === "not_now" && clock.nowMs() < deadlineMs) {
@@ -127,7 +127,7 @@ export class UnitCoordinator {
 
   /** Waits until every reachable brick has applied the volume's SCSI state. False on timeout. */
   async settle(uuid: string, limitMs: number): Promise<boolean> {
-    const deadlineMs = this.#deps.host.clock.nowMs() + limitMs;
+    const deadlineMs = this.#deps.platform.clock.nowMs() + limitMs;
     return this.#settleEverywhere(uuid, this.unit(uuid).version, deadlineMs);
   }
 
@@ -148,7 +148,7 @@ export class UnitCoordinator {
   }
 
   async #settleEverywhere(uuid: string, unitVersion: number, deadlineMs: number): Promise<boolean> {
-    const { clock } = this.#deps.host;
+    const { clock } = this.#deps.platform;
     // First wait until this brick's cluster state has the new SCSI state. It then lists every brick
     // that may still use the old one, as a brick that starts later gets the new one with its lease.
     while (this.unit(uuid).version < unitVersion) {

@@ -1,19 +1,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { makeCluster } from "../../../test/testing/volume/gateway-bench.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
 import { volumeOptionsDefault } from "../options.ts";
 import { VolumeStats } from "../stats.ts";
-import { makeCluster } from "../testing/gateway-bench.ts";
 import { BrickLatency } from "./brick-latency.ts";
 import { ChunkReader } from "./chunk-reader.ts";
 
 test("reads prefer the local brick until many reads are queued for its disk", () => {
   const cluster = makeCluster(60);
-  const { host, calls } = cluster.brick(1);
+  const { platform, calls } = cluster.brick(1);
   const health = new BrickLatency(volumeOptionsDefault.hedgeMs);
   const reader = new ChunkReader({
-    ...{ host, calls, health, self: 1, options: volumeOptionsDefault },
-    stats: new VolumeStats(new StageTimes(host.clock)),
+    ...{ platform, calls, health, self: 1, options: volumeOptionsDefault },
+    stats: new VolumeStats(new StageTimes(platform.clock)),
     hooks: { answered: () => {} },
     state: () => cluster.state,
   });

@@ -1,5 +1,5 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import type { Host } from "../../host/host.ts";
+import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { VolumeOptions } from "../options.ts";
@@ -8,7 +8,7 @@ import type { BrickLatency } from "./brick-latency.ts";
 
 /** Shared by the chunk reader and the chunk writer of one brick. */
 export interface ChunkContext {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly options: VolumeOptions;

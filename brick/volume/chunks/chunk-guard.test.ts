@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SimWorld } from "../../../test/sim/host/sim-host.ts";
+import { SimWorld } from "../../../test/sim/platform/sim-platform.ts";
 import { encodeChunkHasReply } from "../../chunk/chunk-messages.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { Calls } from "../../rpc/calls.ts";
@@ -21,7 +21,7 @@ function stateOf(...reachable: readonly number[]): ClusterState {
 /** Brick 9 asks bricks 1 and 2 to protect a chunk from GC. Both answer after `answerMs`. */
 function begin({ seed, answerMs }: { seed: number; answerMs: number }) {
   const world = new SimWorld(seed);
-  const plain = world.host(9);
+  const plain = world.platform(9);
   const scene = {
     world,
     reachable: [] as readonly number[],
@@ -32,18 +32,18 @@ function begin({ seed, answerMs }: { seed: number; answerMs: number }) {
     scene.timers += 1;
     return plain.clock.after(delayMs, action);
   };
-  const host = { ...plain, clock: { ...plain.clock, after } };
+  const platform = { ...plain, clock: { ...plain.clock, after } };
   const calls = new Calls(plain);
   for (const brick of [1, 2]) {
-    const other = world.host(brick);
+    const other = world.platform(brick);
     other.network.setPeers(new Map([[9, "sim:9"]]));
     new Calls(other).serve(messageType.chunkMark, (_from, _body, reply) =>
       other.clock.after(answerMs, () => reply(encodeChunkHasReply([true]))),
     );
   }
-  host.network.setPeers(new Map([1, 2].map((brick) => [brick, `sim:${brick}`])));
+  platform.network.setPeers(new Map([1, 2].map((brick) => [brick, `sim:${brick}`])));
   const state = () => stateOf(...scene.reachable);
-  const context = { host, calls, state, options: { chunkTimeoutMs: 500 } };
+  const context = { platform, calls, state, options: { chunkTimeoutMs: 500 } };
   guardChunk(context as unknown as ChunkContext, key, [1, 2], (guarded) => {
     scene.holders = guarded.holders;
   });

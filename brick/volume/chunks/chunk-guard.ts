@@ -63,7 +63,7 @@ export function guardChunk(
       resting = true;
       answers.clear();
       asked = holders;
-      context.host.clock.after(retryMs, goOn);
+      context.platform.clock.after(retryMs, goOn);
       return;
     }
     ended = true;
@@ -81,7 +81,7 @@ export function guardChunk(
       const has = reply.ok ? decodeChunkHasReply(reply.body)?.[0] : undefined;
       if (ended) return;
       if (has === undefined) {
-        context.host.clock.after(retryMs, () => {
+        context.platform.clock.after(retryMs, () => {
           inFlight.delete(brick);
           ask(brick);
         });
@@ -103,7 +103,7 @@ export function guardChunk(
     for (const brick of asked) ask(brick);
     if (holders.length === 0) conclude();
   };
-  context.host.clock.soon(askAll);
+  context.platform.clock.soon(askAll);
   return {
     abandon: () => {
       ended = true;

@@ -8,12 +8,12 @@ import {
 import { expandChunk } from "../../chunk/compression.ts";
 import { isIntact } from "../../chunk/fragment.ts";
 import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import { mayHoldChunks, readPlacement } from "../../cluster/placement.ts";
-import type { TimerHandle } from "../../host/host.ts";
+import { mayHoldChunks, readPlacement } from "../../cluster/placement/placement.ts";
 import type { SizedChunk } from "../../map/table/stored-parts.ts";
 import { type Keyed, KeyTable } from "../../memory/key-table.ts";
 import { LentMemory } from "../../memory/lent-memory.ts";
 import { stage } from "../../metrics/stage-times.ts";
+import type { TimerHandle } from "../../platform/platform.ts";
 import type { CallReply } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
@@ -116,7 +116,7 @@ export class ChunkReader {
     const { bricks } = this.#context.state();
     let preferred: BrickNumber | null = null;
     let lowest = Number.POSITIVE_INFINITY;
-    const nowMs = this.#context.host.clock.nowMs();
+    const nowMs = this.#context.platform.clock.nowMs();
     for (let index = 0; index < holders.length; index += 1) {
       const brick = holders[(key[0]! + index) % holders.length]!;
       const rank = this.#rank(brick, nowMs);
@@ -153,7 +153,7 @@ export class ChunkReader {
    */
   #sortHints(key: Buffer, holders: readonly BrickNumber[]): readonly BrickNumber[] {
     if (holders.length < 2) return holders;
-    const nowMs = this.#context.host.clock.nowMs();
+    const nowMs = this.#context.platform.clock.nowMs();
     const turn = key[0]! % holders.length;
     const turned = [...holders.slice(turn), ...holders.slice(0, turn)];
     return turned.sort((a, b) => this.#rank(a, nowMs) - this.#rank(b, nowMs));
@@ -196,8 +196,8 @@ export class ChunkReader {
   }
 
   #sendFrame(brick: BrickNumber, searches: readonly Search[]): void {
-    const { calls, host, options } = this.#context;
-    const sinceMs = host.clock.nowMs();
+    const { calls, platform, options } = this.#context;
+    const sinceMs = platform.clock.nowMs();
     const frame: Frame = { brick, searches, sinceMs, hedged: false, answered: false };
     this.#frames.push(frame);
     this.#startSweep();
@@ -209,8 +209,8 @@ export class ChunkReader {
   }
 
   #handleReply(frame: Frame, reply: CallReply): void {
-    const { health, host } = this.#context;
-    const nowMs = host.clock.nowMs();
+    const { health, platform } = this.#context;
+    const nowMs = platform.clock.nowMs();
     health.readEnded(frame.brick);
     const { stages } = this.#context.stats;
     stages.took(stage.readFetch, stages.sample(stage.readFetch, frame.sinceMs));
@@ -280,7 +280,7 @@ export class ChunkReader {
   }
 
   #startSweep(): void {
-    this.#sweep ??= this.#context.host.clock.after(sweepEveryMs, () => {
+    this.#sweep ??= this.#context.platform.clock.after(sweepEveryMs, () => {
       this.#sweep = null;
       this.#hedgeSlowReads();
       if (this.#frames.length > 0) this.#startSweep();
@@ -288,8 +288,8 @@ export class ChunkReader {
   }
 
   #hedgeSlowReads(): void {
-    const { health, host, stats } = this.#context;
-    const nowMs = host.clock.nowMs();
+    const { health, platform, stats } = this.#context;
+    const nowMs = platform.clock.nowMs();
     const state = this.#context.state();
     for (const frame of this.#frames) {
       const gone = !isReachable(state.bricks[String(frame.brick)]);

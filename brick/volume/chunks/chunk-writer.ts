@@ -12,16 +12,16 @@ import {
   putsMax,
 } from "../../chunk/puts-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import { domainCount, domainsOf, inOtherDomains } from "../../cluster/failure-domain.ts";
+import { domainCount, domainsOf, inOtherDomains } from "../../cluster/placement/failure-domain.ts";
 import {
   localCopyPlacement,
   type Placement,
   reservePlacement,
   writePlacement,
-} from "../../cluster/placement.ts";
-import { copiesNeeded, missingPin, writingCount } from "../../cluster/redundancy.ts";
-import type { TimerHandle } from "../../host/host.ts";
+} from "../../cluster/placement/placement.ts";
+import { copiesNeeded, missingPin, writingCount } from "../../cluster/placement/redundancy.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
+import type { TimerHandle } from "../../platform/platform.ts";
 import type { CallReply } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -273,7 +273,7 @@ export class ChunkWriter {
   }
 
   #askAgainSoon(storing: Storing): void {
-    storing.retryAtMs ||= this.#context.host.clock.nowMs() + retryEveryMs;
+    storing.retryAtMs ||= this.#context.platform.clock.nowMs() + retryEveryMs;
   }
 
   /** Whether the brick is short of space and may throttle puts, which is no sign of ill health. */
@@ -298,8 +298,8 @@ export class ChunkWriter {
 
   /** The next brick to send the chunk to, besides those that are `expected` to store it. */
   #nextBrick(storing: Storing, expected: readonly BrickNumber[]): BrickNumber | null {
-    const { health, host } = this.#context;
-    const nowMs = host.clock.nowMs();
+    const { health, platform } = this.#context;
+    const nowMs = platform.clock.nowMs();
     let slow: BrickNumber | null = null;
     let order = this.#orderOf(storing);
     if (this.#lacksDomain(storing, expected)) {
@@ -331,14 +331,14 @@ export class ChunkWriter {
   }
 
   #ask(storing: Storing, brick: BrickNumber): void {
-    const { clock } = this.#context.host;
+    const { clock } = this.#context.platform;
     const asked: Asked = { brick, sinceMs: clock.nowMs(), state: "waiting", alone: false };
     storing.asked.push(asked);
     this.#queue({ storing, asked });
   }
 
   #queue(put: Put): void {
-    if (this.#outgoing.isEmpty) this.#context.host.clock.soon(() => this.#flush());
+    if (this.#outgoing.isEmpty) this.#context.platform.clock.soon(() => this.#flush());
     this.#outgoing.add(put.asked.brick, put);
   }
 
@@ -364,9 +364,9 @@ export class ChunkWriter {
   }
 
   #send(brick: BrickNumber, puts: readonly Put[]): void {
-    const { calls, host, options, self } = this.#context;
+    const { calls, platform, options, self } = this.#context;
     if (this.#closed) return;
-    const sinceMs = host.clock.nowMs();
+    const sinceMs = platform.clock.nowMs();
     const chunks = puts.map(({ storing }) => storing);
     // Send the batch's newest GC epoch, so that every chunk is protected for long enough.
     const gcEpoch = Math.max(...chunks.map((storing) => storing.gcEpoch));
@@ -401,8 +401,8 @@ export class ChunkWriter {
     inTime: boolean,
     statuses: readonly PutStatus[] | null,
   ): void {
-    const { health, host } = this.#context;
-    const nowMs = host.clock.nowMs();
+    const { health, platform } = this.#context;
+    const nowMs = platform.clock.nowMs();
     if (!inTime) health.timedOut(brick, nowMs);
     else if (!this.#mayHoldBack(brick)) health.answered(brick, nowMs - sinceMs);
     const fit = statuses?.length === puts.length ? statuses : null;
@@ -441,7 +441,7 @@ export class ChunkWriter {
   }
 
   #startSweep(): void {
-    this.#sweep ??= this.#context.host.clock.after(sweepEveryMs, () => {
+    this.#sweep ??= this.#context.platform.clock.after(sweepEveryMs, () => {
       this.#sweep = null;
       this.#checkDeadlines();
       if (this.#active.length > 0) this.#startSweep();
@@ -449,7 +449,7 @@ export class ChunkWriter {
   }
 
   #checkDeadlines(): void {
-    const nowMs = this.#context.host.clock.nowMs();
+    const nowMs = this.#context.platform.clock.nowMs();
     const state = this.#context.state();
     // Recheck all stores after a state change: the copies needed or the live bricks may differ.
     const stateIsNew = state !== this.#stateSeen;

@@ -39,7 +39,7 @@ export class CodedSearch {
   #isEnded = false;
 
   constructor(
-    { host, health, state }: ChunkContext,
+    { platform, health, state }: ChunkContext,
     chunk: CodedChunk,
     fetch: FetchFragment,
     done: (outcome: FetchOutcome) => void,
@@ -48,7 +48,8 @@ export class CodedSearch {
     this.#fetch = fetch;
     this.#done = done;
     const { holders } = chunk;
-    const isSlow = (index: number) => Number(health.isSlow(holders[index]!, host.clock.nowMs()));
+    const isSlow = (index: number) =>
+      Number(health.isSlow(holders[index]!, platform.clock.nowMs()));
     this.#unasked = [...holders.keys()]
       .filter((index) => isReachable(state().bricks[String(holders[index])]))
       .sort((a, b) => isSlow(a) - isSlow(b));

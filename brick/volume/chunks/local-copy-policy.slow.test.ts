@@ -1,9 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../host/prng.ts";
+import type { FakeCluster } from "../../../test/testing/volume/fake-cluster.ts";
+import {
+  makeBench,
+  makeCluster,
+  uncached,
+  write,
+} from "../../../test/testing/volume/gateway-bench.ts";
+import { Prng } from "../../platform/prng.ts";
 import { KiB, MiB } from "../../sizes.ts";
-import type { FakeCluster } from "../testing/fake-cluster.ts";
-import { makeBench, makeCluster, uncached, write } from "../testing/gateway-bench.ts";
 import { LocalCopyPolicy } from "./local-copy-policy.ts";
 
 const chunkCount = 256;

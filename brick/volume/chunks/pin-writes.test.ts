@@ -1,7 +1,5 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../host/prng.ts";
-import { grainBytes, KiB } from "../../sizes.ts";
 import {
   type Bench,
   holdersOf,
@@ -9,9 +7,14 @@ import {
   makeCluster,
   uncached,
   write,
-} from "../testing/gateway-bench.ts";
+} from "../../../test/testing/volume/gateway-bench.ts";
+import { Prng } from "../../platform/prng.ts";
+import { grainBytes, KiB } from "../../sizes.ts";
 
-/** Writes to a volume with a pinned copy (brick/cluster/pins.ts), from another brick's gateway. */
+/**
+ * Writes to a volume with a pinned copy (brick/cluster/placement/pins.ts), from another brick's
+ * gateway.
+ */
 
 const pin = 4;
 const prng = new Prng(9);

@@ -1,7 +1,5 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../host/prng.ts";
-import { KiB } from "../../sizes.ts";
 import {
   type Bench,
   bytesOf,
@@ -11,7 +9,9 @@ import {
   read,
   uncached,
   write,
-} from "../testing/gateway-bench.ts";
+} from "../../../test/testing/volume/gateway-bench.ts";
+import { Prng } from "../../platform/prng.ts";
+import { KiB } from "../../sizes.ts";
 
 /** 1 MiB of data makes sixteen chunks, most of which are sent in batches. */
 const wide = new Prng(30).fill(Buffer.alloc(1024 * KiB));

@@ -17,8 +17,8 @@ import {
   type SliceResult,
   slicesWishedMax,
 } from "../../chunk/slice-messages.ts";
-import type { TimerHandle } from "../../host/host.ts";
 import { stage } from "../../metrics/stage-times.ts";
+import type { TimerHandle } from "../../platform/platform.ts";
 import type { CallReply } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -172,8 +172,8 @@ export class SliceReader {
   }
 
   #beginFrame(brick: BrickNumber, wishes: Frame["wishes"]): Frame {
-    const { health, host } = this.#context;
-    const frame: Frame = { brick, wishes, sinceMs: host.clock.nowMs() };
+    const { health, platform } = this.#context;
+    const frame: Frame = { brick, wishes, sinceMs: platform.clock.nowMs() };
     this.#frames.push(frame);
     this.#startSweep();
     health.readBegun(brick, frameWeight);
@@ -182,8 +182,8 @@ export class SliceReader {
 
   /** Returns false if the frame took so long that its callers have turned elsewhere. */
   #endFrame(frame: Frame, isAnswered: boolean): boolean {
-    const { health, host, stats } = this.#context;
-    const nowMs = host.clock.nowMs();
+    const { health, platform, stats } = this.#context;
+    const nowMs = platform.clock.nowMs();
     health.readEnded(frame.brick, frameWeight);
     if (isAnswered) health.answered(frame.brick, nowMs - frame.sinceMs);
     else health.timedOut(frame.brick, nowMs);
@@ -222,10 +222,10 @@ export class SliceReader {
   }
 
   #startSweep(): void {
-    this.#sweep ??= this.#context.host.clock.after(sweepEveryMs, () => {
+    this.#sweep ??= this.#context.platform.clock.after(sweepEveryMs, () => {
       this.#sweep = null;
-      const { health, host, stats } = this.#context;
-      const nowMs = host.clock.nowMs();
+      const { health, platform, stats } = this.#context;
+      const nowMs = platform.clock.nowMs();
       const isSlow = ({ brick, sinceMs }: Frame) => nowMs - sinceMs >= health.hedgeAfterMs(brick);
       const slow = this.#frames.filter(isSlow);
       this.#frames = this.#frames.filter((frame) => !isSlow(frame));

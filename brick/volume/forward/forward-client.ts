@@ -1,5 +1,5 @@
 import type { AttachmentRecord } from "../../cluster/cluster-state.ts";
-import type { Host } from "../../host/host.ts";
+import type { Platform } from "../../platform/platform.ts";
 import { callWithRetries } from "../../rpc/call-with-retries.ts";
 import type { CallReply, Calls, Reply } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
@@ -78,7 +78,7 @@ interface CommandInFlight {
  * it forwards commands to that gateway, with retries and cancellation.
  */
 export class ForwardClient {
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #calls: Calls;
   readonly #timeoutMs: number;
   /** Whether the attachment with this epoch is still held. */
@@ -96,12 +96,12 @@ export class ForwardClient {
   readonly #inFlight = new Set<CommandInFlight>();
 
   constructor(deps: {
-    host: Host;
+    platform: Platform;
     calls: Calls;
     timeoutMs: number;
     stands: (uuid: string, epoch: number) => boolean;
   }) {
-    this.#host = deps.host;
+    this.#platform = deps.platform;
     this.#calls = deps.calls;
     this.#timeoutMs = deps.timeoutMs;
     this.#stands = deps.stands;
@@ -283,7 +283,7 @@ export class ForwardClient {
     this.#calls.call(brick, messageType.volumeCancel, body, cancelTimeoutMs, (answer) => {
       const decoded = answer.ok ? decodeForwardReply(answer.body) : null;
       if (decoded !== null) resolve(decoded);
-      else this.#host.clock.after(100, () => this.#cancel(brick, request, resolve));
+      else this.#platform.clock.after(100, () => this.#cancel(brick, request, resolve));
     });
   }
 
@@ -317,7 +317,7 @@ export class ForwardClient {
     done: (reply: CallReply, sendings: number) => void,
   ) {
     return callWithRetries(
-      this.#host,
+      this.#platform,
       this.#calls,
       { to, type, body, timeoutMs: this.#timeoutMs },
       done,
@@ -325,7 +325,7 @@ export class ForwardClient {
   }
 
   #begin({ uuid, epoch }: ForwardRequest, cancel: () => void): CommandInFlight {
-    const asking = { uuid, epoch, cancel, sinceMs: this.#host.clock.nowMs() };
+    const asking = { uuid, epoch, cancel, sinceMs: this.#platform.clock.nowMs() };
     this.#inFlight.add(asking);
     return asking;
   }

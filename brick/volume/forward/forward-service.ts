@@ -1,5 +1,5 @@
 import { type ClusterState, keptVolume } from "../../cluster/cluster-state.ts";
-import type { Host } from "../../host/host.ts";
+import type { Platform } from "../../platform/platform.ts";
 import { callWithRetries } from "../../rpc/call-with-retries.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
@@ -55,7 +55,7 @@ interface Sender {
 /** The gateway's side of forwarding: executes other portals' commands, each change only once. */
 export class ForwardService {
   readonly #gateway: (uuid: string, epoch: number) => Gateway | undefined;
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #calls: Calls;
   /** The senders by volume, so that a volume whose writes wait fills no other volume's table. */
   readonly #senders = new Map<string, Map<BrickNumber, Sender>>();
@@ -64,14 +64,14 @@ export class ForwardService {
   readonly longReads: ForwardedReads;
 
   constructor(
-    host: Host,
+    platform: Platform,
     calls: Calls,
     gateway: (uuid: string, epoch: number) => Gateway | undefined,
   ) {
     this.#gateway = gateway;
-    this.#host = host;
+    this.#platform = platform;
     this.#calls = calls;
-    this.longReads = new ForwardedReads(host, gateway);
+    this.longReads = new ForwardedReads(platform, gateway);
     calls.serve(messageType.volumeRead, (from, body, reply, boot) =>
       this.#read({ from, boot }, body, reply),
     );
@@ -192,7 +192,7 @@ export class ForwardService {
    * echoes in its next writes. That bounds their age without comparing two clocks.
    */
   #confirmation({ from, boot }: Asker, request: ForwardRequest): Origin["confirm"] {
-    const gatewayMs = Math.floor(this.#host.clock.nowMs());
+    const gatewayMs = Math.floor(this.#platform.clock.nowMs());
     if (request.gatewayMs > 0 && gatewayMs - request.gatewayMs < unconfirmedMsMax) return undefined;
     const body = [encodeConfirm({ boot, sequence: request.sequence, gatewayMs })];
     const question = {
@@ -202,7 +202,7 @@ export class ForwardService {
       timeoutMs: confirmTimeoutMs,
     };
     return (done) => {
-      callWithRetries(this.#host, this.#calls, question, (answer) => {
+      callWithRetries(this.#platform, this.#calls, question, (answer) => {
         const reply = answer.ok ? decodeForwardReply(answer.body) : null;
         if (reply === null) done(unavailable("its portal did not confirm it in time"));
         else done(reply.ok ? null : { code: "cancelled" });

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SimWorld } from "../../../test/sim/host/sim-host.ts";
+import { SimWorld } from "../../../test/sim/platform/sim-platform.ts";
+import { FakeGateway } from "../../../test/testing/volume/fake-gateway.ts";
 import { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { KiB } from "../../sizes.ts";
@@ -13,7 +14,6 @@ import {
   orBytesMax,
   readBytesMax,
 } from "../limits.ts";
-import { FakeGateway } from "../testing/fake-gateway.ts";
 import { type VolumeDone, type VolumeFault, type VolumeRead, VolumeTask } from "../volume.ts";
 import { ForwardClient, type ForwardTarget } from "./forward-client.ts";
 import {
@@ -74,12 +74,12 @@ class Pair {
   stands = true;
 
   constructor(clientMs = timeoutMs) {
-    const host = this.world.host(portal);
-    host.network.setBoot(1);
-    this.calls = new Calls(host);
-    const other = this.world.host(server);
+    const platform = this.world.platform(portal);
+    platform.network.setBoot(1);
+    this.calls = new Calls(platform);
+    const other = this.world.platform(server);
     other.network.setBoot(1);
-    host.network.setPeers(peers);
+    platform.network.setPeers(peers);
     other.network.setPeers(peers);
     const arrive = (kind: string, offsetBytes: number, bytes: Buffer, origin: Origin) =>
       new Promise<VolumeDone>((resolve) => {
@@ -105,7 +105,7 @@ class Pair {
       asked === uuid && askedEpoch === epoch ? gateway : undefined,
     );
     this.client = new ForwardClient({
-      host,
+      platform,
       calls: this.calls,
       timeoutMs: clientMs,
       stands: () => this.stands,
@@ -134,7 +134,7 @@ class Pair {
   /** Restarts the gateway's brick, which then has no attachment. */
   restartServer(): void {
     this.world.machine(server).crash();
-    const other = this.world.host(server);
+    const other = this.world.platform(server);
     other.network.setBoot(2);
     other.network.setPeers(peers);
     new ForwardService(other, new Calls(other), () => undefined);

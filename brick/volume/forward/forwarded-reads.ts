@@ -1,5 +1,5 @@
 import { assert } from "../../assert.ts";
-import type { Host, TimerHandle } from "../../host/host.ts";
+import type { Platform, TimerHandle } from "../../platform/platform.ts";
 import type { Gateway } from "../gateway/gateway.ts";
 import type { Origin } from "../gateway/operation.ts";
 import { sliceOf } from "../gateway/split.ts";
@@ -44,7 +44,7 @@ interface LongRead {
 
 /** Serves forwarded reads that are too long for one message, by buffering them at the gateway. */
 export class ForwardedReads {
-  readonly #host: Host;
+  readonly #platform: Platform;
   readonly #gateway: FindGateway;
   /** The waiting, running and buffered reads, in order of arrival. */
   readonly #reads = new Map<string, LongRead>();
@@ -54,8 +54,8 @@ export class ForwardedReads {
   #attemptNext = 1;
   #sweep: TimerHandle | null = null;
 
-  constructor(host: Host, gateway: FindGateway) {
-    this.#host = host;
+  constructor(platform: Platform, gateway: FindGateway) {
+    this.#platform = platform;
     this.#gateway = gateway;
   }
 
@@ -74,7 +74,7 @@ export class ForwardedReads {
     if (request.lengthBytes > readBytesMax || part * forwardBytesMax >= request.lengthBytes) return;
     const read = known ?? this.#enter(name, request, origin);
     if (read === null || !isSame(read.request, request)) return;
-    read.askedAtMs = this.#host.clock.nowMs();
+    read.askedAtMs = this.#platform.clock.nowMs();
     if (read.result === null) read.asked.push({ part, reply });
     else answer(read, read.result, part, reply);
   }
@@ -89,7 +89,7 @@ export class ForwardedReads {
       state: "waiting",
       result: null,
       attempt: 0,
-      askedAtMs: this.#host.clock.nowMs(),
+      askedAtMs: this.#platform.clock.nowMs(),
       asked: [],
     };
     const throttle = this.#gateway(request.uuid, request.epoch)?.attached.throttle;
@@ -129,7 +129,7 @@ export class ForwardedReads {
     const gateway = this.#gateway(uuid, epoch);
     if (gateway === undefined) {
       // Finish later, because `#begin` is still iterating over `#reads`.
-      this.#host.clock.soon(() => this.#finishRead(read, null));
+      this.#platform.clock.soon(() => this.#finishRead(read, null));
       return;
     }
     gateway
@@ -153,9 +153,9 @@ export class ForwardedReads {
   }
 
   #startSweep(): void {
-    this.#sweep ??= this.#host.clock.after(sweepEveryMs, () => {
+    this.#sweep ??= this.#platform.clock.after(sweepEveryMs, () => {
       this.#sweep = null;
-      const lateMs = this.#host.clock.nowMs() - heldMs;
+      const lateMs = this.#platform.clock.nowMs() - heldMs;
       for (const read of [...this.#reads.values()]) {
         // Do not expire a read that is still running: it has its own deadline.
         if (read.state !== "reading" && read.askedAtMs < lateMs) this.#forget(read);

@@ -1,4 +1,4 @@
-import type { Clock, TimerHandle } from "../../host/host.ts";
+import type { Clock, TimerHandle } from "../../platform/platform.ts";
 
 /** A request to delay a gateway's answers for a snapshot. */
 export interface HoldRequest {

@@ -1,10 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import {
+  type Bench,
+  bytesOf,
+  makeBench,
+  makeCluster,
+} from "../../../test/testing/volume/gateway-bench.ts";
+import { fillWith } from "../../../test/testing/volume/sector-model.ts";
 import { KiB } from "../../sizes.ts";
 import { atomicBytesMax, compareBytesMax, orBytesMax } from "../limits.ts";
-import { type Bench, bytesOf, makeBench, makeCluster } from "../testing/gateway-bench.ts";
-import { fillWith } from "../testing/sector-model.ts";
 import { type VolumeDone, VolumeTask } from "../volume.ts";
 import { firstDifference } from "./atomic-pieces.ts";
 

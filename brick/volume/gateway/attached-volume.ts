@@ -7,12 +7,12 @@ import {
   type VolumeRecord,
 } from "../../cluster/cluster-state.ts";
 import { isShardLost } from "../../cluster/losses.ts";
-import { isClosedToHosts } from "../../cluster/mirrors.ts";
-import { projectOf, quotaPercents, reachedPercent } from "../../cluster/projects.ts";
+import { isClosedToHosts } from "../../cluster/records/mirrors.ts";
+import { projectOf, quotaPercents, reachedPercent } from "../../cluster/records/projects.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
-import type { Host, TimerHandle } from "../../host/host.ts";
 import type { UnitRecord } from "../../logical-unit/unit-record.ts";
 import { LinkedSet } from "../../memory/linked-set.ts";
+import type { Platform, TimerHandle } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
@@ -69,7 +69,7 @@ export interface GatewayDeps {
 export class AttachedVolume implements ShardLinkDeps {
   readonly epoch: number;
   readonly branch: number;
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly options: VolumeOptions;
   readonly stats: VolumeStats;
@@ -104,16 +104,16 @@ export class AttachedVolume implements ShardLinkDeps {
 
   constructor(deps: GatewayDeps, record: VolumeRecord, epoch: number) {
     assert(!record.isNew, "an attachment fixes the volume's shards");
-    const { host, calls, options, stats } = deps.context;
+    const { platform, calls, options, stats } = deps.context;
     this.#deps = deps;
     this.epoch = epoch;
     this.branch = record.branch;
-    this.host = host;
+    this.platform = platform;
     this.calls = calls;
     this.options = options;
     this.stats = stats;
-    this.hold = new AnswerHold(host.clock);
-    this.throttle = new Throttle(host.clock, stats);
+    this.hold = new AnswerHold(platform.clock);
+    this.throttle = new Throttle(platform.clock, stats);
     this.map = new MapCache({
       grainsMax: options.mapCacheGrainsMax,
       cellsMax: options.mapCacheCellsMax,
@@ -136,7 +136,7 @@ export class AttachedVolume implements ShardLinkDeps {
   }
 
   nowMs(): number {
-    return this.host.clock.nowMs();
+    return this.platform.clock.nowMs();
   }
 
   cipherOf(volume: VolumeRecord): VolumeCipher | null {
@@ -336,7 +336,7 @@ export class AttachedVolume implements ShardLinkDeps {
   }
 
   #startSweep(): void {
-    this.#sweep ??= this.host.clock.after(sweepEveryMs, () => {
+    this.#sweep ??= this.platform.clock.after(sweepEveryMs, () => {
       this.#sweep = null;
       this.#checkLeaseAndDeadlines();
       if (this.#ended !== null) return;

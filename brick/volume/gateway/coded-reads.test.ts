@@ -1,10 +1,5 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { cutChunk, fragmentHeaderBytes, fragmentName } from "../../chunk/fragment.ts";
-import { chunkKey } from "../../chunk/key.ts";
-import { pauseFor } from "../../host/pause.ts";
-import { Prng } from "../../host/prng.ts";
-import { grainBytes, KiB } from "../../sizes.ts";
 import {
   bytesOf,
   makeBench,
@@ -12,7 +7,12 @@ import {
   read,
   uncached,
   write,
-} from "../testing/gateway-bench.ts";
+} from "../../../test/testing/volume/gateway-bench.ts";
+import { cutChunk, fragmentHeaderBytes, fragmentName } from "../../chunk/fragment.ts";
+import { chunkKey } from "../../chunk/key.ts";
+import { pauseFor } from "../../platform/pause.ts";
+import { Prng } from "../../platform/prng.ts";
+import { grainBytes, KiB } from "../../sizes.ts";
 
 /** Tests the gateway's reads of erasure-coded chunks. Brick 1 has the gateway and no fragment. */
 
@@ -115,7 +115,8 @@ test("a chunk that changes its form twice during a read is not reported as lost"
   cluster.heldLookups = held;
   const reading = bench.gateway.read(0, grainBytes);
   for (const k of [4, 2]) {
-    while (held.length === 0) await cluster.time.until(pauseFor(cluster.brick(1).host.clock, 1));
+    while (held.length === 0)
+      await cluster.time.until(pauseFor(cluster.brick(1).platform.clock, 1));
     recode(k);
     if (k === 2) cluster.heldLookups = null;
     held.pop()!();

@@ -1,5 +1,5 @@
 import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
-import { missingPin } from "../../cluster/redundancy.ts";
+import { missingPin } from "../../cluster/placement/redundancy.ts";
 import { mayBeConverted } from "../../cluster/volume-codes.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
@@ -91,7 +91,7 @@ export class CopyCarrier {
       if (why === null) ready(splitWrite(step.toBytes, [plain]));
       else if (why !== "again") failed(why);
       else {
-        this.#attached.host.clock.after(retryEveryMs, () => {
+        this.#attached.platform.clock.after(retryEveryMs, () => {
           if (!this.#abandoned) again();
         });
       }

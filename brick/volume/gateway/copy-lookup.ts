@@ -1,5 +1,5 @@
 import { shardOf, type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
-import { isClosedToHosts } from "../../cluster/mirrors.ts";
+import { isClosedToHosts } from "../../cluster/records/mirrors.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import { grainBytes, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { VolumeFault } from "../volume.ts";
@@ -109,7 +109,7 @@ export class ForeignLookup implements CopyLookup {
       const again = () => {
         if (!this.#ended && wanted()) this.lookUp(firstGrain, grainCount, wanted, done);
       };
-      const { clock } = this.#attached.host;
+      const { clock } = this.#attached.platform;
       this.#attached.readElsewhere(uuid, 0, sectorBytes).then(() => clock.after(againMs, again));
       return;
     }
@@ -137,7 +137,7 @@ export class ForeignLookup implements CopyLookup {
     const answered = (reply: MapLookupReply | null) => {
       if (this.#ended || !wanted()) return;
       if (reply !== null && !this.#isBehindOpenCut(reply.generation)) done(reply);
-      else this.#attached.host.clock.after(againMs, again);
+      else this.#attached.platform.clock.after(againMs, again);
     };
     this.#linkOf(firstGrain).lookup(new Lookup(firstGrain, grainCount, wanted, answered));
   }
@@ -175,10 +175,10 @@ export class ForeignLookup implements CopyLookup {
     const shard = shardOf(this.#newest, grain);
     let link = this.#links.get(shard);
     if (link === undefined) {
-      const { host, calls, options, stats } = this.#attached;
+      const { platform, calls, options, stats } = this.#attached;
       const { branch } = this.#volume;
       const deps: ShardLinkDeps = {
-        host,
+        platform,
         calls,
         options,
         stats,
@@ -186,7 +186,7 @@ export class ForeignLookup implements CopyLookup {
         epoch,
         state: () => this.#attached.state(),
         // Drop the links, so that the retry uses the newer epoch once this brick knows it.
-        fenced: () => this.#attached.host.clock.soon(() => this.#endLinks()),
+        fenced: () => this.#attached.platform.clock.soon(() => this.#endLinks()),
       };
       link = new ShardLink(deps, shard);
       this.#links.set(shard, link);

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { readAt, scribble, until } from "../../../test/testing/volume/copy-scene.ts";
+import { fakeShards } from "../../../test/testing/volume/fake-cluster.ts";
+import { type Bench, makeBench, makeCluster } from "../../../test/testing/volume/gateway-bench.ts";
+import { fillWith } from "../../../test/testing/volume/sector-model.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { shardOf } from "../../cluster/cluster-state.ts";
 import { newUnit, reservationType } from "../../logical-unit/unit-record.ts";
 import { GiB, grainBytes, MiB, sectorBytes } from "../../sizes.ts";
 import { copyBytesMax } from "../limits.ts";
-import { readAt, scribble, until } from "../testing/copy-scene.ts";
-import { fakeShards } from "../testing/fake-cluster.ts";
-import { type Bench, makeBench, makeCluster } from "../testing/gateway-bench.ts";
-import { fillWith } from "../testing/sector-model.ts";
 import { type VolumeDone, VolumeTask } from "../volume.ts";
 import { renewalsMax } from "./gateway-writes.ts";
 

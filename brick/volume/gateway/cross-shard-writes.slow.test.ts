@@ -1,11 +1,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { FakeCluster } from "../../../test/testing/volume/fake-cluster.ts";
+import {
+  type Bench,
+  bytesOf,
+  makeBench,
+  makeCluster,
+} from "../../../test/testing/volume/gateway-bench.ts";
+import { fillWith } from "../../../test/testing/volume/sector-model.ts";
 import { handoffBranch } from "../../cluster/branch-numbers.ts";
 import { shardOf } from "../../cluster/cluster-state.ts";
 import { grainBytes, KiB, MiB } from "../../sizes.ts";
-import { FakeCluster } from "../testing/fake-cluster.ts";
-import { type Bench, bytesOf, makeBench, makeCluster } from "../testing/gateway-bench.ts";
-import { fillWith } from "../testing/sector-model.ts";
 import { VolumeTask } from "../volume.ts";
 
 /** The first offset at which the volume passes from one map shard to another. */

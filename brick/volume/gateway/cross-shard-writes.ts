@@ -218,7 +218,7 @@ export class CrossShardWrites {
       if (outcome.code === "done") landed();
       else if (outcome.code === "ended") this.#end(handoff, false);
       else {
-        this.#attached.host.clock.after(retryMs, () => {
+        this.#attached.platform.clock.after(retryMs, () => {
           if (this.#handoffs.has(handoff)) this.#guard(handoff);
         });
       }

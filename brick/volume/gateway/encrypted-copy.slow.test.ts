@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { readAt, scribble, until } from "../../../test/testing/volume/copy-scene.ts";
+import type { FakeBrick } from "../../../test/testing/volume/fake-brick.ts";
+import { fakeShards } from "../../../test/testing/volume/fake-cluster.ts";
+import { makeBench, makeCluster } from "../../../test/testing/volume/gateway-bench.ts";
+import { fillWith } from "../../../test/testing/volume/sector-model.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
-import { readAt, scribble, until } from "../testing/copy-scene.ts";
-import type { FakeBrick } from "../testing/fake-brick.ts";
-import { fakeShards } from "../testing/fake-cluster.ts";
-import { makeBench, makeCluster } from "../testing/gateway-bench.ts";
-import { fillWith } from "../testing/sector-model.ts";
 
 /** Tests EXTENDED COPY with encrypted volumes, where it must copy data, not share chunks. */
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { bytesOf, makeBench, makeCluster } from "../../../test/testing/volume/gateway-bench.ts";
+import { fillWith } from "../../../test/testing/volume/sector-model.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
-import { bytesOf, makeBench, makeCluster } from "../testing/gateway-bench.ts";
-import { fillWith } from "../testing/sector-model.ts";
 
 /** Tests partial chunk reads, whose boundaries need not line up with the encryption units. */
 

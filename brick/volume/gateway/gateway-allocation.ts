@@ -146,7 +146,7 @@ export class Allocations {
 
   /** Resolves with the value that `begin` reports, or false on timeout or when the gateway ends. */
   #inTime(deadlineMs: number, begin: (end: (done: boolean) => void) => void): Promise<boolean> {
-    const { clock } = this.#attached.host;
+    const { clock } = this.#attached.platform;
     return new Promise((resolve) => {
       const giveUp = () => end(false);
       const timer = clock.after(deadlineMs - clock.nowMs(), giveUp);

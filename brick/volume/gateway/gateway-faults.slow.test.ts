@@ -1,9 +1,6 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
-import { chunkKey } from "../../chunk/key.ts";
-import { Prng } from "../../host/prng.ts";
-import { KiB } from "../../sizes.ts";
 import {
   type Bench,
   bytesOf,
@@ -13,8 +10,11 @@ import {
   read,
   uncached,
   write,
-} from "../testing/gateway-bench.ts";
-import { fillWith } from "../testing/sector-model.ts";
+} from "../../../test/testing/volume/gateway-bench.ts";
+import { fillWith } from "../../../test/testing/volume/sector-model.ts";
+import { chunkKey } from "../../chunk/key.ts";
+import { Prng } from "../../platform/prng.ts";
+import { KiB } from "../../sizes.ts";
 import { type VolumeDone, VolumeTask } from "../volume.ts";
 
 const large = fillWith(77, 128);
@@ -402,10 +402,10 @@ test("a partial read does not wait for a local disk that hangs", async () => {
   own.ownReadMs = 60_000;
   const chunk = randomBytes(64 * KiB);
   await write(bench, 0, chunk);
-  const startMs = own.host.clock.nowMs();
+  const startMs = own.platform.clock.nowMs();
   assert.ok(bytesOf(await read(bench, 0, 4 * KiB)).equals(chunk.subarray(0, 4 * KiB)));
   assert.equal(own.sliceGets, 1);
-  assert.ok(own.host.clock.nowMs() - startMs < 1000);
+  assert.ok(own.platform.clock.nowMs() - startMs < 1000);
 });
 
 test("a small read of a large chunk fetches only the part that it needs", async () => {

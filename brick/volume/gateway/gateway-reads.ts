@@ -414,7 +414,7 @@ export class Reads implements ChunkReceiver {
     if (fault === "lost") (part.lostKeys ??= new Set()).add(name);
     part.round += 1;
     const delayMs = part.round <= 2 ? 0 : retryEveryMs;
-    this.#attached.host.clock.after(delayMs, () => {
+    this.#attached.platform.clock.after(delayMs, () => {
       if (part.read.answered) return;
       this.#attached.map.forget(part.grain);
       this.#fill([part], false);

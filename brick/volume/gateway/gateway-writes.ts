@@ -1,4 +1,4 @@
-import { copiesNeeded } from "../../cluster/redundancy.ts";
+import { copiesNeeded } from "../../cluster/placement/redundancy.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 import { stage } from "../../metrics/stage-times.ts";

@@ -1,10 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Prng } from "../../host/prng.ts";
+import {
+  type Bench,
+  bytesOf,
+  makeBench,
+  makeCluster,
+} from "../../../test/testing/volume/gateway-bench.ts";
+import { fillWith, SectorModel } from "../../../test/testing/volume/sector-model.ts";
 import { giveBack, LentMemory, lentBytesMin } from "../../memory/lent-memory.ts";
+import type { Prng } from "../../platform/prng.ts";
 import { grainBytes, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
-import { type Bench, bytesOf, makeBench, makeCluster } from "../testing/gateway-bench.ts";
-import { fillWith, SectorModel } from "../testing/sector-model.ts";
 import { VolumeTask } from "../volume.ts";
 
 const sectorCount = 8 * sectorsPerGrain;

@@ -1,5 +1,5 @@
 import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
-import { pauseFor } from "../../host/pause.ts";
+import { pauseFor } from "../../platform/pause.ts";
 import { sectorBytes } from "../../sizes.ts";
 import type { VolumeDone, VolumeFault, VolumeRead, VolumeTask } from "../volume.ts";
 import {
@@ -116,7 +116,7 @@ export class Gateway extends VolumeCommands<Origin> {
     locked: () => void,
     take: (read: VolumeRead) => void,
   ): void {
-    const { ranges, host, options } = this.attached;
+    const { ranges, platform, options } = this.attached;
     let isOver = false;
     const finish = (read: VolumeRead) => {
       if (isOver) return;
@@ -135,7 +135,7 @@ export class Gateway extends VolumeCommands<Origin> {
         locked();
         reading = this.#reads.runLocked(offsetBytes, lengthBytes, finish);
       });
-    const timer = host.clock.after(options.operationDeadlineMs, fail);
+    const timer = platform.clock.after(options.operationDeadlineMs, fail);
     const range = ranges.write(offsetBytes, offsetBytes + lengthBytes, begin);
     if (range === null) fail();
     else if (range.blockers === 0) begin();
@@ -149,7 +149,7 @@ export class Gateway extends VolumeCommands<Origin> {
     const earlier = new Set(this.#writes.unsettled);
     const isWaiting = () => [...this.#writes.unsettled].some((write) => earlier.has(write));
     while (!this.attached.isEnded() && isWaiting())
-      await pauseFor(this.attached.host.clock, settledPollMs);
+      await pauseFor(this.attached.platform.clock, settledPollMs);
     return !this.attached.isEnded();
   }
 

@@ -1,7 +1,7 @@
-import { isSpaceExhausted } from "../../cluster/full-bricks.ts";
-import { replacingOrder } from "../../cluster/placement.ts";
-import type { TimerHandle } from "../../host/host.ts";
+import { isSpaceExhausted } from "../../cluster/placement/full-bricks.ts";
+import { replacingOrder } from "../../cluster/placement/placement.ts";
 import { type Extent, hasChunk } from "../../map/table/grain.ts";
+import type { TimerHandle } from "../../platform/platform.ts";
 import type { ChunkToStore, StoreHandle, StoreOutcome } from "../chunks/chunk-writer.ts";
 import type { Piece } from "../piece.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
@@ -95,7 +95,7 @@ export class PieceStore implements StoreHandle {
   }
 
   #wait(): void {
-    this.#retry = this.#attached.host.clock.after(spaceRetryMs, () => {
+    this.#retry = this.#attached.platform.clock.after(spaceRetryMs, () => {
       const isDue = isRefusalDue(this.#attached, this.#refusedMs!);
       if (isDue) this.#done({ ok: false, fault: "no_space" });
       else this.#store(this.#chunk, () => this.#tryAsOverwrite());

@@ -1,9 +1,9 @@
 import { assert } from "../../assert.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { replicasOf, shardOf } from "../../cluster/cluster-state.ts";
-import { takeInlineChunks } from "../../cluster/full-bricks.ts";
-import { openPin } from "../../cluster/pins.ts";
-import { copiesNeeded } from "../../cluster/redundancy.ts";
+import { takeInlineChunks } from "../../cluster/placement/full-bricks.ts";
+import { openPin } from "../../cluster/placement/pins.ts";
+import { copiesNeeded } from "../../cluster/placement/redundancy.ts";
 import type { GroupPart, MapChange } from "../../map/messages/group.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
@@ -265,7 +265,7 @@ export class PieceWrite {
       this.#owner.pieceFailed(this, { code: "no_space" });
       return;
     }
-    attached.host.clock.after(spaceRetryMs, () => {
+    attached.platform.clock.after(spaceRetryMs, () => {
       if (!this.#ended) this.#owner.pieceStale(this);
     });
   }

@@ -1,7 +1,7 @@
 import { type ClusterState, isHeld, volumeByUuid } from "../../cluster/cluster-state.ts";
-import { bytesPerSecondMin, iopsMin } from "../../cluster/io-limits.ts";
-import { limitsOf, type Owned } from "../../cluster/projects.ts";
-import type { Clock } from "../../host/host.ts";
+import { bytesPerSecondMin, iopsMin } from "../../cluster/records/io-limits.ts";
+import { limitsOf, type Owned } from "../../cluster/records/projects.ts";
+import type { Clock } from "../../platform/platform.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { ThrottleGroup } from "./throttle.ts";
 

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { bytesOf, makeBench, makeCluster } from "../../../test/testing/volume/gateway-bench.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { giveBack, LentMemory } from "../../memory/lent-memory.ts";
 import { memoryBytesMin, memoryParts } from "../../memory/memory-budget.ts";
@@ -8,7 +9,6 @@ import { GiB, grainBytes, KiB, MiB, sectorsPerGrain } from "../../sizes.ts";
 import type { FetchOutcome } from "../chunks/fetch-outcome.ts";
 import { volumeOptionsDefault } from "../options.ts";
 import { VolumeStats } from "../stats.ts";
-import { bytesOf, makeBench, makeCluster } from "../testing/gateway-bench.ts";
 import { aheadBytesMax, ReadAhead, type ReadSide } from "./read-ahead.ts";
 import { aheadStaleMs, ReadAheadBudget } from "./read-ahead-budget.ts";
 

@@ -5,9 +5,7 @@ import {
   replicasOf,
   type ShardRecord,
 } from "../../cluster/cluster-state.ts";
-import { spaceInView } from "../../cluster/full-bricks.ts";
-import { LocalMessage } from "../../host/codec.ts";
-import type { Host, TimerHandle } from "../../host/host.ts";
+import { spaceInView } from "../../cluster/placement/full-bricks.ts";
 import type { GroupPart } from "../../map/messages/group.ts";
 import { encodeMapGroup } from "../../map/messages/group-messages.ts";
 import {
@@ -21,6 +19,8 @@ import {
   mapWriteWire,
 } from "../../map/messages/map-messages.ts";
 import { windowSpanMax } from "../../map/replica/windows.ts";
+import { LocalMessage } from "../../platform/codec.ts";
+import type { Platform, TimerHandle } from "../../platform/platform.ts";
 import type { CallReply, Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -33,7 +33,7 @@ const retryMsMax = 250;
 
 /** The attachment on whose behalf a link sends requests. */
 export interface ShardLinkDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly options: VolumeOptions;
   readonly stats: VolumeStats;
@@ -492,7 +492,7 @@ export class ShardLink {
   #later(again: () => void): void {
     if (this.#ended) return;
     this.#retries.push(again);
-    this.#retryTimer ??= this.#deps.host.clock.after(this.#retryMs, () => {
+    this.#retryTimer ??= this.#deps.platform.clock.after(this.#retryMs, () => {
       this.#retryTimer = null;
       this.#retryMs = Math.min(retryMsMax, this.#retryMs * 2);
       this.#retryNow();

@@ -1,5 +1,5 @@
-import type { IoLimits } from "../../cluster/io-limits.ts";
-import type { Clock, TimerHandle } from "../../host/host.ts";
+import type { IoLimits } from "../../cluster/records/io-limits.ts";
+import type { Clock, TimerHandle } from "../../platform/platform.ts";
 import type { VolumeStats } from "../stats.ts";
 import type { VolumeFault, VolumeTask } from "../volume.ts";
 import { unavailable } from "./operation.ts";

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { type Bench, makeBench, makeCluster } from "../../../test/testing/volume/gateway-bench.ts";
+import { fillWith } from "../../../test/testing/volume/sector-model.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import {
   type NexusId,
@@ -8,8 +10,6 @@ import {
   type UnitNotice,
   type UnitRecord,
 } from "../../logical-unit/unit-record.ts";
-import { type Bench, makeBench, makeCluster } from "../testing/gateway-bench.ts";
-import { fillWith } from "../testing/sector-model.ts";
 import { VolumeTask } from "../volume.ts";
 import type { Origin } from "./operation.ts";
 import { isEnded } from "./unit-check.ts";

@@ -1,11 +1,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { fakeShards } from "../../../test/testing/volume/fake-cluster.ts";
+import {
+  type Bench,
+  bytesOf,
+  makeBench,
+  makeCluster,
+} from "../../../test/testing/volume/gateway-bench.ts";
+import { fillWith } from "../../../test/testing/volume/sector-model.ts";
 import { handoffBranch } from "../../cluster/branch-numbers.ts";
 import type { PendingSnapshot } from "../../cluster/cluster-state.ts";
 import { KiB, MiB } from "../../sizes.ts";
-import { fakeShards } from "../testing/fake-cluster.ts";
-import { type Bench, bytesOf, makeBench, makeCluster } from "../testing/gateway-bench.ts";
-import { fillWith } from "../testing/sector-model.ts";
 
 const holdMs = 500;
 

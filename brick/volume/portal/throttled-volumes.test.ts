@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { IoLimits } from "../../cluster/io-limits.ts";
+import { fillWith } from "../../../test/testing/volume/sector-model.ts";
+import { VolumesBench } from "../../../test/testing/volume/volumes-bench.ts";
+import type { IoLimits } from "../../cluster/records/io-limits.ts";
 import { newUnit, type ReserveOut, reservationType } from "../../logical-unit/unit-record.ts";
 import { type BrickNumber, KiB, MiB } from "../../sizes.ts";
 import { throttledCommandsMax, throttledMsMax } from "../gateway/throttle.ts";
-import { fillWith } from "../testing/sector-model.ts";
-import { VolumesBench } from "../testing/volumes-bench.ts";
 import { VolumeTask } from "../volume.ts";
 
 const nexus = { initiatorPort: "iqn.2026-11.example:x,i,0x00023d000001", targetPort: 2 };
@@ -20,7 +20,7 @@ class LimitBench extends VolumesBench {
     const bench = new LimitBench(1, {}, { limits });
     await bench.until(bench.at(1).write(0, [fillWith(1, 1)]));
     await bench.run(100);
-    bench.begunMs = bench.cluster.brick(1).host.clock.nowMs();
+    bench.begunMs = bench.cluster.brick(1).platform.clock.nowMs();
     return bench;
   }
 
@@ -34,7 +34,7 @@ class LimitBench extends VolumesBench {
   }
 
   async timeOf(promise: Promise<unknown>): Promise<number> {
-    const { clock } = this.cluster.brick(1).host;
+    const { clock } = this.cluster.brick(1).platform;
     const startMs = clock.nowMs();
     await this.until(promise);
     return clock.nowMs() - startMs;
@@ -127,7 +127,7 @@ test("a command of many steps counts once, and waits for the queue once", async 
     const behind = bench.crowd(300);
     assert.ok((await bench.timeOf(Promise.all(both))) < 1500);
     await bench.until(behind);
-    assertAbout(bench.cluster.brick(1).host.clock.nowMs() - bench.begunMs, 4020);
+    assertAbout(bench.cluster.brick(1).platform.clock.nowMs() - bench.begunMs, 4020);
   }
 });
 

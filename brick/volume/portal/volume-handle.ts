@@ -1,5 +1,5 @@
 import type { VolumeRecord } from "../../cluster/cluster-state.ts";
-import type { AccessRecord } from "../../cluster/initiator-records.ts";
+import type { AccessRecord } from "../../cluster/records/initiator-records.ts";
 import type { UnitChange } from "../../logical-unit/unit-changes.ts";
 import type { UnitRecord } from "../../logical-unit/unit-record.ts";
 import type { Attachments } from "../attach/attachments.ts";

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { fillWith } from "../../../test/testing/volume/sector-model.ts";
+import { VolumesBench } from "../../../test/testing/volume/volumes-bench.ts";
 import type { UnitChange } from "../../logical-unit/unit-changes.ts";
 import type { ReserveOut } from "../../logical-unit/unit-record.ts";
 import { type NexusId, reservationType } from "../../logical-unit/unit-record.ts";
 import { MiB } from "../../sizes.ts";
 import { atomicBytesMax } from "../limits.ts";
-import { fillWith } from "../testing/sector-model.ts";
-import { VolumesBench } from "../testing/volumes-bench.ts";
 import { type Volume, VolumeTask } from "../volume.ts";
 
 const options = { chunkCacheBytes: 0, mapTimeoutMs: 100, chunkTimeoutMs: 200 };

@@ -8,15 +8,15 @@ import {
   volumeByUuid,
   volumeNamed,
 } from "../../cluster/cluster-state.ts";
-import { isClosedToHosts } from "../../cluster/mirrors.ts";
 import { portalAddressOf } from "../../cluster/portal-address.ts";
+import { isClosedToHosts } from "../../cluster/records/mirrors.ts";
 import { type CipherSource, noKeys } from "../../crypt/volume-cipher.ts";
-import { ChangeWaits } from "../../host/change-waits.ts";
-import type { Host } from "../../host/host.ts";
-import type { TimeShare } from "../../host/time-share.ts";
 import type { UnitChange } from "../../logical-unit/unit-changes.ts";
 import { decodeMapForget } from "../../map/messages/forget-messages.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
+import { ChangeWaits } from "../../platform/change-waits.ts";
+import type { Platform } from "../../platform/platform.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -66,7 +66,7 @@ export type VolumeControlCommand =
     };
 
 export interface VolumesDeps {
-  readonly host: Host;
+  readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly share: TimeShare;
@@ -126,19 +126,19 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
   #closed = false;
 
   constructor(deps: VolumesDeps) {
-    const { host, calls, self, keys = noKeys } = deps;
+    const { platform, calls, self, keys = noKeys } = deps;
     const state = () => deps.state();
     this.#deps = deps;
-    this.#changes = new ChangeWaits(host.clock);
-    this.stats = new VolumeStats(deps.stages ?? new StageTimes(host.clock));
+    this.#changes = new ChangeWaits(platform.clock);
+    this.stats = new VolumeStats(deps.stages ?? new StageTimes(platform.clock));
     this.#portal = portalOf(deps);
     this.#options = { ...volumeOptionsDefault, ...deps.options };
     this.#readAheadBudget = new ReadAheadBudget(this.#options.readAheadBytes);
-    this.#projectThrottles = new ProjectThrottles(host.clock, self);
+    this.#projectThrottles = new ProjectThrottles(platform.clock, self);
     const gatewayDeps = this.#gatewayDeps();
     this.#past = { ...gatewayDeps, keys, refresh: () => deps.refresh() };
     this.attachments = new Attachments({
-      host,
+      platform,
       calls,
       self,
       state,
@@ -151,7 +151,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       wake: () => this.#changes.changed(),
     });
     this.forward = new ForwardClient({
-      host,
+      platform,
       calls,
       timeoutMs: this.#options.operationDeadlineMs + forwardSlackMs,
       stands: (uuid, epoch) => {
@@ -159,13 +159,13 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
         return held?.epoch === epoch && this.attachments.answers(held);
       },
     });
-    this.#forwarded = new ForwardService(host, calls, (uuid, epoch) =>
+    this.#forwarded = new ForwardService(platform, calls, (uuid, epoch) =>
       this.attachments.serving(uuid, epoch),
     );
     const submitChange = (uuid: string, change: UnitChange, noticeNext?: number) =>
       deps.submit({ type: "changeUnit", uuid, change, noticeNext });
     this.units = new UnitCoordinator({
-      host,
+      platform,
       calls,
       state,
       submit: submitChange,
@@ -178,7 +178,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       if (forget !== null) attachments.ofBranch(forget.branch)?.attached.map.forget(forget.grain);
     });
     this.snapshots = new SnapshotTaker({
-      host,
+      platform,
       calls,
       self,
       attachments,
@@ -187,8 +187,8 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       submit: (command) => deps.submit(command),
       changed: (deadlineMs) => this.changed(deadlineMs),
     });
-    this.#sanitizer = new Sanitizer({ host, attachments, state, keys, submit: submitChange });
-    this.#mapped = new MappedBytes({ host, state, ask: (brick) => deps.mappedBytes(brick) });
+    this.#sanitizer = new Sanitizer({ platform, attachments, state, keys, submit: submitChange });
+    this.#mapped = new MappedBytes({ platform, state, ask: (brick) => deps.mappedBytes(brick) });
   }
 
   // The `VolumeDirectory` interface.
@@ -258,7 +258,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     );
     if (away.length === 0 || this.#isServingLater) return;
     this.#isServingLater = true;
-    this.#deps.host.clock.after(serveAgainMs, () => {
+    this.#deps.platform.clock.after(serveAgainMs, () => {
       this.#isServingLater = false;
       this.#serveUnasked();
     });
@@ -283,7 +283,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
   // The `VolumeHandleDeps` interface.
 
   nowMs(): number {
-    return this.#deps.host.clock.nowMs();
+    return this.#deps.platform.clock.nowMs();
   }
 
   deadlineMs(): number {
@@ -339,7 +339,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
   #gatewayDeps(): GatewayDeps {
     const deps = this.#deps;
     const context: ChunkContext = {
-      host: deps.host,
+      platform: deps.platform,
       calls: deps.calls,
       self: deps.self,
       options: this.#options,

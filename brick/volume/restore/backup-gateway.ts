@@ -1,5 +1,5 @@
 import type { VolumeRecord } from "../../cluster/cluster-state.ts";
-import { backedUpGeneration } from "../../cluster/restore.ts";
+import { backedUpGeneration } from "../../cluster/records/restore.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
 import type { AttachedVolume, GatewayDeps } from "../gateway/attached-volume.ts";
@@ -29,7 +29,7 @@ export function backupGateway(deps: GatewayDeps, { record, epoch }: AttachedVolu
       ...context,
       // A minimal map cache, since nothing is read through this gateway.
       options: { ...context.options, mapCacheGrainsMax: 1, mapCacheCellsMax: 2 * sectorsPerGrain },
-      stats: new VolumeStats(new StageTimes(context.host.clock)),
+      stats: new VolumeStats(new StageTimes(context.platform.clock)),
       hooks: { ...context.hooks, answered: () => {} },
     },
   };

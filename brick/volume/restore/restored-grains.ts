@@ -1,4 +1,4 @@
-import type { GrainRange } from "../../cluster/restore.ts";
+import type { GrainRange } from "../../cluster/records/restore.ts";
 
 /** The most grains remembered beyond `upTo`. A forgotten one is harmlessly fetched again. */
 const beyondMax = 262_144;

@@ -1,8 +1,8 @@
-import type { VolumeBackup } from "../../backup/backup-data.ts";
 import { grainsPerShardRun, type VolumeRecord } from "../../cluster/cluster-state.ts";
-import { restoreFaultMax, unrestoredGrains } from "../../cluster/restore.ts";
-import type { Clock, TimerHandle } from "../../host/host.ts";
+import { restoreFaultMax, unrestoredGrains } from "../../cluster/records/restore.ts";
+import type { VolumeBackup } from "../../cluster/snapshot-source.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
+import type { Clock, TimerHandle } from "../../platform/platform.ts";
 import { grainBytes } from "../../sizes.ts";
 import type { AttachedVolume, GatewayDeps } from "../gateway/attached-volume.ts";
 import type { Gateway } from "../gateway/gateway.ts";
@@ -93,7 +93,7 @@ export class VolumeRestore implements Restoring {
   }
 
   get #clock(): Clock {
-    return this.#attached.host.clock;
+    return this.#attached.platform.clock;
   }
 
   isHere(grain: number): boolean {

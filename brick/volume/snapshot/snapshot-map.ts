@@ -5,7 +5,6 @@ import {
   shardOf,
   type VolumeRecord,
 } from "../../cluster/cluster-state.ts";
-import { pauseFor } from "../../host/pause.ts";
 import {
   decodeLookupReply,
   type MapLookupReply,
@@ -13,6 +12,7 @@ import {
 } from "../../map/messages/map-messages.ts";
 import { decodeChangesReply, encodeMapPast } from "../../map/messages/past-messages.ts";
 import type { Extent } from "../../map/table/grain.ts";
+import { pauseFor } from "../../platform/pause.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
 import { SnapshotFault } from "./snapshot-fault.ts";
@@ -104,19 +104,19 @@ export class SnapshotMap {
     since: number,
     decode: (body: Buffer) => Reply | null,
   ): Promise<Reply> {
-    const { host, options } = this.#context;
-    const deadlineMs = host.clock.nowMs() + options.operationDeadlineMs;
+    const { platform, options } = this.#context;
+    const deadlineMs = platform.clock.nowMs() + options.operationDeadlineMs;
     for (let againMs = againMsFirst; ; againMs = Math.min(againMsMax, 2 * againMs)) {
       this.#checkIsThere();
       const body = await this.#askOnce(type, range, since);
       const reply = body === null ? null : decode(body);
       if (reply?.status === "ok") return reply;
-      if (host.clock.nowMs() >= deadlineMs) {
+      if (platform.clock.nowMs() >= deadlineMs) {
         const run = runOf(range.firstGrain);
         const message = `no brick answers for part ${run} of the volume's address map`;
         throw new SnapshotFault("unavailable", message);
       }
-      await pauseFor(host.clock, againMs);
+      await pauseFor(platform.clock, againMs);
     }
   }
 

@@ -1,5 +1,4 @@
 import { assert } from "../../assert.ts";
-import type { SnapshotSource } from "../../backup/backup-data.ts";
 import type { ChunkCache } from "../../chunk/chunk-cache.ts";
 import {
   type ClusterState,
@@ -9,11 +8,12 @@ import {
   snapshotById,
   type VolumeRecord,
 } from "../../cluster/cluster-state.ts";
-import type { Bookmark } from "../../cluster/mirrors.ts";
+import type { Bookmark } from "../../cluster/records/mirrors.ts";
+import type { SnapshotSource } from "../../cluster/snapshot-source.ts";
 import type { CipherSource, VolumeCipher } from "../../crypt/volume-cipher.ts";
-import { pauseFor } from "../../host/pause.ts";
-import type { TimeShare } from "../../host/time-share.ts";
 import type { Extent } from "../../map/table/grain.ts";
+import { pauseFor } from "../../platform/pause.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
 import { grainBytes } from "../../sizes.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
@@ -82,7 +82,7 @@ export class SnapshotReader implements SnapshotSource {
   ) {
     assert(!volume.isNew, "a snapshot fixes the volume's shards");
     const { context, chunks, reader } = deps;
-    const { clock } = context.host;
+    const { clock } = context.platform;
     const { branch, generation, origins, sizeBytes } = part;
     this.sizeBytes = sizeBytes;
     this.#deps = deps;
@@ -173,8 +173,8 @@ export class SnapshotReader implements SnapshotSource {
     extents: readonly Extent[],
     cipher: VolumeCipher | null,
   ): Promise<Buffer> {
-    const { host, options } = this.#deps.context;
-    const deadlineMs = host.clock.nowMs() + options.operationDeadlineMs;
+    const { platform, options } = this.#deps.context;
+    const deadlineMs = platform.clock.nowMs() + options.operationDeadlineMs;
     let lostName: string | null = null;
     let read = await this.#grains.read(grain, extents, cipher);
     while (!read.ok) {
@@ -182,8 +182,8 @@ export class SnapshotReader implements SnapshotSource {
         if (lostName === read.name) throw await this.#lostOrDeleted(grain);
         lostName = read.name;
       }
-      if (host.clock.nowMs() >= deadlineMs) throw unreadable(grain, read);
-      await pauseFor(host.clock, againMs);
+      if (platform.clock.nowMs() >= deadlineMs) throw unreadable(grain, read);
+      await pauseFor(platform.clock, againMs);
       const again = await this.#map.extents({ firstGrain: grain, grainCount: 1 });
       read = await this.#grains.read(grain, again.get(grain) ?? [], cipher);
     }

@@ -1,10 +1,10 @@
 import { z } from "zod";
-import { accountText, hasEnded, own, roles } from "../../../brick/cluster/accounts.ts";
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { accountText, hasEnded, own, roles } from "../../../brick/cluster/records/accounts.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
-import { isLoopback } from "../../state/access.ts";
-import { apiTokenName, userName } from "../../state/account-schema.ts";
+import { apiTokenName, userName } from "../../state/accounts/account-schema.ts";
 import type { Command } from "../../state/commands.ts";
+import { isLoopback } from "../../state/hosts/access.ts";
 import { projectName } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
@@ -311,7 +311,7 @@ async function checkPassword(admin: Admin, name: string, given: string): Promise
   if (attempts.waitMs(name, from, admin.wallMs()) > 0) {
     // An unknown name may be any text, such as a password that was typed in the wrong field.
     const user = record ? `user ${name}` : "an unknown user";
-    admin.node.host.log(`api: ${from} tries passwords for ${user}, and is slowed down`);
+    admin.node.platform.log(`api: ${from} tries passwords for ${user}, and is slowed down`);
   }
   throw new Refusal("sign_in", "wrong user or password");
 }

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { certificateCharactersMax } from "../../state/account-schema.ts";
+import { certificateCharactersMax } from "../../state/accounts/account-schema.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { certificate } from "../resources/cluster-resources.ts";

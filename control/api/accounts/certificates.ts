@@ -1,7 +1,7 @@
 import { createPrivateKey, generateKeyPairSync } from "node:crypto";
 import { parseAddress } from "../../../brick/rpc/address.ts";
-import { isLoopback } from "../../state/access.ts";
-import { pemCertificates } from "../../state/account-schema.ts";
+import { pemCertificates } from "../../state/accounts/account-schema.ts";
+import { isLoopback } from "../../state/hosts/access.ts";
 import type { Admin } from "../admin/admin.ts";
 import { readCertificate } from "../certificate.ts";
 import type { Certificate } from "../resources/cluster-resources.ts";

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import {
   accountText,
   hasEnded,
@@ -6,11 +7,10 @@ import {
   type Made,
   own,
   sessionEndMs,
-} from "../../../brick/cluster/accounts.ts";
-import { volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
-import { credentialId } from "../../state/account-schema.ts";
+} from "../../../brick/cluster/records/accounts.ts";
+import { credentialId } from "../../state/accounts/account-schema.ts";
 import type { Command } from "../../state/commands.ts";
-import { credentialIdOf, revokedBetween } from "../../state/credential-commands.ts";
+import { credentialIdOf, revokedBetween } from "../../state/hosts/credential-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
 import { route } from "../admin/route.ts";

@@ -1,5 +1,5 @@
 import { createHash, scrypt, timingSafeEqual } from "node:crypto";
-import type { PasswordHash } from "../../../brick/cluster/accounts.ts";
+import type { PasswordHash } from "../../../brick/cluster/records/accounts.ts";
 
 /** Generates and hashes passwords, session cookies, API tokens and login codes. */
 

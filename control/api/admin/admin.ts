@@ -1,14 +1,14 @@
 import {
-  type Account,
-  type Accounts,
-  type Role,
-  tokenNamed,
-} from "../../../brick/cluster/accounts.ts";
-import {
   type ClusterState,
   type VolumeRecord,
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
+import {
+  type Account,
+  type Accounts,
+  type Role,
+  tokenNamed,
+} from "../../../brick/cluster/records/accounts.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllStats } from "../../node/brick-stats.ts";
 import type { Deliver } from "../../notify/message.ts";
@@ -88,7 +88,7 @@ export class Admin {
   }
 
   wallMs(): number {
-    return this.node.host.clock.wallMs();
+    return this.node.platform.clock.wallMs();
   }
 
   /**

@@ -11,9 +11,9 @@ import { problemsOf } from "../../health/problems.ts";
 import { isDataSafe } from "../../health/safety.ts";
 import { type BrickStats, writableBytesBy } from "../../node/brick-stats.ts";
 import { failuresMaxOf } from "../../planning/voters.ts";
-import { commonName } from "../../state/access.ts";
-import { usualCopies } from "../../state/free-space.ts";
-import { replicasNow } from "../../state/shard-commands.ts";
+import { usualCopies } from "../../state/bricks/free-space.ts";
+import { commonName } from "../../state/hosts/access.ts";
+import { replicasNow } from "../../state/shards/shard-commands.ts";
 import {
   type Brick,
   type Job,
@@ -105,12 +105,12 @@ function newestEvents(reports: Reports): Status["events"] {
 }
 
 export function healthInput({ node, stats }: Omit<Reports, "activity">): HealthInput {
-  const { control, host } = node;
+  const { control, platform } = node;
   return {
     state: control.state(),
     events: control.events(),
     stats,
-    wallMs: host.clock.wallMs(),
+    wallMs: platform.clock.wallMs(),
     build: node.build,
     permanentAfterMs: control.state().settings?.lostAfterMs ?? control.timing.permanentAfterMs,
     transferAfterMs: control.timing.transferAfterMs,

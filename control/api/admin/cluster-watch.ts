@@ -1,7 +1,7 @@
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { isRecovered } from "../../health/bricks/stopping.ts";
 import { problemSeverity } from "../../health/problem-codes.ts";
 import { noQuorumText } from "../../health/quorum.ts";
-import { isRecovered } from "../../health/stopping.ts";
 import {
   askActivity,
   askHistory,
@@ -69,7 +69,7 @@ export class ClusterWatch {
         : projectOverview(await this.#shared(), { ...reports, project });
     const fields = Object.entries(status).filter(([field]) => field in overview.shape);
     return {
-      at: timeOf(this.#node.host.clock.wallMs()),
+      at: timeOf(this.#node.platform.clock.wallMs()),
       overview: Object.fromEntries(fields) as Live["overview"],
       bricks: Object.fromEntries(status.bricks.map((brick) => [brick.number, brick])),
       volumes: Object.fromEntries(status.volumes.map((volume) => [volume.name, volume])),
@@ -92,7 +92,7 @@ export class ClusterWatch {
   #cached<Value>(gather: () => Promise<Value>): () => Promise<Value> {
     let last: { askedMs: number; bricks: string; value: Promise<Value> } | null = null;
     return () => {
-      const askedMs = this.#node.host.clock.nowMs();
+      const askedMs = this.#node.platform.clock.nowMs();
       const bricks = this.#reachable().join();
       if (last?.bricks !== bricks || askedMs - last.askedMs >= cacheMs) {
         last = { askedMs, bricks, value: gather() };
@@ -104,7 +104,7 @@ export class ClusterWatch {
 
 /** Returns a problem if this brick has no lease, since it may then be partitioned and stale. */
 export async function noLeaderProblem(node: BrickNode): Promise<Problem | undefined> {
-  if (node.control.leaseValid(node.host.clock.nowMs())) return undefined;
+  if (node.control.leaseValid(node.platform.clock.nowMs())) return undefined;
   return {
     code: "no_leader",
     severity: problemSeverity.no_leader,

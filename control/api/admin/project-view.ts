@@ -2,7 +2,7 @@ import { keptVolumes } from "../../../brick/cluster/cluster-state.ts";
 import { type ProblemCode, problemTable } from "../../health/problem-codes.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import type { EventLog } from "../../state/events.ts";
-import { seenBy } from "../../state/project-scope.ts";
+import { seenBy } from "../../state/projects/project-scope.ts";
 import type { Job, Problem } from "../resources/cluster-resources.ts";
 
 /**

@@ -1,5 +1,5 @@
 import type { z } from "zod";
-import type { Role } from "../../../brick/cluster/accounts.ts";
+import type { Role } from "../../../brick/cluster/records/accounts.ts";
 import type { Admin } from "./admin.ts";
 
 /**

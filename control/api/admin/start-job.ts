@@ -1,4 +1,4 @@
-import { pauseFor } from "../../../brick/host/pause.ts";
+import { pauseFor } from "../../../brick/platform/pause.ts";
 import { startedJobs } from "../../health/jobs.ts";
 import { startedJobsMax } from "../../node/started-jobs.ts";
 import { clientId } from "../../state/values.ts";
@@ -21,7 +21,7 @@ export async function startJob(
   { id = admin.newId(), kind, what }: Pick<Job, "id" | "kind" | "what">,
   work: () => Promise<Job["result"]>,
 ): Promise<Job> {
-  const { jobs, host } = admin.node;
+  const { jobs, platform } = admin.node;
   const isSame = (job: Job) => job.id === id;
   const reported = startedJobs(await admin.stats());
   const known = jobs.list().find(isSame) ?? reported.find(isSame);
@@ -32,7 +32,7 @@ export async function startJob(
   const ended = Promise.withResolvers<void>();
   const run = async (): Promise<Partial<Job>> => {
     const reply = await replyOf(work).catch((error: Error) => {
-      host.log(`api: ${what} failed: ${error.stack}`);
+      platform.log(`api: ${what} failed: ${error.stack}`);
       const message = `this is a fault in END; the log of brick ${admin.node.number} says more`;
       return { ok: false, fault: { code: "failed", message } } as const;
     });
@@ -44,6 +44,6 @@ export async function startJob(
     const message = `this brick runs ${startedJobsMax} ${kind} jobs already; wait until one has ended`;
     throw new Refusal("too_many", message);
   }
-  await Promise.race([ended.promise, pauseFor(host.clock, quickMs)]);
+  await Promise.race([ended.promise, pauseFor(platform.clock, quickMs)]);
   return jobs.list().find(isSame) ?? job;
 }

@@ -5,18 +5,18 @@ import {
   keptVolumes,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
-import type { AccessRecord } from "../../../brick/cluster/initiator-records.ts";
-import { claimOf } from "../../../brick/cluster/labels.ts";
 import { copiesLeft } from "../../../brick/cluster/losses.ts";
-import { machineName } from "../../../brick/cluster/machines.ts";
-import { mirrorOf } from "../../../brick/cluster/mirrors.ts";
+import { machineName } from "../../../brick/cluster/placement/machines.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
+import type { AccessRecord } from "../../../brick/cluster/records/initiator-records.ts";
+import { claimOf } from "../../../brick/cluster/records/labels.ts";
+import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import { offeredCodeOf } from "../../../brick/cluster/volume-codes.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import { quotaPoolOf } from "../../../brick/volume/attach/space.ts";
-import { codingOf } from "../../health/coding.ts";
-import { pinnedCopyOf } from "../../health/pinned-copy.ts";
-import { conditionFinder } from "../../health/volume-conditions.ts";
+import { codingOf } from "../../health/volumes/coding.ts";
+import { pinnedCopyOf } from "../../health/volumes/pinned-copy.ts";
+import { conditionFinder } from "../../health/volumes/volume-conditions.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import {
   type BrickStats,
@@ -152,7 +152,7 @@ export function deletedVolumeViews(reports: Omit<Reports, "activity">): DeletedV
   const { node, stats } = reports;
   const { deleted, clusterTimeMs } = stateAt(reports);
   const mapped = mappedBytes(stats);
-  const wallMs = node.host.clock.wallMs();
+  const wallMs = node.platform.clock.wallMs();
   const wallOf = (ms: number) => timeOf(Math.max(0, wallMs + ms - clusterTimeMs));
   const viewOf = (record: DeletedRecord) => {
     const { name, project, uuid, sizeBytes, copies, branch, deletedMs, endsMs } = record;

@@ -1,4 +1,4 @@
-import { accountText, includesRole, own } from "../../../brick/cluster/accounts.ts";
+import { accountText, includesRole, own } from "../../../brick/cluster/records/accounts.ts";
 import type { AuditDraft } from "../../audit/audit-repeats.ts";
 import type { Admin } from "../admin/admin.ts";
 import type { Route } from "../admin/route.ts";

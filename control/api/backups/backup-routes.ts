@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { backupStatusesOf } from "../../health/backup-status.ts";
-import { backupEveryMs, repositoryName } from "../../state/backup-schema.ts";
-import { keepRule } from "../../state/snapshot-schema.ts";
+import { backupStatusesOf } from "../../health/backups/backup-status.ts";
+import { backupEveryMs, repositoryName } from "../../state/backups/backup-schema.ts";
+import { keepRule } from "../../state/snapshots/snapshot-schema.ts";
 import { backupDigits, projectName, recoveryKey, volumeName } from "../../state/values.ts";
 import { newestFirst, pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";

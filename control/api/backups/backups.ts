@@ -1,6 +1,5 @@
 import { chooseBackup } from "../../../brick/backup/backup-choice.ts";
 import { backupIdStart } from "../../../brick/backup/backup-record.ts";
-import { repositoryById } from "../../../brick/cluster/backups.ts";
 import { backupsInUse } from "../../../brick/cluster/backups-in-use.ts";
 import {
   type ClusterState,
@@ -8,11 +7,12 @@ import {
   volumeByUuid,
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
-import type { Owned } from "../../../brick/cluster/projects.ts";
+import { repositoryById } from "../../../brick/cluster/records/backups.ts";
+import type { Owned } from "../../../brick/cluster/records/projects.ts";
 import { inheritedForm } from "../../../brick/cluster/volume-codes.ts";
-import { pauseFor } from "../../../brick/host/pause.ts";
+import { pauseFor } from "../../../brick/platform/pause.ts";
 import { goneCommand } from "../../backup/missing-backups.ts";
-import { backupStatusesOf } from "../../health/backup-status.ts";
+import { backupStatusesOf } from "../../health/backups/backup-status.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
 import {
@@ -70,7 +70,7 @@ export async function startBackup(
 
 /** Waits for the backup's snapshot, so that the caller knows that later writes are not included. */
 async function untilSnapshotTaken(admin: Admin, id: string, snapshot = id): Promise<void> {
-  const { clock } = admin.node.host;
+  const { clock } = admin.node.platform;
   const untilMs = clock.nowMs() + snapshotMsMax;
   const isPending = (state: ClusterState) =>
     state.backupRuns[id]?.fault === "" && snapshotById(state, snapshot) === undefined;

@@ -2,15 +2,15 @@ import { timingSafeEqual } from "node:crypto";
 import { z } from "zod";
 import { recoveryFileText } from "../../../brick/backup/recovery-file.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
+import { keptVolume } from "../../../brick/cluster/cluster-state.ts";
 import {
   type RepositoryRecord,
   repositoryById,
   repositoryNamed,
-} from "../../../brick/cluster/backups.ts";
-import { keptVolume } from "../../../brick/cluster/cluster-state.ts";
+} from "../../../brick/cluster/records/backups.ts";
 import type { SealedRepository } from "../../backup/repository-keys.ts";
 import type { Work, WorkAnswer, WorkName } from "../../backup/work-messages.ts";
-import { newRepositoryFault } from "../../state/backup-commands.ts";
+import { newRepositoryFault } from "../../state/backups/backup-commands.ts";
 import {
   backupRate,
   repositoryAddress,
@@ -18,7 +18,7 @@ import {
   storeCa,
   storeEndpoint,
   storeRegion,
-} from "../../state/backup-schema.ts";
+} from "../../state/backups/backup-schema.ts";
 import { clientId, recoveryKey } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, refusalOf, unwrap } from "../admin/refusal.ts";

@@ -1,8 +1,8 @@
 import { brickOf, isReachable } from "../../../brick/cluster/cluster-state.ts";
-import { isLasting } from "../../../brick/cluster/placement.ts";
+import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
-import { pauseFor } from "../../../brick/host/pause.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { pauseFor } from "../../../brick/platform/pause.ts";
 import { removalRisk } from "../../health/safety.ts";
 import { previewCommand } from "../../state/committed-entry.ts";
 import type { Admin } from "../admin/admin.ts";
@@ -59,10 +59,14 @@ async function isDrained(admin: Admin, number: number): Promise<boolean> {
  * locations of map shards, so the bricks are asked about chunks.
  */
 async function refuseLoss(admin: Admin, number: number): Promise<void> {
-  const { control, host } = admin.node;
+  const { control, platform } = admin.node;
   await admin.fresh();
   const removal = { type: "removeBrick", number, drained: false, force: true } as const;
-  for (const endMs = host.clock.nowMs() + countedMsMax; ; await pauseFor(host.clock, pollEveryMs)) {
+  for (
+    const endMs = platform.clock.nowMs() + countedMsMax;
+    ;
+    await pauseFor(platform.clock, pollEveryMs)
+  ) {
     const state = control.state();
     const brick = brickOf(state, number);
     // Skip this check if the removal would be refused anyway, since that error is more helpful.
@@ -70,7 +74,7 @@ async function refuseLoss(admin: Admin, number: number): Promise<void> {
     if (brick!.spare || brick!.status === "joining") return;
     const risk = removalRisk({ state, stats: await admin.stats() }, number);
     if (risk === null) return;
-    if (!risk.isFinal && host.clock.nowMs() < endMs) continue;
+    if (!risk.isFinal && platform.clock.nowMs() < endMs) continue;
     const again = risk.isFinal ? "" : "try again later, ";
     const advice = `start it once more, ${again}or accept the loss with --accept-loss`;
     throw new Refusal("conflict", `cannot remove brick ${number}: ${risk.why}; ${advice}`);

@@ -1,10 +1,10 @@
 import { z } from "zod";
 import { brickOf } from "../../../brick/cluster/cluster-state.ts";
-import { domainsOf } from "../../../brick/cluster/failure-domain.ts";
+import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
+import { stopObstacles } from "../../health/bricks/stopping.ts";
 import { jobsOf } from "../../health/jobs.ts";
-import { stopObstacles } from "../../health/stopping.ts";
 import { forceQuorum } from "../../node/force-quorum.ts";
-import { bricksMax } from "../../state/brick-commands.ts";
+import { bricksMax } from "../../state/bricks/brick-commands.ts";
 import { joinTokenUses } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { brickViews, healthInput } from "../admin/cluster-status.ts";

@@ -1,8 +1,8 @@
 import { z } from "zod";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
-import { secretOf } from "../../../brick/cluster/secret-record.ts";
-import { rotationProgress } from "../../health/secret-problems.ts";
-import { bricksMax } from "../../state/brick-commands.ts";
+import { secretOf } from "../../../brick/cluster/records/secret-record.ts";
+import { rotationProgress } from "../../health/bricks/secret-problems.ts";
+import { bricksMax } from "../../state/bricks/brick-commands.ts";
 import { route } from "../admin/route.ts";
 import { about, brickNumber, knownTime, time } from "../resources/fields.ts";
 

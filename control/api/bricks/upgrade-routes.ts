@@ -1,11 +1,11 @@
 import { z } from "zod";
 import { brickOf } from "../../../brick/cluster/cluster-state.ts";
-import { domainsOf } from "../../../brick/cluster/failure-domain.ts";
+import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import { levelRefusal } from "../../../brick/rpc/feature-level.ts";
-import { stopObstacles } from "../../health/stopping.ts";
+import { stopObstacles } from "../../health/bricks/stopping.ts";
 import { askRestart } from "../../node/installed-build.ts";
+import { bricksBelowLevel } from "../../state/bricks/levels.ts";
 import { bricksText } from "../../state/counted-text.ts";
-import { bricksBelowLevel } from "../../state/levels.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";

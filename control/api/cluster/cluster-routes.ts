@@ -1,6 +1,9 @@
 import { z } from "zod";
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
-import { backgroundPercentDefault, rebalanceModes } from "../../../brick/cluster/settings.ts";
+import {
+  backgroundPercentDefault,
+  rebalanceModes,
+} from "../../../brick/cluster/records/settings.ts";
 import { jobsOf, startedJobs } from "../../health/jobs.ts";
 import { bricksText } from "../../state/counted-text.ts";
 import { backgroundPercent, lostAfterSeconds } from "../../state/settings-commands.ts";

@@ -1,13 +1,13 @@
-import { own } from "../../../brick/cluster/accounts.ts";
 import {
   type ClusterState,
   volumeByUuid,
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
+import { own } from "../../../brick/cluster/records/accounts.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
-import { listsHostRecord } from "../../state/access.ts";
-import { endedTokenText, volumeOfToken } from "../../state/attach-commands.ts";
 import type { Command } from "../../state/commands.ts";
+import { listsHostRecord } from "../../state/hosts/access.ts";
+import { endedTokenText, volumeOfToken } from "../../state/volumes/attach-commands.ts";
 import { Refusal, refresh, refusalOf, replyOf } from "../admin/refusal.ts";
 import { type AdminReply, faultReply } from "../api.ts";
 import {
@@ -45,7 +45,7 @@ export function attachingAt(deps: AttachingDeps): Attaching {
     const proven = provenRequest(node, body);
     if (proven === null) {
       // Without a lease, this brick may not know yet of a new host or a new cluster secret.
-      if (!node.control.leaseValid(node.host.clock.nowMs())) {
+      if (!node.control.leaseValid(node.platform.clock.nowMs())) {
         return faultReply("unavailable", "this brick has no contact with the cluster; try again");
       }
       void node.auditLog.record({ from, action, outcome: "refused" });

@@ -1,8 +1,11 @@
 import { z } from "zod";
-import { own } from "../../../brick/cluster/accounts.ts";
-import { type ChapRecord, chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
+import { own } from "../../../brick/cluster/records/accounts.ts";
+import {
+  type ChapRecord,
+  chapAlgorithms,
+} from "../../../brick/cluster/records/initiator-records.ts";
 import { canonicalName } from "../../../brick/logical-unit/iscsi-name.ts";
-import { initiatorName } from "../../state/access-schema.ts";
+import { initiatorName } from "../../state/hosts/access-schema.ts";
 import { chapUser } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";

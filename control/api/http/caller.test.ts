@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Accounts, sessionIdleMsMax } from "../../../brick/cluster/accounts.ts";
+import { type Accounts, sessionIdleMsMax } from "../../../brick/cluster/records/accounts.ts";
 import { secretHash } from "../accounts/secrets.ts";
 import { type CallerDeps, callerOf, type RequestFacts } from "./caller.ts";
 import { mayCall } from "./dispatch.ts";

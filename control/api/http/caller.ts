@@ -3,7 +3,7 @@ import {
   accountText,
   tokenOf,
   userOfSession,
-} from "../../../brick/cluster/accounts.ts";
+} from "../../../brick/cluster/records/accounts.ts";
 import { printable } from "../../../brick/printable.ts";
 import { secretHash } from "../accounts/secrets.ts";
 import type { Caller } from "../admin/admin.ts";

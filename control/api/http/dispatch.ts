@@ -1,5 +1,5 @@
 import type { z } from "zod";
-import { includesRole } from "../../../brick/cluster/accounts.ts";
+import { includesRole } from "../../../brick/cluster/records/accounts.ts";
 import { printable } from "../../../brick/printable.ts";
 import { wrongValuesText } from "../../state/wrong-values.ts";
 import type { Admin, Caller } from "../admin/admin.ts";
@@ -156,7 +156,7 @@ function needsLeader(route: string): boolean {
 }
 
 function hasLease({ node }: Admin): boolean {
-  return node.control.leaseValid(node.host.clock.nowMs());
+  return node.control.leaseValid(node.platform.clock.nowMs());
 }
 
 function checkedInput({ route, inPath }: Found, { method, query, body }: HttpRequest) {

@@ -4,7 +4,7 @@ import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import { type PageFile, pageFile, plainBytes } from "../../dashboard/page-files-io.ts";
 import { deliver } from "../../notify/sending/deliver-io.ts";
-import { isLoopback } from "../../state/access.ts";
+import { isLoopback } from "../../state/hosts/access.ts";
 import { Admin, type AdminDeps, type Caller, type Requester } from "../admin/admin.ts";
 import { Attempts } from "../admin/attempts.ts";
 import { ClusterWatch } from "../admin/cluster-watch.ts";
@@ -64,7 +64,7 @@ export function httpApi(options: HttpApiOptions): ApiFrontOptions["http"] {
       // A caller that hangs up in the middle of its request is not a fault in END.
       if (error === request.errored) return;
       const why = error instanceof Error ? error.stack : String(error);
-      options.node.host.log(`api: ${request.method} ${pathOf(request)} failed: ${why}`);
+      options.node.platform.log(`api: ${request.method} ${pathOf(request)} failed: ${why}`);
       if (reply.headersSent) reply.destroy();
       else {
         const message = "this is a fault in END; the log of this brick says more";
@@ -187,7 +187,7 @@ class HttpApi {
     const { node, isOurName } = this.#options;
     return callerOf(facts, {
       accounts: node.control.loggedState().accounts,
-      nowMs: node.host.clock.wallMs(),
+      nowMs: node.platform.clock.wallMs(),
       isOurName,
       cookieName: this.#cookieName(facts),
     });
@@ -196,8 +196,8 @@ class HttpApi {
   /** Renews the session, at most every `noteSessionAfterMs`, because that takes a Raft command. */
   #noteUse({ session, by }: Caller): void {
     if (session === null || this.#noting.has(session.hash)) return;
-    const { control, host } = this.#options.node;
-    const nowMs = host.clock.wallMs();
+    const { control, platform } = this.#options.node;
+    const nowMs = platform.clock.wallMs();
     const usedMs = control.loggedState().accounts.sessions[session.hash]!.usedMs;
     if (nowMs - usedMs < noteSessionAfterMs) return;
     const { hash } = session;
@@ -215,7 +215,7 @@ class HttpApi {
     };
     const [{ project }, { watch, node }] = [watcher, this.#deps];
     const live =
-      this.#live.get(project) ?? new LiveStream(() => watch.live(project), node.host.log);
+      this.#live.get(project) ?? new LiveStream(() => watch.live(project), node.platform.log);
     this.#live.set(project, live);
     live.add(reply, {
       account: accountOf(watcher),

@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Accounts, noAccounts, sessionIdleMsMax } from "../../../brick/cluster/accounts.ts";
+import {
+  type Accounts,
+  noAccounts,
+  sessionIdleMsMax,
+} from "../../../brick/cluster/records/accounts.ts";
 import { hashPassword, secretHash } from "../accounts/secrets.ts";
 import { listenApiFront } from "../api-front-io.ts";
 import { requestBytesMax } from "../call-limits.ts";
@@ -143,7 +147,7 @@ test("an oversized request body is refused, and the client receives the error", 
 
 test("a caller that hangs up in the middle of a request leaves nothing in the log", async (t) => {
   await withApi({ ...noAccounts, users }, async ({ ask, stub }) => {
-    const log = t.mock.method(stub.node.host, "log");
+    const log = t.mock.method(stub.node.platform, "log");
     const body = new ReadableStream({ start: (stream) => stream.enqueue(Buffer.from("{")) });
     const cut = { ...post({}), body, duplex: "half", signal: AbortSignal.timeout(500) } as const;
     await assert.rejects(ask("/v1/session", cut));

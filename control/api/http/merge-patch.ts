@@ -1,4 +1,4 @@
-import { own } from "../../../brick/cluster/accounts.ts";
+import { own } from "../../../brick/cluster/records/accounts.ts";
 
 /** Computes the JSON merge patch (RFC 7396) from one value to another. */
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { type TestContext, test } from "node:test";
-import { type Role, roles } from "../../../brick/cluster/accounts.ts";
+import { type Role, roles } from "../../../brick/cluster/records/accounts.ts";
 import { red, SnapshotScene } from "../../state/testing/snapshot-scene.ts";
 import { secretHash } from "../accounts/secrets.ts";
 import { listenApiFront } from "../api-front-io.ts";
@@ -191,7 +191,7 @@ test("a refused request for the metrics is audited", async (t) => {
 test("a guessed name does not reach the brick's log", async (t) => {
   const { stub, as } = await serve(t);
   const lines: string[] = [];
-  Object.assign(stub.node.host, { log: (line: string) => lines.push(line) });
+  Object.assign(stub.node.platform, { log: (line: string) => lines.push(line) });
   const guess = () => as("stranger")("POST /v1/session", { name: "\u009b2J", password });
   await Promise.all(Array.from({ length: 5 }, guess));
   assert.equal(lines[0], "api: 127.0.0.1 tries passwords for an unknown user, and is slowed down");

@@ -1,7 +1,7 @@
-import { isSynchronous, type MirrorSettings } from "../../../brick/cluster/mirrors.ts";
-import { optionsOf } from "../../health/mirror-status.ts";
+import { isSynchronous, type MirrorSettings } from "../../../brick/cluster/records/mirrors.ts";
+import { optionsOf } from "../../health/mirrors/mirror-status.ts";
 import type { MirrorWanted } from "../../mirror/mirror-admin.ts";
-import { mirrorSettings } from "../../state/mirror-schema.ts";
+import { mirrorSettings } from "../../state/mirrors/mirror-schema.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
 import type { MirrorOptions } from "../resources/mirror-resources.ts";

@@ -1,11 +1,14 @@
 import { z } from "zod";
-import { type MirrorRecord, mirrorSettingsDefault } from "../../../brick/cluster/mirrors.ts";
-import { siteNamed } from "../../../brick/cluster/sites.ts";
-import { type MirrorFacts, mirrorViews } from "../../health/mirror-status.ts";
+import {
+  type MirrorRecord,
+  mirrorSettingsDefault,
+} from "../../../brick/cluster/records/mirrors.ts";
+import { siteNamed } from "../../../brick/cluster/records/sites.ts";
+import { type MirrorFacts, mirrorViews } from "../../health/mirrors/mirror-status.ts";
 import type { Submit } from "../../mirror/mirror-admin.ts";
 import type { CommandResult } from "../../state/command-result.ts";
-import { mirrorName } from "../../state/mirror-schema.ts";
-import { snapshotVolumesMax } from "../../state/snapshot-schema.ts";
+import { mirrorName } from "../../state/mirrors/mirror-schema.ts";
+import { snapshotVolumesMax } from "../../state/snapshots/snapshot-schema.ts";
 import { siteName, volumeName } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, refusalOf } from "../admin/refusal.ts";

@@ -1,8 +1,8 @@
 import { z } from "zod";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
-import { contributedBytes, limitsOf, quotaOf } from "../../../brick/cluster/projects.ts";
-import { projectSettings } from "../../state/project-commands.ts";
-import { noUsage, usageByProject } from "../../state/project-quotas.ts";
+import { contributedBytes, limitsOf, quotaOf } from "../../../brick/cluster/records/projects.ts";
+import { projectSettings } from "../../state/projects/project-commands.ts";
+import { noUsage, usageByProject } from "../../state/projects/project-quotas.ts";
 import { projectName as name } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";

@@ -1,16 +1,16 @@
 import { z } from "zod";
-import { type ReceiverRecord, receiverKinds } from "../../../brick/cluster/receivers.ts";
+import { type ReceiverRecord, receiverKinds } from "../../../brick/cluster/records/receivers.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { messageOf } from "../../notify/message.ts";
 import { deliverSealed } from "../../notify/sending/notifier.ts";
-import { pemCertificates } from "../../state/account-schema.ts";
+import { pemCertificates } from "../../state/accounts/account-schema.ts";
+import { receiverSecretBytesMax } from "../../state/bricks/secret-commands.ts";
 import {
   afterSeconds,
   caCertificates,
   mailFields,
   receiverName,
-} from "../../state/receiver-commands.ts";
-import { receiverSecretBytesMax } from "../../state/secret-commands.ts";
+} from "../../state/receivers/receiver-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { roles } from "../../../brick/cluster/accounts.ts";
+import { roles } from "../../../brick/cluster/records/accounts.ts";
 import { about, brickNumber, count, time } from "./fields.ts";
 
 export const auditEntry = z

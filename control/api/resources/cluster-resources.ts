@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { roles } from "../../../brick/cluster/accounts.ts";
-import { chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
-import { rebalanceModes } from "../../../brick/cluster/settings.ts";
+import { roles } from "../../../brick/cluster/records/accounts.ts";
+import { chapAlgorithms } from "../../../brick/cluster/records/initiator-records.ts";
+import { rebalanceModes } from "../../../brick/cluster/records/settings.ts";
 import { codeNames } from "../../../brick/cluster/volume-codes.ts";
 import { severities } from "../../state/events.ts";
 import { type AdminFaultCode, statusOfFault } from "../api.ts";

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { mirrorSettings } from "../../state/mirror-schema.ts";
+import { mirrorSettings } from "../../state/mirrors/mirror-schema.ts";
 import { about, brickNumber, bytes, count, progressFields, rate, time } from "./fields.ts";
 
 export const mirrorModeNames = mirrorSettings.shape.mode.options;

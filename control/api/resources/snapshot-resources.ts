@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { schedulePeriods } from "../../../brick/cluster/keep-rule.ts";
+import { schedulePeriods } from "../../../brick/cluster/records/keep-rule.ts";
 import { about, bytes, labels, time } from "./fields.ts";
 
 const member = z.object({

@@ -1,9 +1,9 @@
 import { z } from "zod";
-import { type SiteRecord, siteNamed } from "../../../brick/cluster/sites.ts";
+import { type SiteRecord, siteNamed } from "../../../brick/cluster/records/sites.ts";
 import { printable } from "../../../brick/printable.ts";
 import { noSitePort, ownAddresses } from "../../site/pairing.ts";
 import { parseSiteToken, siteTokenText, tokenPairing } from "../../site/site-token.ts";
-import { mirrorNamesOf, siteAddresses } from "../../state/site-commands.ts";
+import { mirrorNamesOf, siteAddresses } from "../../state/mirrors/site-commands.ts";
 import { siteName } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";

@@ -5,9 +5,9 @@ import {
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
 import type { CommandOf } from "../../state/commands.ts";
-import { rollbackObstacle } from "../../state/mirror-rules.ts";
-import { type PointInTime, pointInTimeAt } from "../../state/points-in-time.ts";
-import { snapshotsOf } from "../../state/snapshot-commands.ts";
+import { rollbackObstacle } from "../../state/mirrors/mirror-rules.ts";
+import { type PointInTime, pointInTimeAt } from "../../state/snapshots/points-in-time.ts";
+import { snapshotsOf } from "../../state/snapshots/snapshot-commands.ts";
 import { clientId, undoPrefix } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, replyOf, unwrap } from "../admin/refusal.ts";

@@ -43,7 +43,7 @@ export const snapshotDataRoutes = {
     reply: changes,
     act: async (admin, { since, from, ...input }) => {
       const reader = await openSnapshot(admin, input, since);
-      return changedRanges(reader, from, since !== undefined, admin.node.host.clock);
+      return changedRanges(reader, from, since !== undefined, admin.node.platform.clock);
     },
   }),
   "GET /v1/snapshots/{name}/data": route({

@@ -1,13 +1,13 @@
-import { grainState } from "../../../brick/backup/backup-data.ts";
 import { grainsPerShardRun } from "../../../brick/cluster/cluster-state.ts";
-import type { Clock } from "../../../brick/host/host.ts";
+import { grainState } from "../../../brick/cluster/snapshot-source.ts";
+import type { Clock } from "../../../brick/platform/platform.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import {
   SnapshotFault,
   type SnapshotFaultCode,
 } from "../../../brick/volume/snapshot/snapshot-fault.ts";
 import type { SnapshotReader } from "../../../brick/volume/snapshot/snapshot-reader.ts";
-import { snapshotsOf } from "../../state/snapshot-commands.ts";
+import { snapshotsOf } from "../../state/snapshots/snapshot-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
 import type { AdminFaultCode } from "../api.ts";

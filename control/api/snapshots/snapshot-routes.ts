@@ -1,12 +1,12 @@
 import { z } from "zod";
-import { hasLabel, labelled } from "../../../brick/cluster/labels.ts";
+import { hasLabel, labelled } from "../../../brick/cluster/records/labels.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import {
   journalEveryMs,
   journalWindowMs,
   keepRule,
   snapshotVolumesMax,
-} from "../../state/snapshot-schema.ts";
+} from "../../state/snapshots/snapshot-schema.ts";
 import { clientId, projectName, snapshotName, volumeName } from "../../state/values.ts";
 import { newestFirst, pageInput, pageOf } from "../admin/lists.ts";
 import { route } from "../admin/route.ts";

@@ -13,10 +13,10 @@ import {
 } from "../../../brick/cluster/recovery-points.ts";
 import type { SnapshotRequest } from "../../../brick/volume/attach/snapshot-taker.ts";
 import { faultCodeOf } from "../../backup/store-fault.ts";
-import { clockDifferenceMsMax } from "../../health/brick-problems.ts";
+import { clockDifferenceMsMax } from "../../health/bricks/brick-problems.ts";
 import type { CommandFault } from "../../state/command-result.ts";
 import { bricksText } from "../../state/counted-text.ts";
-import { goneVolume } from "../../state/deletion-commands.ts";
+import { goneVolume } from "../../state/volumes/deletion-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, refusalOf } from "../admin/refusal.ts";
 import { byName } from "../admin/views.ts";

@@ -38,7 +38,7 @@ export class StubNode {
     const calls = {
       call: (...values: unknown[]) => (values.at(-1) as (reply: object) => void)({ ok: false }),
     };
-    const host = { clock: { nowMs: () => 0, wallMs: () => this.wallMs }, log: () => {} };
+    const platform = { clock: { nowMs: () => 0, wallMs: () => this.wallMs }, log: () => {} };
     const store = { superblock: { clusterId: "0123456789abcdef".repeat(2) } };
     const auditLog = { record: async (draft: AuditDraft) => void this.audited.push(draft) };
     const secrets = memorySecrets();
@@ -46,7 +46,7 @@ export class StubNode {
       number: 1,
       control,
       calls,
-      host,
+      platform,
       store,
       auditLog,
       secrets,

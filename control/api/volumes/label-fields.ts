@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { splitLabel } from "../../../brick/cluster/labels.ts";
+import { splitLabel } from "../../../brick/cluster/records/labels.ts";
 import { labelKey, labelsMax, labelValue, labelValueBytesMax } from "../../state/values.ts";
 import { about } from "../resources/fields.ts";
 

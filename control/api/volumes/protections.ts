@@ -1,6 +1,6 @@
-import { own } from "../../../brick/cluster/accounts.ts";
 import type { ClusterState, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
-import { domainsOf, isLasting } from "../../../brick/cluster/failure-domain.ts";
+import { domainsOf, isLasting } from "../../../brick/cluster/placement/failure-domain.ts";
+import { own } from "../../../brick/cluster/records/accounts.ts";
 import {
   type Code,
   codeNames,
@@ -14,7 +14,7 @@ import { quotaPoolOf } from "../../../brick/volume/attach/space.ts";
 import { writableBytesBy } from "../../node/brick-stats.ts";
 import { failuresMaxOf } from "../../planning/voters.ts";
 import { counted } from "../../state/counted-text.ts";
-import { noUsage, usageByProject } from "../../state/project-quotas.ts";
+import { noUsage, usageByProject } from "../../state/projects/project-quotas.ts";
 import { copiesMax } from "../../state/values.ts";
 import type { AllStats } from "../admin/views.ts";
 import type { Protection } from "../resources/cluster-resources.ts";

@@ -1,13 +1,13 @@
 import { volumeCalled, volumeNamed } from "../../../brick/cluster/cluster-state.ts";
-import type { IoLimits } from "../../../brick/cluster/io-limits.ts";
-import { mirrorOf } from "../../../brick/cluster/mirrors.ts";
+import type { IoLimits } from "../../../brick/cluster/records/io-limits.ts";
+import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import { codeOf, offeredCodeOf } from "../../../brick/cluster/volume-codes.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import type { CommandOf } from "../../state/commands.ts";
 import { previewCommand } from "../../state/committed-entry.ts";
-import { mirrorObstacle } from "../../state/mirror-rules.ts";
+import { mirrorObstacle } from "../../state/mirrors/mirror-rules.ts";
 import { wrongCopies, wrongVolumeSize } from "../../state/values.ts";
-import { encryptedNotCompressed } from "../../state/volume-commands.ts";
+import { encryptedNotCompressed } from "../../state/volumes/volume-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, refusalOf, replyOf, unwrap } from "../admin/refusal.ts";
 import type { Volume } from "../resources/cluster-resources.ts";

@@ -6,7 +6,7 @@ import {
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
 import { isRetired } from "../../../brick/crypt/key-domains.ts";
-import { keepDeletedMs } from "../../state/deletion-commands.ts";
+import { keepDeletedMs } from "../../state/volumes/deletion-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
 import type { Volume } from "../resources/cluster-resources.ts";

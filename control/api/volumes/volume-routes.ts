@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { hasLabel } from "../../../brick/cluster/labels.ts";
+import { hasLabel } from "../../../brick/cluster/records/labels.ts";
 import { volumeBytesMax, volumeBytesStep } from "../../../brick/sizes.ts";
-import { accessVersion, grantNote, initiatorName, lun } from "../../state/access-schema.ts";
-import { lastingSnapshots } from "../../state/snapshot-commands.ts";
+import { accessVersion, grantNote, initiatorName, lun } from "../../state/hosts/access-schema.ts";
+import { lastingSnapshots } from "../../state/snapshots/snapshot-commands.ts";
 import {
   bandwidthLimit,
   clientId,

@@ -1,10 +1,10 @@
 import { isReachable, type VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
-import { pauseFor } from "../../../brick/host/pause.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
+import { pauseFor } from "../../../brick/platform/pause.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askVolumeUsers, hostsReturnMs } from "../../node/volume-users.ts";
 import { bricksText, counted, listText } from "../../state/counted-text.ts";
-import { orphansPerVolumeMax } from "../../state/deletion-commands.ts";
+import { orphansPerVolumeMax } from "../../state/volumes/deletion-commands.ts";
 import { Refusal } from "../admin/refusal.ts";
 
 /**
@@ -30,7 +30,7 @@ export async function checkUse(
   { uuid, name }: Pick<VolumeRecord, "uuid" | "name">,
   force: boolean,
 ): Promise<string[]> {
-  const { clock } = node.host;
+  const { clock } = node.platform;
   const untilMs = clock.nowMs() + waitMsMax;
   const refusal = `cannot ${action} volume ${name}`;
   for (;;) {

@@ -1,10 +1,10 @@
 import { once } from "node:events";
 import { connect } from "node:net";
-import type { MailSettings, ReceiverSettings } from "../../../brick/cluster/receivers.ts";
+import type { MailSettings, ReceiverSettings } from "../../../brick/cluster/records/receivers.ts";
 import { printable } from "../../../brick/printable.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { KiB } from "../../../brick/sizes.ts";
-import { noteCharactersMax } from "../../state/receiver-commands.ts";
+import { noteCharactersMax } from "../../state/receivers/receiver-commands.ts";
 import { type Message, type WebRequest, webRequests } from "../message.ts";
 
 /**

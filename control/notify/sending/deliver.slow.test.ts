@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createServer as createHttpsServer } from "node:https";
 import { createServer, type Socket } from "node:net";
 import { test } from "node:test";
-import type { MailSettings, ReceiverSettings } from "../../../brick/cluster/receivers.ts";
+import type { MailSettings, ReceiverSettings } from "../../../brick/cluster/records/receivers.ts";
 import { messageOf } from "../message.ts";
 import {
   listening,

@@ -1,6 +1,6 @@
 import { type ClusterState, isRemoved } from "../../../brick/cluster/cluster-state.ts";
-import type { Announcement, ReceiverRecord } from "../../../brick/cluster/receivers.ts";
-import { pauseFor } from "../../../brick/host/pause.ts";
+import type { Announcement, ReceiverRecord } from "../../../brick/cluster/records/receivers.ts";
+import { pauseFor } from "../../../brick/platform/pause.ts";
 import { healthInput } from "../../api/admin/cluster-status.ts";
 import { noLeaderProblem } from "../../api/admin/cluster-watch.ts";
 import { openReceiverSecret, secretFor } from "../../api/secret-seal.ts";
@@ -51,15 +51,15 @@ class Channel {
 export async function runNotifier(node: BrickNode, deliver: Deliver, isStopped: () => boolean) {
   const notifier = new Notifier(node, deliver, isStopped);
   for (;;) {
-    await pauseFor(node.host.clock, notifier.pauseMs);
+    await pauseFor(node.platform.clock, notifier.pauseMs);
     if (isStopped()) return;
     await notifier.look().catch((error) => logBug(node, error));
   }
 }
 
 /** A bug in a report must not stop one leader after the other. */
-function logBug({ host }: BrickNode, error: unknown): void {
-  host.log(`notifications failed: ${error instanceof Error ? error.stack : error}`);
+function logBug({ platform }: BrickNode, error: unknown): void {
+  platform.log(`notifications failed: ${error instanceof Error ? error.stack : error}`);
 }
 
 /** Delivers a message with the receiver's secret. Resolves to null, or to why that failed. */
@@ -103,7 +103,7 @@ class Notifier {
       const channel = this.#channels.get(receiver.id);
       if (channel === undefined || this.#isStopped()) continue;
       const work = this.#plan(receiver, channel, this.#leads() ? cluster : null, own);
-      if (work === null || channel.isBusy || node.host.clock.nowMs() < channel.nextMs) continue;
+      if (work === null || channel.isBusy || node.platform.clock.nowMs() < channel.nextMs) continue;
       channel.isBusy = true;
       void work()
         .catch((error) => logBug(node, error))
@@ -120,8 +120,8 @@ class Notifier {
   }
 
   #leads(): boolean {
-    const { control, number, host } = this.#node;
-    return control.leader() === number && control.leaseValid(host.clock.nowMs());
+    const { control, number, platform } = this.#node;
+    return control.leader() === number && control.leaseValid(platform.clock.nowMs());
   }
 
   /** Advances the channel's watches, and returns what is to be done for the receiver. */
@@ -160,17 +160,17 @@ class Notifier {
 
   async #beat(receiver: ReceiverRecord, channel: Channel): Promise<void> {
     // The next look is up to one pause late.
-    const nextMs = this.#node.host.clock.nowMs() + heartbeatEveryMs - this.pauseMs / 2;
+    const nextMs = this.#node.platform.clock.nowMs() + heartbeatEveryMs - this.pauseMs / 2;
     const isSent = await this.#send(receiver, channel, "heartbeat");
     channel.nextMs = isSent ? nextMs : Math.min(nextMs, channel.nextMs);
   }
 
   /** Resolves to whether the message was delivered, and keeps the record of failures. */
   async #send(receiver: ReceiverRecord, channel: Channel, label: string, news?: News) {
-    const { host, control, number: brick } = this.#node;
+    const { platform, control, number: brick } = this.#node;
     const { id, name, failure } = receiver;
     const state = this.#state();
-    const wallMs = host.clock.wallMs();
+    const wallMs = platform.clock.wallMs();
     const origin = { id: `${id}-${label}`, cluster: state.clusterId, brick, wallMs };
     const message = messageOf(origin, news);
     const why = await deliverSealed(this.#node, this.#deliver, { state, receiver, message });
@@ -178,8 +178,8 @@ class Notifier {
     channel.failures = why === null ? 0 : channel.failures + 1;
     if (why !== null) {
       const pauseMs = Math.min(retryMsMax, this.pauseMs * 2 ** (channel.failures - 1));
-      channel.nextMs = host.clock.nowMs() + pauseMs;
-      if (channel.failures <= failuresMax) host.log(`a notification to ${name} failed: ${why}`);
+      channel.nextMs = platform.clock.nowMs() + pauseMs;
+      if (channel.failures <= failuresMax) platform.log(`a notification to ${name} failed: ${why}`);
     }
     const isKnown = why === null || channel.failures >= failuresMax;
     if (isKnown && why !== (failure?.why ?? null) && this.#leads()) {
@@ -213,6 +213,6 @@ async function observeSelf(node: BrickNode): Promise<OwnView> {
   return { ...timesOf(node), problems: problem ? [problem] : [], silent: new Set(), isFirst };
 }
 
-function timesOf({ host: { clock } }: BrickNode) {
+function timesOf({ platform: { clock } }: BrickNode) {
   return { nowMs: clock.nowMs(), wallMs: clock.wallMs() };
 }

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { ShardRecord } from "../../../brick/cluster/cluster-state.ts";
-import { pinsWithSpace } from "../../../brick/cluster/pins.ts";
+import { pinsWithSpace } from "../../../brick/cluster/placement/pins.ts";
 import { noPressure } from "../../../brick/cluster/space-pressure.ts";
 import { nextQuiescence, type Quiescence } from "../../membership/quiescence.ts";
-import { noHealth } from "../../state/brick-commands.ts";
-import { chainBricks, chainViewsMax, replicasNow } from "../../state/shard-commands.ts";
+import { noHealth } from "../../state/bricks/brick-commands.ts";
+import { chainBricks, chainViewsMax, replicasNow } from "../../state/shards/shard-commands.ts";
 import { TestCluster, uuid } from "../../state/testing/test-cluster.ts";
 import {
   type PlanInput,

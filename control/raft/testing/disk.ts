@@ -1,5 +1,5 @@
-import { type Disk, DiskError, type DiskFile } from "../../../brick/host/host.ts";
-import type { Prng } from "../../../brick/host/prng.ts";
+import { type Disk, DiskError, type DiskFile } from "../../../brick/platform/platform.ts";
+import type { Prng } from "../../../brick/platform/prng.ts";
 
 /** A power cut keeps or drops unflushed data in units of this size. */
 const tearBytes = 512;

@@ -1,5 +1,5 @@
 import { assert } from "../../../brick/assert.ts";
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { encodeConfiguration } from "../configuration.ts";
 import { step } from "../raft.ts";

@@ -1,4 +1,4 @@
-import type { Prng } from "../../../brick/host/prng.ts";
+import type { Prng } from "../../../brick/platform/prng.ts";
 import type { Entry, Loaded, PersistEffect } from "../raft-types.ts";
 import { Medium } from "./raft-cluster.ts";
 

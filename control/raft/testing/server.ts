@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { encodeConfiguration } from "../configuration.ts";
 import { step } from "../raft.ts";
 import { defaultRaftTiming as timing } from "../raft-limits.ts";

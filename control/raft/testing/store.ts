@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { RaftStore, type StoreReport } from "../raft-store.ts";
 import type { Loaded } from "../raft-types.ts";
 import { FakeDisk } from "./disk.ts";

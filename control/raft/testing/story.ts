@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
-import type { Prng } from "../../../brick/host/prng.ts";
+import type { Prng } from "../../../brick/platform/prng.ts";
 import {
   type Recording,
   type Recovered,
@@ -8,7 +8,11 @@ import {
   settle,
   writesOf,
 } from "../../../brick/store/testing/crash-states.ts";
-import { DiskImage, type TraceEvent, TraceHost } from "../../../brick/store/testing/trace-disk.ts";
+import {
+  DiskImage,
+  type TraceEvent,
+  TracePlatform,
+} from "../../../brick/store/testing/trace-disk.ts";
 import { RaftStore } from "../raft-store.ts";
 import type { HardState, Loaded, PersistEffect, Snapshot } from "../raft-types.ts";
 import { Medium } from "./raft-cluster.ts";
@@ -18,12 +22,12 @@ import { isAsAfter, Script, worksOf } from "./script.ts";
 
 export type Mark = { type: "persist"; work: PersistEffect } | { type: "persisted"; ticket: number };
 
-async function openStore(host: TraceHost) {
+async function openStore(platform: TracePlatform) {
   const opened = await RaftStore.open({
-    disk: host.disk,
+    disk: platform.disk,
     folder: "raft",
-    onPersisted: (ticket) => host.mark({ type: "persisted", ticket } satisfies Mark),
-    onFailure: (reason) => host.crash(reason),
+    onPersisted: (ticket) => platform.mark({ type: "persisted", ticket } satisfies Mark),
+    onFailure: (reason) => platform.crash(reason),
     waitForSpace: () => Promise.reject(new Error("there is space")),
   });
   assert.ok(opened.ok, "the vote is lost");
@@ -49,8 +53,8 @@ class RaftStory implements Story {
     }
   }
 
-  async recover(host: TraceHost, what: string): Promise<Recovered> {
-    const { store, loaded, report } = await openStore(host);
+  async recover(platform: TracePlatform, what: string): Promise<Recovered> {
+    const { store, loaded, report } = await openStore(platform);
     assert.deepEqual(report.damage, [], `${what}: damage that never happened`);
     assert.equal(report.lostThroughIndex, null, `${what}: loss that never happened`);
     this.#verify(loaded, what);
@@ -58,7 +62,7 @@ class RaftStory implements Story {
     const medium = new Medium();
     for (const work of worksOf(loaded)) medium.perform(work);
     const work = async (prng: Prng) => {
-      await persistSome(host, store, script(prng), prng, prng.between(1, 4));
+      await persistSome(platform, store, script(prng), prng, prng.between(1, 4));
       await store.close();
     };
     return { story: new RaftStory(medium), work };
@@ -94,7 +98,7 @@ function copyOf({ hardState, snapshot, log }: Medium): Medium {
 }
 
 async function persistSome(
-  host: TraceHost,
+  platform: TracePlatform,
   store: RaftStore,
   script: Script,
   prng: Prng,
@@ -102,7 +106,7 @@ async function persistSome(
 ): Promise<void> {
   for (let left = count; left > 0; left -= 1) {
     const work = script.next();
-    host.mark({ type: "persist", work } satisfies Mark);
+    platform.mark({ type: "persist", work } satisfies Mark);
     store.persist(work);
     if (prng.chance(0.6)) await settle();
   }
@@ -110,17 +114,17 @@ async function persistSome(
 
 /** Records a run of the store with at least `writesMin` disk writes, and with restarts. */
 export async function recordRaft(prng: Prng, writesMin: number): Promise<Recording> {
-  const host = new TraceHost();
+  const platform = new TracePlatform();
   const script = new Script(prng);
-  while (writesOf(host.trace).writes < writesMin) {
-    const { store } = await openStore(host);
-    const from = host.trace.length;
-    await persistSome(host, store, script, prng, prng.between(1, 25));
+  while (writesOf(platform.trace).writes < writesMin) {
+    const { store } = await openStore(platform);
+    const from = platform.trace.length;
+    await persistSome(platform, store, script, prng, prng.between(1, 25));
     const { ticket } = script.works.at(-1)!;
-    while (!host.trace.slice(from).some((event) => isPersisted(event, ticket))) await settle();
+    while (!platform.trace.slice(from).some((event) => isPersisted(event, ticket))) await settle();
     await store.close();
   }
-  return { before: new DiskImage(), trace: host.trace, story: new RaftStory() };
+  return { before: new DiskImage(), trace: platform.trace, story: new RaftStory() };
 }
 
 function isPersisted(event: TraceEvent, wanted: number): boolean {

@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { mirrorSettingsDefault } from "../../../brick/cluster/mirrors.ts";
+import { mirrorSettingsDefault } from "../../../brick/cluster/records/mirrors.ts";
 import { reservationType } from "../../../brick/logical-unit/unit-record.ts";
 import type { Command, CommandOf } from "../commands.ts";
 import { announcement, facts, uuid } from "./test-cluster.ts";

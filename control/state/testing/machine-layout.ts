@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
-import type { MachineFacts } from "../../../brick/cluster/machine-record.ts";
+import type { MachineFacts } from "../../../brick/cluster/records/machine-record.ts";
 
 /** What a brick reports on a machine with this host name and this kernel boot id. */
 export function machineFacts(name: string, kernel = name): MachineFacts {

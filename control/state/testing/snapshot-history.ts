@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import type { BackupRunRecord } from "../../../brick/cluster/backups.ts";
 import { Branches, liveGeneration } from "../../../brick/cluster/branches.ts";
 import {
   type ClusterState,
@@ -10,6 +9,7 @@ import {
   snapshotById,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
+import type { BackupRunRecord } from "../../../brick/cluster/records/backups.ts";
 import { decodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts";
 import { wantedKey } from "../../../brick/crypt/key-domains.ts";
 import { GiB, MiB } from "../../../brick/sizes.ts";

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { encodeReplicaHead } from "../../../brick/map/replica/replica-messages.ts";
 import { windowSpanMax } from "../../../brick/map/replica/windows.ts";
-import { gatewayBrick } from "../../../brick/map/testing/map-cluster.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
-import { MapScene } from "./testing/map-scene.ts";
+import { gatewayBrick } from "../../testing/map/map-cluster.ts";
+import { MapScene } from "../../testing/map/map-scene.ts";
 
 /** When a map shard may acknowledge an operation, and what that guarantees. */
 
@@ -51,9 +51,9 @@ test("acknowledgements from an older view are ignored", async () => {
   scene.slowDisk(2, 1000);
   const write = scene.post(2, "not on both");
   await scene.run(50);
-  const { shard, facts } = scene.replica(1);
+  const { shard, metadata } = scene.replica(1);
   const ackOf = (of: number) =>
-    encodeReplicaHead({ kind: "ack", shard, view: of, op: facts.lastOp });
+    encodeReplicaHead({ kind: "ack", shard, view: of, op: metadata.lastOp });
   scene.node(2).calls.tell(1, messageType.mapReplica, [ackOf(view)]);
   await scene.run(50);
   assert.deepEqual(write.statuses, []);

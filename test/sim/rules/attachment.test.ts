@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BrickRecord, ShardRecord } from "../../../brick/cluster/cluster-state.ts";
-import type { Host } from "../../../brick/host/host.ts";
 import { encodeMapReply } from "../../../brick/map/messages/map-messages.ts";
 import { StageTimes } from "../../../brick/metrics/stage-times.ts";
+import type { Platform } from "../../../brick/platform/platform.ts";
 import { type CallReply, type Calls, Received } from "../../../brick/rpc/calls.ts";
 import { MapOperation, ShardLink } from "../../../brick/volume/gateway/shard-link.ts";
 import { splitUnmap } from "../../../brick/volume/gateway/split.ts";
@@ -72,7 +72,7 @@ function linkScene() {
   const outcomes: string[] = [];
   const link = new ShardLink(
     {
-      host: { clock } as unknown as Host,
+      platform: { clock } as unknown as Platform,
       calls: calls as unknown as Calls,
       options: volumeOptionsDefault,
       stats: new VolumeStats(new StageTimes(clock)),

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import { blockCommand } from "../../../iscsi/testing/initiator.ts";

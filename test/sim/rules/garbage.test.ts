@@ -3,18 +3,18 @@ import { test } from "node:test";
 import { chunkKey } from "../../../brick/chunk/key.ts";
 import { grainsPerShardRun, shardOf } from "../../../brick/cluster/cluster-state.ts";
 import { isTooOld } from "../../../brick/cluster/epochs.ts";
-import { TimeShare } from "../../../brick/host/time-share.ts";
 import { decodeMapGroup } from "../../../brick/map/messages/group-messages.ts";
 import { proposeHints } from "../../../brick/map/replica/upkeep-changes.ts";
+import { TimeShare } from "../../../brick/platform/time-share.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { gcOptionsDefault } from "../../../brick/upkeep/gc/gc-options.ts";
 import { MarkWalk } from "../../../brick/upkeep/gc/mark-walk.ts";
 import { MapWalk } from "../../../brick/upkeep/walk/map-walk.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
+import { MapScene } from "../../testing/map/map-scene.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { ClusterScene, keyOf } from "./testing/cluster-scene.ts";
-import { MapScene } from "./testing/map-scene.ts";
 
 /** Chunks that garbage collection must keep. */
 
@@ -179,8 +179,8 @@ test("an epoch in which a named brick restarts keeps a copy that no record names
 async function slowMarks() {
   const scene = await MapScene.begin();
   for (const grain of [1, 2, 3]) await scene.put(grain, `marked ${grain}`);
-  const { host, calls, store, map } = scene.node(1);
-  const { clock } = host;
+  const { platform, calls, store, map } = scene.node(1);
+  const { clock } = platform;
   const state = { gcEpoch: 1, gc: { marked: 0, begunMs: 0, steady: {} }, bricks: {}, volumes: {} };
   const share = new TimeShare({ clock, share: () => 1, servedCount: () => 0 });
   share.book = () => 400;
@@ -188,7 +188,7 @@ async function slowMarks() {
   // The state has no bricks, so every chunk that is marked is also reported as missing.
   const marked: Buffer[] = [];
   const marks = new MarkWalk({
-    ...{ host, calls, store, share, walk },
+    ...{ platform, calls, store, share, walk },
     self: 1,
     options: { ...gcOptionsDefault, markPageRecords: 1 },
     suspect: (key) => marked.push(key),

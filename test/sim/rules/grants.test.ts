@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isRotating, secretOf } from "../../../brick/cluster/secret-record.ts";
+import { isRotating, secretOf } from "../../../brick/cluster/records/secret-record.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import { commandRows } from "../../../iscsi/scsi/command-table.ts";
 import { hex } from "../../../iscsi/scsi/testing/commands.ts";

@@ -28,9 +28,9 @@ test("a map record that is unreadable at start-up is not treated as absent", asy
   await scene.run(1000);
   // Write again: this log entry tells the backup replica that the previous one has committed.
   await scene.write(primary, grain + 1, "another grain");
-  const { facts, table } = [...map.replicas()][0]!;
-  const name = { kind: "base", shard: 0, incarnation: facts.incarnation } as const;
-  const { entries } = table.scan("base", 0, facts.incarnation, null, 10_000);
+  const { metadata, table } = [...map.replicas()][0]!;
+  const name = { kind: "base", shard: 0, incarnation: metadata.incarnation } as const;
+  const { entries } = table.scan("base", 0, metadata.incarnation, null, 10_000);
   const entry = entries.find((candidate) => candidate.grain === grain)!;
   assert.equal(entry.value.extents.length, 2);
   const { machine, index } = diskOf(scene, backup);

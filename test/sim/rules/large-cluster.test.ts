@@ -6,7 +6,7 @@ import type { BrickNumber } from "../../../brick/sizes.ts";
 import { noLineage } from "../../../brick/store/lineage.ts";
 import { decodeReport, encodeReport, judge } from "../../../control/membership/sighting.ts";
 import { askStats } from "../../../control/node/brick-stats.ts";
-import { cloneMachine, copyDisk, startClone } from "../older-copies.ts";
+import { cloneMachine, copyDisk, startClone } from "../engine/older-copies.ts";
 import { eventTexts } from "../testing/status-scene.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 

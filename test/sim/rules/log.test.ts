@@ -4,7 +4,7 @@ import { chunkKey } from "../../../brick/chunk/key.ts";
 import { KiB, MiB } from "../../../brick/sizes.ts";
 import { Store } from "../../../brick/store/store.ts";
 import type { PutResult } from "../../../brick/store/store-options.ts";
-import { SimWorld } from "../host/sim-host.ts";
+import { SimWorld } from "../platform/sim-platform.ts";
 
 /** The durability guarantees of a brick's own log. */
 
@@ -26,7 +26,7 @@ class LogScene {
 
   async start(): Promise<void> {
     const sizes = { capacityBytes: 64 * MiB, segmentBytes: 1 * MiB };
-    const opened = Store.open(this.world.host(1), { ...sizes, participants: [], identity });
+    const opened = Store.open(this.world.platform(1), { ...sizes, participants: [], identity });
     this.store = await this.world.complete(opened);
   }
 

@@ -6,7 +6,7 @@ import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { clusterStatus } from "../../../control/api/admin/cluster-status.ts";
 import { askStats } from "../../../control/node/brick-stats.ts";
 import { bricksText } from "../../../tools/endisk/commands/status.ts";
-import { shortOfCopies } from "../copies.ts";
+import { shortOfCopies } from "../engine/copies.ts";
 import type { SimClusterOptions } from "../sim-cluster.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 

@@ -4,8 +4,8 @@ import { inquiryMessage } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { noQuorumText } from "../../../control/health/quorum.ts";
 import { encodeReport } from "../../../control/membership/sighting.ts";
-import { shortOfCopies } from "../copies.ts";
-import { copyDisk, type DiskCopy, isKnownToBeOld, startClone } from "../older-copies.ts";
+import { shortOfCopies } from "../engine/copies.ts";
+import { copyDisk, type DiskCopy, isKnownToBeOld, startClone } from "../engine/older-copies.ts";
 import { apiAt } from "../testing/sim-api.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 
@@ -206,7 +206,7 @@ test("a brick starts even if control/sightings.json has unexpected content", asy
   const scene = await ClusterScene.begin();
   const { world } = scene.cluster;
   await scene.until(() => scene.node(3).guard.saved.size > 0);
-  const file = await world.complete(scene.node(3).host.disk.open("control/sightings.json"));
+  const file = await world.complete(scene.node(3).platform.disk.open("control/sightings.json"));
   await world.complete(file.truncate(0).then(() => file.write(0, [Buffer.from("null")])));
   scene.kill(3);
   await scene.start(3);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { MapScene } from "./testing/map-scene.ts";
+import { MapScene } from "../../testing/map/map-scene.ts";
 
 /** How a shard gets a primary again, and how replicas return. */
 
@@ -18,11 +18,11 @@ test("a replica that joined a recovery refuses the old view, even after a power 
 test("a replica accepts no more writes once it has reported its log for a recovery", async () => {
   const scene = await MapScene.begin();
   await scene.world.complete(scene.node(2).map.report(0, 2));
-  const { lastOp } = scene.replica(2).facts;
+  const { lastOp } = scene.replica(2).metadata;
   const write = scene.post(1, "of the older view");
   await scene.run(1000);
   assert.deepEqual(write.statuses, []);
-  assert.equal(scene.replica(2).facts.lastOp, lastOp);
+  assert.equal(scene.replica(2).metadata.lastOp, lastOp);
 });
 
 /** Sets up a shard with brick 2 down. Brick 3 replaces it, but has only the new writes. */
@@ -72,7 +72,8 @@ async function withTornTail() {
     const torn = scene.post(7, "torn");
     await scene.run(10);
     await scene.restart(1, 2);
-    if (scene.replica(1).facts.damaged && !scene.replica(2).facts.damaged) return { scene, torn };
+    if (scene.replica(1).metadata.damaged && !scene.replica(2).metadata.damaged)
+      return { scene, torn };
   }
   assert.fail("no power cut tore the batch");
 }
@@ -128,11 +129,11 @@ test("a pinned brick that was down for long keeps its map and applies missed unm
   await scene.put(8, null);
   await scene.start(2);
   await scene.run();
-  const { incarnation, baseOp } = scene.replica(2).facts;
+  const { incarnation, baseOp } = scene.replica(2).metadata;
   assert.ok(baseOp > 0, "it waits with what it had");
   scene.view({ primary: 1, members: [1, 3], candidates: [2], transfer: true, chain: scene.chain });
   await scene.complete(2);
-  assert.equal(scene.replica(2).facts.incarnation, incarnation, "it has the same table");
+  assert.equal(scene.replica(2).metadata.incarnation, incarnation, "it has the same table");
   scene.view({ primary: 2, members: [1, 2], chain: [], awaited: [] });
   assert.deepEqual([await scene.at(7), await scene.at(8)], ["new", null]);
 });
@@ -151,7 +152,7 @@ test("a replica that lost an acknowledged unmap rebuilds from an empty table", a
   scene.view({ primary: 1, members: [1], chain: scene.chain });
   await scene.run();
   await scene.start(2);
-  assert.ok(scene.replica(2).facts.damaged);
+  assert.ok(scene.replica(2).metadata.damaged);
   const { chain } = scene;
   scene.view({ primary: 1, members: [1], candidates: [2], transfer: true, chain });
   await scene.complete(2);

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isOutOfSpace } from "../../../brick/cluster/full-bricks.ts";
+import { isOutOfSpace } from "../../../brick/cluster/placement/full-bricks.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
-import { shortOfCopies } from "../copies.ts";
+import { MapScene } from "../../testing/map/map-scene.ts";
+import { shortOfCopies } from "../engine/copies.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { must } from "../testing/status-scene.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
-import { MapScene } from "./testing/map-scene.ts";
 
 /** Bricks whose file systems other programs have filled. */
 
@@ -78,7 +78,7 @@ test("a brick keeps running on a full file system and accepts data once space is
   assert.ok(isFull(scene, victim));
   assert.ok(scene.state.shards.every(({ members }) => !members.includes(victim)));
   const node = scene.node(victim);
-  assert.ok(node.control.leaseValid(node.host.clock.nowMs()));
+  assert.ok(node.control.leaseValid(node.platform.clock.nowMs()));
   assert.ok(node.store.postponesCheckpoints);
   // The full brick keeps serving reads.
   await checkAll(scene, victim, texts);
@@ -206,9 +206,9 @@ test("a brick can restart repeatedly on a full file system without losing data",
       scene.cluster.crash(victim);
     }
     await scene.start(victim);
-    const { store, control, host } = scene.node(victim);
+    const { store, control, platform } = scene.node(victim);
     assert.ok(store.isFileSystemFull);
-    await scene.until(() => control.leaseValid(host.clock.nowMs()));
+    await scene.until(() => control.leaseValid(platform.clock.nowMs()));
     await checkAll(scene, victim, texts);
     await scene.run(3_000);
   }
@@ -251,7 +251,7 @@ test("a replica with a full log can still join a recovery and become primary", a
   const promised = scene.shard.view;
   disk.dials.capacityBytes = capacityBytes;
   await scene.restart(2);
-  assert.ok(scene.replica(2).facts.promised >= promised);
+  assert.ok(scene.replica(2).metadata.promised >= promised);
   assert.equal(await scene.mayRecover([2]), true);
   await scene.recover([2], false);
   await check();
@@ -271,7 +271,7 @@ test("a replica that was too full to record a view change cannot truncate a peer
   const whole = scene.shard;
   scene.slowDisk(1, 10_000);
   scene.view({ primary: 1, members: [1], candidates: [2], chain: [whole] });
-  await scene.world.runUntil(() => scene.replica(2).facts.accepted === scene.shard.view);
+  await scene.world.runUntil(() => scene.replica(2).metadata.accepted === scene.shard.view);
   assert.ok(scene.replica(2).acceptedDurable < scene.shard.view);
   assert.ok(scene.replica(1).acceptedDurable < scene.shard.view);
   scene.crash(1);

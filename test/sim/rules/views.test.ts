@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { defaultTiming } from "../../../control/membership/membership.ts";
 import { TestCluster } from "../../../control/state/testing/test-cluster.ts";
-import { shortOfCopies } from "../copies.ts";
+import { shortOfCopies } from "../engine/copies.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 
 /** View changes when bricks go down and return. */

@@ -1,13 +1,13 @@
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB, sectorsPerGrain } from "../../../brick/sizes.ts";
 import { bootstrapDefault } from "../../../control/control.ts";
 import { applyEntry, type EntryApplied } from "../../../control/state/committed-entry.ts";
 import type { ReplicatedMachine } from "../../../control/state/replicated-machine.ts";
-import { Client } from "../client.ts";
-import { replicasThatDiffer, shortOfCopies } from "../copies.ts";
-import { notDurable } from "../durable.ts";
-import { Histories } from "../histories.ts";
-import { keepDoing, patiently, type Scene } from "../scene.ts";
+import { Client } from "../engine/client.ts";
+import { replicasThatDiffer, shortOfCopies } from "../engine/copies.ts";
+import { notDurable } from "../engine/durable.ts";
+import { Histories } from "../engine/histories.ts";
+import { keepDoing, patiently, type Scene } from "../engine/scene.ts";
 import { SimCluster } from "../sim-cluster.ts";
 
 /**

@@ -1,6 +1,6 @@
 import { GiB, KiB } from "../../../brick/sizes.ts";
 import { bootstrapDefault } from "../../../control/control.ts";
-import { replicasThatDiffer, shortOfCopies } from "../copies.ts";
+import { replicasThatDiffer, shortOfCopies } from "../engine/copies.ts";
 import { SimCluster } from "../sim-cluster.ts";
 
 /** Counts the bricks that lead shards, in a cluster in which each brick serves one volume. */

@@ -1,6 +1,6 @@
 import { Command } from "commander";
 import { KiB, MiB } from "../../../brick/sizes.ts";
-import { bricksMax } from "../../../control/state/brick-commands.ts";
+import { bricksMax } from "../../../control/state/bricks/brick-commands.ts";
 import {
   brickCountSchema,
   parseOption,

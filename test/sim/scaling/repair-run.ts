@@ -1,4 +1,4 @@
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { GiB, KiB } from "../../../brick/sizes.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { brickModel } from "./scaling-run.ts";

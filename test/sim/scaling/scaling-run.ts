@@ -1,4 +1,4 @@
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { GiB, grainBytes, KiB } from "../../../brick/sizes.ts";
 import type { Volume } from "../../../brick/volume/volume.ts";
 import { SimCluster } from "../sim-cluster.ts";

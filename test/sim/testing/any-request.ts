@@ -1,4 +1,4 @@
-import type { Prng } from "../../../brick/host/prng.ts";
+import type { Prng } from "../../../brick/platform/prng.ts";
 
 /** Turns a valid request into one with boundary values and values of the wrong type. */
 

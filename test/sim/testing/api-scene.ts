@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB, sectorBytes, sectorsPerGrain } from "../../../brick/sizes.ts";
 import type { SnapshotReader } from "../../../brick/volume/snapshot/snapshot-reader.ts";
 import type { Volume } from "../../../brick/volume/volume.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
-import { patiently, pause } from "../scene.ts";
+import { patiently, pause } from "../engine/scene.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import { apiAt } from "./sim-api.ts";
 

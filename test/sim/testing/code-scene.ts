@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { Prng } from "../../../brick/host/prng.ts";
 import type { Extent } from "../../../brick/map/table/grain.ts";
 import { partsOf, storedBytesOf } from "../../../brick/map/table/stored-parts.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import type { CommandOf } from "../../../control/state/commands.ts";
-import { isCodingDone, misplacedFragment, readExtents } from "../code-watch.ts";
-import { shortOfCopies } from "../copies.ts";
+import { isCodingDone, misplacedFragment, readExtents } from "../engine/code-watch.ts";
+import { shortOfCopies } from "../engine/copies.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import { apiAt } from "./sim-api.ts";

@@ -1,16 +1,16 @@
 import { assert } from "../../../brick/assert.ts";
 import { chunkKey } from "../../../brick/chunk/key.ts";
 import { areSlicesOf, isOutboardOf, isSliced } from "../../../brick/chunk/outboard.ts";
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { outboardsPath } from "../../../brick/store/reads/outboard-file.ts";
 import type { HealOptions } from "../../../brick/upkeep/repair/heal-options.ts";
 import type { Volume } from "../../../brick/volume/volume.ts";
 import { RaftStore } from "../../../control/raft/raft-store.ts";
 import { Script } from "../../../control/raft/testing/script.ts";
-import { BrickStopped, SimClock } from "../host/sim-clock.ts";
-import { SimDiskStore } from "../host/sim-disk.ts";
-import type { SimFile } from "../host/sim-file.ts";
+import { BrickStopped, SimClock } from "../platform/sim-clock.ts";
+import { SimDiskStore } from "../platform/sim-disk.ts";
+import type { SimFile } from "../platform/sim-file.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import type { DamageRow, RestDamage } from "./damage-table.ts";
 
@@ -164,9 +164,9 @@ export class DamageScene {
     if (!this.cluster.isWhole()) return false;
     let count = 0;
     for (const node of nodes.values()) {
-      for (const { role, shard, facts } of node.map.replicas()) {
+      for (const { role, shard, metadata } of node.map.replicas()) {
         if (role.is !== "primary") continue;
-        const { entries } = node.map.table.scan("base", shard, facts.incarnation, null, 10_000);
+        const { entries } = node.map.table.scan("base", shard, metadata.incarnation, null, 10_000);
         for (const { key } of entries.flatMap(({ value }) => value.extents)) {
           let good = 0;
           for (const { store } of nodes.values()) {

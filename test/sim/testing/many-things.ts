@@ -104,7 +104,7 @@ function nodeWith(state: ClusterState): BrickNode {
     timing: defaultTiming,
   };
   const clock = { nowMs: () => 0, wallMs: () => wallMs };
-  return { number: 1, control, calls: { call }, host: { clock } } as unknown as BrickNode;
+  return { number: 1, control, calls: { call }, platform: { clock } } as unknown as BrickNode;
 }
 
 type Listing = () => Promise<{ readonly ok: boolean }>;

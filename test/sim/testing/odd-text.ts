@@ -1,4 +1,4 @@
-import type { Prng } from "../../../brick/host/prng.ts";
+import type { Prng } from "../../../brick/platform/prng.ts";
 
 const pieces = [
   ...["", " ", "0", "00", "13", "99", "1e9", "9".repeat(25), "-1", ".", ":", ":::", "%", "%zz"],

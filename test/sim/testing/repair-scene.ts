@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { SimCluster, type SimClusterOptions } from "../sim-cluster.ts";
 
@@ -85,8 +85,8 @@ export class RepairScene {
     for (const node of this.cluster.nodes.values()) {
       for (const replica of node.map.replicas()) {
         if (replica.role.is !== "primary") continue;
-        const { shard, facts } = replica;
-        const { entries } = node.map.table.scan("base", shard, facts.incarnation, null, 100_000);
+        const { shard, metadata } = replica;
+        const { entries } = node.map.table.scan("base", shard, metadata.incarnation, null, 100_000);
         for (const entry of entries) {
           for (const extent of entry.value.extents) yield { ...entry, ...extent, replica };
         }

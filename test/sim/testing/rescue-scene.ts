@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { type ShardRecord, shardOf } from "../../../brick/cluster/cluster-state.ts";
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { grainsToRunEnd } from "../../../brick/rescue/stopped-volume.ts";
 import { type BrickNumber, MiB, sectorBytes, sectorsPerGrain } from "../../../brick/sizes.ts";
 import { type Freshness, StoppedBricks } from "../../../tools/endisk/rescue/stopped-bricks.ts";
-import { Client } from "../client.ts";
-import { Histories } from "../histories.ts";
+import { Client } from "../engine/client.ts";
+import { Histories } from "../engine/histories.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import { stoppedFiles } from "./stopped-files.ts";
 

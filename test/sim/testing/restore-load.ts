@@ -1,4 +1,4 @@
-import type { Prng } from "../../../brick/host/prng.ts";
+import type { Prng } from "../../../brick/platform/prng.ts";
 import {
   type BrickNumber,
   grainBytes,
@@ -7,7 +7,7 @@ import {
 } from "../../../brick/sizes.ts";
 import type { VolumeDone, VolumeRead } from "../../../brick/volume/volume.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
-import { choosePortal, keepDoing, patiently, pause, type Scene } from "../scene.ts";
+import { choosePortal, keepDoing, patiently, pause, type Scene } from "../engine/scene.ts";
 import { apiAt } from "./sim-api.ts";
 
 const hosts = 4;

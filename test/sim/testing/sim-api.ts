@@ -1,5 +1,5 @@
-import { pauseFor } from "../../../brick/host/pause.ts";
-import { Prng } from "../../../brick/host/prng.ts";
+import { pauseFor } from "../../../brick/platform/pause.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { Admin, type Requester } from "../../../control/api/admin/admin.ts";
 import { Attempts } from "../../../control/api/admin/attempts.ts";
 import { ClusterWatch } from "../../../control/api/admin/cluster-watch.ts";
@@ -32,7 +32,7 @@ const prngs = new WeakMap<BrickNode, Prng>();
 
 /** The API of a simulated brick: real routes, checks and JSON, without HTTP. */
 export function apiAt(node: BrickNode, options: SimApiOptions = {}): Api {
-  const seed = 1000 * Math.floor(node.host.clock.nowMs()) + node.number;
+  const seed = 1000 * Math.floor(node.platform.clock.nowMs()) + node.number;
   if (!prngs.has(node)) prngs.set(node, new Prng(seed % 2 ** 31));
   const { prng = prngs.get(node)!, requester = anyAdmin, deliver = async () => null } = options;
   const watch = new ClusterWatch(node);
@@ -59,7 +59,7 @@ export async function resultOf(
   node: BrickNode,
   started: Promise<AdminReply<Job>>,
 ): Promise<AdminReply<NonNullable<Job["result"]>>> {
-  for (let reply = await started; ; await pauseFor(node.host.clock, 100)) {
+  for (let reply = await started; ; await pauseFor(node.platform.clock, 100)) {
     if (!reply.ok) return reply;
     const { id, result, error } = reply.value;
     if (error !== undefined) return { ok: false, fault: error };

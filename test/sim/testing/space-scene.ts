@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
-import { Ballast, blockBytes } from "../ballast.ts";
+import { Ballast, blockBytes } from "../engine/ballast.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import { must } from "./status-scene.ts";

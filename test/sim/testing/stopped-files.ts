@@ -1,8 +1,8 @@
-import { DiskError } from "../../../brick/host/host.ts";
-import { Prng } from "../../../brick/host/prng.ts";
+import { DiskError } from "../../../brick/platform/platform.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import type { StoppedFiles } from "../../../brick/rescue/stopped-disk.ts";
-import type { SimDiskStore } from "../host/sim-disk.ts";
-import { openSimKv, SimKvStore } from "../host/sim-kv.ts";
+import type { SimDiskStore } from "../platform/sim-disk.ts";
+import { openSimKv, SimKvStore } from "../platform/sim-kv.ts";
 
 /** The files of a stopped simulated machine. Paths that begin with `lost` appear to be missing. */
 export function stoppedFiles(disk: SimDiskStore, lost: string | null = null): StoppedFiles {

@@ -1,7 +1,7 @@
 import { StoreError } from "../../../brick/backup/store/backup-store.ts";
-import type { Host } from "../../../brick/host/host.ts";
-import { pauseFor } from "../../../brick/host/pause.ts";
-import type { Prng } from "../../../brick/host/prng.ts";
+import { pauseFor } from "../../../brick/platform/pause.ts";
+import type { Platform } from "../../../brick/platform/platform.ts";
+import type { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import type { BackupSource } from "../../../brick/volume/restore/volume-restore.ts";
 
@@ -33,9 +33,9 @@ export class TestBackup {
   /**
    * Opens the backup on a brick's clock, so that a crash of the brick cancels its pending reads.
    */
-  readonly openAt = (host: Host): BackupSource => {
+  readonly openAt = (platform: Platform): BackupSource => {
     const answer = async (ms: number) => {
-      await pauseFor(host.clock, ms);
+      await pauseFor(platform.clock, ms);
       if (this.isAway) throw new StoreError("unreachable", "the repository does not answer");
     };
     const read = async (firstGrain: number, count: number) => {

@@ -1,4 +1,4 @@
-import { credentialIdOf } from "../../../control/state/credential-commands.ts";
+import { credentialIdOf } from "../../../control/state/hosts/credential-commands.ts";
 import { change, type Verb } from "./verb.ts";
 import type { VerbScene } from "./verb-scene.ts";
 

@@ -4,7 +4,7 @@ import {
   memoryIdentity,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
-import { pause } from "../scene.ts";
+import { pause } from "../engine/scene.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { change, type Verb } from "./verb.ts";
 import type { VerbScene } from "./verb-scene.ts";

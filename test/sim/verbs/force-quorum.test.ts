@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { ExpelledError } from "../../../control/membership/expulsion.ts";
-import { copyDisk, isKnownToBeOld } from "../older-copies.ts";
+import { copyDisk, isKnownToBeOld } from "../engine/older-copies.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { call, eventTexts, must, problemsAt, untilProblems } from "../testing/status-scene.ts";

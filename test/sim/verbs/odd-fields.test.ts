@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { oddText } from "../testing/odd-text.ts";
 import { exampleSites, examplesOf, independentRoutes } from "./every-verb.ts";
 import { beginOperating } from "./operator.ts";

@@ -3,8 +3,8 @@ import {
   MemoryRepositories,
   MemoryWorker,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
-import { pauseFor } from "../../../brick/host/pause.ts";
-import { Prng } from "../../../brick/host/prng.ts";
+import { pauseFor } from "../../../brick/platform/pause.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
 import { secretHash } from "../../../control/api/accounts/secrets.ts";
 import type { Requester } from "../../../control/api/admin/admin.ts";
@@ -15,9 +15,9 @@ import { type Job, job } from "../../../control/api/resources/cluster-resources.
 import { serveActivity } from "../../../control/node/activity.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { TrafficMeter } from "../../../control/node/traffic.ts";
-import { type EventOwner, SimClock } from "../host/sim-clock.ts";
-import { SimSiteNetwork } from "../host/sim-site-network.ts";
-import { pause } from "../scene.ts";
+import { pause } from "../engine/scene.ts";
+import { type EventOwner, SimClock } from "../platform/sim-clock.ts";
+import { SimSiteNetwork } from "../platform/sim-site-network.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { apiAt, resultOf } from "../testing/sim-api.ts";
 
@@ -79,7 +79,7 @@ export class Operator {
   }
 
   wallMs(): number {
-    return Math.floor(this.#node.host.clock.wallMs());
+    return Math.floor(this.#node.platform.clock.wallMs());
   }
 
   name(): string {
@@ -225,7 +225,7 @@ export class Operator {
   }
 
   async #until(holds: () => boolean): Promise<void> {
-    while (!holds()) await pauseFor(this.#node.host.clock, 50);
+    while (!holds()) await pauseFor(this.#node.platform.clock, 50);
   }
 }
 

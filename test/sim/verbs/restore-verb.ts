@@ -1,4 +1,4 @@
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { refusalOf } from "../../../control/api/admin/refusal.ts";
 import { backupRecord, TestBackup } from "../testing/test-backup.ts";

@@ -1,8 +1,8 @@
-import { isRotating, secretOf } from "../../../brick/cluster/secret-record.ts";
+import { isRotating, secretOf } from "../../../brick/cluster/records/secret-record.ts";
 import { secretIdOf } from "../../../brick/crypt/cluster-secrets.ts";
 import { openCertificateKey, openSecret, secretFor } from "../../../control/api/secret-seal.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
-import { firstSecret } from "../secret-files.ts";
+import { firstSecret } from "../engine/secret-files.ts";
 import type { Effect, Verb } from "./verb.ts";
 import type { VerbScene } from "./verb-scene.ts";
 

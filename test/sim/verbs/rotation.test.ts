@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
-import { isRotating, secretOf } from "../../../brick/cluster/secret-record.ts";
+import { isRotating, secretOf } from "../../../brick/cluster/records/secret-record.ts";
 import { secretIdOf } from "../../../brick/crypt/cluster-secrets.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
-import { resealedMax } from "../../../control/state/secret-commands.ts";
-import { firstSecret } from "../secret-files.ts";
+import { resealedMax } from "../../../control/state/bricks/secret-commands.ts";
+import { firstSecret } from "../engine/secret-files.ts";
 import { addSealedSecrets, countOpened, rotationEffect } from "./rotation-verb.ts";
 import { VerbScene } from "./verb-scene.ts";
 

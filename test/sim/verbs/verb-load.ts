@@ -1,6 +1,6 @@
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, grainBytes, KiB, sectorBytes } from "../../../brick/sizes.ts";
-import { patienceMs, patiently } from "../scene.ts";
+import { patienceMs, patiently } from "../engine/scene.ts";
 import { type SimCluster, volumeName } from "../sim-cluster.ts";
 
 const writeEveryMs = 200;

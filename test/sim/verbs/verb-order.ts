@@ -7,8 +7,8 @@ import {
 import { liveKeys } from "../../../brick/crypt/key-domains.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { votersWanted } from "../../../control/planning/voters.ts";
-import { replicasNow } from "../../../control/state/shard-commands.ts";
-import { shortOfCopies } from "../copies.ts";
+import { replicasNow } from "../../../control/state/shards/shard-commands.ts";
+import { shortOfCopies } from "../engine/copies.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 
 /**

@@ -1,11 +1,11 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
-import { Prng } from "../../../brick/host/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
 import { isHealthy } from "../../../control/health/problems.ts";
-import { BrickStopped } from "../host/sim-clock.ts";
-import { patiently } from "../scene.ts";
+import { patiently } from "../engine/scene.ts";
+import { BrickStopped } from "../platform/sim-clock.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import { apiAt } from "../testing/sim-api.ts";
 import { VerbLoad } from "./verb-load.ts";

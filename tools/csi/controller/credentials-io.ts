@@ -3,7 +3,7 @@ import { z } from "zod";
 import { type TokenCredentials, tokenClient } from "../../../control/api/client/token-client-io.ts";
 import { address } from "../../../control/state/values.ts";
 import { apiPortDefault, withDefaultPort } from "../../endisk/command-line/options.ts";
-import { textAt } from "../../endisk/system/optional-files-io.ts";
+import { textAt } from "../../linux/optional-files-io.ts";
 import { CsiError } from "../csi-error.ts";
 import { type Cluster, clusterOver } from "./cluster.ts";
 

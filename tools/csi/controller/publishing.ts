@@ -1,6 +1,6 @@
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
-import { choosePortals } from "../../endisk/attach/choose-portals.ts";
+import { choosePortals } from "../../linux/attach/choose-portals.ts";
 import { CsiError, quoted, required } from "../csi-error.ts";
 import {
   chapSecretOf,

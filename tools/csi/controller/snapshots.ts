@@ -1,5 +1,5 @@
 import type { Snapshot } from "../../../control/api/resources/snapshot-resources.ts";
-import { snapshotVolumesMax } from "../../../control/state/snapshot-schema.ts";
+import { snapshotVolumesMax } from "../../../control/state/snapshots/snapshot-schema.ts";
 import { CsiError, quoted, required } from "../csi-error.ts";
 import { hashOf } from "../request-hash.ts";
 import type { ControllerRequest, GroupRequest } from "../specification.ts";

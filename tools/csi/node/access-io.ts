@@ -2,10 +2,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import type { AttachGrant } from "../../../control/api/attach-protocol.ts";
 import { showGrant } from "../../../control/api/client/attach-client-io.ts";
-import { isLoopback } from "../../../control/state/access.ts";
-import { choosePortals } from "../../endisk/attach/choose-portals.ts";
-import { addressesOfThisMachine } from "../../endisk/attach/host-machine-io.ts";
-import { sessionsOf } from "../../endisk/attach/iscsi-sessions-io.ts";
+import { isLoopback } from "../../../control/state/hosts/access.ts";
+import { choosePortals } from "../../linux/attach/choose-portals.ts";
+import { addressesOfThisMachine } from "../../linux/attach/host-machine-io.ts";
+import { sessionsOf } from "../../linux/attach/iscsi-sessions-io.ts";
 import type { NodeDeps, VolumeRecord } from "./node-state-io.ts";
 
 /**

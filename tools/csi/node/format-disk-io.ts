@@ -1,5 +1,5 @@
 import { MiB, sectorBytes } from "../../../brick/sizes.ts";
-import { outputOf, type RunProgram } from "../../endisk/system/run-program-io.ts";
+import { outputOf, type RunProgram } from "../../linux/run-program-io.ts";
 import { CsiError } from "../csi-error.ts";
 import { formatBytesMin } from "../volume-use.ts";
 import { slowWork } from "./mounts-io.ts";

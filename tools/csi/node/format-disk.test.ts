@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { RunProgram } from "../../endisk/system/run-program-io.ts";
+import type { RunProgram } from "../../linux/run-program-io.ts";
 import { ensureFileSystem } from "./format-disk-io.ts";
 
 /** The decisions of formatting. test/kubernetes/node-*.test.ts have the real programs and disks. */

@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 import { realpath } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { textAt } from "../../endisk/attach/host-machine-io.ts";
-import { findMap } from "../../endisk/attach/multipath-map-io.ts";
+import { textAt } from "../../linux/attach/host-machine-io.ts";
+import { findMap } from "../../linux/attach/multipath-map-io.ts";
 import { CsiError } from "../csi-error.ts";
 import type { NodeDeps, VolumeRecord } from "./node-state-io.ts";
 import { findReadOnlyView } from "./read-only-view-io.ts";

@@ -3,10 +3,10 @@ import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { attachGrant } from "../../../control/api/attach-protocol.ts";
-import { type HostMachine, removeDraft, replaceFile } from "../../endisk/attach/host-machine-io.ts";
-import { CommandError, exitCode } from "../../endisk/command-line/exit-codes.ts";
-import { namesAt } from "../../endisk/system/optional-files-io.ts";
-import { type RunProgram, runProgram } from "../../endisk/system/run-program-io.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
+import { type HostMachine, removeDraft, replaceFile } from "../../linux/attach/host-machine-io.ts";
+import { namesAt } from "../../linux/optional-files-io.ts";
+import { type RunProgram, runProgram } from "../../linux/run-program-io.ts";
 import { type NodeIdentity, newPrivateKey, publicKeyOf } from "../publication.ts";
 
 /**

@@ -1,5 +1,5 @@
 import { lstat, rmdir, unlink, writeFile } from "node:fs/promises";
-import { findMap } from "../../endisk/attach/multipath-map-io.ts";
+import { findMap } from "../../linux/attach/multipath-map-io.ts";
 import { CsiError } from "../csi-error.ts";
 import { hashOf } from "../request-hash.ts";
 import { liveTargets, mount, ownMountAt, requireNoMountAt, unmount } from "./mounts-io.ts";

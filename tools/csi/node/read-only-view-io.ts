@@ -3,9 +3,9 @@ import {
   namesAt,
   sizeBytesOf,
   textAt,
-} from "../../endisk/attach/host-machine-io.ts";
-import type { MultipathMap } from "../../endisk/attach/multipath-map-io.ts";
-import { outputOf } from "../../endisk/system/run-program-io.ts";
+} from "../../linux/attach/host-machine-io.ts";
+import type { MultipathMap } from "../../linux/attach/multipath-map-io.ts";
+import { outputOf } from "../../linux/run-program-io.ts";
 
 /**
  * A read-only mount of a device node does not stop writes to the device, and another pod may need

@@ -4,16 +4,16 @@ import {
   disconnectDisk,
   growDisk,
   requireHostTools,
-} from "../../endisk/attach/connect-disk-io.ts";
-import { sizeBytesOf, textAt } from "../../endisk/attach/host-machine-io.ts";
-import { diskOf, sessionsOf } from "../../endisk/attach/iscsi-sessions-io.ts";
+} from "../../linux/attach/connect-disk-io.ts";
+import { sizeBytesOf, textAt } from "../../linux/attach/host-machine-io.ts";
+import { diskOf, sessionsOf } from "../../linux/attach/iscsi-sessions-io.ts";
 import {
   findMap,
   type MultipathMap,
   setQueueing,
   userOfMap,
-} from "../../endisk/attach/multipath-map-io.ts";
-import { outputOf } from "../../endisk/system/run-program-io.ts";
+} from "../../linux/attach/multipath-map-io.ts";
+import { outputOf } from "../../linux/run-program-io.ts";
 import { CsiError } from "../csi-error.ts";
 import { chapSecretOf, hostNameOf, type Publication } from "../publication.ts";
 import { hashOf } from "../request-hash.ts";

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { growDisk, liveSessions } from "../../endisk/attach/connect-disk-io.ts";
-import { sizeBytesOf } from "../../endisk/attach/host-machine-io.ts";
-import { diskOf } from "../../endisk/attach/iscsi-sessions-io.ts";
-import { findMap } from "../../endisk/attach/multipath-map-io.ts";
+import { growDisk, liveSessions } from "../../linux/attach/connect-disk-io.ts";
+import { sizeBytesOf } from "../../linux/attach/host-machine-io.ts";
+import { diskOf } from "../../linux/attach/iscsi-sessions-io.ts";
+import { findMap } from "../../linux/attach/multipath-map-io.ts";
 import { CsiError, quoted } from "../csi-error.ts";
 import type { ReplyOf, Sent } from "../protobuf.ts";
 import type { nodeService } from "../specification.ts";

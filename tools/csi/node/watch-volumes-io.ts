@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { connectDisk, liveSessions } from "../../endisk/attach/connect-disk-io.ts";
-import { diskOf, sessionsOf } from "../../endisk/attach/iscsi-sessions-io.ts";
+import { connectDisk, liveSessions } from "../../linux/attach/connect-disk-io.ts";
+import { diskOf, sessionsOf } from "../../linux/attach/iscsi-sessions-io.ts";
 import { type Access, accessOf } from "./access-io.ts";
 import { liveTargets } from "./mounts-io.ts";
 import {

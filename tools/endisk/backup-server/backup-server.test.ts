@@ -12,7 +12,7 @@ import { S3Client } from "../../../brick/backup/store/s3-client-io.ts";
 import { S3Store } from "../../../brick/backup/store/s3-store.ts";
 import { startProxy } from "../../../brick/backup/store/testing/proxy-rig.ts";
 import { GiB } from "../../../brick/sizes.ts";
-import { freePort } from "../../harness/free-port-io.ts";
+import { freePort } from "../../../test/harness/free-port-io.ts";
 import { handOverAccessToken } from "./server-identity-io.ts";
 import { type OpenedServer, openBackupServer } from "./server-process-io.ts";
 

@@ -11,9 +11,9 @@ import { rejectsWith } from "../../../brick/backup/store/testing/store-suite.ts"
 import { MemoryVolume } from "../../../brick/backup/testing/backup-scene.ts";
 import { memoryKv } from "../../../brick/backup/testing/memory-kv.ts";
 import { LocalWorker } from "../../../brick/backup/worker/local-worker.ts";
-import { realClock } from "../../../brick/machine/host-io.ts";
+import { realClock } from "../../../brick/platform/linux/platform-io.ts";
 import { GiB, MiB } from "../../../brick/sizes.ts";
-import { freePort } from "../../harness/free-port-io.ts";
+import { freePort } from "../../../test/harness/free-port-io.ts";
 import { restoreToFile } from "../client/restore-file-io.ts";
 import { openBackupServer } from "./server-process-io.ts";
 

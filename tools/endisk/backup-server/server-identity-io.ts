@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { z } from "zod";
 import { readPrivateFile, writePrivateFile } from "../../../control/api/api-secret-io.ts";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
+import { syncFolder } from "../../linux/sync-folder-io.ts";
 import { schemaFault } from "../command-line/failure.ts";
-import { syncFolder } from "../data-folder/sync-folder-io.ts";
 
 /**
  * A backup server's persistent identity: its name, its client's credentials and its certificate.

@@ -1,10 +1,10 @@
 import fs from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { z } from "zod";
+import { syncFolder } from "../../linux/sync-folder-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import type { BrickIdentity } from "../data-folder/brick-identity-io.ts";
 import { stateFolder } from "../data-folder/known-clusters-io.ts";
-import { syncFolder } from "../data-folder/sync-folder-io.ts";
 
 /**
  * An empty folder may be a new disk, or the mount point of a disk that is missing. Only something

@@ -2,8 +2,8 @@ import type { AdminReply } from "../../../control/api/api.ts";
 import { readSecret } from "../../../control/api/api-secret-io.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import type { BrickOptions } from "../command-line/brick-options.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import type { Secret } from "./kubernetes-api-io.ts";
 
 /** The Kubernetes Secret by which new bricks find their cluster. */

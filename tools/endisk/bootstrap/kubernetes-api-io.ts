@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import { MiB } from "../../../brick/sizes.ts";
 import { readBody } from "../../../control/api/read-body-io.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 
 /** The few calls that a brick makes to Kubernetes' API server, as its pod's service account. */

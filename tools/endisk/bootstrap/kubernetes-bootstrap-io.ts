@@ -6,8 +6,9 @@ import { printable } from "../../../brick/printable.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { parseJoinToken } from "../../../control/api/join-token.ts";
 import { listText } from "../../../control/state/counted-text.ts";
+import { exitCode } from "../../exit-codes.ts";
+import { syncFolder } from "../../linux/sync-folder-io.ts";
 import type { BrickOptions } from "../command-line/brick-options.ts";
-import { exitCode } from "../command-line/exit-codes.ts";
 import { failureOf } from "../command-line/failure.ts";
 import { advertisedAddresses } from "../data-folder/advertised-addresses.ts";
 import {
@@ -17,7 +18,6 @@ import {
 } from "../data-folder/brick-identity-io.ts";
 import { namesIn } from "../data-folder/index-link-io.ts";
 import { stateFolder } from "../data-folder/known-clusters-io.ts";
-import { syncFolder } from "../data-folder/sync-folder-io.ts";
 import { storeFolderName } from "../server/start-space-io.ts";
 import { requireEmpty } from "../setup/folders-io.ts";
 import { makeBrick, recordBrick } from "./bootstrap-io.ts";

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { own } from "../../../brick/cluster/accounts.ts";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { own } from "../../../brick/cluster/records/accounts.ts";
 import { printable } from "../../../brick/printable.ts";
 import { certificateView } from "../../../control/api/accounts/certificates.ts";
 import { secretHash } from "../../../control/api/accounts/secrets.ts";

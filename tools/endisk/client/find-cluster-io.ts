@@ -1,11 +1,11 @@
 import { lstatSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { readSecret } from "../../../control/api/api-secret-io.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
+import { installedBricks, missingBrickText } from "../../linux/installed-bricks-io.ts";
 import { addressHere, addressSchema, parseOption } from "../command-line/options.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { rememberedFolder } from "../data-folder/known-clusters-io.ts";
-import { installedBricks, missingBrickText } from "../system/installed-bricks-io.ts";
 
 /**
  * How a command finds its cluster. Addresses come from --api, else from the folder given as --data,

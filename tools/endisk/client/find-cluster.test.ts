@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, afterEach, test } from "node:test";
 import { makeSecret, writeSecret } from "../../../control/api/api-secret-io.ts";
-import { type UpCommandOptions, upPlan } from "../commands/up-plan.ts";
+import { type UpCommandOptions, upPlan } from "../commands/bricks/up-plan.ts";
 import { writeIdentity } from "../data-folder/brick-identity-io.ts";
 import { rememberCluster } from "../data-folder/known-clusters-io.ts";
 import { pidFileIn, takePidFile } from "../server/pid-file-io.ts";

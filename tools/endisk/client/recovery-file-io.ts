@@ -2,7 +2,7 @@ import { closeSync, fsyncSync, openSync, unlinkSync, writeSync } from "node:fs";
 import { parseRecoveryFile, recoveryKeyIn } from "../../../brick/backup/recovery-file.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
 import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 

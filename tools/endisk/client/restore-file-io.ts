@@ -15,9 +15,9 @@ import {
 } from "../../../brick/backup/restore.ts";
 import { openStore } from "../../../brick/backup/store/open-store-io.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
-import { nextDataIn } from "../../../brick/machine/c-library-io.ts";
+import { nextDataIn } from "../../../brick/platform/linux/c-library-io.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import { failureOf } from "../command-line/failure.ts";
 import { UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";

@@ -1,7 +1,7 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import type { JoinToken } from "../../../control/api/join-token.ts";
-import { isLoopback } from "../../../control/state/access.ts";
+import { isLoopback } from "../../../control/state/hosts/access.ts";
 import type { ReverseProxy } from "./proxy-options.ts";
 import type { SitePort } from "./site-options.ts";
 

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { z } from "zod";
-import { exitCode } from "./exit-codes.ts";
+import { exitCode } from "../../exit-codes.ts";
 import { failureOf } from "./failure.ts";
 
 /** Returns the system error from trying to listen at this address. */

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { SecretFileError } from "../../../control/api/api-secret-io.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import { BrickStartError } from "./brick-options.ts";
-import { CommandError, exitCode } from "./exit-codes.ts";
 import { UsageError } from "./options.ts";
 
 /** The one line and the exit code with which a failed command ends. */

@@ -15,7 +15,7 @@ import {
   readAddress,
 } from "../../../brick/rpc/address.ts";
 import { GiB, KiB, MiB, TiB, volumeBytesMax, volumeBytesStep } from "../../../brick/sizes.ts";
-import { lunMax } from "../../../control/state/access-schema.ts";
+import { lunMax } from "../../../control/state/hosts/access-schema.ts";
 import {
   address,
   bandwidthLimit,

@@ -3,9 +3,9 @@ import {
   type KeepRule,
   type SchedulePeriod,
   schedulePeriods,
-} from "../../../brick/cluster/keep-rule.ts";
+} from "../../../brick/cluster/records/keep-rule.ts";
 import { readTime, wallTime } from "../../../control/api/read-time.ts";
-import { keepRule } from "../../../control/state/snapshot-schema.ts";
+import { keepRule } from "../../../control/state/snapshots/snapshot-schema.ts";
 
 /** Times, durations and schedules on the command line. */
 

@@ -8,9 +8,9 @@ import type {
   RouteName,
 } from "../../../control/api/client/api-call.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
+import { CommandError, exitCode, exitOfFault } from "../../exit-codes.ts";
 import { type ClusterOptions, dataFolderDefault, findCluster } from "../client/find-cluster-io.ts";
 import { startingBricks } from "../client/starting-bricks-io.ts";
-import { CommandError, exitCode, exitOfFault } from "../command-line/exit-codes.ts";
 import { clusterOptionsHeading } from "../command-line/help.ts";
 
 /** Shared by all commands that talk to a running cluster. */

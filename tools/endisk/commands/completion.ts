@@ -1,9 +1,9 @@
 import type { Command } from "commander";
 import { z } from "zod";
-import { roles } from "../../../brick/cluster/accounts.ts";
-import { chapAlgorithms } from "../../../brick/cluster/initiator-records.ts";
-import { mailTlsModes } from "../../../brick/cluster/receivers.ts";
-import { rebalanceModes } from "../../../brick/cluster/settings.ts";
+import { roles } from "../../../brick/cluster/records/accounts.ts";
+import { chapAlgorithms } from "../../../brick/cluster/records/initiator-records.ts";
+import { mailTlsModes } from "../../../brick/cluster/records/receivers.ts";
+import { rebalanceModes } from "../../../brick/cluster/records/settings.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";

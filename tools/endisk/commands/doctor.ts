@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { exitCode } from "../command-line/exit-codes.ts";
+import { exitCode } from "../../exit-codes.ts";
 import { withExamples } from "../command-line/help.ts";
 import { verdictText } from "../doctor/findings.ts";
 import { print } from "./admin.ts";

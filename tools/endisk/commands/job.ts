@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { Job } from "../../../control/api/resources/cluster-resources.ts";
 import { clientId } from "../../../control/state/values.ts";
-import { CommandError, exitCode, exitOfFault } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode, exitOfFault } from "../../exit-codes.ts";
 import { parseOption } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import {
@@ -14,7 +14,7 @@ import {
   print,
   withClusterOptions,
 } from "./admin.ts";
-import { backupsText } from "./backup-text.ts";
+import { backupsText } from "./backups/backup-text.ts";
 import { jobProgressText } from "./status.ts";
 import { noteOnInterrupt, pollEveryMs } from "./wait-for-job.ts";
 

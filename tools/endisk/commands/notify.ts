@@ -8,9 +8,9 @@ import {
   mailAddress,
   mailFields,
   receiverName,
-} from "../../../control/state/receiver-commands.ts";
+} from "../../../control/state/receivers/receiver-commands.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import { readSecretLine } from "../client/store-secrets-io.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { withExamples } from "../command-line/help.ts";
 import {
   parseOption,

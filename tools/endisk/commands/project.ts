@@ -19,7 +19,7 @@ import {
 } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
-import { type LimitOptions, limitsIn, withLimitOptions } from "./volume-limit.ts";
+import { type LimitOptions, limitsIn, withLimitOptions } from "./volumes/volume-limit.ts";
 
 type SettingOptions = AdminOptions &
   LimitOptions & {

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { parseAddress } from "../../../brick/rpc/address.ts";
-import { isLoopback } from "../../../control/state/access.ts";
+import { isLoopback } from "../../../control/state/hosts/access.ts";
 import { dataFolderDefault } from "../client/find-cluster-io.ts";
 import { addressSchema, parseOption, UsageError } from "../command-line/options.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Brick } from "../../../control/api/resources/cluster-resources.ts";
 import { levelText, reclaimableLine } from "./status.ts";
-import { deletionText } from "./volume.ts";
+import { deletionText } from "./volumes/volume.ts";
 
 const brick = (number: number, level: number) => ({ number, level: level || undefined }) as Brick;
 

@@ -12,7 +12,7 @@ import type {
 } from "../../../control/api/resources/cluster-resources.ts";
 import { isHealthy } from "../../../control/health/problems.ts";
 import { counted } from "../../../control/state/counted-text.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import { healthText, timeText } from "../command-line/health-text.ts";
 import { UsageError } from "../command-line/options.ts";
 import { showAgain } from "../command-line/screen-io.ts";

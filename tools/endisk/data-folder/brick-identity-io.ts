@@ -27,6 +27,7 @@ import {
 } from "../../../control/api/api-secret-io.ts";
 import { joinCluster } from "../../../control/api/client/join-client-io.ts";
 import { type JoinToken, parseJoinToken } from "../../../control/api/join-token.ts";
+import { syncFolder } from "../../linux/sync-folder-io.ts";
 import { type BrickOptions, BrickStartError } from "../command-line/brick-options.ts";
 import { schemaFault } from "../command-line/failure.ts";
 import { addressHere, addressSchema, brickCapacityMin } from "../command-line/options.ts";
@@ -34,7 +35,6 @@ import { addressFault, advertisedAddresses, type BrickAddresses } from "./advert
 import { requireFree } from "./free-address-io.ts";
 import { beginJoining, endJoining, giveSpace } from "./joining-io.ts";
 import { rememberCluster } from "./known-clusters-io.ts";
-import { syncFolder } from "./sync-folder-io.ts";
 
 /**
  * A brick must come back from a restart as the same member of the same cluster. This file, beside

@@ -13,7 +13,7 @@ import {
 } from "../../../control/api/api-secret-io.ts";
 import { type Joining as JoinServer, startApiServer } from "../../../control/api/api-server-io.ts";
 import { joinTokenText, tokenHash, tokenSecret } from "../../../control/api/join-token.ts";
-import { freePort } from "../../harness/free-port-io.ts";
+import { freePort } from "../../../test/harness/free-port-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import {
   type BrickIdentity,

@@ -1,7 +1,8 @@
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { lockFile } from "../../../brick/machine/c-library-io.ts";
+import { lockFile } from "../../../brick/platform/linux/c-library-io.ts";
+import { syncFolder } from "../../linux/sync-folder-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import {
   type IndexLink,
@@ -13,7 +14,6 @@ import {
   readIndexLink,
   writeIndexLink,
 } from "./index-link-io.ts";
-import { syncFolder } from "./sync-folder-io.ts";
 
 /**
  * Finds, moves and locks a brick's index before its store opens. `--index DIR` is needed only once:

@@ -1,8 +1,8 @@
 import fs from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { syncFolder } from "../../linux/sync-folder-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
-import { syncFolder } from "./sync-folder-io.ts";
 
 /**
  * An index on another disk than its log can be unmounted, swapped or restored alone. So the store

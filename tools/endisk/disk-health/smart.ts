@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { printable } from "../../../brick/printable.ts";
 import { type DiskReport, diskTextMax } from "../../../control/node/disk-report.ts";
-import { exitNotInstalled, type ProgramResult } from "../system/run-program-io.ts";
+import { exitNotInstalled, type ProgramResult } from "../../linux/run-program-io.ts";
 
 /**
  * Reads the JSON of smartctl 7. Its exit code is no verdict: it is also set for old log entries,

@@ -1,6 +1,6 @@
 import { parseAddress } from "../../../brick/rpc/address.ts";
+import { unitOf } from "../../linux/brick-units.ts";
 import { shellWord } from "../runtime/program-path-io.ts";
-import { unitOf } from "../system/brick-units.ts";
 import { error, type Finding, ok, warning } from "./findings.ts";
 
 /** Judges whether the bricks of this machine run, and whether they reach the others. */

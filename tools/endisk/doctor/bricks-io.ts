@@ -3,13 +3,13 @@ import { resolve } from "node:path";
 import { parseAddress, withHostFor } from "../../../brick/rpc/address.ts";
 import { probePort } from "../../../control/api/blocked-ports-io.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
+import { installedBricks } from "../../linux/installed-bricks-io.ts";
+import { runProgram } from "../../linux/run-program-io.ts";
 import { findCluster } from "../client/find-cluster-io.ts";
 import { failureOf } from "../command-line/failure.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { shellWord } from "../runtime/program-path-io.ts";
 import { pidFileHolder, pidFileIn } from "../server/pid-file-io.ts";
-import { installedBricks } from "../system/installed-bricks-io.ts";
-import { runProgram } from "../system/run-program-io.ts";
 import { judgeBrick, judgePeer, type PeerFacts } from "./brick-checks.ts";
 import { error, type Finding } from "./findings.ts";
 

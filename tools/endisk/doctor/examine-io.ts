@@ -1,6 +1,6 @@
 import { join } from "node:path";
+import { installedBricks } from "../../linux/installed-bricks-io.ts";
 import { brickNumbersUnder, bricksUnder, dataFolderDefault } from "../client/find-cluster-io.ts";
-import { installedBricks } from "../system/installed-bricks-io.ts";
 import { examineBricks } from "./bricks-io.ts";
 import type { Finding } from "./findings.ts";
 import { examineHost, isHost } from "./host-io.ts";

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
-import { namesAt, textAt } from "../system/optional-files-io.ts";
+import { namesAt, textAt } from "../../linux/optional-files-io.ts";
 import type { FolderFacts } from "./machine-checks.ts";
 import { type Mount, mountOf, mountsIn } from "./mounts.ts";
 

@@ -1,11 +1,11 @@
 import { existsSync } from "node:fs";
 import { probePort } from "../../../control/api/blocked-ports-io.ts";
-import { attachmentsFolder, readAttachment } from "../attach/attachments-io.ts";
-import { sessionsOf } from "../attach/iscsi-sessions-io.ts";
-import { findMap } from "../attach/multipath-map-io.ts";
+import { attachmentsFolder, readAttachment } from "../../linux/attach/attachments-io.ts";
+import { sessionsOf } from "../../linux/attach/iscsi-sessions-io.ts";
+import { findMap } from "../../linux/attach/multipath-map-io.ts";
+import { namesAt, textAt } from "../../linux/optional-files-io.ts";
+import { exitNotInstalled, runProgram } from "../../linux/run-program-io.ts";
 import { failureOf } from "../command-line/failure.ts";
-import { namesAt, textAt } from "../system/optional-files-io.ts";
-import { exitNotInstalled, runProgram } from "../system/run-program-io.ts";
 import { error, type Finding } from "./findings.ts";
 import { judgeHost, type VolumeFacts } from "./host-checks.ts";
 

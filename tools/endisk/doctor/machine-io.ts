@@ -1,10 +1,10 @@
 import { totalmem } from "node:os";
 import { join } from "node:path";
+import { namesAt, textAt } from "../../linux/optional-files-io.ts";
+import { runProgram } from "../../linux/run-program-io.ts";
 import { openFilesMax } from "../runtime/open-files-io.ts";
 import { lackOf } from "../server/machine-needs.ts";
 import { thisMachine } from "../server/machine-needs-io.ts";
-import { namesAt, textAt } from "../system/optional-files-io.ts";
-import { runProgram } from "../system/run-program-io.ts";
 import type { Finding } from "./findings.ts";
 import { folderFacts, realPathOf } from "./folder-io.ts";
 import { hugePagesPath, judgeMachine } from "./machine-checks.ts";
@@ -38,7 +38,7 @@ export async function examineMachine(folders: readonly string[]): Promise<Findin
 
 async function libraryFault(): Promise<string | null> {
   try {
-    await import("../../../brick/machine/host-io.ts");
+    await import("../../../brick/platform/linux/platform-io.ts");
     return null;
   } catch (error) {
     return (error as Error).message.split("\n")[0]!;

@@ -1,9 +1,9 @@
 import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
+import { CommandError, exitCode } from "../../exit-codes.ts";
+import { outputOf, runProgram } from "../../linux/run-program-io.ts";
 import type { ClusterOptions } from "../client/find-cluster-io.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
-import { outputOf, runProgram } from "../system/run-program-io.ts";
 import { withoutSecrets } from "./redaction.ts";
 import { type Collect, collectCluster, collectMachine } from "./sources-io.ts";
 

@@ -3,11 +3,11 @@ import { buildVersion } from "../../../brick/build-version-io.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { sendWithSecret } from "../../../control/api/client/http-client-io.ts";
+import { outputOf, runProgram } from "../../linux/run-program-io.ts";
 import { type ClusterOptions, findCluster } from "../client/find-cluster-io.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { examine, foldersToExamine } from "../doctor/examine-io.ts";
 import { verdictText } from "../doctor/findings.ts";
-import { outputOf, runProgram } from "../system/run-program-io.ts";
 
 /** Everything that a report contains is listed here. redaction.ts says what must stay out. */
 

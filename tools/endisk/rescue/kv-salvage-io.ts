@@ -1,7 +1,7 @@
 import fs from "node:fs";
 import path from "node:path";
 import { createXXHash3 } from "hash-wasm";
-import type { Kv, KvChange } from "../../../brick/host/host.ts";
+import type { Kv, KvChange } from "../../../brick/platform/platform.ts";
 import { isIn, type KeyRange } from "../../../brick/rescue/key-range.ts";
 import type { SalvagedKv } from "../../../brick/rescue/stopped-disk.ts";
 import { KiB } from "../../../brick/sizes.ts";

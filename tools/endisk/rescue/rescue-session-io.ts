@@ -7,7 +7,7 @@ import { segmentPath } from "../../../brick/log/segment-files.ts";
 import { StoppedStore } from "../../../brick/rescue/stopped-store.ts";
 import type { StoppedVolume } from "../../../brick/rescue/stopped-volume.ts";
 import { bricksText } from "../../../control/state/counted-text.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 import { openFolders, type RescueFolder } from "./folders-io.ts";
 import type { FolderSummary, TimeRange } from "./rescue-text.ts";

@@ -4,7 +4,7 @@ import { progressOf, progressText } from "../../../brick/metrics/progress.ts";
 import type { StoppedVolume } from "../../../brick/rescue/stopped-volume.ts";
 import { openAuthority } from "../../../iscsi/login/open-authority.ts";
 import { startPortal } from "../../../iscsi/portal.ts";
-import { exitCode } from "../command-line/exit-codes.ts";
+import { exitCode } from "../../exit-codes.ts";
 import { sayLine } from "../command-line/output-io.ts";
 import { masterKeyOf } from "../server/master-key-io.ts";
 import { writeImage } from "./image-file-io.ts";

@@ -7,7 +7,7 @@ import {
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
 import type { VolumeCipher } from "../../../brick/crypt/volume-cipher.ts";
-import type { Host } from "../../../brick/host/host.ts";
+import type { Platform } from "../../../brick/platform/platform.ts";
 import {
   findLostVolumes,
   type LostVolume,
@@ -77,13 +77,14 @@ export class StoppedBricks {
   #sinceUnused: readonly LostVolume[] | null = null;
 
   static async open(
-    host: Pick<Host, "log">,
+    platform: Pick<Platform, "log">,
     bricks: readonly StoppedBrick[],
   ): Promise<StoppedBricks> {
     const rafts = [];
     for (const { files } of bricks) rafts.push(await readStoppedRaft(stoppedDisk(files)));
     const opened = [];
-    for (const { files, identity } of bricks) opened.push(await openStore(host, files, identity));
+    for (const { files, identity } of bricks)
+      opened.push(await openStore(platform, files, identity));
     const cluster = newestCluster(rafts.filter((raft) => raft !== null)) ?? lostCluster(opened);
     return new StoppedBricks(opened, cluster, rafts.map(knownState));
   }
@@ -237,12 +238,12 @@ function knownState(raft: StoppedRaft | null): KnownState {
 }
 
 async function openStore(
-  host: Pick<Host, "log">,
+  platform: Pick<Platform, "log">,
   files: StoppedFiles,
   identity: StoreIdentity | null,
 ): Promise<StoppedStore | StoreOpenError> {
   try {
-    return await StoppedStore.open(host, files, identity);
+    return await StoppedStore.open(platform, files, identity);
   } catch (error) {
     if (error instanceof StoreOpenError) return error;
     throw error;

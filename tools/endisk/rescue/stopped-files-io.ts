@@ -1,9 +1,9 @@
 import fs from "node:fs/promises";
 import path from "node:path";
-import { DiskError, type Kv } from "../../../brick/host/host.ts";
-import { toDiskError } from "../../../brick/machine/disk-call.ts";
-import { openRealKv } from "../../../brick/machine/kv-io.ts";
 import { memoryPartsDefault } from "../../../brick/memory/memory-budget.ts";
+import { toDiskError } from "../../../brick/platform/linux/disk-call.ts";
+import { openRealKv } from "../../../brick/platform/linux/kv-io.ts";
+import { DiskError, type Kv } from "../../../brick/platform/platform.ts";
 import type { KeyRange } from "../../../brick/rescue/key-range.ts";
 import type { SalvagedKv, StoppedFiles } from "../../../brick/rescue/stopped-disk.ts";
 import { salvageTables } from "./kv-salvage-io.ts";

@@ -3,8 +3,8 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { after, before, test } from "node:test";
-import { Prng } from "../../../brick/host/prng.ts";
-import { openRealKv } from "../../../brick/machine/kv-io.ts";
+import { openRealKv } from "../../../brick/platform/linux/kv-io.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import type { SalvagedKv } from "../../../brick/rescue/stopped-disk.ts";
 import { KiB, MiB } from "../../../brick/sizes.ts";
 import { damageBytes, pageDamages } from "../../../test/crash-states/page-damage.ts";

@@ -7,7 +7,7 @@ import {
 } from "../../../brick/crypt/key-file.ts";
 import { VolumeCipher } from "../../../brick/crypt/volume-cipher.ts";
 import { Xts } from "../../../brick/crypt/xts.ts";
-import { DiskError } from "../../../brick/host/host.ts";
+import { DiskError } from "../../../brick/platform/platform.ts";
 import type { StoppedFiles } from "../../../brick/rescue/stopped-disk.ts";
 
 export type FoundCipher =

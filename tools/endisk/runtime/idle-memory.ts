@@ -1,7 +1,7 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { trimHeap } from "../../../brick/machine/c-library-io.ts";
 import { dropSpareMemory } from "../../../brick/memory/lent-memory.ts";
+import { trimHeap } from "../../../brick/platform/linux/c-library-io.ts";
 
 /**
  * An idle process returns unused memory to the system. V8 alone would keep garbage until it needs

@@ -1,13 +1,13 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { hostname } from "node:os";
-import type { MachineFacts } from "../../../brick/cluster/machine-record.ts";
+import type { MachineFacts } from "../../../brick/cluster/records/machine-record.ts";
 
 const bootIdPath = "/proc/sys/kernel/random/boot_id";
 
 /**
- * Identifies this machine (brick/cluster/machines.ts) by the name that the operator has `given`, or
- * else by the kernel's boot id, or else by the host name.
+ * Identifies this machine (brick/cluster/placement/machines.ts) by the name that the operator has
+ * `given`, or else by the kernel's boot id, or else by the host name.
  */
 export function ownMachine(given: string): MachineFacts {
   const name =

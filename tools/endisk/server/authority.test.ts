@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { ChapRecord } from "../../../brick/cluster/initiator-records.ts";
+import type { ChapRecord } from "../../../brick/cluster/records/initiator-records.ts";
 import { memorySecrets } from "../../../brick/crypt/testing/memory-secrets.ts";
 import { sealIvBytes, sealSecret } from "../../../control/api/secret-seal.ts";
 import { TestCluster, uuid } from "../../../control/state/testing/test-cluster.ts";

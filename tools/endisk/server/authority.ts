@@ -8,7 +8,7 @@ import {
   type ChapRecord,
   chapAlgorithms,
   type SealedSecret,
-} from "../../../brick/cluster/initiator-records.ts";
+} from "../../../brick/cluster/records/initiator-records.ts";
 import type { ClusterSecrets } from "../../../brick/crypt/cluster-secrets.ts";
 import { canonicalName } from "../../../brick/logical-unit/iscsi-name.ts";
 import { targetNameOf, volumeNameOf } from "../../../brick/logical-unit/target-name.ts";
@@ -28,8 +28,8 @@ import {
   initiatorOf,
   type PortalLogin,
   redirectTarget,
-} from "../../../control/state/access.ts";
-import { isOrphaned } from "../../../control/state/deletion-commands.ts";
+} from "../../../control/state/hosts/access.ts";
+import { isOrphaned } from "../../../control/state/volumes/deletion-commands.ts";
 import type { Authority, ChapAccount, Proof, TargetView } from "../../../iscsi/login/authority.ts";
 
 interface AuthorityDeps {

@@ -3,9 +3,9 @@ import { join } from "node:path";
 import { WorkerProcess } from "../../../brick/backup/worker/worker-process-io.ts";
 import { buildVersion } from "../../../brick/build-version-io.ts";
 import { WrongMasterKeyError } from "../../../brick/crypt/keyring.ts";
-import { openRealHost } from "../../../brick/machine/host-io.ts";
 import { memoryParts } from "../../../brick/memory/memory-budget.ts";
 import { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
+import { openRealPlatform } from "../../../brick/platform/linux/platform-io.ts";
 import { addressText, parseAddress } from "../../../brick/rpc/address.ts";
 import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts";
 import { RealSiteNetwork } from "../../../brick/site/site-network-io.ts";
@@ -25,19 +25,20 @@ import { TrafficMeter, tickMs } from "../../../control/node/traffic.ts";
 import { hostsReturnMs } from "../../../control/node/volume-users.ts";
 import { deliver } from "../../../control/notify/sending/deliver-io.ts";
 import { runNotifier } from "../../../control/notify/sending/notifier.ts";
-import { isLoopback } from "../../../control/state/access.ts";
+import { isLoopback } from "../../../control/state/hosts/access.ts";
 import { type Portal, startPortal } from "../../../iscsi/portal.ts";
 import {
   type ConnectionLimits,
   connectionLimitsFor,
 } from "../../../iscsi/session/connection-limits.ts";
+import { exitCode } from "../../exit-codes.ts";
+import { installationHere } from "../../linux/installation-io.ts";
 import {
   type BrickOptions,
   BrickStartError,
   encryptsTraffic,
   type RunningBrick,
 } from "../command-line/brick-options.ts";
-import { exitCode } from "../command-line/exit-codes.ts";
 import { advertisedAddresses } from "../data-folder/advertised-addresses.ts";
 import {
   type BrickIdentity,
@@ -52,7 +53,6 @@ import { ownMachine } from "../runtime/machine-io.ts";
 import { replaceProcess } from "../runtime/memory-exec-io.ts";
 import { settleCollector } from "../runtime/memory-settings.ts";
 import { openFilesMax } from "../runtime/open-files-io.ts";
-import { installationHere } from "../system/installation-io.ts";
 import { ClusterAuthority } from "./authority.ts";
 import { certificateOf, httpFront } from "./http-front.ts";
 import { LateListener } from "./late-listener-io.ts";
@@ -103,7 +103,7 @@ export async function startBrick(
   }
   const indexRequest = { storeFolder, wanted: options.indexFolder ?? null, brick: identity, log };
   const index = await withStartSpace(dataFolder, log, () => holdIndex(indexRequest));
-  const host = await openRealHost({
+  const platform = await openRealPlatform({
     dataFolder: storeFolder,
     indexFolder: index?.apartFolder,
     network,
@@ -121,7 +121,7 @@ export async function startBrick(
   for (const kind of ["read", "write", "unmap", "copy"])
     latencies.set(kind, new LatencyHistogram());
   const sites = await openSiteNetwork(options);
-  const node = await openBrickNode(host, {
+  const node = await openBrickNode(platform, {
     self,
     build: buildVersion,
     installation: installationHere(restart),
@@ -243,14 +243,15 @@ export async function startBrick(
   return {
     number: self,
     statusLine: () => {
-      if (!node.control.leaseValid(host.clock.nowMs())) return `brick ${self} waits for a quorum`;
+      if (!node.control.leaseValid(platform.clock.nowMs()))
+        return `brick ${self} waits for a quorum`;
       if (portal === null) return `brick ${self} votes as a witness`;
       const at = portal.opened?.address;
       return `brick ${self} ${at ? `serves at ${at}` : "waits for its portal's address"}`;
     },
     leaderState: () => {
       const { control } = node;
-      const leads = control.leader() === self && control.leaseValid(host.clock.nowMs());
+      const leads = control.leader() === self && control.leaseValid(platform.clock.nowMs());
       return leads ? control.state() : null;
     },
     stop: async () => {
@@ -326,7 +327,7 @@ function openApi(
     trustedProxies: proxy?.trusted ?? [],
     health: () => {
       const { control, store } = node;
-      const ready = hasPortal() && control.leaseValid(node.host.clock.nowMs());
+      const ready = hasPortal() && control.leaseValid(node.platform.clock.nowMs());
       const { usedBytes, capacityBytes, full } = store.space();
       const leader = control.leader();
       const { boot } = store.superblock;

@@ -1,6 +1,6 @@
 import { randomBytes, type X509Certificate } from "node:crypto";
 import { hostname } from "node:os";
-import type { CertificateRecord } from "../../../brick/cluster/accounts.ts";
+import type { CertificateRecord } from "../../../brick/cluster/records/accounts.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import type { ApiFrontOptions } from "../../../control/api/api-front-io.ts";
 import { readCertificate } from "../../../control/api/certificate.ts";

@@ -1,4 +1,4 @@
-import type { Inquiries, Message, Network } from "../../../brick/host/host.ts";
+import type { Inquiries, Message, Network } from "../../../brick/platform/platform.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 
 /**

@@ -1,6 +1,6 @@
 import { createRequire } from "node:module";
-import { chooseRocks } from "../../../brick/machine/rocks-binding-io.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { chooseRocks } from "../../../brick/platform/linux/rocks-binding-io.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import { lackOf, type Machine } from "./machine-needs.ts";
 
 /** Throws an error for the operator if bricks cannot run on this machine. */

@@ -1,4 +1,7 @@
-import { type RocksChoice, systemRocksPackage } from "../../../brick/machine/rocks-binding-io.ts";
+import {
+  type RocksChoice,
+  systemRocksPackage,
+} from "../../../brick/platform/linux/rocks-binding-io.ts";
 
 /** Checks that a binding of RocksDB can run on this machine. */
 

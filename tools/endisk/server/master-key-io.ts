@@ -4,8 +4,8 @@ import { dirname, join } from "node:path";
 import { keysFolder } from "../../../brick/crypt/key-file.ts";
 import { masterKeyBytes } from "../../../brick/crypt/master-key.ts";
 import { writePrivateFile } from "../../../control/api/api-secret-io.ts";
+import { syncFolder } from "../../linux/sync-folder-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
-import { syncFolder } from "../data-folder/sync-folder-io.ts";
 
 /** Loads the master key, which encrypts a brick's volume keys, or creates it at the first start. */
 

@@ -1,8 +1,8 @@
 import { closeSync, ftruncateSync, mkdirSync, openSync, readFileSync, writeSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { DiskError } from "../../../brick/host/host.ts";
-import { lockFile } from "../../../brick/machine/c-library-io.ts";
+import { lockFile } from "../../../brick/platform/linux/c-library-io.ts";
+import { DiskError } from "../../../brick/platform/platform.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 
 /** How long to retry the lock. A dying process or a `pidFileHolder` check may hold it briefly. */

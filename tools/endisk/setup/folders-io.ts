@@ -2,11 +2,11 @@ import { chmodSync, chownSync, lstatSync, readdirSync, realpathSync, statSync } 
 import { dirname, join } from "node:path";
 import { secretFileName } from "../../../control/api/api-secret-io.ts";
 import { listText } from "../../../control/state/counted-text.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
+import { missingBrickText } from "../../linux/installed-bricks-io.ts";
 import { UsageError } from "../command-line/options.ts";
 import { identityFileName, readIdentity } from "../data-folder/brick-identity-io.ts";
 import { joiningFileName } from "../data-folder/joining-io.ts";
-import { missingBrickText } from "../system/installed-bricks-io.ts";
 
 /** `endisk setup` gives whole folders to another user, so it takes only those that are free. */
 

@@ -1,9 +1,9 @@
 import { chmodSync, statSync } from "node:fs";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
+import { shellUnit, unitOf } from "../../linux/brick-units.ts";
+import { outputOf, runProgram } from "../../linux/run-program-io.ts";
 import { UsageError } from "../command-line/options.ts";
 import { pidFileHolder, pidFileIn } from "../server/pid-file-io.ts";
-import { shellUnit, unitOf } from "../system/brick-units.ts";
-import { outputOf, runProgram } from "../system/run-program-io.ts";
 
 /** Hands a brick's folder to systemd, which runs it as the package's user. */
 

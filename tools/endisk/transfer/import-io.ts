@@ -2,7 +2,7 @@ import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
 import { volumeBytesStep } from "../../../brick/sizes.ts";
 import type { InputOf } from "../../../control/api/client/api-call.ts";
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 import type { ImageFormat } from "./image-checks.ts";
 import { inspectImage, requireQemuImg, volumeOptions } from "./qemu-img-io.ts";

@@ -3,9 +3,9 @@ import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { extname, join } from "node:path";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
+import { runProgram } from "../../linux/run-program-io.ts";
 import { UsageError } from "../command-line/options.ts";
-import { runProgram } from "../system/run-program-io.ts";
 import {
   formatOfName,
   type ImageFormat,

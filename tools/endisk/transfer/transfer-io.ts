@@ -5,7 +5,7 @@ import { parseAddress, withHostFor } from "../../../brick/rpc/address.ts";
 import { probePort } from "../../../control/api/blocked-ports-io.ts";
 import type { FieldsOf, ReplyOf, RouteName } from "../../../control/api/client/api-call.ts";
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import { type Leftovers, leftoversIn, type TransferNames, transferNames } from "./leftovers.ts";
 import { convert, type Login, noSpaceText } from "./qemu-img-io.ts";
 

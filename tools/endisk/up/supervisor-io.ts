@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { MemoryRuntime } from "../../../brick/memory/memory-budget.ts";
-import { exitCode } from "../command-line/exit-codes.ts";
+import { exitCode } from "../../exit-codes.ts";
 
 /** Runs each brick of `endisk up` as a process, and restarts it when it dies. */
 

@@ -1,5 +1,5 @@
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import { type BrickStartCode, BrickStartError } from "../command-line/brick-options.ts";
-import { CommandError, exitCode } from "../command-line/exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
 import type { Begin, TakeFault, ToStarter, ToSupervisor } from "./up-messages.ts";
 

@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { exitCode } from "../command-line/exit-codes.ts";
+import { exitCode } from "../../exit-codes.ts";
 import { ignoresHangup, outliveReaders, sayLine } from "../command-line/output-io.ts";
 import { saveCompiledCode } from "../runtime/compiled-code-io.js";
 import type { PidFile } from "../server/pid-file-io.ts";

@@ -3,7 +3,7 @@ import { exactSizeText } from "../../../brick/metrics/size-text.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
-import { CommandError, exitOfFault } from "../command-line/exit-codes.ts";
+import { CommandError, exitOfFault } from "../../exit-codes.ts";
 
 /** Creates the volumes that `endisk up` was given, and grows those that are smaller. */
 

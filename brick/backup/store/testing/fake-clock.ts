@@ -1,5 +1,5 @@
-import type { Clock } from "../../../host/host.ts";
-import type { FakeTime } from "../../../volume/testing/fake-time.ts";
+import type { Clock } from "../../../platform/platform.ts";
+import type { FakeTime } from "../../../platform/testing/fake-time.ts";
 
 /** Adapts simulated time to the `Clock` interface. */
 export function clockOf(time: FakeTime): { -readonly [Member in keyof Clock]: Clock[Member] } {

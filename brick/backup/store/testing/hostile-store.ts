@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
-import type { Clock } from "../../../host/host.ts";
-import type { Prng } from "../../../host/prng.ts";
+import type { Clock } from "../../../platform/platform.ts";
+import type { Prng } from "../../../platform/prng.ts";
 import type { FoundObject, ObjectRange, StoredObject } from "../backup-store.ts";
 import { rangeWithin } from "../object-range.ts";
 import type { FoundHead, ServerAccess, StoredHead } from "../server-link.ts";

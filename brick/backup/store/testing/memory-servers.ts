@@ -1,5 +1,5 @@
-import { Prng } from "../../../host/prng.ts";
-import { FakeTime } from "../../../volume/testing/fake-time.ts";
+import { Prng } from "../../../platform/prng.ts";
+import { FakeTime } from "../../../platform/testing/fake-time.ts";
 import type { ObjectRange } from "../backup-store.ts";
 import type { CodeName } from "../fragment.ts";
 import { type FoundHead, type ServerAccess, ServerLink, type StoredHead } from "../server-link.ts";

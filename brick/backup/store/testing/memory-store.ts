@@ -1,6 +1,6 @@
-import type { Clock } from "../../../host/host.ts";
-import { pauseFor } from "../../../host/pause.ts";
-import { Prng } from "../../../host/prng.ts";
+import { pauseFor } from "../../../platform/pause.ts";
+import type { Clock } from "../../../platform/platform.ts";
+import { Prng } from "../../../platform/prng.ts";
 import {
   type BackupStore,
   type FoundObject,

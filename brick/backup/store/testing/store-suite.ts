@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { Prng } from "../../../host/prng.ts";
+import { Prng } from "../../../platform/prng.ts";
 import { type BackupStore, StoreError, type StoreFault } from "../backup-store.ts";
 
 /** The conformance tests that every `BackupStore` must pass. */

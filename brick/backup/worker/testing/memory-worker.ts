@@ -1,9 +1,9 @@
 import { chunkKey } from "../../../chunk/key.ts";
 import { grainsPerShardRun } from "../../../cluster/cluster-state.ts";
-import { keptBy } from "../../../cluster/keep-rule.ts";
+import { keptBy } from "../../../cluster/records/keep-rule.ts";
+import { grainState, type SnapshotSource } from "../../../cluster/snapshot-source.ts";
 import { progressOf } from "../../../metrics/progress.ts";
 import { grainBytes } from "../../../sizes.ts";
-import { grainState, type SnapshotSource } from "../../backup-data.ts";
 import { backupIdStart } from "../../backup-record.ts";
 import type { FoundBackup } from "../../found-backup.ts";
 import { digestOfSource } from "../../source-digest.ts";

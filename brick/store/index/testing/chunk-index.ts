@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
-import type { Kv } from "../../../host/host.ts";
 import { newSegment } from "../../../log/segment.ts";
 import type { SegmentTable } from "../../../log/segment-table.ts";
+import type { Kv } from "../../../platform/platform.ts";
 import type { ChunkIndex } from "../chunk-index.ts";
 import type { ChunkEntry } from "../store-keys.ts";
 

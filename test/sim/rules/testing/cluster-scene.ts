@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { chunkKey } from "../../../../brick/chunk/key.ts";
 import type { ClusterState, ShardRecord } from "../../../../brick/cluster/cluster-state.ts";
 import { isReachable } from "../../../../brick/cluster/cluster-state.ts";
-import { repairPlacement } from "../../../../brick/cluster/placement.ts";
+import { repairPlacement } from "../../../../brick/cluster/placement/placement.ts";
 import { messageType } from "../../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../../brick/sizes.ts";
 import type { VolumeDone } from "../../../../brick/volume/volume.ts";
@@ -153,8 +153,8 @@ export class ClusterScene {
 
   /** Whether the brick's lease is valid for at least another `forMs`. */
   isLeased(brick: BrickNumber, forMs = 0): boolean {
-    const { control, host } = this.node(brick);
-    return control.leaseValid(host.clock.nowMs() + forMs);
+    const { control, platform } = this.node(brick);
+    return control.leaseValid(platform.clock.nowMs() + forMs);
   }
 
   /** The first brick that is not in the list. */
@@ -215,9 +215,9 @@ export class ClusterScene {
   copiesOf(grain: number): BrickNumber[] {
     const { nodes } = this.cluster;
     for (const { map } of nodes.values()) {
-      for (const { role, shard, facts } of map.replicas()) {
+      for (const { role, shard, metadata } of map.replicas()) {
         if (role.is !== "primary") continue;
-        const { entries } = map.table.scan("base", shard, facts.incarnation, null, 10_000);
+        const { entries } = map.table.scan("base", shard, metadata.incarnation, null, 10_000);
         const extent = entries.find((entry) => entry.grain === grain)?.value.extents[0];
         if (extent === undefined) continue;
         return [...nodes]
@@ -247,10 +247,10 @@ export class ClusterScene {
     if (this.#watching) return;
     this.#watching = true;
     const check = () => {
-      for (const [brick, { control, host, store }] of this.cluster.nodes) {
+      for (const [brick, { control, platform, store }] of this.cluster.nodes) {
         const known = this.state.bricks[brick];
         if (known?.boot !== store.superblock.boot || isReachable(known)) continue;
-        const nowMs = host.clock.nowMs();
+        const nowMs = platform.clock.nowMs();
         if (control.leaseValid(nowMs)) this.staleLeases.push(`brick ${brick} at ${nowMs}`);
       }
       this.cluster.world.after(checkEveryMs, check);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { Prng } from "../../../../brick/host/prng.ts";
 import { targetNameOf } from "../../../../brick/logical-unit/target-name.ts";
+import { Prng } from "../../../../brick/platform/prng.ts";
 import type { BrickNumber } from "../../../../brick/sizes.ts";
 import type { AdminReply } from "../../../../control/api/api.ts";
 import type { Api, InputOf } from "../../../../control/api/client/api-call.ts";
@@ -112,7 +112,7 @@ export class GrantScene {
       authority,
       tag: number,
       announce: "192.0.2.1:3260",
-      clock: node.host.clock,
+      clock: node.platform.clock,
       log: () => {},
       metrics: null,
       secretBytes: (lengthBytes) => prng.fill(Buffer.alloc(lengthBytes)),

@@ -1,14 +1,14 @@
 import { type ClusterState, isLed } from "../../../../brick/cluster/cluster-state.ts";
 import { shardLosses } from "../../../../brick/cluster/losses.ts";
-import { quotaPercents, reachedPercent } from "../../../../brick/cluster/projects.ts";
+import { quotaPercents, reachedPercent } from "../../../../brick/cluster/records/projects.ts";
 import { memoryBytesFor } from "../../../../brick/memory/memory-budget.ts";
 import type { LatencyHistogram } from "../../../../brick/metrics/latency-histogram.ts";
 import type { RealNetwork } from "../../../../brick/rpc/network-io.ts";
 import { projectViews } from "../../../../control/api/projects/project-routes.ts";
-import { backupStatusesOf, oldBackups } from "../../../../control/health/backup-status.ts";
+import { backupStatusesOf, oldBackups } from "../../../../control/health/backups/backup-status.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
 import type { TrafficMeter } from "../../../../control/node/traffic.ts";
-import { liveMembers, replicasNow } from "../../../../control/state/shard-commands.ts";
+import { liveMembers, replicasNow } from "../../../../control/state/shards/shard-commands.ts";
 import type { CommandCounters } from "./command-counters.ts";
 import type { BackupFigures, MetricName, MetricSources } from "./metrics.ts";
 import { mirrorFigures, mirrorGauges } from "./mirror-metrics.ts";
@@ -150,13 +150,13 @@ export function brickMetrics(parts: {
         endisk_log_damaged_ranges: store.counters.damagedRanges,
         endisk_keys_lacking: node.keys.lackingVolumes.length,
         endisk_full: space.full ? 1 : 0,
-        endisk_lease_valid: control.leaseValid(node.host.clock.nowMs()) ? 1 : 0,
+        endisk_lease_valid: control.leaseValid(node.platform.clock.nowMs()) ? 1 : 0,
         ...clusterGauges(control.state()),
         endisk_projects_near_quota: projectsAt(control.state(), quotaPercents.warning),
         endisk_projects_at_quota: projectsAt(control.state(), quotaPercents.full),
         ...mirrorGauges(mirrorFigures(node)),
         endisk_sessions: commands.sessionCount,
-        endisk_backups_old: oldBackups(control.state(), node.host.clock.wallMs()).length,
+        endisk_backups_old: oldBackups(control.state(), node.platform.clock.wallMs()).length,
         endisk_shards_led: shards.filter((shard) => shard.primary === node.number).length,
         endisk_raft_leader: control.leader() === node.number ? 1 : 0,
         endisk_boot: store.superblock.boot,

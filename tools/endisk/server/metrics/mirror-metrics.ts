@@ -1,10 +1,10 @@
 import { brickOf, isReachable } from "../../../../brick/cluster/cluster-state.ts";
 import type { LinkCounts } from "../../../../brick/mirror/link/link-meter.ts";
 import type { Mirror } from "../../../../control/api/resources/mirror-resources.ts";
-import { mirrorRules } from "../../../../control/health/mirror-problems.ts";
-import { mirrorViews } from "../../../../control/health/mirror-status.ts";
+import { mirrorRules } from "../../../../control/health/mirrors/mirror-problems.ts";
+import { mirrorViews } from "../../../../control/health/mirrors/mirror-status.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
-import { holderOf } from "../../../../control/state/mirror-commands.ts";
+import { holderOf } from "../../../../control/state/mirrors/mirror-commands.ts";
 
 export type MirrorFigures = Mirror & { readonly counts?: LinkCounts | undefined };
 
@@ -29,7 +29,7 @@ export const mirrorMetricTable: Readonly<Record<string, Row>> = {
  * Only the serving brick knows a mirror's lag, so it alone exports the mirror. The Raft leader
  * exports those that no running brick serves.
  */
-export function mirrorFigures({ number, control, mirrors, host }: BrickNode): MirrorFigures[] {
+export function mirrorFigures({ number, control, mirrors, platform }: BrickNode): MirrorFigures[] {
   const state = control.state();
   const own = Object.values(state.mirrors).filter((mirror) => {
     const brick = holderOf(state, mirror)?.brick ?? 0;
@@ -37,7 +37,7 @@ export function mirrorFigures({ number, control, mirrors, host }: BrickNode): Mi
   });
   const reports = mirrors.reports();
   const counts = new Map(reports.map(({ id, link }) => [id, link]));
-  const wallMs = host.clock.wallMs();
+  const wallMs = platform.clock.wallMs();
   const stats = new Map([[number, { mirrors: reports, wallMs }]]);
   const views = mirrorViews({ state, stats, wallMs }, own);
   return views.map((view) => ({ ...view, counts: counts.get(view.id) }));

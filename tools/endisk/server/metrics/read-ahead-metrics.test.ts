@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../../../brick/host/prng.ts";
+import { Prng } from "../../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../../brick/sizes.ts";
 import { TrafficMeter } from "../../../../control/node/traffic.ts";
 import { SimCluster } from "../../../../test/sim/sim-cluster.ts";

@@ -16,10 +16,10 @@ export interface StatusFigures {
 
 /** Only the Raft leader exports these, so that sums are right. Others report only `no_leader`. */
 export function statusFigures(node: BrickNode): () => Promise<StatusFigures> {
-  const { control, host } = node;
+  const { control, platform } = node;
   let last: { askedMs: number; figures: Promise<StatusFigures> } | null = null;
   return async () => {
-    const askedMs = host.clock.nowMs();
+    const askedMs = platform.clock.nowMs();
     if (!control.leaseValid(askedMs)) {
       return {
         problems: [{ code: "no_leader", severity: problemSeverity.no_leader }],

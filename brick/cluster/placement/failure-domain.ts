@@ -1,0 +1,125 @@
+import type { BrickNumber } from "../../sizes.ts";
+import type { BrickRecord, ClusterState } from "../cluster-state.ts";
+
+/**
+ * Bricks fail together by rack (any domain that the operator names) and by machine. Copies go to
+ * different racks. With only one rack they go to different machines, and with only one machine to
+ * different bricks.
+ */
+
+/** Maps a brick to the name of its failure domain. */
+export type DomainOf = (brick: BrickNumber) => string;
+
+interface Domains {
+  /** Map a brick to its rack, its machine and itself. A machine without a rack is its own rack. */
+  readonly levels: readonly [DomainOf, DomainOf, DomainOf];
+  /** Maps a brick to its failure domain, at the level that is used to separate copies. */
+  readonly of: DomainOf;
+  /** The number of failure domains with a brick that holds data and is not leaving the cluster. */
+  readonly count: number;
+  /** Whether some domain has several bricks. If not, counting bricks is enough. */
+  readonly isShared: boolean;
+}
+
+/** Cached by the state's immutable `bricks` table, because every write needs it. */
+const known = new WeakMap<ClusterState["bricks"], Domains>();
+
+export function domainsOf(state: ClusterState): Domains {
+  let domains = known.get(state.bricks);
+  if (domains === undefined) {
+    domains = findDomains(Object.values(state.bricks));
+    known.set(state.bricks, domains);
+  }
+  return domains;
+}
+
+function findDomains(bricks: readonly BrickRecord[]): Domains {
+  const members = bricks.filter(({ status }) => status !== "removed");
+  const alone = (number: BrickNumber) => `brick ${number}`;
+  const machine = (brick: BrickRecord) =>
+    brick.machine === undefined ? alone(brick.number) : `machine ${brick.machine.id}`;
+  // All bricks of a machine are in the same rack, even if it was set for only one of them.
+  const named = members.filter(({ domain }) => domain).reverse();
+  const racks = new Map(named.map((brick) => [machine(brick), brick.domain]));
+  const rack = (brick: BrickRecord) => {
+    const name = brick.domain || racks.get(machine(brick));
+    return name === undefined ? machine(brick) : `domain ${name}`;
+  };
+  const level = (textOf: (brick: BrickRecord) => string): DomainOf => {
+    const texts = new Map(bricks.map((brick) => [brick.number, textOf(brick)]));
+    return (number) => texts.get(number) ?? alone(number);
+  };
+  const levels = [level(rack), level(machine), level(({ number }) => alone(number))] as const;
+  const countOf = (some: readonly BrickRecord[], of: DomainOf) =>
+    new Set(some.map(({ number }) => of(number))).size;
+  const lasting = bricks.filter(isLasting);
+  const of = levels.find((domainOf) => countOf(lasting, domainOf) > 1) ?? levels[2];
+  const isShared = countOf(members, of) < members.length;
+  return { levels, of, count: countOf(lasting, of), isShared };
+}
+
+/** Whether the brick is a long-term data holder: up or temporarily down, and not a spare. */
+export function isLasting({ status, spare }: BrickRecord): boolean {
+  return (status === "up" || status === "down") && !spare;
+}
+
+/** A brick's domain key. A brick without a named domain gets a unique key, starting with NUL. */
+export function failureDomain(number: BrickNumber, domain: string): string {
+  return domain === "" ? `\0${number}` : domain;
+}
+
+/**
+ * Goes round the failure domains: the first item of each, then the second of each, and so on. It
+ * otherwise keeps the order. The items in `kept` count as taken already.
+ */
+export function distinctDomainsFirst<T>(
+  order: readonly T[],
+  domainOf: (item: T) => string,
+  kept: readonly T[] = [],
+): T[] {
+  const counts = new Map<string, number>();
+  const rounds: T[][] = [];
+  for (const domain of kept.map(domainOf)) counts.set(domain, (counts.get(domain) ?? 0) + 1);
+  for (const item of order) {
+    const domain = domainOf(item);
+    const round = counts.get(domain) ?? 0;
+    counts.set(domain, round + 1);
+    while (rounds.length <= round) rounds.push([]);
+    rounds[round]!.push(item);
+  }
+  return ([] as T[]).concat(...rounds);
+}
+
+/** Stably reorders the bricks so that those in failure domains without a copy come first. */
+export function spreadOverDomains(
+  state: ClusterState,
+  kept: readonly BrickNumber[],
+  order: readonly BrickNumber[],
+): BrickNumber[] {
+  return distinctDomainsFirst(order, domainsOf(state).of, kept);
+}
+
+/** The number of failure domains that the bricks are in. */
+export function domainCount(state: ClusterState, bricks: readonly BrickNumber[]): number {
+  return new Set(bricks.map(domainsOf(state).of)).size;
+}
+
+/** Whether the bricks that hold the copies span fewer failure domains than they could. */
+export function areTogether(
+  state: ClusterState,
+  holders: readonly BrickNumber[],
+  copies: number,
+): boolean {
+  const { isShared, count } = domainsOf(state);
+  return isShared && domainCount(state, holders) < Math.min(copies, count);
+}
+
+/** The bricks in failure domains that do not hold a copy yet. */
+export function inOtherDomains(
+  state: ClusterState,
+  holders: readonly BrickNumber[],
+  bricks: readonly BrickNumber[],
+): BrickNumber[] {
+  const { of } = domainsOf(state);
+  return bricks.filter((brick) => !holders.some((holder) => of(holder) === of(brick)));
+}

@@ -1,0 +1,45 @@
+import {
+  type BrickRecord,
+  type ClusterState,
+  usedShareOf,
+  widenedVolumes,
+} from "../cluster-state.ts";
+import { domainsOf } from "./failure-domain.ts";
+import { isLargeDomain, isLasting } from "./placement.ts";
+
+/** Rebalancing stops once a brick's used fraction is within this of the others' average. */
+const balancedShare = 1 / 20;
+
+/** The used bytes at which rebalancing onto this brick is complete. */
+export function shareBytesOf(state: ClusterState, brick: BrickRecord): number {
+  const others = Object.values(state.bricks).filter(
+    (other) => isLasting(other) && other.number !== brick.number,
+  );
+  return Math.max(0, usedShareOf(others) - balancedShare) * brick.capacityBytes;
+}
+
+export function isBelowShare(state: ClusterState, brick: BrickRecord): boolean {
+  return brick.usedBytes < shareBytesOf(state, brick);
+}
+
+/**
+ * The bricks whose free space new data cannot use, because the other copies have nowhere to go.
+ * Rebalancing onto them frees space on the full bricks. Hosts wait for that, so a brick counts only
+ * if it can reach its share: pins, a rebuild, or the size of its failure domain may prevent it.
+ */
+export function strandedBricks(state: ClusterState): BrickRecord[] {
+  const all = Object.values(state.bricks);
+  if (state.rebalance === "off" || !all.some(({ full }) => full)) return [];
+  if (all.some(({ moving, pressure }) => moving || pressure?.outOfSpace)) return [];
+  const volumes = Object.values(state.volumes);
+  if (widenedVolumes(state).length > 0 || volumes.some(({ pin }) => pin !== undefined)) return [];
+  const copies = volumes.reduce((most, volume) => Math.max(most, volume.copies), 0);
+  const lasting = all.filter(isLasting);
+  const withSpace = lasting.filter(({ full }) => !full);
+  if (withSpace.length >= copies) return [];
+  const { of } = domainsOf(state);
+  return withSpace.filter((brick) => {
+    const domain = lasting.filter(({ number }) => of(number) === of(brick.number));
+    return isBelowShare(state, brick) && !isLargeDomain(domain, lasting, copies);
+  });
+}

@@ -1,0 +1,90 @@
+import type { BrickNumber } from "../../sizes.ts";
+import type { ClusterState } from "../cluster-state.ts";
+import { domainsOf } from "./failure-domain.ts";
+
+/** Space that new chunks may take on a brick. */
+export interface Space {
+  readonly number: BrickNumber;
+  readonly bytes: number;
+  /** The brick's failure domain. */
+  readonly domain: string;
+}
+
+/** The weight of a brick that must have a copy of every chunk. */
+const weightMax = 32;
+/** A brick without free space still needs a positive weight to get a position in the order. */
+const weightMin = 1 / 2 ** 20;
+
+/**
+ * How much data can still be written if each byte needs `copies` different bricks. This is the
+ * largest x with sum(min(free, x)) >= copies * x, since no brick can hold more than one copy.
+ */
+export function writableBytes(freeBytes: readonly number[], copies: number): number {
+  const free = [...freeBytes].sort((a, b) => b - a);
+  let rest = free.reduce((sum, bytes) => sum + bytes, 0);
+  // Try capping the `taken` largest bricks at x each. Then x = rest / (copies - taken).
+  for (let taken = 0; taken < copies && taken < free.length; taken += 1) {
+    const bytes = Math.floor(rest / (copies - taken));
+    if (free[taken]! <= bytes) return bytes;
+    rest -= free[taken]!;
+  }
+  return 0;
+}
+
+/**
+ * The most that can be written, given each brick's free bytes. Copies go to different failure
+ * domains until too few of those have space, so small domains fill up first. After that, the space
+ * left in large domains takes several copies.
+ */
+export function writableBytesOn(
+  state: ClusterState,
+  freeBytes: ReadonlyMap<BrickNumber, number>,
+  copies: number,
+): number {
+  const { of } = domainsOf(state);
+  const spaces = [...freeBytes].map(([number, bytes]) => ({ number, bytes, domain: of(number) }));
+  const domains = bytesByDomain(spaces);
+  const apartBytes = writableBytes([...domains.values()], copies);
+  const left = spaces.map(({ bytes, domain }) => {
+    const domainBytes = domains.get(domain)!;
+    return domainBytes <= apartBytes ? 0 : bytes - (apartBytes * bytes) / domainBytes;
+  });
+  return apartBytes + writableBytes(left, copies);
+}
+
+function bytesByDomain(spaces: readonly Space[]): Map<string, number> {
+  const domains = new Map<string, number>();
+  for (const { domain, bytes } of spaces) domains.set(domain, (domains.get(domain) ?? 0) + bytes);
+  return domains;
+}
+
+/**
+ * Computes rendezvous-hashing weights so that bricks of any size fill up at the same time. If x
+ * more bytes can be written, a brick with f bytes free must hold a share s = f / x of all chunks,
+ * or every chunk if f >= x.
+ *
+ * A key's brick order is the order in which independent events occur, with the weights as their
+ * rates. An event of rate w has occurred by time t with probability 1 - exp(-w t). So a share s
+ * needs a rate proportional to -ln(1 - s).
+ *
+ * Each failure domain gets one copy before any gets a second, so shares are computed per domain. A
+ * domain's rate is divided among its bricks in proportion to their free space.
+ */
+export function fillWeights(spaces: readonly Space[], copies: number): Map<BrickNumber, number> {
+  const domains = bytesByDomain(spaces);
+  if (domains.size < Math.min(copies, spaces.length)) {
+    const alone = spaces.map((space) => ({ ...space, domain: `${space.number}` }));
+    return fillWeights(alone, copies);
+  }
+  // Assume fewer copies than domains, or else every domain would get the maximum weight.
+  const copiesApart = Math.max(1, Math.min(copies, domains.size - 1));
+  const possibleBytes = Math.max(1, writableBytes([...domains.values()], copiesApart));
+  return new Map(
+    spaces.map(({ number, bytes, domain }) => {
+      const domainBytes = Math.max(1, domains.get(domain)!);
+      const share = Math.min(1, domainBytes / possibleBytes);
+      const rate = Math.min(weightMax, -Math.log(1 - share));
+      return [number, Math.max(weightMin, (rate * bytes) / domainBytes)];
+    }),
+  );
+}

@@ -1,0 +1,106 @@
+import type { BrickNumber } from "../../sizes.ts";
+import { type BrickRecord, brickOf, type ClusterState, isReachable } from "../cluster-state.ts";
+import { isSpaceComing } from "../space-freed.ts";
+import { strandedBricks } from "./fair-share.ts";
+import { type Crowd, clusterUsedShare, isCrowded, isLasting } from "./placement.ts";
+
+/**
+ * What the lack of space on some bricks means for the others (docs/internals/space.md). A brick
+ * that has reached its capacity takes no new data, and otherwise works as before. A brick whose
+ * file system is full cannot keep map replicas either, and is treated as if it were down.
+ */
+
+/** Whether the brick is full, and its file system has no space for map entries either. */
+export function isOutOfSpace(brick: BrickRecord | undefined): boolean {
+  return brick?.pressure?.outOfSpace === true;
+}
+
+/**
+ * The bricks that are out of space and are treated as down: they leave their shards' views, and
+ * writes skip them. This applies only while two other bricks can write (one, in a cluster of two).
+ * `alsoOut` adds bricks that the state does not yet show as out of space.
+ */
+export function leavingForSpace(
+  state: ClusterState,
+  alsoOut: readonly BrickNumber[] = [],
+  isUp: (brick: BrickRecord) => boolean = isReachable,
+): ReadonlySet<BrickNumber> {
+  const bricks = Object.values(state.bricks);
+  const isOut = (brick: BrickRecord) => isOutOfSpace(brick) || alsoOut.includes(brick.number);
+  const lasting = bricks.filter(isLasting);
+  const writing = lasting.filter((brick) => isUp(brick) && !isOut(brick));
+  if (writing.length < (lasting.length > 2 ? 2 : 1)) return new Set();
+  return new Set(bricks.filter(isOut).map(({ number }) => number));
+}
+
+/** Whether the bricks of a view can log further writes. */
+export type SpaceInView =
+  | "space"
+  /** A replica's file system is full, and it is about to be removed from the view. Retry later. */
+  | "soon"
+  /** A replica's file system is full, and no other brick can replace it. */
+  | "none";
+
+export function spaceInView(
+  state: ClusterState,
+  replicas: readonly BrickNumber[],
+  alsoOut: readonly BrickNumber[] = [],
+): SpaceInView {
+  const out = replicas.filter((brick) => {
+    return alsoOut.includes(brick) || isOutOfSpace(brickOf(state, brick));
+  });
+  if (out.length === 0) return "space";
+  const leaving = leavingForSpace(state, alsoOut);
+  return out.every((brick) => leaving.has(brick)) ? "soon" : "none";
+}
+
+/** Whether new data with this many copies does not fit, and waiting would not help. */
+export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
+  const isBalancing =
+    state.rebalance !== "off" &&
+    Object.values(state.bricks).some((brick) => brick.growing && isReachable(brick));
+  // Space may still come: the leader destroys deleted volumes to free it.
+  const isDestroying =
+    Object.keys(state.deleted).length > 0 ||
+    isSpaceComing(state.spaceFreed, state.clusterTimeMs, true);
+  const isFull = areBricksFull(state, copies) && strandedBricks(state).length === 0;
+  return !isBalancing && !isDestroying && isFull;
+}
+
+/**
+ * Whether too few bricks have space for this many copies. A brick that is down counts with its free
+ * space, and so does a full brick that is still reclaiming garbage.
+ */
+export function areBricksFull(state: ClusterState, copies: number): boolean {
+  const lasting = Object.values(state.bricks).filter(isLasting);
+  // Count down bricks as able to replace those with a full file system, since they will return.
+  const leaving = leavingForSpace(state, [], () => true);
+  const counted = lasting.filter(({ number }) => !leaving.has(number));
+  const hopeful = counted.filter((brick) => {
+    return !brick.full || (isReachable(brick) && brick.pressure?.reclaiming === true);
+  });
+  return hopeful.length < Math.min(copies, counted.length);
+}
+
+/** A replica this full stops getting small chunks embedded in its map log entries. */
+const crowdedReplica: Crowd = { least: 5 / 8, above: 1 / 8, aboveFree: 1 / 8 };
+
+/** Cached by the state's immutable `bricks` table, because every small write needs it. */
+const avoided = new WeakMap<ClusterState["bricks"], ReadonlySet<BrickNumber>>();
+
+/**
+ * Whether small chunks may be embedded in the map log entries sent to these replicas. If not, they
+ * are stored like large chunks, which can be throttled and placed on emptier bricks.
+ */
+export function takeInlineChunks(state: ClusterState, replicas: readonly BrickNumber[]): boolean {
+  let bricks = avoided.get(state.bricks);
+  if (bricks === undefined) {
+    const usedShare = clusterUsedShare(state);
+    const isAvoided = (brick: BrickRecord) =>
+      brick.pressure?.short === true || isCrowded(brick, usedShare, crowdedReplica);
+    const all = Object.values(state.bricks);
+    bricks = new Set(all.filter(isAvoided).map(({ number }) => number));
+    avoided.set(state.bricks, bricks);
+  }
+  return !replicas.some((brick) => bricks.has(brick));
+}

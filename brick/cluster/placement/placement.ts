@@ -1,0 +1,400 @@
+import { assert } from "../../assert.ts";
+import type { BrickNumber } from "../../sizes.ts";
+import { type BrickRecord, brickOf, type ClusterState, usedShareOf } from "../cluster-state.ts";
+import { freeBytesOf, writableBytesOf } from "../space-pressure.ts";
+import {
+  distinctDomainsFirst,
+  domainsOf,
+  failureDomain,
+  isLasting,
+  spreadOverDomains,
+} from "./failure-domain.ts";
+import { fillWeights } from "./fill-weights.ts";
+
+export { isLasting };
+
+/**
+ * Thresholds for avoiding a brick that is fuller than the rest. Its utilisation must exceed
+ * `least`, below which imbalance does no harm, and exceed the cluster's utilisation by `above`.
+ */
+export interface Crowd {
+  readonly least: number;
+  readonly above: number;
+  /** Caps `above` at this fraction of the cluster's free share. */
+  readonly aboveFree?: number;
+}
+/** A brick this full stops taking a local copy of everything that its own gateway writes. */
+const crowdedGateway: Crowd = { least: 1 / 2, above: 1 / 8, aboveFree: 1 / 8 };
+/** The same, compared with the bricks of its own failure domain; see `isAheadInLargeDomain`. */
+const crowdedInDomain: Crowd = { least: 0, above: 1 / 32 };
+
+/** The number of copies assumed when a chunk's volume is unknown. */
+const copiesUsual = 2;
+
+/** The bricks of one chunk are among this many neighbours on the ring; see `orderNear`. */
+const windowBricks = 16;
+
+interface Candidate {
+  readonly number: BrickNumber;
+  readonly weight: number;
+  /** The brick's failure domain. */
+  readonly domain: string;
+  /** The brick sorts after all others, whatever the key. */
+  readonly last: boolean;
+  /** The brick sorts before all others, whatever the key. */
+  readonly first: boolean;
+  readonly seed: number;
+  score: number;
+}
+
+/**
+ * Weighted rendezvous hashing. A brick's score for a key does not depend on the other bricks, so a
+ * brick that comes or goes moves only its own share. The score is -weight / ln(u), where u in (0,
+ * 1) is a hash of key and brick: a brick then comes first in proportion to its weight.
+ */
+export class Placement {
+  readonly #candidates: Candidate[];
+  readonly #ring: readonly Candidate[];
+  readonly #domainCount: number;
+  readonly #someLast: boolean;
+
+  constructor(
+    bricks: readonly { number: BrickNumber; weight: number; domain: string; last?: boolean }[],
+    first: BrickNumber | null = null,
+  ) {
+    this.#candidates = bricks.map(({ number, weight, domain, last = false }) => {
+      assert(weight > 0);
+      const seed = Math.imul(number, 0x9e3779b1) >>> 0;
+      const known = { number, weight, domain: failureDomain(number, domain), seed };
+      return { ...known, last, first: number === first, score: 0 };
+    });
+    this.#ring = this.#candidates.toSorted((a, b) => ringPlaceOf(a.number) - ringPlaceOf(b.number));
+    this.#domainCount = new Set(this.#candidates.map(domainOf)).size;
+    this.#someLast = this.#candidates.some(({ last }) => last);
+  }
+
+  get size(): number {
+    return this.#candidates.length;
+  }
+
+  /** The number of failure domains that remain if these bricks are excluded. */
+  domainsWithout(bricks: readonly BrickNumber[]): number {
+    if (bricks.length === 0) return this.#domainCount;
+    const others = this.#candidates.filter(({ number }) => !bricks.includes(number));
+    return new Set(others.map(domainOf)).size;
+  }
+
+  /**
+   * All bricks in the order in which they should hold this key: one of each failure domain first,
+   * then a second of each. The same bricks give the same order on every machine.
+   */
+  order(key: Buffer): BrickNumber[] {
+    this.#score(key);
+    return this.#spread(this.#candidates.sort(this.#someLast ? compareLast : compareScores));
+  }
+
+  /**
+   * The order for storing a chunk. If any two bricks could share chunks, the loss of any two would
+   * hit every large volume (Cidon et al., "Copysets", USENIX ATC 2013). So the bricks form a ring,
+   * and a *window* of neighbours goes first. It begins at the earliest of the chunk's `holders`, or
+   * else at the key's first brick. The others follow in the order of the ring.
+   */
+  orderNear(key: Buffer, holders: readonly BrickNumber[] = []): BrickNumber[] {
+    if (this.size <= windowBricks) return this.order(key);
+    this.#score(key);
+    const best = this.#ring.reduce((a, b) => (compareLast(a, b) < 0 ? a : b));
+    const place = earliestPlace(holders) ?? ringPlaceOf(best.number);
+    const start = this.#ring.findIndex(({ number }) => ringPlaceOf(number) >= place);
+    const ring =
+      start < 0 ? this.#ring : [...this.#ring.slice(start), ...this.#ring.slice(0, start)];
+    const window = ring.filter(({ first }, at) => first || at < windowBricks).sort(compareScores);
+    const beyond = ring.filter(({ first }, at) => !first && at >= windowBricks);
+    return this.#spread([...window, ...beyond].sort(compareLastOnly));
+  }
+
+  #score(key: Buffer): void {
+    const first = key.readUInt32BE(0);
+    const second = key.readUInt32BE(4);
+    for (const candidate of this.#candidates) {
+      candidate.score = scoreOf(unitOf(first, second, candidate), candidate);
+    }
+  }
+
+  #spread(candidates: readonly Candidate[]): BrickNumber[] {
+    if (this.#domainCount === candidates.length) return candidates.map(numberOf);
+    const apart = distinctDomainsFirst(candidates, domainOf);
+    return (this.#someLast ? apart.sort(compareLastOnly) : apart).map(numberOf);
+  }
+
+  /** The first `count` bricks of `order`. Among hundreds of bricks this avoids most of the work. */
+  firstOfOrder(key: Buffer, count: number): BrickNumber[] {
+    if (this.#someLast || this.#domainCount < this.size) return this.order(key).slice(0, count);
+    const first = key.readUInt32BE(0);
+    const second = key.readUInt32BE(4);
+    const best: Candidate[] = [];
+    let scoreMin = 0;
+    for (const candidate of this.#candidates) {
+      const unit = unitOf(first, second, candidate);
+      // No score exceeds weight / (1 - u), so most bricks are ruled out without a logarithm.
+      if (candidate.weight < scoreMin * (1 - unit) && !candidate.first) continue;
+      candidate.score = scoreOf(unit, candidate);
+      let at = best.length;
+      for (; at > 0 && compareScores(candidate, best[at - 1]!) < 0; at -= 1) {
+        best[at] = best[at - 1]!;
+      }
+      best[at] = candidate;
+      if (best.length > count) best.pop();
+      scoreMin = best[count - 1]?.score ?? 0;
+    }
+    return best.map(numberOf);
+  }
+}
+
+/**
+ * The placement for copies made by repair: bricks that are up and not full, draining or spare. The
+ * brick `first` is preferred if it qualifies.
+ */
+export function repairPlacement(
+  state: ClusterState,
+  copies: number,
+  first: BrickNumber | null = null,
+): Placement {
+  return cached(state, `repair ${copies} ${first}`, () =>
+    placementOf(state, { copies, eligible: takesNew, spaceOf: freeBytesOf, first }),
+  );
+}
+
+/** Whether the brick accepts new data: it is up, and not full, draining or a spare. */
+export function takesNew(brick: BrickRecord): boolean {
+  return brick.status === "up" && canTake(brick);
+}
+
+function canTake({ reachable, full, spare }: BrickRecord): boolean {
+  return reachable && !full && !spare;
+}
+
+/**
+ * Where a write may go: like `repairPlacement`, plus draining bricks if there are too few others.
+ * The write then has all its copies, and repair moves them later.
+ */
+export function writePlacement(
+  state: ClusterState,
+  copies: number,
+  first: BrickNumber | null = null,
+): Placement {
+  const isDraining = ({ status }: BrickRecord) => status === "draining";
+  return cached(state, `write ${copies} ${first}`, () =>
+    placementOf(state, {
+      copies,
+      eligible: (brick) => takesNew(brick) || (isDraining(brick) && canTake(brick)),
+      spaceOf: writableBytesOf,
+      comesLast: isDraining,
+      first,
+    }),
+  );
+}
+
+/**
+ * Like `writePlacement`, but the gateway's own brick takes the first copy unless it is too full.
+ * The gateway can then read locally, and duplicate chunks are still found by their keys.
+ */
+export function localCopyPlacement(
+  state: ClusterState,
+  copies: number,
+  gateway: BrickNumber,
+): Placement {
+  return cached(state, `local copy ${copies} ${gateway}`, () => {
+    const brick = brickOf(state, gateway);
+    const isFirst =
+      brick !== undefined &&
+      takesNew(brick) &&
+      brick.pressure?.short !== true &&
+      !isCrowded(brick, clusterUsedShare(state), crowdedGateway) &&
+      !isAheadInLargeDomain(state, brick, copies);
+    return writePlacement(state, copies, isFirst ? gateway : null);
+  });
+}
+
+/**
+ * A failure domain with more than its part of the capacity takes several copies of a chunk once the
+ * others are full. That needs space on several of its bricks, so they must fill evenly.
+ */
+function isAheadInLargeDomain(state: ClusterState, brick: BrickRecord, copies: number): boolean {
+  const { of } = domainsOf(state);
+  const all = Object.values(state.bricks).filter(isLasting);
+  const beside = all.filter(({ number }) => of(number) === of(brick.number));
+  if (beside.length === all.length || !isLargeDomain(beside, all, copies)) return false;
+  return isCrowded(brick, usedShareOf(beside), crowdedInDomain);
+}
+
+/** Whether a failure domain has more capacity than one copy of all data can fill. */
+export function isLargeDomain(domain: BrickRecord[], all: BrickRecord[], copies: number): boolean {
+  const sumOf = (bricks: BrickRecord[]) => bricks.map(capacityBytes).reduce((a, b) => a + b, 0);
+  return copies * sumOf(domain) > sumOf(all);
+}
+
+/** The placement for a chunk that may use reserved space. Full bricks are the last choice. */
+export function reservePlacement(state: ClusterState, copies: number): Placement {
+  return cached(state, `reserve ${copies}`, () =>
+    placementOf(state, {
+      copies,
+      eligible: ({ status, reachable, spare }) => status === "up" && reachable && !spare,
+      spaceOf: writableBytesOf,
+      comesLast: ({ full }) => full,
+    }),
+  );
+}
+
+/**
+ * The brick order for data that replaces a chunk: bricks with pinned copies, then bricks with space
+ * (which relieves full ones), then full bricks with the old chunk, then other full bricks.
+ */
+export function replacingOrder(
+  state: ClusterState,
+  copies: number,
+  { key, holders }: { readonly key: Buffer; readonly holders: readonly BrickNumber[] },
+  pins: readonly BrickNumber[] = [],
+): BrickNumber[] {
+  const rankOf = (brick: BrickNumber) =>
+    brickOf(state, brick)!.full ? (holders.includes(brick) ? 1 : 2) : 0;
+  const all = reservePlacement(state, copies).orderNear(key, holders);
+  const others = all.filter((brick) => !pins.includes(brick));
+  others.sort((a, b) => rankOf(a) - rankOf(b));
+  return [...pins, ...spreadOverDomains(state, pins, others)];
+}
+
+/** Where chunks belong in the long run: by capacity alone, however full the bricks are. */
+export function lastingPlacement(state: ClusterState, copies: number): Placement {
+  return cached(state, `lasting ${copies}`, () =>
+    placementOf(state, { copies, eligible: isLasting, spaceOf: capacityBytes }),
+  );
+}
+
+/** The utilisation, 0 to 1, of all bricks that hold data and are not leaving the cluster. */
+export function clusterUsedShare(state: ClusterState): number {
+  return usedShareOf(Object.values(state.bricks).filter(isLasting));
+}
+
+export function isCrowded(
+  brick: BrickRecord,
+  clusterShare: number,
+  { least, above, aboveFree = 1 }: Crowd,
+): boolean {
+  // Tolerate less imbalance as the cluster fills up.
+  const marginShare = Math.min(above, (1 - clusterShare) * aboveFree);
+  const isAbove = usedShareOf([brick]) > Math.max(least, clusterShare + marginShare);
+  return isAbove || brick.pressure?.outOfSpace === true;
+}
+
+/**
+ * Where a chunk may be found: on every brick that has not failed or been removed. The order does
+ * not depend on how full the bricks are, since that changes after a chunk was stored.
+ */
+export function readPlacement(state: ClusterState): Placement {
+  return cached(state, "read", () =>
+    placementOf(state, { copies: copiesUsual, eligible: mayHoldChunks, spaceOf: capacityBytes }),
+  );
+}
+
+/** Whether the brick may still hold chunks, and so must be checked before declaring one lost. */
+export function mayHoldChunks(brick: BrickRecord): boolean {
+  return brick.status !== "failed" && brick.status !== "removed";
+}
+
+function capacityBytes(brick: BrickRecord): number {
+  return brick.capacityBytes;
+}
+
+/** Placements by rule, cached for each immutable table of bricks. */
+const placements = new WeakMap<ClusterState["bricks"], Map<string, Placement>>();
+
+function cached({ bricks }: ClusterState, rule: string, make: () => Placement): Placement {
+  let known = placements.get(bricks);
+  if (known === undefined) {
+    known = new Map();
+    placements.set(bricks, known);
+  }
+  let placement = known.get(rule);
+  if (placement === undefined) {
+    placement = make();
+    known.set(rule, placement);
+  }
+  return placement;
+}
+
+interface PlacementRule {
+  readonly copies: number;
+  readonly eligible: (brick: BrickRecord) => boolean;
+  readonly spaceOf: (brick: BrickRecord) => number;
+  readonly comesLast?: (brick: BrickRecord) => boolean;
+  readonly first?: BrickNumber | null;
+}
+
+function placementOf(
+  state: ClusterState,
+  { copies, eligible, spaceOf, comesLast = () => false, first = null }: PlacementRule,
+): Placement {
+  const bricks = Object.values(state.bricks)
+    .filter(eligible)
+    .map((brick) => {
+      const last = comesLast(brick);
+      // Bricks that come last are a fallback, so their space does not count in the weights.
+      const bytes = last ? 0 : spaceOf(brick);
+      const domain = domainsOf(state).of(brick.number);
+      return { number: brick.number, domain, bytes, last };
+    });
+  const weights = fillWeights(bricks, copies);
+  return new Placement(
+    bricks.map((brick) => ({ ...brick, weight: weights.get(brick.number)! })),
+    first,
+  );
+}
+
+/** A hash, so that neighbours on the ring are not the bricks of one machine or rack. */
+function ringPlaceOf(number: BrickNumber): number {
+  return mix32(number);
+}
+
+/** The place on the ring at which the shortest arc with all these bricks begins. */
+function earliestPlace(bricks: readonly BrickNumber[]): number | undefined {
+  const places = bricks.filter((number) => number !== 0).map(ringPlaceOf);
+  const arcFrom = (start: number) => Math.max(...places.map((place) => (place - start) >>> 0));
+  return places.toSorted((a, b) => arcFrom(a) - arcFrom(b))[0];
+}
+
+function unitOf(first: number, second: number, { seed }: Candidate): number {
+  // Two rounds of the murmur3 finaliser over key and brick: 32 well-mixed bits.
+  const mixed = mix32(mix32(first ^ seed) ^ second);
+  return (mixed + 0.5) / 2 ** 32;
+}
+
+function scoreOf(unit: number, { first, weight }: Candidate): number {
+  return first ? Number.POSITIVE_INFINITY : -weight / Math.log(unit);
+}
+
+function mix32(word: number): number {
+  let mixed = Math.imul(word ^ (word >>> 16), 0x85ebca6b);
+  mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2ae35);
+  return (mixed ^ (mixed >>> 16)) >>> 0;
+}
+
+function compareScores(a: Candidate, b: Candidate): number {
+  return b.score - a.score || a.number - b.number;
+}
+
+function compareLast(a: Candidate, b: Candidate): number {
+  return compareLastOnly(a, b) || compareScores(a, b);
+}
+
+/** Needs a stable sort, which keeps the order within each of the two groups. */
+function compareLastOnly(a: Candidate, b: Candidate): number {
+  return Number(a.last) - Number(b.last);
+}
+
+function domainOf({ domain }: Candidate): string {
+  return domain;
+}
+
+function numberOf({ number }: Candidate): BrickNumber {
+  return number;
+}

@@ -1,0 +1,152 @@
+import type { BrickNumber } from "../../sizes.ts";
+import { isPastBranch, ownBranch } from "../branch-numbers.ts";
+import { type Branches, liveGeneration, type PinnedCopy } from "../branches.ts";
+import { brickOf, type ClusterState, isReachable } from "../cluster-state.ts";
+import {
+  areTogether,
+  domainCount,
+  domainsOf,
+  inOtherDomains,
+  spreadOverDomains,
+} from "./failure-domain.ts";
+import { leavingForSpace } from "./full-bricks.ts";
+import { openPin } from "./pins.ts";
+import { takesNew } from "./placement.ts";
+
+/**
+ * Repair adds copies, rebalancing moves them, and garbage collection drops those that are surplus.
+ * If they disagreed on where a chunk belongs, each would undo the work of another for ever. So they
+ * all ask here: `redundancyOf` says what a map record's chunks need, and `compare` says which
+ * bricks meet that need. The callers only rank the bricks (placement.ts).
+ */
+
+export interface Redundancy {
+  readonly copies: number;
+  /** Bricks that must each have a copy, so that their pinned copies are complete. */
+  readonly pins: readonly BrickNumber[];
+}
+
+/** The key of a map record, and the generation in which it last changed. */
+interface MapRecord {
+  readonly branch: number;
+  readonly generation: number;
+  readonly value: { readonly generation: number };
+}
+
+/**
+ * The most that any volume or snapshot asks of the record's chunks. Null if none uses its branch.
+ * For `unknownCopies`, see `Branches.copiesOf`.
+ */
+export function redundancyOf(
+  branches: Branches,
+  state: ClusterState,
+  record: MapRecord,
+  unknownCopies?: number,
+): Redundancy | null {
+  const copies = branches.copiesOf(state, record.branch, unknownCopies);
+  if (copies === null) return null;
+  return { copies, pins: pinsOfRecord(branches, state, record).map(({ brick }) => brick) };
+}
+
+/** The pinned copies (full copies of a volume on one brick) that must hold this record's data. */
+export function pinsOfRecord(
+  branches: Branches,
+  state: ClusterState,
+  { branch, generation, value }: MapRecord,
+): PinnedCopy[] {
+  const upTo = isPastBranch(branch) ? generation : liveGeneration;
+  return branches.pinsBetween(state, ownBranch(branch), value.generation, upTo);
+}
+
+/** The redundancy of a chunk that several records share: the most that any of them needs. */
+export function strictestOf(all: readonly Redundancy[]): Redundancy {
+  const copies = Math.max(0, ...all.map(({ copies }) => copies));
+  return { copies, pins: [...new Set(all.flatMap(({ pins }) => pins))] };
+}
+
+/**
+ * Chooses a chunk's bricks among its `holders` and the `others` that could take a copy, both ranked
+ * best first. It takes the pinned bricks, then one brick of each further failure domain, then any.
+ * Pinned bricks that share a failure domain count as one copy while another domain is on offer.
+ */
+export function compare(
+  state: ClusterState,
+  { copies, pins }: Redundancy,
+  holders: readonly BrickNumber[],
+  others: readonly BrickNumber[] = [],
+): Record<"kept" | "missing" | "surplus", BrickNumber[]> {
+  const all = [...holders, ...others.filter((brick) => !holders.includes(brick))];
+  const pinned = all.filter((brick) => pins.includes(brick));
+  const rest = all.filter((brick) => !pinned.includes(brick));
+  const apartCount = Math.min(copies, domainCount(state, all)) - domainCount(state, pinned);
+  const count = Math.max(copies, pinned.length + Math.max(0, apartCount));
+  const chosen = [...pinned, ...spreadOverDomains(state, pinned, rest)].slice(0, count);
+  return {
+    kept: chosen.filter((brick) => holders.includes(brick)),
+    missing: chosen.filter((brick) => !holders.includes(brick)),
+    surplus: holders.filter((brick) => !chosen.includes(brick)),
+  };
+}
+
+/**
+ * Whether a chunk has too few copies, or has some in one failure domain while another could take
+ * one. Unlike `compare`, it is cheap enough for every write.
+ */
+export function isShort(
+  state: ClusterState,
+  { copies }: Pick<Redundancy, "copies">,
+  holders: readonly BrickNumber[],
+): boolean {
+  let stayingCount = 0;
+  for (const brick of holders) if (stays(state, brick)) stayingCount += 1;
+  if (stayingCount < copies) return true;
+  if (!domainsOf(state).isShared) return false;
+  const staying = holders.filter((brick) => stays(state, brick));
+  if (!areTogether(state, staying, copies)) return false;
+  const isApart = (brick: BrickNumber) => inOtherDomains(state, staying, [brick]).length > 0;
+  return Object.values(state.bricks).some((brick) => takesNew(brick) && isApart(brick.number));
+}
+
+/** Whether the brick's copies count. One that is down does, because its chunks return with it. */
+export function stays(state: ClusterState, number: BrickNumber): boolean {
+  const status = brickOf(state, number)?.status;
+  return status === "up" || status === "down" || status === "joining";
+}
+
+/** The volume's pinned brick, if it lacks a chunk that a host writes and can take it now. */
+export function missingPin(
+  state: ClusterState,
+  volume: { readonly pin?: BrickNumber },
+  holders: readonly BrickNumber[],
+): BrickNumber | null {
+  const pin = openPin(state, volume);
+  return pin === null || holders.includes(pin) ? null : pin;
+}
+
+/** Caches `writingCount` for each version of the brick list, because every write needs it. */
+const writingCounts = new WeakMap<ClusterState["bricks"], number>();
+
+/** Counts the reachable bricks, except spares and those leaving because their disk is full. */
+export function writingCount(state: ClusterState): number {
+  const known = writingCounts.get(state.bricks);
+  if (known !== undefined) return known;
+  const leaving = leavingForSpace(state);
+  let count = 0;
+  for (const brick of Object.values(state.bricks)) {
+    if (isReachable(brick) && !brick.spare && !leaving.has(brick.number)) count += 1;
+  }
+  writingCounts.set(state.bricks, count);
+  return count;
+}
+
+/**
+ * How many copies a write must make now. If the volume allows degraded writes, its copy count is
+ * capped at the number of writable bricks in the committed cluster state.
+ */
+export function copiesNeeded(
+  state: ClusterState,
+  volume: { copies: number; degradedWrites: boolean },
+): number {
+  if (!volume.degradedWrites) return volume.copies;
+  return Math.max(1, Math.min(volume.copies, writingCount(state)));
+}

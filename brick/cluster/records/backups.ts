@@ -1,0 +1,106 @@
+import type { BrickNumber } from "../../sizes.ts";
+import type { KeepRule } from "./keep-rule.ts";
+
+/**
+ * The cluster state's records of backups, which are snapshots stored outside the cluster. Ids have
+ * 32 hex digits. Times are by the leader's wall clock, in ms since 1970.
+ */
+
+export interface RepositoryRecord {
+  readonly name: string;
+  readonly id: string;
+  /** The address, endpoint and region are as in `RepositoryAccess`. */
+  readonly address: string;
+  readonly endpoint: string;
+  readonly region: string;
+  readonly isEncrypted: boolean;
+  /** True once an operator has confirmed the recovery key by retyping it. */
+  readonly isConfirmed: boolean;
+  /** The bandwidth limit for backups in bytes per second, or 0 for no limit. */
+  readonly rateBytes: number;
+  /** The only brick that can reach the repository, or 0 if every brick can. */
+  readonly brick: BrickNumber;
+  /** The number of the key that encrypts `sealed`, and a check value that ties the key to `id`. */
+  readonly keyDomain: number;
+  readonly keyCheck: string;
+  /** The encrypted credentials and recovery key (brick/crypt/repository-box.ts). */
+  readonly sealed: string;
+  /** When the repository was last pruned and checked or, if it never was, when it was added. */
+  readonly tendedMs: number;
+  /** The number of damaged backups that the last check found. */
+  readonly damagedCount: number;
+}
+
+export interface BackupScheduleRecord {
+  /** The volumes that are backed up together, from one snapshot. May include deleted volumes. */
+  readonly uuids: readonly string[];
+  /** The repository's id. */
+  readonly repository: string;
+  readonly everyMs: number;
+  /** The retention rule for the backups that this schedule makes. */
+  readonly keep: KeepRule;
+  readonly setMs: number;
+  /** When the last backup of all these volumes began, or 0 if there has been none. */
+  readonly begunMs: number;
+}
+
+/**
+ * A backup in progress, of one or more volumes at the same point in time. The leader first takes a
+ * snapshot. Then the brick that runs the repository's jobs uploads it.
+ */
+export interface BackupRunRecord {
+  readonly id: string;
+  /** The repository's id. */
+  readonly repository: string;
+  /** The id of the snapshot to back up. The snapshot may not have been taken yet. */
+  readonly snapshot: string;
+  readonly uuids: readonly string[];
+  /** True if a schedule started the run. */
+  readonly scheduled: boolean;
+  readonly begunMs: number;
+  /** A message that says why the backup is blocked and how to fix that. Empty if it is not. */
+  readonly fault: string;
+  readonly faultSinceMs: number;
+}
+
+/** The newest backup of a volume in a repository. */
+export interface BackedUpRecord {
+  readonly uuid: string;
+  /** The repository's id. */
+  readonly repository: string;
+  /** The base snapshot for the next incremental backup, unless it has been deleted. */
+  readonly snapshot: string;
+  /** The hash of the backup's whole content, as 64 hex digits. */
+  readonly digest: string;
+  /** When the snapshot was taken. */
+  readonly takenMs: number;
+}
+
+/** A volume whose last backup run to a repository failed. */
+export interface GivenUpRecord {
+  readonly uuid: string;
+  /** The repository's id. */
+  readonly repository: string;
+  readonly fault: string;
+  /** When the first of the consecutive failed runs was abandoned, by the leader's wall clock. */
+  readonly sinceMs: number;
+}
+
+interface Repositories {
+  readonly repositories: { readonly [name: string]: RepositoryRecord };
+}
+
+/** Looks up a repository, ignoring inherited properties such as "constructor". */
+export function repositoryNamed(
+  { repositories }: Repositories,
+  name: string,
+): RepositoryRecord | undefined {
+  return Object.hasOwn(repositories, name) ? repositories[name] : undefined;
+}
+
+export function repositoryById(
+  { repositories }: Repositories,
+  id: string,
+): RepositoryRecord | undefined {
+  return Object.values(repositories).find((repository) => repository.id === id);
+}

@@ -1,0 +1,33 @@
+import type { BrickNumber } from "../../sizes.ts";
+
+/** The progress of garbage collection (docs/internals/garbage.md). */
+export interface GcRecord {
+  /** The newest GC epoch in which every shard has finished marking its live chunks. */
+  readonly marked: number;
+  /** The cluster time when the current epoch began. */
+  readonly begunMs: number;
+  /** For each continuously running brick, the GC epoch (`since`) from which it has been up. */
+  readonly steady: { readonly [number: string]: SteadyBrick };
+  /** Every shard has sent its marks, and the `steady` bricks compare them with their indexes. */
+  readonly isChecking?: true;
+  /** The bricks whose check has not passed. The shards mark the records that name them again. */
+  readonly doubted?: readonly BrickNumber[];
+}
+
+/** Tracks when the space of a destroyed volume, or of dropped recovery points, should be free. */
+export interface SpaceFreedRecord {
+  /** The cluster time of the destruction. */
+  readonly atMs: number;
+  /** Once the mark phase of this GC epoch is complete, bricks can free the data. */
+  readonly epoch: number;
+  /** The cluster time when the mark phase of `epoch` completed, or 0 if it has not yet. */
+  readonly markedMs: number;
+  /** How many deleted volumes were destroyed early during the current space shortage. */
+  readonly count?: number;
+}
+
+export interface SteadyBrick {
+  readonly boot: number;
+  readonly absences: number;
+  readonly since: number;
+}

@@ -1,6 +1,0 @@
-import type { Clock } from "./host.ts";
-
-/** Resolves after `delayMs`. */
-export function pauseFor(clock: Clock, delayMs: number): Promise<void> {
-  return new Promise((resolve) => void clock.after(delayMs, resolve));
-}

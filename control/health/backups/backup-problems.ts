@@ -1,0 +1,144 @@
+import { snapshotById, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
+import { repositoryById } from "../../../brick/cluster/records/backups.ts";
+import { durationText } from "../../../brick/metrics/duration-text.ts";
+import { counted } from "../../state/counted-text.ts";
+import { volumesText } from "../../state/snapshots/event-rules-snapshots.ts";
+import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
+import { type OldBackup, obstacleOf, oldBackups } from "./backup-status.ts";
+
+/** A repository is checked daily, and a check that fails is repeated every hour. */
+const uncheckedMsMax = 48 * 3_600_000;
+
+/** Reports stalled, failed, overdue and damaged backups, and unconfirmed recovery keys. */
+export function backupProblems(facts: HealthInput): Finding[] {
+  const old = oldBackups(facts.state, facts.wallMs).map(oldBackup);
+  // Stalled backup runs are listed first, because they are the cause of overdue backups.
+  return [
+    ...storeTroubles(facts),
+    ...stuckRuns(facts),
+    ...givenUp(facts),
+    ...old,
+    ...damagedBackups(facts),
+    ...uncheckedRepositories(facts),
+    ...unconfirmedKeys(facts),
+  ];
+}
+
+function storeTroubles({ state, stats }: HealthInput): Finding[] {
+  const troubles = [...stats.values()].flatMap((report) => report.storeTroubles);
+  return troubles.flatMap(({ repository: id, kind, text }): Finding | [] => {
+    const name = repositoryById(state, id)?.name;
+    if (name === undefined) return [];
+    const subject = `repository ${name}`;
+    const common = { subject, what: `${subject}: ${text}`, sinceMs: 0 };
+    if (kind === "hang") {
+      const doing = "other repositories are not affected; its backups resume once it answers";
+      const advice = `check its mount or its network; \`endisk repository test ${name}\` tries it again`;
+      return { ...common, code: "repository_hanging", doing, advice, isCause: [subject] };
+    }
+    const doing = "END treats what is not authentic as missing, and never restores it";
+    const advice = `find out who can write there; \`endisk repository verify ${name}\` names damaged backups, and ends this warning if all is sound`;
+    return { ...common, code: "repository_altered", doing, advice };
+  });
+}
+
+function stuckRuns({ state }: HealthInput): Finding[] {
+  return Object.values(state.backupRuns).flatMap((run) => {
+    const obstacle = obstacleOf(state, run);
+    if (obstacle === null) return [];
+    const { name, brick } = repositoryById(state, run.repository)!;
+    const what = `${volumesText(state, run.uuids)} cannot be backed up to ${name}: ${obstacle.why}`;
+    // A run that failed before it took its snapshot has not contacted the repository yet.
+    const lacksSnapshot = obstacle.why === run.fault && !snapshotById(state, run.snapshot);
+    // A store that is full, or denies only some calls, may still pass `repository test`.
+    const advice = lacksSnapshot
+      ? "the repository is not the cause: fix the other problems first, and check that the bricks' processors and disks are not overloaded"
+      : /\bfull\b|quota/.test(obstacle.why)
+        ? `add space; or \`endisk backup cancel --to ${name}\`, delete backups, and \`endisk repository prune ${name} --now\``
+        : `fix the error; \`endisk repository test ${name}\` shows whether the store can be reached`;
+    return [
+      {
+        code: "backup_stuck",
+        subject: `repository ${name}`,
+        what,
+        sinceMs: obstacle.sinceMs,
+        doing: "it is retried automatically, and resumes where it stopped",
+        advice,
+        isCause: [`repository ${name}`],
+        because: lacksSnapshot ? ["starvation"] : causesOf([brick]),
+      },
+    ];
+  });
+}
+
+function givenUp({ state }: HealthInput): Finding[] {
+  return (state.backupsGivenUp ?? []).flatMap(({ uuid, repository: id, fault, sinceMs }) => {
+    const [volume, repository] = [volumeByUuid(state, uuid), repositoryById(state, id)];
+    if (volume === undefined || repository === undefined) return [];
+    return {
+      code: "backup_failed",
+      subject: `volume ${volume.name}`,
+      what: `the last backup of volume ${volume.name} to ${repository.name} failed: ${fault}`,
+      sinceMs,
+      doing: "older backups are not affected, and a schedule keeps trying",
+      advice: `fix the error, then \`endisk backup create ${volume.name} --to ${repository.name}\``,
+      isCause: [`backup of ${uuid} to ${id}`],
+      because: [`loss in ${uuid}`],
+    };
+  });
+}
+
+function oldBackup({ volume, repository, everyMs, sinceMs, isFirst }: OldBackup): Finding {
+  const none = isFirst ? "no backup" : "no new backup";
+  return {
+    code: "backup_old",
+    subject: `volume ${volume.name}`,
+    what: `volume ${volume.name} has ${none} in ${repository.name}, though one is due every ${durationText(everyMs)}`,
+    sinceMs,
+    doing: "the next backup has everything that was written meanwhile",
+    advice: "`endisk backup status` shows its progress; if it is only slow, back up less often",
+    because: [`repository ${repository.name}`, `backup of ${volume.uuid} to ${repository.id}`],
+  };
+}
+
+function damagedBackups({ state }: HealthInput): Finding[] {
+  return Object.values(state.repositories)
+    .filter(({ damagedCount }) => damagedCount > 0)
+    .map(({ name, damagedCount, tendedMs }) => ({
+      code: "backups_damaged",
+      subject: `repository ${name}`,
+      what: `${counted(damagedCount, "backup")} in repository ${name} cannot be read completely, or are gone`,
+      sinceMs: tendedMs,
+      doing: "the other backups are not affected",
+      advice: `\`endisk repository verify ${name}\` names them; back up again what you need`,
+    }));
+}
+
+/** A store that has lost everything fails its checks, which then find no damaged backup. */
+function uncheckedRepositories({ state, wallMs }: HealthInput): Finding[] {
+  return Object.values(state.repositories)
+    .filter(({ tendedMs }) => Math.abs(wallMs - tendedMs) >= uncheckedMsMax)
+    .map(({ name, tendedMs }) => ({
+      code: "repository_unchecked",
+      subject: `repository ${name}`,
+      what: `repository ${name} has missed its daily check, so its backups may be gone`,
+      sinceMs: Math.min(tendedMs, wallMs),
+      doing: "the check is retried every hour",
+      advice: `\`endisk repository verify ${name} --read 1%\` checks it now, or shows why it cannot`,
+      because: [`repository ${name}`],
+    }));
+}
+
+function unconfirmedKeys({ state }: HealthInput): Finding[] {
+  return Object.values(state.repositories)
+    .filter(({ isConfirmed }) => !isConfirmed)
+    .map(({ name }) => ({
+      code: "recovery_key_unconfirmed",
+      subject: `repository ${name}`,
+      what: `nobody has confirmed that the recovery key of repository ${name} is saved`,
+      sinceMs: 0,
+      doing:
+        "backups continue, but if the cluster is lost, END cannot restore them without that key",
+      advice: `type the key from its recovery file into \`endisk repository confirm ${name}\``,
+    }));
+}

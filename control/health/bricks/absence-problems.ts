@@ -1,0 +1,207 @@
+import {
+  type BrickRecord,
+  type ClusterState,
+  isReachable,
+} from "../../../brick/cluster/cluster-state.ts";
+import { durationText } from "../../../brick/metrics/duration-text.ts";
+import { progressText } from "../../../brick/metrics/progress.ts";
+import { isAwaited } from "../../state/bricks/brick-commands.ts";
+import { bricksText, counted, isAre } from "../../state/counted-text.ts";
+import { liveMembers } from "../../state/shards/shard-commands.ts";
+import {
+  causesOf,
+  type Finding,
+  type HealthInput,
+  linkOf,
+  notedAt,
+  processorOf,
+  wallOf,
+} from "../health-input.ts";
+import { copyHindrance, copyProgress } from "../jobs.ts";
+import { type CopyLimit, repairLimit } from "../volumes/copy-limit.ts";
+import { starvationAdvice } from "./starvation-problems.ts";
+
+/** Bricks that went down within this time of each other are reported as one problem. */
+const togetherMs = 60_000;
+const waysToStart = "the machine's service or pod, or `endisk brick --data DIR`";
+
+/** Problems of bricks that are down, lost, draining or joining. */
+export function absenceProblems(facts: HealthInput): Finding[] {
+  const bricks = Object.values(facts.state.bricks);
+  return [
+    ...downTogether(bricks).map((down) => downProblem(facts, down)),
+    ...bricks.flatMap(
+      (brick) => leavingProblem(facts, brick) ?? arrivalProblem(facts, brick) ?? [],
+    ),
+  ];
+}
+
+/** Groups of bricks that went down at about the same time, the newest first. */
+function downTogether(bricks: readonly BrickRecord[]): BrickRecord[][] {
+  const groups: BrickRecord[][] = [];
+  const down = bricks.filter(({ status }) => status === "down");
+  for (const brick of down.sort((a, b) => b.downSinceMs - a.downSinceMs)) {
+    const last = groups.at(-1);
+    if (last !== undefined && last.at(-1)!.downSinceMs - brick.downSinceMs <= togetherMs) {
+      last.push(brick);
+    } else groups.push([brick]);
+  }
+  return groups;
+}
+
+function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding {
+  const { state, permanentAfterMs } = facts;
+  const numbers = down.map(({ number }) => number).sort((a, b) => a - b);
+  const sinceMs = Math.min(...down.map(({ downSinceMs }) => downSinceMs));
+  const lostIn = durationText(permanentAfterMs - (state.clusterTimeMs - sinceMs));
+  const [stay, them, their] =
+    down.length === 1 ? ["it stays", "it", "its"] : ["they stay", "them", "their"];
+  const named = bricksText(numbers);
+  const starved = down.filter(({ health }) => health.isStarved).map(({ number }) => number);
+  const start = `start ${them} again, by ${waysToStart}`;
+  const revive =
+    starved.length === 0
+      ? start
+      : `${bricksText(starved)} got too little processor time and may still run: ${starvationAdvice}; otherwise ${start}`;
+  const waits = numbers.every((number) => isAwaited(state, number))
+    ? `END waits for ${them}, however long ${stay} down`
+    : `if ${stay} down for another ${lostIn}, ${their} copies are rebuilt on other bricks`;
+  return {
+    code: "brick_down",
+    subject: named,
+    what: `${named} ${isAre(numbers.length)} down`,
+    sinceMs: wallOf(facts, sinceMs),
+    doing: [...serviceTexts(state, numbers), waits].join("; "),
+    advice: `${revive}; ${giveUpText(state, numbers)}`,
+    isCause: causesOf(numbers),
+  };
+}
+
+/** Describes how reads and writes are affected while these bricks are down. */
+function serviceTexts(state: ClusterState, numbers: readonly number[]): string[] {
+  const served = state.shards.filter((shard) => liveMembers(state, shard).length > 0);
+  const led = served.filter(({ primary }) => numbers.includes(primary)).length;
+  const texts = led === 0 ? [] : [`others take over ${counted(led, "map shard")}`];
+  if (served.length < state.shards.length) return texts;
+  const up = Object.values(state.bricks).filter((brick) => isReachable(brick) && !brick.spare);
+  const copies = Math.max(0, ...Object.values(state.volumes).map((volume) => volume.copies));
+  const isEnough = up.length >= copies;
+  return [
+    ...texts,
+    isEnough
+      ? "new writes get all their copies on other bricks"
+      : "new writes get fewer copies than wanted until then",
+  ];
+}
+
+function giveUpText(state: ClusterState, numbers: readonly number[]): string {
+  const isNeeded = state.shards.some((shard) => liveMembers(state, shard).length === 0);
+  if (isNeeded) return "without it, some data cannot be reached";
+  if (numbers.length > 1) return "if one cannot come back: `endisk brick remove NUMBER --lost`";
+  return `if it cannot come back: \`endisk brick remove ${numbers[0]} --lost\``;
+}
+
+/** Reports a draining or lost brick, until it is removed and its copies are rebuilt. */
+function leavingProblem(facts: HealthInput, brick: BrickRecord): Finding | null {
+  const { number, status, moving } = brick;
+  if (status === "draining") {
+    return isReachable(brick) ? draining(facts, brick) : drainingDown(facts, brick);
+  }
+  if (status !== "failed" && !(status === "removed" && moving)) return null;
+  const subject = `brick ${number}`;
+  const isRemoved = status === "removed";
+  const limit = copyHindrance(facts);
+  const remove = `\`endisk brick remove ${number}\``;
+  const patience = isRemoved ? "wait" : `wait; when it is done, ${remove}`;
+  return {
+    code: isRemoved ? "brick_removed" : "brick_failed",
+    subject,
+    what: isRemoved
+      ? `brick ${number} was removed, and not all of its copies are rebuilt yet`
+      : `brick ${number} counts as lost for good`,
+    sinceMs: notedAt(facts, isRemoved ? "brick_removed" : "brick_failed", subject),
+    doing: copyingText(facts, brick, limit),
+    advice: moving
+      ? (limit?.advice ?? patience)
+      : `${remove}, and add a new brick if you need its space`,
+    isCause: causesOf([number]),
+  };
+}
+
+function copyingText(facts: HealthInput, { number, moving }: BrickRecord, limit: CopyLimit | null) {
+  if (!moving) return "all its data has its copies on other bricks";
+  const progress = progressText(copyProgress(facts, number));
+  const waits = limit === null ? "" : `; it cannot be completed: ${limit.what}`;
+  return `its data is copied to other bricks: ${progress}${waits}`;
+}
+
+function draining(facts: HealthInput, brick: BrickRecord): Finding {
+  const { number, moving } = brick;
+  const subject = `brick ${number}`;
+  const common = {
+    code: "brick_draining",
+    subject,
+    sinceMs: notedAt(facts, "brick_draining", subject),
+    isCause: causesOf([number]),
+  } as const;
+  const limit = repairLimit(facts.state);
+  if (moving && limit !== null) {
+    return {
+      ...common,
+      what: `brick ${number} cannot be drained: ${limit.what}`,
+      doing: "writes still get all their copies, on this brick if nowhere else",
+      advice: limit.advice,
+    };
+  }
+  return {
+    ...common,
+    what: moving ? `brick ${number} is being drained` : `brick ${number} is drained`,
+    doing: copyingText(facts, brick, null),
+    advice: moving
+      ? `wait, or \`endisk brick drain ${number} --cancel\``
+      : `\`endisk brick remove ${number}\``,
+  };
+}
+
+function drainingDown(facts: HealthInput, brick: BrickRecord): Finding {
+  const { number, moving, downSinceMs } = brick;
+  const limit = repairLimit(facts.state);
+  return {
+    code: "brick_down",
+    subject: `brick ${number}`,
+    what: `brick ${number} is down while it is being drained`,
+    sinceMs: wallOf(facts, downSinceMs),
+    doing: copyingText(facts, brick, limit),
+    advice: moving
+      ? (limit?.advice ?? `wait, or start brick ${number} again, by ${waysToStart}`)
+      : `\`endisk brick remove ${number}\``,
+    isCause: causesOf([number]),
+  };
+}
+
+/** Reports a brick that is still joining, or that is marked up but did not answer. */
+function arrivalProblem(facts: HealthInput, brick: BrickRecord): Finding | null {
+  const { number, status, peerAddress } = brick;
+  const subject = `brick ${number}`;
+  if (status === "joining") {
+    return {
+      code: "brick_joining",
+      subject,
+      what: `brick ${number} has joined, but has not contacted the cluster yet`,
+      sinceMs: notedAt(facts, "brick_joined", subject),
+      doing: "no data is placed there until it does",
+      advice: `check that it runs, and that the other bricks can reach it at ${peerAddress}`,
+    };
+  }
+  if (status !== "up" || facts.stats.has(number)) return null;
+  return {
+    code: "brick_silent",
+    subject,
+    what: `brick ${number} does not answer`,
+    sinceMs: 0,
+    doing: "if the leader does not hear from it either, it is declared down and others take over",
+    advice: "wait a few seconds; if it persists, check the network between the bricks",
+    isCause: causesOf([number]),
+    because: [processorOf(number), linkOf(number)],
+  };
+}

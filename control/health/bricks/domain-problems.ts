@@ -1,0 +1,125 @@
+import {
+  type BrickRecord,
+  type ClusterState,
+  isReachable,
+} from "../../../brick/cluster/cluster-state.ts";
+import { isGone } from "../../../brick/cluster/losses.ts";
+import {
+  type DomainOf,
+  domainsOf,
+  isLasting,
+} from "../../../brick/cluster/placement/failure-domain.ts";
+import { machineName } from "../../../brick/cluster/placement/machines.ts";
+import { parseAddress } from "../../../brick/rpc/address.ts";
+import { voteSpread } from "../../planning/voters.ts";
+import { counted } from "../../state/counted-text.ts";
+import { isLoopback } from "../../state/hosts/access.ts";
+import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
+
+/** Failure domains whose loss would stop the cluster, or lose data. */
+export function domainProblems(facts: HealthInput): Finding[] {
+  const bricks = Object.values(facts.state.bricks).filter(
+    ({ number, status }) => status !== "joining" && !isGone(facts.state, number),
+  );
+  return [
+    ...oneMachine(facts.state, bricks),
+    ...votesTogether(facts.state, bricks),
+    ...copiesTogether(facts, bricks),
+  ];
+}
+
+/** Reports that all data is on one machine, unless it is a test cluster on loopback addresses. */
+function oneMachine(state: ClusterState, bricks: readonly BrickRecord[]): Finding[] {
+  const [rackOf, machineOf] = domainsOf(state).levels;
+  const holders = bricks.filter(({ spare }) => !spare);
+  if (holders.length < 2 || groupsOf(holders, machineOf).length > 1) return [];
+  const hostOf = ({ peerAddress }: BrickRecord) => parseAddress(peerAddress).host;
+  if (groupsOf(holders, rackOf).length > 1 || holders.every((brick) => isLoopback(hostOf(brick)))) {
+    return [];
+  }
+  return [
+    {
+      code: "one_machine",
+      subject: "cluster",
+      what: `${nameOf(state, holders, machineOf)} has all data: without it nothing is served, and with it all would be lost`,
+      sinceMs: 0,
+      doing: "copies are kept on different bricks, and will be spread when another machine joins",
+      advice: "add bricks on two more machines",
+    },
+  ];
+}
+
+function votesTogether(state: ClusterState, bricks: readonly BrickRecord[]): Finding[] {
+  const voters = bricks.filter(({ voter }) => voter);
+  // A cluster with a single Raft voter is reported by voter-problems.ts instead.
+  if (voters.length < 2) return [];
+  const [rackOf, machineOf] = domainsOf(state).levels;
+  const numbers = bricks.map(({ number }) => number);
+  const spread = voteSpread(state, numbers).domainOf;
+  const told = new Set<string>();
+  return [rackOf, machineOf].flatMap((domainOf) => {
+    if (groupsOf(bricks, domainOf).length < 2) return [];
+    return groupsOf(voters, domainOf).flatMap((some): Finding[] => {
+      const name = nameOf(state, some, domainOf);
+      if (some.length < 2 || 2 * some.length < voters.length || told.has(name)) return [];
+      told.add(name);
+      const what = `${name} has ${some.length} of ${counted(voters.length, "voter")}: without it the cluster stops`;
+      const common = { subject: "cluster", what, sinceMs: 0 };
+      if (spread !== rackOf && spread !== domainOf) {
+        const doing = "votes are divided as soon as there are three failure domains";
+        const advice = "add a brick in a third one; a witness is enough";
+        return [{ ...common, code: "domain_decides", doing, advice }];
+      }
+      const doing = "votes move to other failure domains, once their bricks and all voters are up";
+      const advice = "wait, and start the bricks that are down";
+      return [{ ...common, code: "votes_together", doing, advice, because: awayCauses(bricks) }];
+    });
+  });
+}
+
+function copiesTogether({ state, stats }: HealthInput, bricks: readonly BrickRecord[]): Finding[] {
+  const { of: domainOf, isShared } = domainsOf(state);
+  if (!isShared) return [];
+  const sets = [
+    ...[...stats.values()].flatMap(({ thinHolders }) => thinHolders),
+    ...state.shards.map(({ members }) => members),
+  ];
+  const alone = new Set(
+    sets
+      .filter((set) => set.length > 1 && new Set(set.map(domainOf)).size === 1)
+      .map(([first]) => domainOf(first!)),
+  );
+  return groupsOf(bricks.filter(isLasting), domainOf)
+    .filter((some) => alone.has(domainOf(some[0]!.number)))
+    .map((some) => {
+      const others = bricks.filter((brick) => isLasting(brick) && !some.includes(brick));
+      const open = others.filter((brick) => isReachable(brick));
+      let advice = "wait";
+      if (open.length === 0) advice = "start the bricks that are down";
+      else if (open.every(({ full }) => full)) advice = "add space in another failure domain";
+      return {
+        code: "copies_together",
+        subject: "cluster",
+        what: `${nameOf(state, some, domainOf)} has all copies of some data: with it they would be lost`,
+        sinceMs: 0,
+        doing: "copies move to other failure domains, as far as those are up and have space",
+        advice,
+        isCause: ["copies together"],
+        because: open.length === 0 ? awayCauses(others) : [],
+      };
+    });
+}
+
+function awayCauses(bricks: readonly BrickRecord[]): string[] {
+  return causesOf(bricks.filter((brick) => !isReachable(brick)).map(({ number }) => number));
+}
+
+function groupsOf(bricks: readonly BrickRecord[], domainOf: DomainOf): BrickRecord[][] {
+  return [...Map.groupBy(bricks, ({ number }) => domainOf(number)).values()];
+}
+
+/** The display name of the bricks' failure domain, such as "domain rack1" or "machine node-a". */
+function nameOf(state: ClusterState, [first]: readonly BrickRecord[], domainOf: DomainOf): string {
+  const text = domainOf(first!.number);
+  return text.startsWith("machine ") ? `machine ${machineName(state, first!)}` : text;
+}

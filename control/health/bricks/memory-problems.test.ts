@@ -1,0 +1,27 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { KiB, MiB, TiB } from "../../../brick/sizes.ts";
+import { problemsOf } from "../problems.ts";
+import { healthyInput, withStats } from "../testing/healthy-input.ts";
+
+/** The memory problems of a brick of 4 TiB that stores 1 TiB. */
+function problemsWith(memoryBytes: number, bytesPerChunk: number) {
+  const sizes = { capacityBytes: 4 * TiB, chunkBytes: TiB, chunkCount: TiB / bytesPerChunk };
+  const problems = problemsOf(withStats(healthyInput(), 2, { ...sizes, memoryBytes }));
+  return problems.filter(({ code }) => code === "memory_small");
+}
+
+test("a budget that is too small is reported, with one that ends the warning", () => {
+  const [problem, ...others] = problemsWith(320 * MiB, 64 * KiB);
+  assert.deepEqual([problem?.subject, problem?.severity, others], ["brick 2", "warning", []]);
+  assert.match(problem!.advice, /`--memory 512MiB` or more; once full, it will need 1408MiB/);
+  assert.deepEqual(problemsWith(512 * MiB, 64 * KiB), []);
+});
+
+test("small chunks need more memory than large ones", () => {
+  assert.match(problemsWith(512 * MiB, 4 * KiB)[0]!.advice, /`--memory 2880MiB`/);
+});
+
+test("a brick without a budget is not reported", () => {
+  assert.deepEqual(problemsWith(0, 4 * KiB), []);
+});

@@ -1,0 +1,59 @@
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { secretOf } from "../../../brick/cluster/records/secret-record.ts";
+import { credentialsToReseal, rotationObstacle } from "../../state/bricks/secret-commands.ts";
+import { bricksText, counted } from "../../state/counted-text.ts";
+import { type Finding, type HealthInput, notedAt } from "../health-input.ts";
+
+/** Reports an unfinished rotation, bricks that it left out, and a secret that should be rotated. */
+export function secretProblems(facts: HealthInput): Finding[] {
+  const { leftOut, exposedBy, rotation, rotatedMs } = secretOf(facts.state);
+  const progress = rotationProgress(facts.state);
+  const findings = leftOut.map(
+    (number): Finding => ({
+      code: "secret_missing",
+      subject: `brick ${number}`,
+      what: `brick ${number} was left out when the cluster's secret was rotated`,
+      sinceMs: rotatedMs,
+      doing: "the other bricks refuse it",
+      advice: `if its disk is in safe hands, copy cluster.secret from the folder of a running brick into its folder, and start it; otherwise \`endisk brick remove ${number} --lost\``,
+    }),
+  );
+  if (progress !== null) {
+    findings.push({
+      code: "rotation_unfinished",
+      subject: "cluster",
+      what: "the rotation of the cluster's secret is unfinished, so the old one may still work",
+      sinceMs: notedAt(facts, "rotation_begun", "cluster"),
+      doing: progress,
+      advice:
+        "it takes seconds while all bricks are up; if it lasts, start those that are down, or look in the bricks' logs for a file that cannot be written",
+    });
+  }
+  if (exposedBy.length > 0 && rotation === null) {
+    findings.push({
+      code: "secret_exposed",
+      subject: "cluster",
+      what: `the cluster's secret is still in the folder of lost ${bricksText(exposedBy)}`,
+      sinceMs: notedAt(facts, "brick_removed", `brick ${exposedBy[0]}`),
+      doing: "anybody who can read that folder can administer the cluster and read its volumes",
+      advice: "`endisk secret rotate`, unless you know that the disk is destroyed",
+    });
+  }
+  return findings;
+}
+
+/** Says which step a rotation is at, and what it waits for. Null if none is under way. */
+export function rotationProgress(state: ClusterState): string | null {
+  const { rotation, unconfirmed, previous } = secretOf(state);
+  if (rotation !== null) {
+    const obstacle = rotationObstacle(state, rotation.without);
+    const waits = obstacle === null ? "" : `; it waits: ${obstacle}`;
+    return `step 1 of 3: handing the new secret to the bricks${waits}`;
+  }
+  if (unconfirmed.length > 0) {
+    return `step 2 of 3: waiting for ${bricksText(unconfirmed)} to drop the old secret`;
+  }
+  if (previous === null) return null;
+  const left = counted(credentialsToReseal(state).length, "CHAP secret");
+  return `step 3 of 3: sealing stored secrets anew, with ${left} left`;
+}

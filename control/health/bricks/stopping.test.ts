@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { HealthInput } from "../health-input.ts";
+import {
+  downFor,
+  healthyInput,
+  without,
+  withShards,
+  withState,
+  withStats,
+} from "../testing/healthy-input.ts";
+import { isRecovered, stopObstacles } from "./stopping.ts";
+
+const well = healthyInput();
+
+test("in a healthy cluster any one brick can stop, but not two", () => {
+  assert.ok(isRecovered(well));
+  for (const brick of [1, 2, 3]) assert.deepEqual(stopObstacles(well, [brick]), []);
+  assert.deepEqual(stopObstacles(well, [1, 2]), [
+    "1 of 3 voters would be left, which is no quorum",
+    "4 map shards would have no complete replica",
+    "some data of disk0 may be only on bricks 1, 2",
+  ]);
+});
+
+test("no brick can stop until the cluster has recovered what the others would need", () => {
+  const cases: [HealthInput, RegExp][] = [
+    [downFor(well, 1000), /no quorum/],
+    [without(well, 3), /no quorum/],
+    [withShards(well, { members: [1], candidates: [2] }), /^1 map shard would/],
+    [withShards(well, { damaged: [2] }), /^1 map shard would/],
+    [withStats(well, 2, { thinHolders: [[1]], repairShort: 1 }), /no copy outside brick 1 yet/],
+    [withStats(well, 2, { uncountedShards: 1 }), /still checking/],
+    [withStats(well, 2, { chunksInDoubt: true }), /damaged data on brick 2/],
+    [withStats(well, 2, { keysLacking: ["disk0"] }), /brick 2 is without the key/],
+    [withStats(well, 2, { logLoss: true }), /may be only on bricks 1, 2/],
+  ];
+  for (const [facts, reason] of cases) {
+    assert.match(stopObstacles(facts, [1])[0] ?? "", reason);
+    assert.equal(isRecovered(facts), false, String(reason));
+  }
+});
+
+test("a volume with one copy keeps every brick from stopping, though nothing is to recover", () => {
+  const facts = withState(well, {
+    volumes: { disk0: { ...well.state.volumes.disk0!, copies: 1 } },
+  });
+  assert.deepEqual(stopObstacles(facts, [3]), ["some data of disk0 may be only on brick 3"]);
+  assert.ok(isRecovered(facts));
+});
+
+test("a volume that takes no writes with fewer copies needs that many bricks to remain", () => {
+  const disk0 = { ...well.state.volumes.disk0!, copies: 3, degradedWrites: false };
+  assert.match(stopObstacles(withState(well, { volumes: { disk0 } }), [3])[0]!, /^writes to disk0/);
+});

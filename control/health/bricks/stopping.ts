@@ -1,0 +1,105 @@
+import { isReachable } from "../../../brick/cluster/cluster-state.ts";
+import type { BrickNumber } from "../../../brick/sizes.ts";
+import { bricksText, counted, isAre, listText } from "../../state/counted-text.ts";
+import { liveMembers, replicasNow } from "../../state/shards/shard-commands.ts";
+import {
+  dataBricks,
+  downBricks,
+  type Facts,
+  hasDataOnlyOn,
+  isCounted,
+  mayLackChunks,
+  volumesNeeding,
+} from "../safety.ts";
+
+/**
+ * A rolling restart is safe only if each stop waits until the cluster has recovered from the one
+ * before. A brick counts as up as soon as it returns. But it may still lack the map records and
+ * chunks that hosts wrote while it was down.
+ */
+
+const namesMax = 8;
+
+/** Why some volume would not be served if these bricks stopped now. Empty if all would be. */
+export function stopObstacles(facts: Facts, bricks: readonly BrickNumber[]): string[] {
+  const gone = [...new Set([...bricks, ...silentBricks(facts)])];
+  return [
+    ...quorumObstacles(facts, gone),
+    ...mapObstacles(facts, gone),
+    ...dataObstacles(facts, gone),
+    ...writeObstacles(facts, gone),
+  ];
+}
+
+/** Whether nothing is left to recover: the cluster survives as much as its layout allows. */
+export function isRecovered(facts: Facts): boolean {
+  const { state, stats } = facts;
+  const wantedOf = replicasNow(state);
+  const bricks = Object.values(state.bricks);
+  return (
+    bricks.every((brick) => !brick.voter || isReachable(brick)) &&
+    [...downBricks(state), ...silentBricks(facts)].length === 0 &&
+    state.shards.every((shard, at) => liveMembers(state, shard).length >= wantedOf(at)) &&
+    isCounted(facts) &&
+    !bricks.some((brick) => isReachable(brick) && mayLackChunks(facts, brick)) &&
+    [...stats.values()].every(
+      ({ repairShort, chunksInDoubt, keysLacking }) =>
+        repairShort === 0 && !chunksInDoubt && keysLacking.length === 0,
+    )
+  );
+}
+
+/** The bricks that count as up but did not answer. They may have stopped a moment ago. */
+function silentBricks({ state, stats }: Facts): BrickNumber[] {
+  return Object.values(state.bricks)
+    .filter((brick) => isReachable(brick) && !stats.has(brick.number))
+    .map(({ number }) => number);
+}
+
+function quorumObstacles({ state }: Facts, gone: readonly BrickNumber[]): string[] {
+  const voters = Object.values(state.bricks).filter(({ voter }) => voter);
+  const left = voters.filter((brick) => isReachable(brick) && !gone.includes(brick.number));
+  if (2 * left.length > voters.length) return [];
+  return [`${left.length} of ${counted(voters.length, "voter")} would be left, which is no quorum`];
+}
+
+function mapObstacles({ state }: Facts, gone: readonly BrickNumber[]): string[] {
+  const unserved = state.shards.filter((shard) =>
+    liveMembers(state, shard).every((member) => gone.includes(member)),
+  );
+  if (unserved.length === 0) return [];
+  return [`${counted(unserved.length, "map shard")} would have no complete replica`];
+}
+
+function dataObstacles(facts: Facts, gone: readonly BrickNumber[]): string[] {
+  const { state, stats } = facts;
+  const holders = dataBricks(state);
+  if (!holders.some(({ number }) => gone.includes(number))) return [];
+  const lacking = holders.filter((brick) => !isReachable(brick) || mayLackChunks(facts, brick));
+  const weak = holders
+    .filter((brick) => gone.includes(brick.number) || lacking.includes(brick))
+    .map(({ number }) => number);
+  const names = volumesNeeding(facts, weak).map(({ name }) => name);
+  if (names.length > 0) {
+    return [`some data of ${listText(names, namesMax)} may be only on ${bricksText(weak)}`];
+  }
+  if (hasDataOnlyOn(facts, weak)) return [`some data has no copy outside ${bricksText(weak)} yet`];
+  if (!isCounted(facts)) return ["END is still checking that all data has its copies"];
+  const left = [...stats].filter(([number]) => !gone.includes(number));
+  const doubting = left.filter(([, report]) => report.chunksInDoubt).map(([number]) => number);
+  if (doubting.length > 0) return [`damaged data on ${bricksText(doubting)} is not healed yet`];
+  const keyless = left.filter(([, report]) => report.keysLacking.length > 0).map(([at]) => at);
+  if (keyless.length === 0) return [];
+  return [`${bricksText(keyless)} ${isAre(keyless.length)} without the key of an encrypted volume`];
+}
+
+function writeObstacles({ state }: Facts, gone: readonly BrickNumber[]): string[] {
+  const left = Object.values(state.bricks).filter(
+    (brick) => isReachable(brick) && !brick.spare && !gone.includes(brick.number),
+  );
+  const names = Object.values(state.volumes)
+    .filter(({ degradedWrites, copies }) => !degradedWrites && copies > left.length)
+    .map(({ name }) => name);
+  if (names.length === 0) return [];
+  return [`writes to ${listText(names, namesMax)} need all their copies, and would wait`];
+}

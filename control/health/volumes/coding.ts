@@ -1,0 +1,109 @@
+import { historyOf } from "../../../brick/cluster/branches.ts";
+import type { ClusterState, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
+import { isLasting, takesNew } from "../../../brick/cluster/placement/placement.ts";
+import { growSlackMin, slackOf } from "../../../brick/cluster/placement/slack.ts";
+import {
+  changesForm,
+  codeObstacle,
+  fragmentBricks,
+  mayBeConverted,
+} from "../../../brick/cluster/volume-codes.ts";
+import { zeroKey } from "../../../brick/map/table/grain.ts";
+import { progressOf } from "../../../brick/metrics/progress.ts";
+import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { sumOfCounts } from "../../../brick/upkeep/rewrite/code-counts.ts";
+import type { Job, Volume } from "../../api/resources/cluster-resources.ts";
+import { progressView } from "../../api/resources/fields.ts";
+import { codeCounts } from "../../node/brick-stats.ts";
+import { bricksText, isAre, protectionName } from "../../state/counted-text.ts";
+import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
+
+/** How far erasure coding and compression have come, from the counts of the shards' primaries. */
+
+type Facts = Pick<HealthInput, "state" | "stats">;
+
+/** The sums of all bricks' counts, which every volume of one status needs. */
+const totals = new WeakMap<Facts, ReturnType<typeof codeCounts>>();
+
+/** The volume's progress, or undefined if all its data are, and stay, in plain copies. */
+export function codingOf(facts: Facts, volume: VolumeRecord): Volume["coding"] {
+  const { state, stats } = facts;
+  if (!mayBeConverted(volume)) return undefined;
+  if (!totals.has(facts)) totals.set(facts, codeCounts(state, stats));
+  const { branches, isComplete, bytesPerSecond, allDueBytes } = totals.get(facts)!;
+  const points = historyOf(state, volume).flatMap((line) => [line, ...line.origins]);
+  const read = [...new Set(points.map(({ branch }) => branch))];
+  const counts = sumOfCounts(read.flatMap((branch) => branches.get(branch) ?? []));
+  const { dataBytes, waitingBytes, dueBytes } = counts;
+  if (!changesForm(volume) && isComplete && waitingBytes === 0) return undefined;
+  const rate = dueBytes && (bytesPerSecond * dueBytes) / allDueBytes;
+  const doneBytes = Math.max(0, dataBytes - waitingBytes);
+  const progress = isComplete ? progressOf(doneBytes, dueBytes, rate) : progressOf(0, 0, 0);
+  const waitsFor =
+    dueBytes === 0 ? "" : (shortage(state, volume) ?? (rate > 0 ? "" : standstill(facts, volume)));
+  return { counted: isComplete, ...counts, ...progressView(progress, waitsFor) };
+}
+
+/** Why nothing is converted, although enough bricks could take the data. Empty if unknown. */
+function standstill({ state, stats }: Facts, volume: VolumeRecord): string {
+  const isRepairing = [...stats.values()].some(({ repairPending }) => repairPending > 0);
+  if (isRepairing) return "missing copies come first";
+  if (volume.dataFragments === 4 || slackOf(state) >= growSlackMin) return "";
+  const full = `over ${100 - 100 * growSlackMin} % full`;
+  return `a brick is ${full}, so no data go to a form that takes more space: free some`;
+}
+
+function closedBricks({ bricks }: ClusterState) {
+  return Object.values(bricks).filter((brick) => isLasting(brick) && !takesNew(brick));
+}
+
+/** Why too few bricks can take the volume's cold data now, and what helps. Null if enough can. */
+function shortage(state: ClusterState, volume: VolumeRecord): string | null {
+  if (!fragmentBricks(state, volume, zeroKey).includes(0)) return null;
+  const closed = closedBricks(state);
+  const obstacle = codeObstacle(state, volume);
+  if (obstacle !== null) return `${obstacle}: add a brick, or choose another code`;
+  if (closed.length === 0) return null;
+  const away = closed.filter(({ status }) => status === "down");
+  const numbers = (away.length > 0 ? away : closed).map(({ number }) => number);
+  const named = `${bricksText(numbers)} ${isAre(numbers.length)}`;
+  return away.length > 0
+    ? `${named} down, and too few others can take the data: start what is down`
+    : `${named} full, and the new form needs space before it frees any: free some, or add a brick`;
+}
+
+/** The volumes with cold data that do not have their form yet. */
+function dueVolumes(facts: Facts) {
+  return Object.values(facts.state.volumes).flatMap((volume) => {
+    const coding = codingOf(facts, volume);
+    return coding?.dueBytes ? { volume, coding } : [];
+  });
+}
+
+export function codeJobs(facts: Facts): Job[] {
+  return dueVolumes(facts).map(({ volume, coding }) => {
+    const { doneBytes, totalBytes, bytesPerSecond, leftSeconds, waitsFor } = coding;
+    const what = `converting volume ${volume.name} to ${protectionName(volume)}`;
+    const progress = { doneBytes, totalBytes, bytesPerSecond, leftSeconds, waitsFor };
+    return { kind: "code", state: "running", what, volume: volume.name, ...progress };
+  });
+}
+
+export function codeProblems(facts: Facts): Finding[] {
+  const closed = causesOf(closedBricks(facts.state).map(({ number }) => number));
+  return dueVolumes(facts).flatMap(({ volume, coding }): Finding[] => {
+    const advice = shortage(facts.state, volume);
+    if (advice === null) return [];
+    return [
+      {
+        code: "code_blocked",
+        subject: `volume ${volume.name}`,
+        what: `${sizeText(coding.dueBytes)} of volume ${volume.name} cannot be converted to ${protectionName(volume)}`,
+        sinceMs: 0,
+        doing: "these data stay as they are, and END goes on once enough bricks can take them",
+        advice,
+        because: [...closed, "too few bricks"],
+      },
+    ];
+  });
+}

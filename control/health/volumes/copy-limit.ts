@@ -1,0 +1,75 @@
+import {
+  type ClusterState,
+  keptVolumes,
+  type VolumeRecord,
+  volumeByUuid,
+} from "../../../brick/cluster/cluster-state.ts";
+import { isShardLost, shardLosses } from "../../../brick/cluster/losses.ts";
+import { isLasting } from "../../../brick/cluster/placement/placement.ts";
+import { codeObstacle, uncarriedVolumes } from "../../../brick/cluster/volume-codes.ts";
+import { bricksText, counted } from "../../state/counted-text.ts";
+
+/** Why some data cannot get all its copies, and what would help. */
+export interface CopyLimit {
+  readonly what: string;
+  readonly advice: string;
+}
+
+/** Why the copies of a draining or lost brick cannot all be rebuilt, or null if they can. */
+export function repairLimit(state: ClusterState): CopyLimit | null {
+  const isLost =
+    shardLosses(state).some(({ chunks }) => chunks > 0) ||
+    state.shards.some((shard) => isShardLost(state, shard));
+  if (!isLost) return copyLimit(state);
+  return { what: "some data has no copy left", advice: "deal with the lost data first" };
+}
+
+/**
+ * Reports volumes that want more copies or fragments than bricks can hold; null if there are none.
+ */
+export function copyLimit(state: ClusterState): CopyLimit | null {
+  const bricks = Object.values(state.bricks).filter(isLasting);
+  const wide = keptVolumes(state).filter(({ copies }) => copies > bricks.length);
+  const used = wide.filter(({ uuid }) => volumeByUuid(state, uuid) !== undefined);
+  const told = used.length > 0 ? used : wide;
+  const [first] = told;
+  if (first === undefined) return fragmentLimit(state);
+  const copies = Math.max(...told.map((volume) => volume.copies));
+  const only = `but only ${bricksText(bricks.map(({ number }) => number))} can hold them`;
+  const add = `add ${counted(copies - bricks.length, "brick")}`;
+  if (used.length > 0) {
+    const volumes =
+      used.length === 1
+        ? `volume ${first.name} keeps ${copies} copies`
+        : `${used.length} volumes keep up to ${copies} copies`;
+    return { what: `${volumes}, ${only}`, advice: add };
+  }
+  const why = state.destroyed?.[first.uuid] ? "of its snapshots" : "while it can be restored";
+  const what = `${deletedText(told)} ${copies} copies ${why}, ${only}`;
+  return { what, advice: `${add}, or destroy it now: ${riddanceText(state, first.uuid)}` };
+}
+
+function fragmentLimit(state: ClusterState): CopyLimit | null {
+  const [volume] = uncarriedVolumes(state);
+  if (volume === undefined) return null;
+  const isDeleted = volumeByUuid(state, volume.uuid) === undefined;
+  const other = isDeleted
+    ? `destroy it now: ${riddanceText(state, volume.uuid)}`
+    : "choose a narrower code from `endisk volume codes`";
+  return {
+    what: `fragments of ${isDeleted ? "deleted " : ""}volume ${volume.name} have nowhere to go, as ${codeObstacle(state, volume)}`,
+    advice: `add a brick, or ${other}`,
+  };
+}
+
+/** Lists deleted volumes as such, because operators easily forget that they still hold data. */
+function deletedText([first, ...others]: readonly VolumeRecord[]): string {
+  const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
+  return `deleted volume ${first!.name}${more} keeps`;
+}
+
+/** How to get rid of a volume's data. It gives the uuid, because the name may have been reused. */
+export function riddanceText(state: ClusterState, uuid: string): string {
+  if (state.destroyed?.[uuid]) return `delete all of \`endisk snapshot list --volume ${uuid}\``;
+  return `\`endisk volume delete ${uuid} --now\``;
+}

@@ -1,0 +1,66 @@
+import { type ScheduleRecord, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
+import { isDue } from "../../planning/schedule-planner.ts";
+import { isShortOfSpace } from "../../state/bricks/free-space.ts";
+import { type Finding, type HealthInput, wallOf } from "../health-input.ts";
+
+/** A failed snapshot is retried every minute, so it is reported only after this delay. */
+const lateMs = 10 * 60_000;
+/** Journals that were shortened to free space are reported for a day. */
+const reportedForMs = 24 * 3_600_000;
+/** The free share at which a shortage is over. It is high, as shortening journals frees some. */
+const relievedFreeShare = 1 / 4;
+
+/** Reports overdue scheduled snapshots, and journals that were shortened to free space. */
+export function snapshotProblems(facts: HealthInput): Finding[] {
+  const late = facts.state.schedules.flatMap((schedule) => lateSchedule(facts, schedule));
+  return [...late, ...shortJournals(facts)];
+}
+
+function lateSchedule({ state, wallMs }: HealthInput, schedule: ScheduleRecord): Finding[] {
+  const volume = schedule.uuids.map((uuid) => volumeByUuid(state, uuid)).find((found) => found);
+  const sinceMs = schedule.takenMs === 0 ? schedule.setMs : schedule.takenMs;
+  const isLate = wallMs - sinceMs >= lateMs && isDue(schedule, wallMs - lateMs);
+  if (volume === undefined || !isLate) return [];
+  const { name } = volume;
+  const others = schedule.uuids.length > 1 ? " and those that are scheduled with it" : "";
+  return [
+    {
+      code: "snapshot_late",
+      subject: `volume ${name}`,
+      what: `volume ${name}${others} had no scheduled snapshot`,
+      sinceMs,
+      doing: "another one is tried every minute, and makes up for those that were missed",
+      advice: `fix the other problems first; \`endisk snapshot create NAME --volume ${name}\` shows the cause`,
+      because: ["starvation"],
+    },
+  ];
+}
+
+function shortJournals(facts: HealthInput): Finding[] {
+  const { journalSpaceFreed: made, clusterTimeMs } = facts.state;
+  if (made === undefined || clusterTimeMs - made.atMs >= reportedForMs) return [];
+  const sinceMs = wallOf(facts, made.atMs);
+  if (!isShortOfSpace(facts.state, relievedFreeShare)) {
+    return [
+      {
+        code: "journals_regrowing",
+        subject: "cluster",
+        what: "journals lost their oldest recovery points when the bricks were nearly full",
+        sinceMs,
+        doing: "there is space again, and they return to their full retention",
+        advice: "nothing; `endisk snapshot list` shows how far back each reaches",
+      },
+    ];
+  }
+  return [
+    {
+      code: "journals_short",
+      subject: "cluster",
+      what: "journals reach less far back than they should, because the bricks are nearly full",
+      sinceMs,
+      doing: "their oldest recovery points go first; named snapshots stay",
+      advice: "add a brick, or delete data or snapshots that you do not need",
+      because: ["space"],
+    },
+  ];
+}

@@ -1,0 +1,416 @@
+import { isDeepStrictEqual } from "node:util";
+import { z } from "zod";
+import { backupsInUse } from "../../../brick/cluster/backups-in-use.ts";
+import {
+  brickOf,
+  type ClusterState,
+  isRemoved,
+  keptVolume,
+  snapshotById,
+  volumeByUuid,
+} from "../../../brick/cluster/cluster-state.ts";
+import {
+  type BackupRunRecord,
+  type GivenUpRecord,
+  type RepositoryRecord,
+  repositoryById,
+} from "../../../brick/cluster/records/backups.ts";
+import type { BrickNumber } from "../../../brick/sizes.ts";
+import { type Applied, type CommandFault, done, refuse } from "../command-result.ts";
+import { addingCommand, type CommandIn, counter, keyDomain, plainCommand } from "../command-row.ts";
+import { withoutVolumes } from "../snapshots/schedule-commands.ts";
+import { keepRule, snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
+import { clientId } from "../values.ts";
+import { takePending } from "../volumes/pending-keys.ts";
+import {
+  backedUpMax,
+  backupDigest,
+  backupEveryMs,
+  backupFaultMax,
+  backupRate,
+  backupRunsMax,
+  backupSchedulesMax,
+  repositoriesMax,
+  repositoryAddress,
+  repositoryName,
+  storeEndpoint,
+  storeRegion,
+} from "./backup-schema.ts";
+import { backupSnapshotIds, withoutIdleSnapshots } from "./backup-snapshots.ts";
+
+/**
+ * Commands for repositories and backup runs. After `beginBackup`, the leader takes a snapshot and a
+ * brick copies it to the repository. `endBackup` completes the run.
+ *
+ * The record of a run outlives every brick that works on it, so each run ends exactly once.
+ */
+
+/** The length limit of a repository's encrypted credentials: a few KiB, in base64. */
+const sealedMax = 32_768;
+const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
+
+/** The settings for connecting to a repository. */
+const reach = {
+  endpoint: storeEndpoint,
+  region: storeRegion,
+  rateBytes: backupRate,
+  /** The only brick that can reach the repository, or 0 if every brick can. */
+  brick: z.number().int().min(0).max(65_535),
+  /** The repository's secrets, encrypted with the repository's own key in the cluster. */
+  sealed: z
+    .string()
+    .max(sealedMax)
+    .regex(/^[A-Za-z0-9+/]+={0,2}$/, "base64"),
+};
+
+export const backupCommands = {
+  createRepository: addingCommand(createRepository, {
+    name: repositoryName,
+    id: clientId,
+    address: repositoryAddress,
+    ...reach,
+    isEncrypted: z.boolean(),
+    /** True if the operator has already retyped the recovery key. */
+    isConfirmed: z.boolean(),
+    /** The number of the encryption key that was reserved for this repository. */
+    keyDomain,
+  }),
+  /** Records that the operator has retyped the recovery key, which shows that it was saved. */
+  confirmRepository: plainCommand(confirmRepository, { id: clientId }),
+  /** Replaces the repository's connection settings and credentials. */
+  changeRepository: plainCommand(changeRepository, { id: clientId, ...reach }),
+  /** Records that the repository was maintained, and how many of its backups are damaged. */
+  noteRepository: plainCommand(noteRepository, { id: clientId, damagedCount: counter }),
+  /** Removes the repository and its runs from the state. Its contents are not touched. */
+  forgetRepository: plainCommand(forgetRepository, { id: clientId }),
+  /**
+   * Backs the volumes up on a schedule, from one common snapshot. Replaces their earlier schedules
+   * for this repository. A null rule only removes those.
+   */
+  setBackupSchedule: addingCommand(setBackupSchedule, {
+    uuids,
+    repository: clientId,
+    rule: z.object({ everyMs: backupEveryMs, keep: keepRule }).nullable(),
+  }),
+  /** Starts a backup run. The leader then takes a snapshot with the id `snapshot`. */
+  beginBackup: addingCommand(beginBackup, {
+    id: clientId,
+    repository: clientId,
+    snapshot: clientId,
+    uuids,
+    /** True if the leader started the run on a schedule. */
+    scheduled: z.boolean(),
+  }),
+  /** Records why the run is stuck. "" means that it has resumed. */
+  noteBackupFault: plainCommand(noteBackupFault, {
+    id: clientId,
+    fault: z.string().max(backupFaultMax),
+  }),
+  /** Completes a run whose backups are durable. An empty `backups` means that it was abandoned. */
+  endBackup: plainCommand(endBackup, {
+    id: clientId,
+    backups: z
+      .array(z.object({ uuid: clientId, digest: backupDigest }))
+      .max(snapshotVolumesMax)
+      .readonly(),
+    sentBytes: counter,
+    /** True if a user ended the run, so that it does not count as failed. */
+    isCancelled: z.boolean().optional(),
+  }),
+  /** Records that a volume's newest backup is gone. `older` is the newest one that is left. */
+  noteBackupGone: plainCommand(noteBackupGone, {
+    repository: clientId,
+    uuid: clientId,
+    snapshot: clientId,
+    older: z.object({ snapshot: clientId, digest: backupDigest, takenMs: counter }).nullable(),
+  }),
+};
+type CommandOf<Type> = CommandIn<typeof backupCommands, Type>;
+
+function createRepository(state: ClusterState, command: CommandOf<"createRepository">): Applied {
+  const { type: _type, ...values } = command;
+  const { name, id, keyDomain } = values;
+  const fault = newRepositoryFault(state, values);
+  if (fault !== null) return refuse(state, fault.code, fault.message);
+  const taken = takePending(state, id, keyDomain);
+  if (taken === null) {
+    const why = `key ${keyDomain} is not reserved for it; try again`;
+    return refuse(state, "stale", `cannot add repository ${name}: ${why}`);
+  }
+  const keyCheck = taken.pending.check;
+  const news = { tendedMs: state.wallTimeMs, damagedCount: 0 };
+  return done(withRepository(taken.state, { ...values, keyCheck, ...news }));
+}
+
+/** Why such a repository cannot be added, or null if it can. */
+export function newRepositoryFault(
+  state: ClusterState,
+  {
+    name,
+    id,
+    brick,
+    address,
+    endpoint,
+  }: Pick<RepositoryRecord, "name" | "id" | "brick" | "address" | "endpoint">,
+): CommandFault | null {
+  const refused = (code: CommandFault["code"], why: string) => {
+    return { code, message: `cannot add repository ${name}: ${why}` };
+  };
+  const others = Object.values(state.repositories);
+  if (others.some((other) => other.name === name || other.id === id)) {
+    return refused("taken", "there is one of that name; choose another");
+  }
+  const twin = others.find(
+    (other) => other.address === address && other.endpoint === endpoint && other.brick === brick,
+  );
+  if (twin !== undefined) return refused("taken", `${address} is repository ${twin.name} already`);
+  if (others.length >= repositoriesMax) {
+    return refused("limit", `the limit is ${repositoriesMax} repositories; forget another one`);
+  }
+  const fault = brickFault(state, brick);
+  return fault === null ? null : refused("unknown", fault);
+}
+
+function confirmRepository(state: ClusterState, { id }: CommandOf<"confirmRepository">): Applied {
+  const repository = repositoryById(state, id);
+  if (repository === undefined) return noRepository(state, id);
+  if (repository.isConfirmed) {
+    const message = `the recovery key of repository ${repository.name} is confirmed already`;
+    return refuse(state, "no_change", message);
+  }
+  return done(withRepository(state, { ...repository, isConfirmed: true }));
+}
+
+function changeRepository(
+  state: ClusterState,
+  { type: _type, ...reach }: CommandOf<"changeRepository">,
+): Applied {
+  const repository = repositoryById(state, reach.id);
+  if (repository === undefined) return noRepository(state, reach.id);
+  const fault = brickFault(state, reach.brick);
+  if (fault !== null) {
+    return refuse(state, "unknown", `cannot change repository ${repository.name}: ${fault}`);
+  }
+  return done(withRepository(state, { ...repository, ...reach }));
+}
+
+function noteRepository(
+  state: ClusterState,
+  { id, damagedCount }: CommandOf<"noteRepository">,
+): Applied {
+  const repository = repositoryById(state, id);
+  if (repository === undefined) return noRepository(state, id);
+  const tendedMs = state.wallTimeMs;
+  return done(withRepository(state, { ...repository, tendedMs, damagedCount }));
+}
+
+function forgetRepository(state: ClusterState, { id }: CommandOf<"forgetRepository">): Applied {
+  const repository = repositoryById(state, id);
+  if (repository === undefined) return noRepository(state, id);
+  const [waiting] = backupsInUse(state, id).values();
+  if (waiting !== undefined) {
+    const message = `cannot forget repository ${repository.name}: volume ${waiting.name} is being restored from it; wait, or destroy the volume`;
+    return refuse(state, "not_now", message);
+  }
+  const scheduled = state.backupSchedules.filter((schedule) => schedule.repository === id);
+  if (scheduled.length > 0) {
+    const { name } = repository;
+    const volumes = scheduled.flatMap(({ uuids }) => uuids.map((uuid) => nameOf(state, uuid)));
+    const advice = `remove the schedule first: \`endisk backup schedule ${volumes.join(" ")} --to ${name} --off\``;
+    const message = `cannot forget repository ${name}: volumes are backed up to it on a schedule; ${advice}`;
+    return refuse(state, "not_now", message);
+  }
+  const { [repository.name]: _forgotten, ...repositories } = state.repositories;
+  const isOther = (record: { readonly repository: string }) => record.repository !== id;
+  const runs = Object.entries(state.backupRuns).filter(([, run]) => isOther(run));
+  const after = {
+    ...state,
+    repositories,
+    backupRuns: Object.fromEntries(runs),
+    backedUp: state.backedUp.filter(isOther),
+  };
+  return done(withoutIdleSnapshots(state, after));
+}
+
+function setBackupSchedule(state: ClusterState, command: CommandOf<"setBackupSchedule">): Applied {
+  const { repository, rule } = command;
+  const uuids = [...new Set(command.uuids)].sort();
+  const obstacle = obstacleTo(state, repository, uuids);
+  if (obstacle !== null) {
+    return refuse(state, obstacle.code, `cannot set the backup schedule: ${obstacle.why}`);
+  }
+  const isOther = (schedule: { readonly repository: string }) => schedule.repository !== repository;
+  const ours = state.backupSchedules.filter((schedule) => !isOther(schedule));
+  const known = ours.find((schedule) => schedule.uuids.some((uuid) => uuids.includes(uuid)));
+  const isSameVolumes = isDeepStrictEqual(known?.uuids, uuids);
+  const isSame =
+    rule === null
+      ? known === undefined
+      : isSameVolumes &&
+        known?.everyMs === rule.everyMs &&
+        isDeepStrictEqual(known.keep, rule.keep);
+  if (isSame) {
+    const what = rule === null ? "no schedule" : "this schedule already";
+    return refuse(state, "no_change", `the volumes have ${what} for this repository`);
+  }
+  const others = [
+    ...state.backupSchedules.filter((schedule) => isOther(schedule)),
+    ...withoutVolumes(ours, uuids),
+  ];
+  if (rule === null) return done({ ...state, backupSchedules: others });
+  if (others.length >= backupSchedulesMax) {
+    const message = `cannot set the backup schedule: the limit is ${backupSchedulesMax} schedules; give several volumes one schedule`;
+    return refuse(state, "limit", message);
+  }
+  // A schedule for a new set of volumes has never run (0), so its first run is due at once.
+  const begunMs = isSameVolumes ? known!.begunMs : 0;
+  const schedule = { uuids, repository, ...rule, setMs: state.wallTimeMs, begunMs };
+  return done({ ...state, backupSchedules: [...others, schedule] });
+}
+
+function beginBackup(state: ClusterState, command: CommandOf<"beginBackup">): Applied {
+  const { id, repository, snapshot, scheduled } = command;
+  const uuids = [...new Set(command.uuids)].sort();
+  const refused = (code: CommandFault["code"], why: string) =>
+    refuse(state, code, `cannot start a backup: ${why}`);
+  const known = state.backupRuns[id];
+  if (known !== undefined) {
+    const isSame = known.repository === repository && isDeepStrictEqual(known.uuids, uuids);
+    return isSame ? done(state) : refused("taken", `${id} is another run`);
+  }
+  const obstacle = obstacleTo(state, repository, uuids);
+  if (obstacle !== null) return refused(obstacle.code, obstacle.why);
+  const runs = Object.values(state.backupRuns);
+  const twin = runs
+    .filter((run) => run.repository === repository)
+    .flatMap((run) => run.uuids)
+    .find((uuid) => uuids.includes(uuid));
+  if (twin !== undefined) {
+    const { name } = repositoryById(state, repository)!;
+    const volume = volumeByUuid(state, twin)!.name;
+    return refused("not_now", `volume ${volume} is being backed up to ${name} already`);
+  }
+  const isTaken =
+    snapshotById(state, snapshot) !== undefined ||
+    state.cuts[snapshot] !== undefined ||
+    backupSnapshotIds(state).has(snapshot);
+  if (isTaken) return refused("taken", `${snapshot} is the id of another snapshot or backup`);
+  const running = runs.reduce((sum, run) => sum + run.uuids.length, uuids.length);
+  if (runs.length >= backupRunsMax || state.backedUp.length + running > backedUpMax) {
+    return refused("limit", "there are too many backups; wait until others have finished");
+  }
+  const begunMs = state.wallTimeMs;
+  const named = { id, repository, snapshot, uuids, scheduled };
+  const run: BackupRunRecord = { ...named, begunMs, fault: "", faultSinceMs: 0 };
+  const backupSchedules = state.backupSchedules.map((schedule) => {
+    const isOurs = schedule.repository === repository && scheduled;
+    return isOurs && schedule.uuids.some((uuid) => uuids.includes(uuid))
+      ? { ...schedule, begunMs }
+      : schedule;
+  });
+  return done({ ...state, backupSchedules, backupRuns: { ...state.backupRuns, [id]: run } });
+}
+
+function noteBackupFault(
+  state: ClusterState,
+  { id, fault }: CommandOf<"noteBackupFault">,
+): Applied {
+  const run = state.backupRuns[id];
+  if (run === undefined) return noRun(state, id);
+  if (run.fault === fault) return refuse(state, "no_change", `backup run ${id} has this status`);
+  const sinceMs = run.fault === "" ? state.wallTimeMs : run.faultSinceMs;
+  const noted = { ...run, fault, faultSinceMs: fault === "" ? 0 : sinceMs };
+  return done({ ...state, backupRuns: { ...state.backupRuns, [id]: noted } });
+}
+
+function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applied {
+  const { id } = command;
+  const { [id]: run, ...backupRuns } = state.backupRuns;
+  if (run === undefined) return noRun(state, id);
+  const { repository, snapshot, uuids } = run;
+  const takenMs = snapshotById(state, snapshot)?.takenMs;
+  // A volume that was destroyed during the run keeps its backup, but the state does not record it.
+  const backups = command.backups.filter(({ uuid }) => uuids.includes(uuid));
+  if (backups.length > 0 && takenMs === undefined) {
+    return refuse(state, "not_now", `the snapshot of backup run ${id} was not taken`);
+  }
+  const isReplaced = new Set(backups.map(({ uuid }) => uuid));
+  const others = state.backedUp.filter(
+    (backup) => backup.repository !== repository || !isReplaced.has(backup.uuid),
+  );
+  const newest = [...new Map(backups.map((backup) => [backup.uuid, backup])).values()].map(
+    ({ uuid, digest }) => ({ uuid, repository, snapshot, digest, takenMs: takenMs! }),
+  );
+  const fault = command.isCancelled === true ? "" : run.fault;
+  const backupsGivenUp = givenUpAfter(state, { ...run, fault }, backups.length > 0);
+  const backedUp = [...others, ...newest];
+  return done(withoutIdleSnapshots(state, { ...state, backupRuns, backedUp, backupsGivenUp }));
+}
+
+function noteBackupGone(state: ClusterState, command: CommandOf<"noteBackupGone">): Applied {
+  const { repository, uuid, snapshot, older } = command;
+  const others = state.backedUp.filter(
+    (known) =>
+      known.repository !== repository || known.uuid !== uuid || known.snapshot !== snapshot,
+  );
+  if (others.length === state.backedUp.length) {
+    return refuse(state, "no_change", `the backup of snapshot ${snapshot} is not the newest`);
+  }
+  const backedUp = older === null ? others : [...others, { uuid, repository, ...older }];
+  return done(withoutIdleSnapshots(state, { ...state, backedUp }));
+}
+
+/** Remembers a run that failed without making a backup, until a later run succeeds. */
+function givenUpAfter(state: ClusterState, run: BackupRunRecord, isDone: boolean): GivenUpRecord[] {
+  const { repository, uuids, fault } = run;
+  const known = (state.backupsGivenUp ?? []).filter(
+    (record) => volumeByUuid(state, record.uuid) && repositoryById(state, record.repository),
+  );
+  if (!isDone && fault === "") return known;
+  const isOurs = (record: GivenUpRecord) =>
+    record.repository === repository && uuids.includes(record.uuid);
+  const sinceMs = known.find(isOurs)?.sinceMs ?? state.wallTimeMs;
+  const ours = isDone ? [] : uuids.map((uuid) => ({ uuid, repository, fault, sinceMs }));
+  return [...known.filter((record) => !isOurs(record)), ...ours].slice(-backedUpMax);
+}
+
+/** Returns why these volumes cannot be backed up to the repository, or null if they can. */
+function obstacleTo(
+  state: ClusterState,
+  id: string,
+  uuids: readonly string[],
+): { readonly code: CommandFault["code"]; readonly why: string } | null {
+  const repository = repositoryById(state, id);
+  if (repository === undefined) return { code: "unknown", why: `there is no repository ${id}` };
+  for (const uuid of uuids) {
+    const volume = volumeByUuid(state, uuid);
+    if (volume === undefined) return { code: "unknown", why: `there is no volume ${uuid}` };
+    if (volume.keyDomain === undefined || repository.isEncrypted) continue;
+    const why = `volume ${volume.name} is encrypted, and repository ${repository.name} is not; choose an encrypted one`;
+    return { code: "bad_value", why };
+  }
+  return null;
+}
+
+function brickFault(state: ClusterState, brick: BrickNumber): string | null {
+  if (brick === 0) return null;
+  const isThere = brickOf(state, brick) !== undefined && !isRemoved(state, brick);
+  return isThere ? null : `there is no brick ${brick}`;
+}
+
+function withRepository(state: ClusterState, repository: RepositoryRecord): ClusterState {
+  const repositories = { ...state.repositories, [repository.name]: repository };
+  return { ...state, repositories };
+}
+
+function nameOf(state: ClusterState, uuid: string): string {
+  return keptVolume(state, uuid)?.name ?? uuid;
+}
+
+function noRepository(state: ClusterState, id: string): Applied {
+  return refuse(state, "unknown", `there is no repository ${id}`);
+}
+
+function noRun(state: ClusterState, id: string): Applied {
+  return refuse(state, "unknown", `there is no backup run ${id}, or it has ended`);
+}

@@ -1,0 +1,108 @@
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { type RepositoryRecord, repositoryById } from "../../../brick/cluster/records/backups.ts";
+import { keepText } from "../../../brick/cluster/records/keep-rule.ts";
+import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
+import { sizeText } from "../../../brick/metrics/size-text.ts";
+import type { Command, CommandOf } from "../commands.ts";
+import { counted } from "../counted-text.ts";
+import type { EventDraft } from "../events.ts";
+import { volumesText } from "../snapshots/event-rules-snapshots.ts";
+
+/** Events about repositories and backups. */
+export function backupEvents(
+  before: ClusterState,
+  after: ClusterState,
+  command: Command,
+): EventDraft[] {
+  switch (command.type) {
+    case "createRepository": {
+      const how = command.isEncrypted ? "encrypted" : "not encrypted";
+      const text = `repository ${command.name} added at ${command.address}, ${how}`;
+      return [onRepository(command, "repository_added", text)];
+    }
+    case "confirmRepository": {
+      const repository = repositoryById(after, command.id)!;
+      const text = `the recovery key of repository ${repository.name} was confirmed`;
+      return [onRepository(repository, "repository_confirmed", text)];
+    }
+    case "changeRepository": {
+      const repository = repositoryById(after, command.id)!;
+      const { name, rateBytes } = repository;
+      const rate = rateBytes === 0 ? "no limit" : `${sizeText(rateBytes)}/s at most`;
+      const text = `repository ${name} has new credentials or another address, and ${rate}`;
+      return [onRepository(repository, "repository_changed", text)];
+    }
+    case "noteRepository": {
+      const repository = repositoryById(after, command.id)!;
+      const { name, damagedCount } = repository;
+      if (damagedCount <= repositoryById(before, command.id)!.damagedCount) return [];
+      const text = `${counted(damagedCount, "backup")} in repository ${name} found damaged`;
+      return [{ ...onRepository(repository, "backups_damaged", text), severity: "warning" }];
+    }
+    case "forgetRepository": {
+      const repository = repositoryById(before, command.id)!;
+      const text = `the cluster has forgotten repository ${repository.name}; its backups are kept`;
+      return [onRepository(repository, "repository_forgotten", text)];
+    }
+    case "setBackupSchedule": {
+      const { uuids, rule } = command;
+      const repository = repositoryById(after, command.repository)!;
+      const when =
+        rule === null
+          ? "no longer backed up on a schedule"
+          : `backed up every ${exactDurationText(rule.everyMs)}, keeping ${keepText(rule.keep)}`;
+      const text = `${volumesText(after, uuids)} to ${repository.name}: ${when}`;
+      return [onRepository(repository, "backup_schedule_changed", text)];
+    }
+    case "noteBackupFault":
+      return faultEvents(before, after, command);
+    case "endBackup":
+      return endEvents(before, after, command);
+    default:
+      return [];
+  }
+}
+
+function faultEvents(
+  before: ClusterState,
+  after: ClusterState,
+  { id, fault }: CommandOf<"noteBackupFault">,
+): EventDraft[] {
+  const was = before.backupRuns[id]!;
+  // A run that is already stuck logs no new event when only the reason changes.
+  if (was.fault !== "" && fault !== "") return [];
+  const repository = repositoryById(after, was.repository)!;
+  const what = `backup of ${volumesText(after, was.uuids)} to ${repository.name}`;
+  if (fault === "") return [onRepository(repository, "backup_resumed", `${what} has resumed`)];
+  const text = `${what} is stuck: ${fault}`;
+  return [{ ...onRepository(repository, "backup_stuck", text), severity: "warning" }];
+}
+
+/** Routine scheduled runs log no event, or they would flood the log. */
+function endEvents(
+  before: ClusterState,
+  after: ClusterState,
+  { id, backups, sentBytes, isCancelled }: CommandOf<"endBackup">,
+): EventDraft[] {
+  const { repository: to, uuids, scheduled, fault } = before.backupRuns[id]!;
+  const repository = repositoryById(after, to)!;
+  const what = `backup of ${volumesText(after, uuids)} to ${repository.name}`;
+  if (isCancelled) return [onRepository(repository, "backup_given_up", `${what} was cancelled`)];
+  if (backups.length === 0) {
+    const text = `${what} was abandoned${fault === "" ? "" : `: ${fault}`}`;
+    return [{ ...onRepository(repository, "backup_given_up", text), severity: "warning" }];
+  }
+  const hadBackup = (uuid: string) =>
+    before.backedUp.some((backup) => backup.uuid === uuid && backup.repository === to);
+  if (scheduled && fault === "" && uuids.every(hadBackup)) return [];
+  const text = `${what} is complete: ${sizeText(sentBytes)} sent`;
+  return [onRepository(repository, "backup_done", text)];
+}
+
+function onRepository(
+  { name }: Pick<RepositoryRecord, "name">,
+  kind: EventDraft["kind"],
+  text: string,
+): EventDraft {
+  return { severity: "info", kind, subject: `repository ${name}`, text };
+}

@@ -1,0 +1,70 @@
+import { z } from "zod";
+import {
+  brickOf,
+  type ClusterState,
+  isReachable,
+  isRemoved,
+  type VolumeRecord,
+} from "../../../brick/cluster/cluster-state.ts";
+import { keyDomainMax } from "../../../brick/crypt/key-file.ts";
+import { type Applied, done, refuse } from "../command-result.ts";
+import {
+  brickNumber,
+  type CommandIn,
+  leaderCommand,
+  logOnly,
+  plainCommand,
+} from "../command-row.ts";
+import { withEach } from "../tables.ts";
+import { brickDown, removeBrick, setVoter } from "./brick-commands.ts";
+
+/**
+ * How far a forced quorum advances the id counters. The lost voters may have assigned ids that no
+ * survivor's Raft log has, but that map replicas and keyrings already use. The jump exceeds what a
+ * counter can grow within one lease, so no id is assigned twice.
+ */
+const counterLeap = 1024;
+/** The key counter jumps less than the others, because there are only 65,535 key numbers. */
+const keyDomainLeap = 64;
+
+export const forceCommands = {
+  /** Removes the bricks that a forced quorum has left out. */
+  expelBricks: leaderCommand(expelBricks, { bricks: z.array(brickNumber).max(1024).readonly() }),
+  /** Logs that an expelled brick has run again. */
+  noteExpelled: plainCommand(logOnly, { number: brickNumber }),
+};
+type CommandOf<Type> = CommandIn<typeof forceCommands, Type>;
+
+/** The first command after a forced quorum (raft/force.ts): the expelled bricks are removed. */
+function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">): Applied {
+  const left = bricks.filter((number) => !isRemoved(state, number));
+  if (left.length === 0) return refuse(state, "no_change", "these bricks are removed already");
+  let after = state;
+  for (const number of left) {
+    const brick = brickOf(after, number);
+    if (brick === undefined) continue;
+    if (isReachable(brick)) after = brickDown(after, { type: "brickDown", ...brick }).state;
+    after = setVoter(after, { type: "setVoter", number, voter: false }).state;
+    const anyway = { drained: false, force: true, acceptLoss: true };
+    after = removeBrick(after, { type: "removeBrick", number, ...anyway }).state;
+  }
+  const { attachmentEpochNext, branchNext, brickNumberNext, keyDomainNext } = after;
+  return done({
+    ...after,
+    brickNumberNext: Math.max(brickNumberNext, ...left.map((number) => number + 1)),
+    // Drop all attachments: shards may have seen newer ones that only the lost voters recorded.
+    attachments: {},
+    attachmentEpochNext: attachmentEpochNext + counterLeap,
+    branchNext: branchNext + counterLeap,
+    keyDomainNext: Math.min(keyDomainNext + keyDomainLeap, keyDomainMax + 1),
+    volumes: withEach(after.volumes, inLaterGeneration),
+    deleted: withEach(after.deleted, (volume) => ({
+      ...inLaterGeneration(volume),
+      attachment: null,
+    })),
+  });
+}
+
+function inLaterGeneration<Volume extends VolumeRecord>(volume: Volume): Volume {
+  return { ...volume, generation: volume.generation + counterLeap };
+}

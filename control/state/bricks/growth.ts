@@ -1,0 +1,53 @@
+import {
+  type BrickRecord,
+  type ClusterState,
+  isReachable,
+} from "../../../brick/cluster/cluster-state.ts";
+import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
+import { isBelowShare, strandedBricks } from "../../../brick/cluster/placement/fair-share.ts";
+
+/**
+ * Decides which bricks are rebalanced. A brick is `growing` if it starts emptier than the others: a
+ * new brick, a spare that replaces a lost one, or a lost one that returns. Rebalancing moves data
+ * to it until it has its share. A brick that was only down is not rebalanced, so that reboots move
+ * no data, unless new data would otherwise be refused.
+ */
+
+/** Marks a brick that enters service as a rebalancing target if it is emptier than the others. */
+export function withGrowth(state: ClusterState, brick: BrickRecord): BrickRecord {
+  return { ...brick, growing: !brick.spare && isBelowShare(state, brick) };
+}
+
+/** The `strandedBricks` that are to be rebalanced, once the others are certain to be full. */
+export function bricksToGrow(state: ClusterState): BrickRecord[] {
+  const isUncertain = (brick: BrickRecord) =>
+    brick.full && isReachable(brick) && (brick.pressure?.reclaiming || brick.pressure?.counting);
+  if (Object.values(state.bricks).some(isUncertain)) return [];
+  return strandedBricks(state).filter((brick) => isReachable(brick) && !brick.growing);
+}
+
+/** Puts a spare, if there is one, into service for a lost brick. It prefers the same rack. */
+export function withSubstitute(state: ClusterState, lost: BrickRecord): ClusterState {
+  if (lost.spare) return state;
+  const spares = Object.values(state.bricks).filter(
+    (brick) => brick.spare && !brick.witness && brick.status === "up" && isReachable(brick),
+  );
+  const [rackOf] = domainsOf(state).levels;
+  const inPlace = spares.filter(({ number }) => rackOf(number) === rackOf(lost.number));
+  const [first] = [...(inPlace.length > 0 ? inPlace : spares)].sort(
+    (a, b) => b.capacityBytes - a.capacityBytes || a.number - b.number,
+  );
+  return first === undefined ? state : withSpareUsed(state, first);
+}
+
+export function withSpareUsed(state: ClusterState, spare: BrickRecord): ClusterState {
+  const used = withGrowth(state, { ...spare, spare: false });
+  return { ...state, bricks: { ...state.bricks, [used.number]: used } };
+}
+
+/** The rebalancing targets that need no more data, because they are balanced or full. */
+export function grownBricks(state: ClusterState): BrickRecord[] {
+  return Object.values(state.bricks).filter(
+    (brick) => brick.growing && (brick.full || (isReachable(brick) && !isBelowShare(state, brick))),
+  );
+}

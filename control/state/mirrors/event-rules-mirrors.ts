@@ -1,0 +1,66 @@
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import {
+  isSynchronous,
+  type MirrorRecord,
+  uuidsOf,
+} from "../../../brick/cluster/records/mirrors.ts";
+import type { EventKind } from "../event-kinds.ts";
+import type { EventDraft, Severity } from "../events.ts";
+import { volumesText } from "../snapshots/event-rules-snapshots.ts";
+
+type Change = readonly [kind: EventKind, severity: Severity, text: string];
+
+/** Events about mirrors. Resyncs and bookmarks log none, or they would flood the log. */
+export function mirrorEvents(before: ClusterState, after: ClusterState): EventDraft[] {
+  if (before.mirrors === after.mirrors) return [];
+  return Object.values({ ...before.mirrors, ...after.mirrors }).flatMap(({ id, name }) => {
+    const [old, now] = [before.mirrors[id], after.mirrors[id]];
+    if (old === now) return [];
+    const changes: Change[] =
+      now === undefined
+        ? [["mirror_deleted", "info", "deleted; its volumes stay"]]
+        : old === undefined
+          ? [["mirror_created", "info", `created: ${shapeText(after, now)}`]]
+          : changesOf(after, old, now);
+    const subject = `mirror ${name}`;
+    return changes.map(([kind, severity, text]) => {
+      return { kind, severity, subject, text: `${subject} ${text}` };
+    });
+  });
+}
+
+function changesOf(state: ClusterState, old: MirrorRecord, now: MirrorRecord): Change[] {
+  const changes: Change[] = [];
+  const chosen = ({ settings, members }: MirrorRecord) =>
+    JSON.stringify([settings, members.map(({ uuid, isRemoteSync }) => [uuid, isRemoteSync])]);
+  const isCopied = ({ members }: MirrorRecord) => members.every(({ isCopied }) => isCopied);
+  // A secondary creates new volumes one by one, and each of them has an event of its own.
+  if (chosen(old) !== chosen(now) && (now.role !== "secondary" || isCopied(now))) {
+    changes.push(["mirror_changed", "info", `changed: ${shapeText(state, now)}`]);
+  }
+  if (isCopied(now) && !isCopied(old)) {
+    changes.push(["mirror_copied", "info", "has all its volumes at both sites"]);
+  }
+  if (now.isSplitBrain && !old.isSplitBrain) {
+    changes.push(["mirror_split_brain", "critical", "has had two primaries; demote one of them"]);
+  }
+  if (old.role !== now.role) {
+    const isForced = old.task === "forcedFailover" && now.role === "primary";
+    const how = isForced ? ", by a forced failover that may have lost writes" : "";
+    const text = `is ${now.role} at this site now, in term ${now.term}${how}`;
+    changes.push(["mirror_role_changed", isForced ? "warning" : "info", text]);
+  } else if (old.isProtected !== now.isProtected && isSynchronous(now.settings.mode)) {
+    changes.push(
+      now.isProtected
+        ? ["mirror_protected", "info", "is protected"]
+        : ["mirror_unprotected", "warning", "is unprotected: hosts are answered without it"],
+    );
+  }
+  return changes;
+}
+
+function shapeText(state: ClusterState, mirror: MirrorRecord): string {
+  const way = `${mirror.role === "secondary" ? "from" : "to"} site ${state.sites[mirror.site]?.name}`;
+  const volumes = mirror.members.length === 0 ? "" : `${volumesText(state, uuidsOf(mirror))} `;
+  return `${volumes}${way}, in mode ${mirror.settings.mode}`;
+}

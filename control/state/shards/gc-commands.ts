@@ -1,0 +1,100 @@
+import { z } from "zod";
+import { type ClusterState, isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { isSteady } from "../../../brick/cluster/epochs.ts";
+import type { SpaceFreedRecord, SteadyBrick } from "../../../brick/cluster/records/gc-records.ts";
+import { type Applied, done, refuse } from "../command-result.ts";
+import { brickNumber, type CommandIn, counter, leaderCommand } from "../command-row.ts";
+
+export const gcCommands = {
+  /** Starts epoch `expect + 1` of garbage collection, in which the shards mark live chunks. */
+  beginGc: leaderCommand(beginGc, { expect: counter }),
+  /** All `shards` have sent their marks in that epoch: the bricks check them. */
+  checkGc: leaderCommand(checkGc, { epoch: counter, shards: counter }),
+  /** The checks of these bricks have not passed: the shards mark their chunks again. */
+  recheckGc: leaderCommand(recheckGc, {
+    epoch: counter,
+    doubted: z.array(brickNumber).min(1).max(65_535).readonly(),
+  }),
+  /** Every check has passed, or all `shards` have marked again: the bricks may sweep. */
+  finishGc: leaderCommand(finishGc, { epoch: counter, shards: counter }),
+};
+type CommandOf<Type> = CommandIn<typeof gcCommands, Type>;
+
+/**
+ * Starts a GC epoch, provided that marking in the previous one has finished. For each brick that is
+ * up, `steady` records the epoch since which it has been up without interruption.
+ */
+function beginGc(state: ClusterState, { expect }: CommandOf<"beginGc">): Applied {
+  const { marked } = state.gc;
+  if (state.gcEpoch !== expect) return stale(state, expect);
+  if (marked !== expect) {
+    const message = `epoch ${expect} of garbage collection is not marked yet`;
+    return refuse(state, "not_now", message);
+  }
+  const gcEpoch = expect + 1;
+  const steady: { [number: string]: SteadyBrick } = {};
+  for (const brick of Object.values(state.bricks)) {
+    if (!isReachable(brick)) continue;
+    const { number, boot, absences } = brick;
+    const since = isSteady(state, number) ? state.gc.steady[number]!.since : gcEpoch;
+    steady[number] = { boot, absences, since };
+  }
+  const gc = { marked, begunMs: state.clusterTimeMs, steady };
+  return done({ ...state, gcEpoch, gc }, gcEpoch);
+}
+
+function checkGc(state: ClusterState, { epoch, shards }: CommandOf<"checkGc">): Applied {
+  if (state.gcEpoch !== epoch) return stale(state, epoch);
+  if (state.gc.marked === epoch || state.gc.isChecking || state.gc.doubted !== undefined) {
+    return refuse(state, "no_change", `epoch ${epoch} of garbage collection is marked already`);
+  }
+  if (shards !== state.shards.length) return uncounted(state, epoch, shards);
+  return done({ ...state, gc: { ...state.gc, isChecking: true } });
+}
+
+function recheckGc(state: ClusterState, { epoch, doubted }: CommandOf<"recheckGc">): Applied {
+  if (state.gcEpoch !== epoch) return stale(state, epoch);
+  const { isChecking, ...gc } = state.gc;
+  if (!isChecking) {
+    return refuse(state, "no_change", `the checks of epoch ${epoch} are over or have not begun`);
+  }
+  return done({ ...state, gc: { ...gc, doubted } });
+}
+
+/**
+ * Ends a GC epoch's marking. A brick that was down meanwhile may not know all of its live chunks,
+ * so it is dropped from `steady` and does not sweep.
+ */
+function finishGc(state: ClusterState, { epoch, shards }: CommandOf<"finishGc">): Applied {
+  const { begunMs, steady, marked } = state.gc;
+  if (state.gcEpoch !== epoch) return stale(state, epoch);
+  if (marked === epoch) {
+    return refuse(state, "no_change", `epoch ${epoch} of garbage collection is marked already`);
+  }
+  if (shards !== state.shards.length) return uncounted(state, epoch, shards);
+  const stayed = Object.entries(steady).filter(([number]) => isSteady(state, Number(number)));
+  const gc = { marked: epoch, begunMs, steady: Object.fromEntries(stayed) };
+  const markedMs = state.clusterTimeMs;
+  const { spaceFreed, journalSpaceFreed } = state;
+  const isAwaited = (freed?: SpaceFreedRecord): freed is SpaceFreedRecord =>
+    freed !== undefined && freed.epoch > marked && freed.epoch <= epoch;
+  return done({
+    ...state,
+    gc,
+    ...(isAwaited(spaceFreed) && { spaceFreed: { ...spaceFreed, markedMs } }),
+    ...(isAwaited(journalSpaceFreed) && {
+      journalSpaceFreed: { ...journalSpaceFreed, markedMs },
+    }),
+  });
+}
+
+/** A shard may have been appended between the leader's count and its command. */
+function uncounted(state: ClusterState, epoch: number, shards: number): Applied {
+  const message = `${shards} of ${state.shards.length} shards are marked in epoch ${epoch}; try again`;
+  return refuse(state, "stale", message);
+}
+
+function stale(state: ClusterState, expect: number): Applied {
+  const message = `garbage collection is in epoch ${state.gcEpoch}, not ${expect}; try again`;
+  return refuse(state, "stale", message);
+}

@@ -1,0 +1,169 @@
+import { z } from "zod";
+import {
+  type ClusterState,
+  type JournalLine,
+  type JournalRecord,
+  type PendingSnapshot,
+  type SnapshotVolume,
+  volumeByUuid,
+} from "../../../brick/cluster/cluster-state.ts";
+import {
+  decodeRecoveryPoints,
+  encodeRecoveryPoints,
+  newestRecoveryPoint,
+  type RecoveryPoint,
+  withRecoveryPoint,
+} from "../../../brick/cluster/recovery-points.ts";
+import { isSpaceComing } from "../../../brick/cluster/space-freed.ts";
+import { epochsToWait } from "../../../brick/upkeep/gc/epoch-demand.ts";
+import { type Applied, done, refuse } from "../command-result.ts";
+import { addingCommand, type CommandIn, counter, id128, leaderCommand } from "../command-row.ts";
+import { journalRule, journalsMax } from "./snapshot-schema.ts";
+
+/**
+ * A journal provides point-in-time recovery of a volume. Its recovery points are unnamed snapshots
+ * that are thinned out with age. Ages are in cluster time, so neither a wrong clock nor weeks of
+ * downtime make them expire.
+ */
+
+const minuteS = 60;
+const hourS = 60 * minuteS;
+const dayS = 24 * hourS;
+/** Among recovery points older than `ageS`, only the last in each interval of `slotS` is kept. */
+const thinning = [
+  { ageS: dayS, slotS: 10 * minuteS },
+  { ageS: hourS, slotS: minuteS },
+] as const;
+
+export const journalCommands = {
+  /** A null rule removes the volume's journal with all its recovery points. */
+  setJournal: addingCommand(setJournal, { uuid: id128, journal: journalRule.nullable() }),
+  /**
+   * Drops expired recovery points. When free space is low, it also drops those older than
+   * `beforeMs` (cluster time). Otherwise `beforeMs` is 0.
+   */
+  trimJournals: leaderCommand(trimJournals, {
+    uuids: z.array(id128).min(1).max(journalsMax).readonly(),
+    beforeMs: counter,
+    /** A project is short of quota, but the cluster is not short of space. */
+    forQuota: z.literal(true).optional(),
+  }),
+};
+type CommandOf<Type> = CommandIn<typeof journalCommands, Type>;
+
+function setJournal(state: ClusterState, { uuid, journal }: CommandOf<"setJournal">): Applied {
+  const volume = volumeByUuid(state, uuid);
+  if (volume === undefined) {
+    return refuse(state, "unknown", `cannot set the journal of volume ${uuid}: there is none`);
+  }
+  const { [uuid]: known, ...others } = state.journals;
+  if (journal === null) {
+    if (known !== undefined) return done({ ...state, journals: others });
+    return refuse(state, "no_change", `volume ${volume.name} has no journal`);
+  }
+  if (known?.windowMs === journal.windowMs && known.everyMs === journal.everyMs) {
+    return refuse(state, "no_change", `volume ${volume.name} has this journal already`);
+  }
+  if (known === undefined && Object.keys(others).length >= journalsMax) {
+    const message = `cannot keep a journal of volume ${volume.name}: the limit is ${journalsMax} journals; turn another one off`;
+    return refuse(state, "limit", message);
+  }
+  const { clusterTimeMs } = state;
+  const changed = thinned({ lines: [], ...known, ...journal }, { nowMs: clusterTimeMs });
+  return done({ ...state, journals: { ...others, [uuid]: changed } });
+}
+
+function trimJournals(state: ClusterState, command: CommandOf<"trimJournals">): Applied {
+  const { uuids, beforeMs } = command;
+  const nowMs = state.clusterTimeMs;
+  const changed = uuids.flatMap((uuid) => {
+    const journal = state.journals[uuid];
+    const after = journal && thinned(journal, { nowMs, beforeMs });
+    return after === journal ? [] : [[uuid, after!] as const];
+  });
+  if (changed.length === 0) {
+    return refuse(state, "no_change", "the journals have no expired recovery points");
+  }
+  const after = { ...state, journals: { ...state.journals, ...Object.fromEntries(changed) } };
+  if (command.forQuota) return done(after);
+  // If an earlier trim is still waiting for garbage collection, do not restart that wait.
+  if (beforeMs === 0 || isSpaceComing(state.journalSpaceFreed, nowMs)) return done(after);
+  const epoch = state.gcEpoch + epochsToWait;
+  return done({ ...after, journalSpaceFreed: { atMs: nowMs, epoch, markedMs: 0 } });
+}
+
+/** Adds the recovery point to the journals of its volumes. */
+export function withRecoveryPoints(
+  state: ClusterState,
+  { volumes }: PendingSnapshot,
+): ClusterState {
+  const nowMs = state.clusterTimeMs;
+  const clusterS = Math.floor(nowMs / 1000);
+  const wallS = Math.ceil(state.wallTimeMs / 1000);
+  const journals = { ...state.journals };
+  for (const [uuid, volume] of Object.entries(volumes)) {
+    const journal = journals[uuid];
+    // The journal was removed while the recovery point was pending.
+    if (journal === undefined) continue;
+    const recoveryPoint = { generation: volume.generation, clusterS, wallS };
+    const longer = { ...journal, lines: linesWith(journal.lines, volume, recoveryPoint) };
+    // Thin the journal at most once a minute: little expires in between.
+    const minuteOf = (atS = 0) => Math.floor(atS / minuteS);
+    const isSame = minuteOf(newestRecoveryPoint(journal)?.clusterS) === minuteOf(clusterS);
+    journals[uuid] = isSame ? longer : thinned(longer, { nowMs });
+  }
+  return { ...state, journals };
+}
+
+function linesWith(
+  lines: readonly JournalLine[],
+  { branch, origins, sizeBytes }: SnapshotVolume,
+  recoveryPoint: RecoveryPoint,
+): JournalLine[] {
+  const last = lines.at(-1);
+  if (last?.branch !== branch || last.sizeBytes !== sizeBytes) {
+    return [
+      ...lines,
+      { branch, origins, sizeBytes, recoveryPoints: encodeRecoveryPoints([recoveryPoint]) },
+    ];
+  }
+  return [...lines.slice(0, -1), withRecoveryPoint(last, recoveryPoint)];
+}
+
+/**
+ * Applies retention to the journal. A recovery point represents the volume until the next one, so
+ * the newest is always kept, and so is the last one before the retention period.
+ */
+export function thinned(
+  journal: JournalRecord,
+  { nowMs, beforeMs = 0 }: { readonly nowMs: number; readonly beforeMs?: number },
+): JournalRecord {
+  const nowS = nowMs / 1000;
+  const horizonS = Math.max(nowMs - journal.windowMs, beforeMs) / 1000;
+  const lines: JournalLine[] = [];
+  let next: RecoveryPoint | null = null;
+  for (const line of journal.lines.toReversed()) {
+    const recoveryPoints = decodeRecoveryPoints(line.recoveryPoints);
+    const kept: RecoveryPoint[] = [];
+    for (const recoveryPoint of recoveryPoints.toReversed()) {
+      if (next !== null && (next.clusterS <= horizonS || isSameSlot(recoveryPoint, next, nowS)))
+        continue;
+      kept.push(recoveryPoint);
+      next = recoveryPoint;
+    }
+    if (kept.length === recoveryPoints.length) lines.push(line);
+    else if (kept.length > 0) {
+      lines.push({ ...line, recoveryPoints: encodeRecoveryPoints(kept.toReversed()) });
+    }
+  }
+  const isSame = lines.every((line, index) => line === journal.lines.at(-1 - index));
+  if (isSame && lines.length === journal.lines.length) return journal;
+  return { ...journal, lines: lines.toReversed() };
+}
+
+/** Whether thinning drops this recovery point, because the next is in the same time interval. */
+function isSameSlot(recoveryPoint: RecoveryPoint, next: RecoveryPoint, nowS: number): boolean {
+  const slotS = thinning.find(({ ageS }) => nowS - recoveryPoint.clusterS > ageS)?.slotS;
+  if (slotS === undefined) return false;
+  return Math.floor(recoveryPoint.clusterS / slotS) === Math.floor(next.clusterS / slotS);
+}

@@ -1,0 +1,22 @@
+import { test } from "node:test";
+import fc from "fast-check";
+import { SnapshotHistory, type Step, stepKinds } from "../testing/snapshot-history.ts";
+
+/** The number of random command sequences to test. Set COMMAND_RUNS=100000 for more. */
+const runs = Number(process.env.COMMAND_RUNS ?? 200);
+
+const step: fc.Arbitrary<Step> = fc.record({
+  kind: fc.constantFrom(...stepKinds),
+  a: fc.nat(30),
+  b: fc.nat(30),
+});
+
+test("under random commands, snapshots and clones keep their content and nothing leaks", () => {
+  const steps = fc.array(step, { minLength: 20, maxLength: 200, size: "max" });
+  const property = fc.property(steps, (steps) => {
+    const history = new SnapshotHistory();
+    for (const next of steps) history.take(next);
+    history.deleteAll();
+  });
+  fc.assert(property, { numRuns: runs });
+});

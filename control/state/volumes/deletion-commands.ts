@@ -1,0 +1,367 @@
+import { z } from "zod";
+import {
+  type ClusterState,
+  type DeletedVolume,
+  isHeld,
+  replicasWanted,
+  type VolumeRecord,
+  volumeByUuid,
+  volumeNamed,
+} from "../../../brick/cluster/cluster-state.ts";
+import { areBricksFull } from "../../../brick/cluster/placement/full-bricks.ts";
+import { own } from "../../../brick/cluster/records/accounts.ts";
+import { destroyedForSpace, isSpaceComing } from "../../../brick/cluster/space-freed.ts";
+import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
+import { epochsToWait } from "../../../brick/upkeep/gc/epoch-demand.ts";
+import { restoreObstacle } from "../backups/restore-commands.ts";
+import { isShortageCertain, isShortOfSpace } from "../bricks/free-space.ts";
+import { type Applied, done, refuse } from "../command-result.ts";
+import { type CommandIn, counter, id128, plainCommand } from "../command-row.ts";
+import { counted } from "../counted-text.ts";
+import { restoredUnit } from "../hosts/unit-commands.ts";
+import { mirrorObstacle } from "../mirrors/mirror-rules.ts";
+import {
+  lastingSnapshots,
+  lockText,
+  snapshotsOf,
+  withoutHistoryOf,
+  withoutPendingSnapshots,
+} from "../snapshots/snapshot-commands.ts";
+import { backupPrefix, volumeName } from "../values.ts";
+import { takenName, volumesMax, withVolume } from "./volume-commands.ts";
+
+/**
+ * Volumes that are deleted, and come back:
+ *
+ *     in use ──deleteVolume──▶ deleted ──destroyVolume──▶ gone
+ *        ▲                        │
+ *        └─────restoreVolume──────┘
+ *
+ * If snapshots are to outlive their volume, its record moves to `state.destroyed` until the last
+ * one is deleted: they need its shards, copies, key and project. The record gets a new, empty
+ * branch, as in a rollback, so all data that no snapshot reads become garbage.
+ */
+
+/** How long a deleted volume can be restored by default. */
+export const keepDeletedMs = 24 * 3_600_000;
+/** The most deleted volumes kept. Beyond this the oldest are destroyed, to keep the state small. */
+export const deletedMax = 1024;
+/** The most iSCSI sessions of deleted or renamed volumes that are remembered, oldest out first. */
+export const orphansMax = 1024;
+
+const keepDeletedMsMax = 365 * 24 * 3_600_000;
+/** The most iSCSI sessions that are remembered for one deleted volume. */
+export const orphansPerVolumeMax = 256;
+/** Why a deleted volume is destroyed: on request, after its retention time, or for free space. */
+const destroyReasons = ["asked", "expired", "space"] as const;
+const sessions = z.array(z.string().max(255)).max(orphansPerVolumeMax);
+/** Whether the snapshots stay when the volume is destroyed. */
+const keepSnapshots = z.boolean().optional();
+
+export const deletionCommands = {
+  /** Deletes the volume: hosts lose access to it, but it can be undeleted for `keepMs`. */
+  deleteVolume: plainCommand(deleteVolume, {
+    uuid: id128,
+    /** How long the volume and its snapshots can be restored. 0 destroys it at once. */
+    keepMs: counter.max(keepDeletedMsMax),
+    /** The initiator ports that use the volume, and will try to reconnect. */
+    sessions,
+    keepSnapshots,
+  }),
+  /** Renames the volume and its iSCSI target. `sessions` lists the initiator ports that use it. */
+  renameVolume: plainCommand(renameVolume, { uuid: id128, name: volumeName, sessions }),
+  /** Undeletes a volume under this name. */
+  restoreVolume: plainCommand(restoreVolume, { uuid: id128, name: volumeName }),
+  /** Destroys a deleted volume permanently. Its data becomes garbage, and its key is retired. */
+  destroyVolume: plainCommand(destroyVolume, {
+    uuid: id128,
+    why: z.enum(destroyReasons),
+    keepSnapshots,
+  }),
+};
+type CommandOf<Type> = CommandIn<typeof deletionCommands, Type>;
+
+function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): Applied {
+  const { uuid, keepMs, keepSnapshots = false } = command;
+  const volume = volumeByUuid(state, uuid);
+  if (volume === undefined) {
+    return refuse(state, "unknown", `cannot delete volume ${uuid}: it does not exist`);
+  }
+  const kept =
+    mirrorObstacle(state, uuid) ??
+    (keepSnapshots ? keepObstacle(state, volume) : snapshotsInTheWay(state, uuid, keepMs));
+  if (kept !== null) {
+    return refuse(state, "not_now", `cannot delete volume ${volume.name}: ${kept}`);
+  }
+  const { [volume.name]: _volume, ...volumes } = state.volumes;
+  const { [uuid]: attachment = null, ...attachments } = state.attachments;
+  const uncut = withoutPendingSnapshots({ ...state, volumes, attachments }, uuid);
+  const after = withOrphans(uncut, volume, command.sessions);
+  if (keepMs === 0) return done(withoutData(after, volume, keepSnapshots));
+  const deletedMs = state.clusterTimeMs;
+  const record: DeletedVolume = {
+    ...volume,
+    deletedMs,
+    endsMs: deletedMs + keepMs,
+    attachment,
+    ...(keepSnapshots && { keepSnapshots }),
+  };
+  const deleted = { ...state.deleted, [uuid]: record };
+  return done(withoutSurplus({ ...after, deleted }));
+}
+
+/** Returns why the volume's snapshots forbid its deletion, or null if they do not. */
+function snapshotsInTheWay(state: ClusterState, uuid: string, keepMs: number): string | null {
+  const snapshots = snapshotsOf(state, uuid);
+  const locked = snapshots.find((snapshot) => lockText(state, snapshot) !== null);
+  if (locked !== undefined) {
+    return `its snapshot ${locked.name} cannot be deleted: ${lockText(state, locked)}`;
+  }
+  // Snapshots taken for backups are useless without the volume, so they do not block deletion.
+  const wanted = snapshots.filter(({ name }) => !name.startsWith(backupPrefix));
+  if (wanted.length === 0 || keepMs > 0) return null;
+  return `it has ${counted(wanted.length, "snapshot")}, which would be destroyed with it; delete it without --now first, so that all can still be restored, or add --keep-snapshots`;
+}
+
+/** Snapshots lack what a restore has not fetched yet, and only a volume in use fetches it. */
+function keepObstacle(state: ClusterState, volume: VolumeRecord): string | null {
+  const obstacle = restoreObstacle(volume);
+  if (obstacle === null || lastingSnapshots(state, volume.uuid).length === 0) return null;
+  return `its snapshots cannot be kept, as ${obstacle}`;
+}
+
+/**
+ * Hosts that use the old target see a rename as a deletion. Everything else refers to the volume by
+ * uuid and is unaffected: WWN, access, reservations, snapshots, schedules, journal and backups.
+ */
+function renameVolume(state: ClusterState, command: CommandOf<"renameVolume">): Applied {
+  const { uuid, name, sessions } = command;
+  const volume = volumeByUuid(state, uuid);
+  if (volume === undefined) {
+    return refuse(state, "unknown", `cannot rename volume ${uuid}: it does not exist`);
+  }
+  if (volume.name === name) return refuse(state, "no_change", `volume ${name} has that name`);
+  const taken = takenName(state, name);
+  if (taken !== null) {
+    return refuse(state, "taken", `cannot rename volume ${volume.name} to ${name}: ${taken}`);
+  }
+  const { [volume.name]: _old, ...volumes } = state.volumes;
+  const renamed = withVolume({ ...state, volumes }, { ...volume, name, formerName: volume.name });
+  return done(withOrphans(renamed, volume, sessions));
+}
+
+function restoreVolume(state: ClusterState, { uuid, name }: CommandOf<"restoreVolume">): Applied {
+  const { [uuid]: record, ...deleted } = state.deleted;
+  if (record === undefined) {
+    return refuse(
+      state,
+      "unknown",
+      `cannot restore volume ${uuid}: it is not deleted, or was destroyed`,
+    );
+  }
+  const taken = takenName(state, name);
+  if (taken !== null) {
+    return refuse(state, "taken", `cannot restore volume ${record.name} as ${name}: ${taken}`);
+  }
+  if (Object.keys(state.volumes).length >= volumesMax) {
+    const message = `cannot restore volume ${name}: the limit is ${volumesMax} volumes`;
+    return refuse(state, "limit", message);
+  }
+  const [volume, { attachment }] = [withoutDeletion(record), record];
+  const restored = withVolume(
+    { ...state, deleted },
+    { ...volume, name, ...accessOf(state, record) },
+  );
+  const after = restoredUnit(restored, uuid);
+  if (attachment === null || !isHeld(state, attachment)) return done(after);
+  // The last gateway may not have seen the deletion, and still serve the volume. So only the same
+  // brick may serve it now. It gets a new epoch, because two gateways of one epoch would use the
+  // same sequence numbers.
+  const epoch = state.attachmentEpochNext;
+  const attachments = { ...state.attachments, [uuid]: { ...attachment, epoch } };
+  return done({ ...after, attachments, attachmentEpochNext: epoch + 1 });
+}
+
+function destroyVolume(state: ClusterState, command: CommandOf<"destroyVolume">): Applied {
+  const { uuid, why, keepSnapshots } = command;
+  const record = state.deleted[uuid];
+  if (record === undefined) {
+    return refuse(
+      state,
+      "unknown",
+      `cannot destroy volume ${uuid}: it is live, or already destroyed`,
+    );
+  }
+  if (why === "expired" && state.clusterTimeMs < record.endsMs) {
+    return refuse(state, "not_now", `volume ${record.name} can still be restored`);
+  }
+  if (why === "space" && !isShortOfSpace(state)) {
+    return refuse(state, "not_now", `volume ${record.name} is kept: there is enough free space`);
+  }
+  const obstacle = keepSnapshots ? keepObstacle(state, record) : null;
+  if (obstacle !== null) {
+    return refuse(state, "not_now", `cannot destroy volume ${record.name}: ${obstacle}`);
+  }
+  const after = destroyed(state, uuid, keepSnapshots);
+  if (why !== "space") return done(after);
+  const epoch = state.gcEpoch + epochsToWait;
+  const atMs = state.clusterTimeMs;
+  const count = destroyedForSpace(state, atMs) + 1;
+  return done({ ...after, spaceFreed: { atMs, epoch, markedMs: 0, count } });
+}
+
+/**
+ * The access list of an undeleted volume, without the LUNs that other volumes have taken since.
+ * Grants with their own secret are gone: a program that saw no volume took their hosts for fenced.
+ */
+function accessOf(state: ClusterState, { access }: VolumeRecord): Pick<VolumeRecord, "access"> {
+  const isTaken = (initiator: string, lun: number | null) =>
+    lun !== null &&
+    Object.values(state.volumes).some((volume) => volume.access[initiator]?.lun === lun);
+  const lasting = Object.entries(access).filter(([, { secret }]) => secret === undefined);
+  const kept = lasting.map(([initiator, grant]) => [
+    initiator,
+    { ...grant, lun: isTaken(initiator, grant.lun) ? null : grant.lun },
+  ]);
+  return { access: Object.fromEntries(kept) };
+}
+
+function destroyed(state: ClusterState, uuid: string, isKeeping = false): ClusterState {
+  const { [uuid]: record, ...deleted } = state.deleted;
+  const keepSnapshots = record!.keepSnapshots ?? isKeeping;
+  return withoutData({ ...state, deleted }, withoutDeletion(record!), keepSnapshots);
+}
+
+/** The record without the fields that only a deleted volume has. */
+export function withoutDeletion(record: VolumeRecord & Partial<DeletedVolume>): VolumeRecord {
+  const { deletedMs: _at, endsMs: _end, attachment: _held, keepSnapshots: _keep, ...rest } = record;
+  return rest;
+}
+
+/** Destroys a volume that is in no table any more. */
+function withoutData(state: ClusterState, volume: VolumeRecord, keepSnapshots: boolean) {
+  const { uuid } = volume;
+  const kept = keepSnapshots ? lastingSnapshots(state, uuid) : [];
+  const after = withoutUnit(withoutHistoryOf(state, uuid, kept), uuid);
+  if (kept.length === 0) return after;
+  const { pin: _pin, ...rest } = volume;
+  const branch = state.branchNext;
+  const record = { ...rest, branch, origins: [], access: {}, open: false, loopback: false };
+  return { ...after, destroyed: { ...state.destroyed, [uuid]: record }, branchNext: branch + 1 };
+}
+
+/** Forgets the destroyed volumes whose last snapshot is gone. That retires their keys. */
+export function withoutUnusedRecords(state: ClusterState): ClusterState {
+  const { destroyed, ...rest } = state;
+  if (destroyed === undefined) return state;
+  const used = new Set(state.snapshots.flatMap(({ volumes }) => Object.keys(volumes)));
+  const left = Object.entries(destroyed).filter(([uuid]) => used.has(uuid));
+  if (left.length === Object.keys(destroyed).length) return state;
+  return left.length === 0 ? rest : { ...rest, destroyed: Object.fromEntries(left) };
+}
+
+/** Finds a deleted or destroyed volume whose snapshots were kept. */
+export function goneVolume(state: ClusterState, uuid: string): VolumeRecord | undefined {
+  const deleted = own(state.deleted, uuid);
+  return deleted?.keepSnapshots ? deleted : own(state.destroyed ?? {}, uuid);
+}
+
+function withoutUnit(state: ClusterState, uuid: string): ClusterState {
+  if (state.units[uuid] === undefined) return state;
+  const { [uuid]: _unit, ...units } = state.units;
+  return { ...state, units };
+}
+
+/** The project with the most deleted volumes loses its oldest, so it cannot push out others'. */
+function withoutSurplus(state: ClusterState): ClusterState {
+  if (Object.keys(state.deleted).length <= deletedMax) return state;
+  const groups = [...Map.groupBy(oldestFirst(state), ({ project }) => project).values()];
+  const [oldest] = groups.reduce((most, group) => (group.length > most.length ? group : most));
+  return destroyed(state, oldest!.uuid);
+}
+
+function oldestFirst({ deleted }: ClusterState): DeletedVolume[] {
+  return Object.values(deleted).sort((a, b) => a.deletedMs - b.deletedMs || a.branch - b.branch);
+}
+
+/**
+ * The deleted volumes to destroy now: all that have expired, or else the oldest if free space is
+ * low. While writes are blocked, each step doubles the number destroyed, because hundreds of
+ * volumes may be too small to help. `shortSinceMs` is the cluster time since which `isShortOfSpace`
+ * has held.
+ */
+export function destructionsDue(
+  state: ClusterState,
+  nowMs: number,
+  shortSinceMs: number,
+): CommandOf<"destroyVolume">[] {
+  const oldest = oldestFirst(state);
+  const expired = oldest.filter(({ endsMs }) => endsMs <= nowMs);
+  if (expired.length > 0) {
+    return expired.map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "expired" }));
+  }
+  if (oldest.length === 0 || !isShortOfSpace(state)) return [];
+  if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];
+  const doHostsWait = areBricksFull(state, replicasWanted(state));
+  const made = [state.spaceFreed, state.journalSpaceFreed];
+  if (made.some((freed) => isSpaceComing(freed, nowMs, doHostsWait))) return [];
+  const count = doHostsWait ? Math.max(1, destroyedForSpace(state, nowMs)) : 1;
+  return oldest.slice(0, count).map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "space" }));
+}
+
+function withOrphans(
+  state: ClusterState,
+  { uuid, name, access }: VolumeRecord,
+  sessions: readonly string[],
+): ClusterState {
+  if (sessions.length === 0) return state;
+  const endsMs = state.clusterTimeMs + keepDeletedMs;
+  const added = sessions.map((initiatorPort) => {
+    const lun = access[initiatorNameOf(initiatorPort)]?.lun ?? null;
+    return { initiatorPort, uuid, volume: name, lun, endsMs };
+  });
+  const others = state.orphans.filter(
+    ({ initiatorPort, volume }) => volume !== name || !sessions.includes(initiatorPort),
+  );
+  return { ...state, orphans: [...others, ...added].slice(-orphansMax) };
+}
+
+export function withoutStaleOrphans(state: ClusterState, toMs: number): ClusterState {
+  const { orphans } = state;
+  const live = orphans.filter(({ endsMs }) => endsMs > toMs);
+  return live.length === orphans.length ? state : { ...state, orphans: live };
+}
+
+/**
+ * Whether the initiator port would mistake this volume for a deleted or renamed one that it was
+ * using, because the name or the LUN is the same. `isByName` is false at the cluster-wide target,
+ * where initiators see only LUNs.
+ */
+export function isOrphaned(
+  state: ClusterState,
+  initiatorPort: string,
+  name: string,
+  isByName = true,
+): boolean {
+  const volume = volumeNamed(state, name);
+  const lun = volume?.access[initiatorNameOf(initiatorPort)]?.lun ?? null;
+  return state.orphans.some(
+    (session) =>
+      mayBeReconnect(session.initiatorPort, initiatorPort) &&
+      session.uuid !== volume?.uuid &&
+      ((isByName && session.volume === name) || (lun !== null && session.lun === lun)),
+  );
+}
+
+/** An initiator port whose ISID is of the random type (RFC 7143 §11.12.5). */
+const randomIsid = /,i,0x[89ab][0-9a-f]{11}$/;
+
+/**
+ * Whether a login from `port` may continue the session of `lostPort`. libiscsi, and so QEMU, draws
+ * a new random ISID at each reconnect, so only the name identifies such an initiator.
+ */
+function mayBeReconnect(lostPort: string, port: string): boolean {
+  if (lostPort === port) return true;
+  const areRandom = randomIsid.test(lostPort) && randomIsid.test(port);
+  return areRandom && initiatorNameOf(lostPort) === initiatorNameOf(port);
+}

@@ -1,0 +1,150 @@
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { type Command, Option } from "commander";
+import { z } from "zod";
+import {
+  capacitySchema,
+  parseOption,
+  parseOptional,
+  sizeSchema,
+  UsageError,
+  wholeNumberSchema,
+} from "../../../tools/endisk/command-line/options.ts";
+import { table } from "../../../tools/endisk/command-line/table.ts";
+import { type BenchResult, resultHeads, resultRows } from "../results/measured.ts";
+import { drawPlots } from "../results/plot.ts";
+import { type JobSet, jobSets, jobsOf } from "./jobs.ts";
+import { pairedProgram } from "./paired-run-io.ts";
+import { copiesOf, type JobsPlan, runJobs } from "./run-jobs.ts";
+
+const picturesDefault = "docs/pictures";
+
+type Given = Record<string, string> & {
+  tgt: boolean;
+  ceph?: boolean;
+  stages?: boolean;
+  /** Commander passes `true` when the option has no value. */
+  plot?: string | true;
+};
+
+/** The default command of the bench. */
+export function addJobs(bench: Command): void {
+  bench
+    .command("jobs", { isDefault: true })
+    .description("Run fio on a new cluster, and on tgtd with a plain file to compare (the default)")
+    .option("--bricks <N>", "number of bricks", "4")
+    .option("--sessions <N>", "number of iSCSI sessions, each from its own initiator", "1")
+    .option("--volumes <N>", "number of volumes, which the sessions share evenly", "1")
+    .option("--set <NAME>", `set of jobs: ${Object.keys(jobSets).join(", ")}`, "standard")
+    .option("--only <REGEX>", "run only jobs whose name and depth match, as in 'write, 32'", ".")
+    .option("--seconds <N>", "measured time of each job", "5")
+    .option("--warm-up <N>", "seconds that each job runs before it is measured", "8")
+    .option("--rounds <N>", "run all jobs N times, on new targets, and show medians", "1")
+    .option(
+      "--span <SIZE>",
+      "part of each volume that the jobs use (default: 2GiB for the standard set, else 512MiB)",
+    )
+    .option("--capacity <SIZE>", "space that each brick offers", "8GiB")
+    .option("--memory <SIZE>", "memory budget of each brick (default: as `endisk up`)")
+    .option(
+      "--peer-encryption <on|off>",
+      "encrypt traffic between bricks, but not that of the build in --against (default: off)",
+    )
+    .option("--no-tgt", "do not measure tgtd")
+    .option("--ceph", "also measure Ceph by librbd, with one OSD for each brick")
+    .addOption(
+      new Option(
+        "--against <DIR>",
+        "compare this build with the checkout in DIR; both run at the same time",
+      ).conflicts(["ceph", "stages", "json", "plot", "from", "compare"]),
+    )
+    .option("--stages", "show how long each step of a read and a write takes")
+    .option("--json <FILE>", "write the results to FILE")
+    .option("--plot [DIR]", `draw the results as SVG files in DIR (default: ${picturesDefault})`)
+    .option("--from <FILE>", "measure nothing; show the results that --json wrote to FILE")
+    .option("--compare <FILE>", "show each job's speed relative to the results in FILE")
+    .option("--profile <DIR>", "write a CPU profile of each brick to DIR")
+    .action(async (options: Given, command: Command) => {
+      const given = options.set === "steady" ? withSteadyDefaults(options, command) : options;
+      const plot = given.plot === true ? picturesDefault : (given.plot ?? null);
+      if (given.from !== undefined) {
+        const result = readResult(given.from);
+        say(table(resultHeads, resultRows(result.measured, null)));
+        if (plot !== null) draw(plot, result);
+        return;
+      }
+      const result = await runJobs(planOf(given), say);
+      if (result === null) return;
+      if (given.json !== undefined) {
+        writeFileSync(given.json, `${JSON.stringify(result, null, 2)}\n`);
+      }
+      if (plot !== null) draw(plot, result);
+    });
+}
+
+/** Defaults for the steady-state benchmark: three bricks, filled to two thirds by one volume. */
+const steadyDefaults = { bricks: "3", capacity: "2GiB", span: "2GiB", warmUp: "5", seconds: "10" };
+
+function withSteadyDefaults(given: Given, command: Command): Given {
+  const isDefault = (name: string) => command.getOptionValueSource(name) === "default";
+  const unfit = ["against", "ceph", "json", "plot", "compare"].find((name) => name in given);
+  if (unfit !== undefined) throw new UsageError(`--${unfit} cannot be used with --set steady`);
+  const defaults = Object.entries(steadyDefaults).filter(([name]) => isDefault(name));
+  return Object.assign({}, given, Object.fromEntries(defaults));
+}
+
+function planOf(given: Given): JobsPlan {
+  const count = (option: string, value: string | undefined, max: number) =>
+    parseOption(option, value, wholeNumberSchema(1, max));
+  const set = parseOption("--set", given.set, z.enum(Object.keys(jobSets) as JobSet[]));
+  const bricks = count("--bricks", given.bricks, 9);
+  const sessions = count("--sessions", given.sessions, 64);
+  const volumes = count("--volumes", given.volumes, 64);
+  if (volumes > sessions) throw new UsageError("--volumes must not be larger than --sessions");
+  const capacityBytes = parseOption("--capacity", given.capacity, capacitySchema);
+  const span = given.span ?? (set === "standard" ? "2GiB" : "512MiB");
+  const spanBytes = parseOption("--span", span, sizeSchema);
+  if (spanBytes * volumes * copiesOf(bricks) > bricks * capacityBytes) {
+    throw new UsageError(
+      `--span ${span}: ${volumes} volumes in ${copiesOf(bricks)} copies do not fit into ` +
+        `${bricks} bricks of ${given.capacity}`,
+    );
+  }
+  return {
+    bricks,
+    sessions,
+    volumes,
+    set,
+    jobs: jobsOf(set, new RegExp(given.only!)),
+    seconds: count("--seconds", given.seconds, 9999),
+    warmUpSeconds: count("--warm-up", given.warmUp, 9999),
+    rounds: count("--rounds", given.rounds, 99),
+    spanBytes,
+    capacity: given.capacity!,
+    capacityBytes,
+    tgt: given.tgt,
+    ceph: given.ceph === true,
+    against: given.against === undefined ? null : pairedProgram(given.against),
+    stages: given.stages === true,
+    memory: given.memory ?? null,
+    peerEncryption: parseOptional("--peer-encryption", given.peerEncryption, z.enum(["on", "off"])),
+    before: given.compare === undefined ? null : readResult(given.compare).measured,
+    profile: given.profile === undefined ? null : resolve(given.profile),
+  };
+}
+
+function readResult(file: string): BenchResult {
+  return JSON.parse(readFileSync(file, "utf8")) as BenchResult;
+}
+
+function draw(folder: string, result: BenchResult): void {
+  mkdirSync(folder, { recursive: true });
+  for (const [name, svg] of drawPlots(result)) {
+    writeFileSync(join(folder, name), svg);
+    say(`drawn: ${join(folder, name)}`);
+  }
+}
+
+function say(line: string): void {
+  process.stdout.write(`${line}\n`);
+}

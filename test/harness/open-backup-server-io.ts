@@ -1,0 +1,33 @@
+import { type ChildProcess, spawn } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
+import { freePort } from "./free-port-io.ts";
+
+const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
+
+/** Starts `endisk backup-server open` with 1 GiB of space. Resolves once it is listening. */
+export async function openBackupServerProcess(
+  name: string,
+  folder: string,
+): Promise<{ process: ChildProcess; accessToken: string }> {
+  const listen = `127.0.0.1:${await freePort()}`;
+  const args = [
+    "backup-server",
+    "open",
+    name,
+    "--size",
+    "1GiB",
+    "--data",
+    folder,
+    "--listen",
+    listen,
+  ];
+  const process = spawn(endisk, args, { stdio: ["ignore", "pipe", "inherit"] });
+  for await (const line of createInterface({ input: process.stdout })) {
+    if (!line.startsWith(`backup server ${name} is open`)) continue;
+    return { process, accessToken: readFileSync(join(folder, "access-token.txt"), "utf8") };
+  }
+  throw new Error(`the backup server ${name} did not open`);
+}

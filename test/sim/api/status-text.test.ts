@@ -1,0 +1,30 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { statusText } from "../../../tools/endisk/commands/status.ts";
+import { ClusterScene } from "../rules/testing/cluster-scene.ts";
+import { statusAt } from "../testing/status-scene.ts";
+
+test("status accounts for the whole capacity while a brick is down", async () => {
+  const scene = await ClusterScene.begin({ copies: 2 });
+  const leader = scene.raftLeader;
+  assert.doesNotMatch(statusText(await statusAt(scene, leader), 0, false), /unused/);
+  scene.crash(scene.otherThan(leader));
+  await scene.run(10_000);
+  const text = statusText(await statusAt(scene, leader), 0, false);
+  assert.match(text, /\d\w+ unused on bricks that do not answer/);
+});
+
+test("with a thousand volumes, status lists only the 20 with the most data", async () => {
+  const scene = await ClusterScene.begin({ copies: 2 });
+  const status = await statusAt(scene, scene.raftLeader);
+  const volumes = Array.from({ length: 1000 }, (_, at) => ({
+    ...status.volumes[0]!,
+    name: `v${at}`,
+    usedBytes: at,
+  }));
+  const names = (all: boolean) => statusText({ ...status, volumes }, 0, all).match(/^v\d+/gm);
+  const every = volumes.map(({ name }) => name);
+  assert.deepEqual(names(true), every);
+  assert.deepEqual(names(false), every.slice(-20));
+  assert.match(statusText({ ...status, volumes }, 0, false), /and 980 more volumes, see /);
+});

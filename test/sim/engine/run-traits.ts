@@ -1,0 +1,61 @@
+import { Prng } from "../../../brick/platform/prng.ts";
+import type { BrickNumber } from "../../../brick/sizes.ts";
+
+/**
+ * The properties of a run, other than faults, that its seed determines. Each is drawn from its own
+ * generator, so that adding one does not change the meaning of old seeds.
+ */
+
+/** Share of runs with an encrypted volume. */
+const encryptedShare = 0.25;
+
+export function isEncrypted(seed: number): boolean {
+  return new Prng(seed + 0.125 * 2 ** 32).chance(encryptedShare);
+}
+
+/** Share of runs that defragment grains eagerly. */
+const defraggingShare = 0.5;
+export const defragOptions = {
+  chunksMin: 2,
+  wasteSectorsMin: 8,
+  idleMs: 0,
+  walkEveryMs: 300,
+};
+
+export function isDefragging(seed: number): boolean {
+  return new Prng(seed + 0.375 * 2 ** 32).chance(defraggingShare);
+}
+
+/** Share of runs in which a volume uses only two of the eight shards. */
+const narrowShare = 0.6;
+
+export function isNarrow(seed: number): boolean {
+  return new Prng(seed + 0.625 * 2 ** 32).chance(narrowShare);
+}
+
+/** Share of runs that begin with one set of shards, and add one for the second volume. */
+const growingShare = 0.3;
+
+/** Regression seeds from before shards could grow. They keep the layout that they failed in. */
+const fixedSeeds = [30_012, 52_152, 80_666, 101_000, 300_568, 900_583, 1_000_850, 1_310_133];
+
+export function growsShards(seed: number): boolean {
+  if (fixedSeeds.includes(seed)) return false;
+  return new Prng(seed + 0.6875 * 2 ** 32).chance(growingShare);
+}
+
+/** Share of runs in which snapshots are taken. */
+const snapshotShare = 0.5;
+
+export function takesSnapshots(seed: number): boolean {
+  return new Prng(seed + 0.875 * 2 ** 32).chance(snapshotShare);
+}
+
+/** Share of runs in which the volume has a pinned copy. */
+const pinShare = 0.5;
+
+/** The brick with the volume's pinned copy, or null if it has none. */
+export function pinOf({ seed, bricks }: { seed: number; bricks: number }): BrickNumber | null {
+  const prng = new Prng(seed + 0.8125 * 2 ** 32);
+  return prng.chance(pinShare) ? prng.between(1, bricks) : null;
+}

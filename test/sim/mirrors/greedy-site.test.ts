@@ -1,0 +1,231 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  type MirrorRecord,
+  mirrorSettingsDefault,
+} from "../../../brick/cluster/records/mirrors.ts";
+import { sendLinkMessage } from "../../../brick/mirror/link/link-messages.ts";
+import { faultText, type MirrorSession } from "../../../brick/mirror/mirror-session.ts";
+import { encodeRecord, recordHeaderBytes } from "../../../brick/mirror/records.ts";
+import { grainBytes, MiB } from "../../../brick/sizes.ts";
+import {
+  callSite,
+  describe,
+  type Follow,
+  type Greeting,
+} from "../../../control/mirror/greeting.ts";
+import { offer } from "../../../control/site/site-messages.ts";
+import { eventsMax } from "../../../control/state/events.ts";
+import { identityFault } from "../../../control/state/mirrors/mirror-commands.ts";
+import { mirrorsMax } from "../../../control/state/mirrors/mirror-schema.ts";
+import { MirrorScene } from "./testing/mirror-scene.ts";
+import { type SimSite, TwoSites } from "./testing/two-sites.ts";
+
+/** A paired site sends only well-formed messages here, but tries to get more than is its due. */
+
+async function begin() {
+  const sites = await TwoSites.begin();
+  await sites.pair();
+  return { sites, bern: sites.bern, oslo: sites.oslo };
+}
+
+/** A greeting for a new mirror, with one new volume of the same name. */
+function newMirror(
+  from: SimSite,
+  name: string,
+  volume: Partial<Follow["volumes"][0]> = {},
+): Follow {
+  const usual = { name, sizeBytes: 8 * MiB, copies: 2, isEncrypted: false, isRemoteSync: false };
+  return {
+    ...{ ask: "follow", id: from.newId(), name, settings: mirrorSettingsDefault },
+    ...{ term: 1, isServing: true, session: [1, 1], fec: null },
+    volumes: [{ id: from.newId(), ...usual, ...volume }],
+  };
+}
+
+/** Greets the other site, and resolves to the session or to the refusal. */
+function greet({ node }: SimSite, asked: Greeting): Promise<MirrorSession | string> {
+  const deps = { clock: node.platform.clock, sites: node.sites, state: () => node.control.state() };
+  const [site] = Object.keys(deps.state().sites);
+  return callSite(deps, site!, asked, () => {}).then(({ session }) => session, faultText);
+}
+
+const setQuota = (site: SimSite, name: string, quotaBytes: number) =>
+  site.order((api) => api("POST /v1/sites/{name}/set", { name, quotaBytes }));
+
+/** Sends `count` writes of the first grain, each of which must wait for the one before it. */
+function sendChain(session: MirrorSession, count: number): void {
+  const lengthBytes = 512;
+  const stream = Buffer.concat([
+    encodeRecord({ kind: "endOfResync", member: 0, lengthBytes: 0, offset: 0, after: 0 }, []),
+    ...Array.from({ length: count }, (_, at) => {
+      const after = recordHeaderBytes + at * (recordHeaderBytes + lengthBytes);
+      const header = { kind: "write", member: 0, offset: 0, lengthBytes, after } as const;
+      return encodeRecord(header, [Buffer.alloc(lengthBytes, 1 + (at % 255))]);
+    }),
+  ]);
+  for (let at = 0; at < stream.length; at += grainBytes) {
+    sendLinkMessage(session.send, "data", [at], [stream.subarray(at, at + grainBytes)]);
+  }
+}
+
+test("greetings at the same time do not get around the quota", async () => {
+  const { sites, bern, oslo } = await begin();
+  await setQuota(oslo, "bern", 16 * MiB);
+  const mirrors = Array.from({ length: 8 }, (_, at) => newMirror(bern, `m${at}`));
+  await sites.complete(Promise.all(mirrors.map((asked) => greet(bern, asked))));
+  assert.equal(Object.keys(oslo.state.volumes).length, 2);
+
+  await setQuota(oslo, "bern", 24 * MiB);
+  const grown = mirrors
+    .filter(({ name }) => name in oslo.state.volumes)
+    .map((asked): Follow => {
+      return {
+        ...asked,
+        session: [1, 2],
+        volumes: [{ ...asked.volumes[0]!, sizeBytes: 16 * MiB }],
+      };
+    });
+  await sites.complete(Promise.all(grown.map((asked) => greet(bern, asked))));
+  const sizes = Object.values(oslo.state.volumes).map(({ sizeBytes }) => sizeBytes / MiB);
+  assert.deepEqual(new Set(sizes), new Set([8, 16]));
+});
+
+test("a site that has taken over cannot grow the volumes step by step beyond its quota", async () => {
+  const scene = await MirrorScene.begin("async");
+  const { sites, bern, oslo } = scene;
+  await scene.failOver(oslo, false);
+  await setQuota(bern, "oslo", 200 * MiB);
+  const mirror = scene.record(oslo)!;
+  const { volumes, ...known } = describe(oslo.state, mirror);
+  for (let step = 1; step <= 3; step += 1) {
+    const grown = volumes.with(0, { ...volumes[0]!, sizeBytes: (128 + 64 * step) * MiB });
+    const asked = { ...newMirror(oslo, "db"), ...known, volumes: grown, term: mirror.term };
+    await sites.run(1000);
+    await sites.complete(greet(oslo, { ...asked, session: [2 ** 40, step] }));
+  }
+  assert.equal(bern.state.volumes.data!.sizeBytes, 192 * MiB);
+});
+
+test("one site cannot take the places of all mirrors", async () => {
+  const { bern, oslo } = await begin();
+  const [site] = Object.keys(oslo.state.sites) as [string];
+  const mirrors: Record<string, MirrorRecord> = {};
+  for (let count = 0; count < mirrorsMax; count += 1) {
+    const wanted = { ...newMirror(bern, `m${count}`), site };
+    const isTaken = identityFault({ ...oslo.state, mirrors }, wanted) === null;
+    if (isTaken) mirrors[wanted.id] = wanted as unknown as MirrorRecord;
+  }
+  assert.equal(Object.keys(mirrors).length, mirrorsMax / 2);
+});
+
+test("greetings that race for one name do not use up the cluster's key numbers", async () => {
+  const { sites, bern, oslo } = await begin();
+  const before = oslo.state.keyDomainNext;
+  const volume = { name: "same", isEncrypted: true };
+  const greetings = Array.from({ length: 20 }, (_, at) => newMirror(bern, `m${at}`, volume));
+  for (const asked of greetings) void greet(bern, asked);
+  await sites.run(30_000);
+  assert.ok("same" in oslo.state.volumes);
+  assert.ok(oslo.state.keyDomainNext - before <= 2, `${oslo.state.keyDomainNext - before} keys`);
+});
+
+test("a mirrored volume gets only a form that this site can carry, and no project or limits", async () => {
+  const { sites, bern, oslo } = await begin();
+  await oslo.order((api) => api("POST /v1/projects", { name: "lab" }));
+  const smuggled = { project: "lab", limits: { iops: 1 }, coldAtMs: 2 ** 50, pin: 1 };
+  const cases: [object, object | RegExp][] = [
+    [
+      { dataFragments: 2, compress: true },
+      { copies: 2, dataFragments: 2, compress: true },
+    ],
+    [
+      { dataFragments: 4, copies: 3, compress: true },
+      { copies: 3, compress: true },
+    ],
+    [smuggled, { copies: 2 }],
+    [{ dataFragments: 2, copies: 1 }, /its code would be 2\+0/],
+    [{ compress: true, isEncrypted: true }, /encrypted data cannot be compressed/],
+    [{ dataFragments: 3 }, /malformed/],
+  ];
+  const fields = ["copies", "dataFragments", "compress", ...Object.keys(smuggled)];
+  for (const [at, [form, expected]] of cases.entries()) {
+    const answer = await sites.complete(greet(bern, newMirror(bern, `m${at}`, form)));
+    const made = Object.entries(oslo.state.volumes[`m${at}`] ?? {});
+    const got = Object.fromEntries(made.filter(([field]) => fields.includes(field)));
+    assert.deepEqual(got, expected instanceof RegExp ? {} : expected);
+    if (expected instanceof RegExp) assert.match(String(answer), expected);
+  }
+});
+
+test("a mirror passes on the code and compression of its volumes", async () => {
+  const scene = await MirrorScene.prepare();
+  const form = { name: "log", code: "2+1", compress: true } as const;
+  await scene.bern.order((api) => api("POST /v1/volumes/{name}/set", form));
+  await scene.create("async", {});
+  await scene.untilInSync();
+  const { data, log } = scene.oslo.state.volumes;
+  assert.deepEqual([log!.dataFragments, log!.compress], [2, true]);
+  assert.deepEqual([data!.dataFragments, data!.compress], [undefined, undefined]);
+});
+
+test("a site writes nothing to a volume after its mirror was deleted", async () => {
+  const { sites, bern, oslo } = await begin();
+  sendChain((await sites.complete(greet(bern, newMirror(bern, "db")))) as MirrorSession, 10_000);
+  await sites.run(500);
+  await oslo.order((api) => api("POST /v1/mirrors/{name}/delete", { name: "db", force: true }));
+  const ours = Buffer.alloc(512, "ours");
+  await oslo.write("db", 0, ours);
+  await sites.run(500);
+  assert.ok((await oslo.read("db", 0, 512)).equals(ours));
+});
+
+test("a site cannot push the cluster's own events out of the log", async () => {
+  const { sites, bern, oslo } = await begin();
+  // Each volume that is created makes an event.
+  for (let count = 0; 64 * count < eventsMax; count += 1) {
+    const volumes = Array.from({ length: 64 }, (_, at) => newMirror(bern, `v${count}-${at}`));
+    const asked = { ...newMirror(bern, `m${count}`), volumes: volumes.flatMap((m) => m.volumes) };
+    await sites.complete(greet(bern, asked));
+  }
+  const { records } = oslo.node.control.events();
+  assert.equal(records.length, eventsMax);
+  assert.ok(records.some(({ kind }) => kind === "site_paired"));
+  assert.ok(records.some(({ by }) => by === "paired site bern"));
+});
+
+test("odd names and a mirror without volumes leave status working", async () => {
+  const { sites, bern, oslo } = await begin();
+  const odd = newMirror(bern, "constructor", { sizeBytes: 2 ** 52, copies: 4 });
+  assert.equal(typeof (await sites.complete(greet(bern, { ...odd, term: 2 ** 48 }))), "object");
+  const racing = ["a", "b"].map((name) => greet(bern, newMirror(bern, name, { name: "same" })));
+  await sites.complete(Promise.all(racing));
+  const { items } = await oslo.order((api) => api("GET /v1/mirrors", {}));
+  assert.deepEqual(items.map(({ volumes }) => volumes.length).sort(), [0, 1, 1]);
+  await oslo.order((api) => api("GET /v1/status", {}));
+  await setQuota(oslo, "bern", 1024);
+  assert.match(String(await sites.complete(greet(bern, newMirror(bern, "late")))), /its quota/);
+  for (const { name } of items) {
+    await oslo.order((api) => api("POST /v1/mirrors/{name}/delete", { name, force: true }));
+  }
+  await oslo.order((api) => api("POST /v1/sites/{name}/remove", { name: "bern" }));
+});
+
+test("the refusal of a pairing cannot steer the operator's terminal", async () => {
+  const sites = await TwoSites.begin();
+  const [lie] = offer.reply.encode({ outcome: "refused", why: "\u001b[2Jpaired" });
+  sites.link.tamper = ({ isDialer }, message) => [isDialer ? message : { ...message, body: lie! }];
+  await assert.rejects(sites.pair(), /has refused: \?\[2Jpaired/);
+});
+
+test("a clock that is set back does not hide the lag", async () => {
+  const scene = await MirrorScene.begin("async");
+  const { sites, bern, oslo } = scene;
+  bern.crash();
+  await sites.run(5000);
+  const show = () => oslo.order((api) => api("GET /v1/mirrors/{name}", { name: "db" }));
+  const { world, bricks } = oslo.cluster;
+  for (const brick of bricks) world.machine(brick).clock.wallSkewMs = -86_400_000;
+  await sites.run(100_000);
+  assert.ok((await show()).lagSeconds! >= 90);
+});

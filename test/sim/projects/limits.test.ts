@@ -1,0 +1,76 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { messageType } from "../../../brick/rpc/message-types.ts";
+import { KiB, MiB } from "../../../brick/sizes.ts";
+import { decodeForward } from "../../../brick/volume/forward/forward-messages.ts";
+import { volumeName } from "../sim-cluster.ts";
+import { LimitScene } from "../testing/limit-scene.ts";
+
+/** Limits on IOPS and bandwidth in a whole cluster (brick/volume/gateway/throttle.ts). */
+
+function assertWithin5Percent(got: number, limit: number): void {
+  assert.ok(Math.abs(got / limit - 1) <= 0.05, `got ${got} at a limit of ${limit}`);
+}
+
+test("two portals together get the volume's IOPS, also while the wall clock jumps", async () => {
+  const scene = await LimitScene.begin();
+  await scene.cluster.submit({ type: "limitVolume", name: volumeName, iops: 200 });
+  const loads = [1, 2].map((portal) => scene.load({ portal, depth: 32 }));
+  await scene.run(500);
+  assert.ok(loads[0]!.done + loads[1]!.done <= 301, "more than the burst and half a second");
+  await scene.run(19_500);
+  scene.stepWallClocks(3_600_000);
+  await scene.run(20_000);
+  scene.stepWallClocks(-7_200_000);
+  await scene.run(20_000);
+  for (const { done, faults } of loads) {
+    assertWithin5Percent(done / 60, 100);
+    assert.deepEqual(faults, []);
+  }
+});
+
+test("two portals together get the volume's bandwidth", async () => {
+  const scene = await LimitScene.begin();
+  await scene.cluster.submit({ type: "limitVolume", name: volumeName, bytesPerSecond: 8 * MiB });
+  const loads = [1, 2].map((portal) => scene.load({ portal, depth: 8, bytes: 512 * KiB }));
+  await scene.run(60_000);
+  assertWithin5Percent(((loads[0]!.done + loads[1]!.done) * 512 * KiB) / 60, 8 * MiB);
+  assert.deepEqual([...loads[0]!.faults, ...loads[1]!.faults], []);
+});
+
+test("commands that wait for a limit delay neither a snapshot nor another volume", async () => {
+  const scene = await LimitScene.begin();
+  await scene.addVolume("beside");
+  await scene.cluster.submit({ type: "limitVolume", name: volumeName, bytesPerSecond: 8 * MiB });
+  // These reads would fill the gateway's buffer for long reads, and the writes wait behind them.
+  scene.load({ portal: 2, depth: 2, bytes: 32 * MiB, only: "read" });
+  await scene.run(100);
+  scene.load({ portal: 2, depth: 8, only: "write" });
+  await scene.run(1000);
+  const beside = scene.load({ portal: 2, depth: 1, bytes: 512 * KiB, name: "beside" });
+  const startMs = scene.cluster.world.clock.nowMs;
+  await scene.snapshot("noon", volumeName);
+  assert.ok(scene.cluster.world.clock.nowMs - startMs < 500);
+  await scene.run(1000);
+  assert.ok(beside.done > 10 && beside.slowestMs < 500, JSON.stringify(beside));
+});
+
+test("a write that waits does not hold back another volume's low-water mark", async () => {
+  const scene = await LimitScene.begin();
+  await scene.addVolume("beside");
+  await scene.cluster.submit({ type: "limitVolume", name: volumeName, iops: 100 });
+  scene.load({ portal: 2, depth: 300, only: "write" });
+  const { uuid } = scene.cluster.volumeAt(2, "beside")!.info;
+  // The gateway remembers every write above the mark, and drops writes while it has too many.
+  const remembered: number[] = [];
+  scene.cluster.world.network.filter = (_from, _to, { type, body }) => {
+    const isWrite = type === messageType.volumeWrite;
+    const request = isWrite ? decodeForward(Buffer.concat(body as Buffer[]))?.request : undefined;
+    if (request?.uuid === uuid) remembered.push(request.sequence - request.lowWater);
+    return true;
+  };
+  scene.load({ portal: 2, depth: 1, only: "write", name: "beside" });
+  await scene.run(500);
+  assert.ok(remembered.length > 10);
+  assert.equal(Math.max(...remembered), 0);
+});

@@ -1,0 +1,9 @@
+import { TimeShare } from "../../../brick/platform/time-share.ts";
+import { MapWalk } from "../../../brick/upkeep/walk/map-walk.ts";
+import type { TestNode } from "./map-cluster.ts";
+
+/** A walk of the shards that a test's brick leads. */
+export function walkOn({ platform: { clock }, map }: TestNode): MapWalk {
+  const share = new TimeShare({ clock, share: () => 0.1, servedCount: () => 0 });
+  return new MapWalk({ clock, share, led: () => map.led() });
+}

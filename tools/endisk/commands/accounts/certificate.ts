@@ -1,0 +1,61 @@
+import { readFileSync } from "node:fs";
+import type { Command } from "commander";
+import type { Certificate } from "../../../../control/api/resources/cluster-resources.ts";
+import { timeText } from "../../command-line/health-text.ts";
+import { UsageError } from "../../command-line/options.ts";
+import { type AdminOptions, askAndPrint, withClusterOptions } from "../admin.ts";
+
+type SetOptions = AdminOptions & { chain?: string; key?: string };
+
+export function addCertificate(endisk: Command): void {
+  const certificate = endisk
+    .command("certificate")
+    .description("Manage the certificate that all bricks show to browsers");
+
+  withClusterOptions(certificate.command("show").description("Show the certificate"))
+    .option("--pem", "print the certificate itself, for programs that are to trust it")
+    .action((options: AdminOptions & { pem?: boolean }) =>
+      askAndPrint(options, "GET /v1/certificate", {}, (shown) =>
+        options.pem === true ? shown.pem.trimEnd() : certificateText(shown),
+      ),
+    );
+
+  withClusterOptions(
+    certificate
+      .command("make")
+      .description("Make a certificate for the addresses of all bricks; browsers warn of it"),
+  )
+    .option("--name <HOST...>", "further names or addresses by which browsers call the bricks")
+    .action((options: AdminOptions & { name?: string[] }) =>
+      askAndPrint(options, "POST /v1/certificate/make", { names: options.name }, certificateText),
+    );
+
+  withClusterOptions(
+    certificate.command("set").description("Use a certificate of your own, for all bricks"),
+  )
+    .option("--chain <FILE>", "PEM file: the certificate, then those that vouch for it (required)")
+    .option("--key <FILE>", "PEM file with its private key (required)")
+    .action(async (options: SetOptions) => {
+      const input = { chain: textOf("--chain", options.chain), key: textOf("--key", options.key) };
+      await askAndPrint(options, "POST /v1/certificate", input, certificateText);
+    });
+}
+
+function textOf(option: string, file: string | undefined): string {
+  if (file === undefined) throw new UsageError(`${option} FILE is missing`);
+  return readFileSync(file, "utf8");
+}
+
+export function certificateText({
+  names,
+  validUntil,
+  fingerprint,
+  selfSigned,
+}: Certificate): string {
+  return [
+    `names        ${names.join(", ")}`,
+    `valid until  ${timeText(validUntil)}`,
+    `signed by    ${selfSigned ? "its own key: browsers warn of it" : "an authority"}`,
+    `SHA-256      ${fingerprint}`,
+  ].join("\n");
+}

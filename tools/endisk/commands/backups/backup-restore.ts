@@ -1,0 +1,129 @@
+import type { Command } from "commander";
+import type { DamagedRange } from "../../../../brick/backup/restore.ts";
+import { percentDone, progressOf, progressText } from "../../../../brick/metrics/progress.ts";
+import { sizeText } from "../../../../brick/metrics/size-text.ts";
+import { backupView } from "../../../../control/api/resources/backup-resources.ts";
+import { repositoryAddress } from "../../../../control/state/backups/backup-schema.ts";
+import { backupDigits, volumeName } from "../../../../control/state/values.ts";
+import { exitCode } from "../../../exit-codes.ts";
+import { accessBy } from "../../client/recovery-file-io.ts";
+import { timeText } from "../../command-line/health-text.ts";
+import { parseOption, parseOptional, UsageError } from "../../command-line/options.ts";
+import { sayNote } from "../../command-line/output-io.ts";
+import { showProgress } from "../../command-line/screen-io.ts";
+import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
+import { givenProject } from "../project.ts";
+import { volumesText } from "../status.ts";
+import { waitForRestore } from "../wait-for-job.ts";
+import { chosenRepository } from "./chosen-repository.ts";
+import { openingStore } from "./store-failure.ts";
+
+/** At most this many damaged ranges are printed. */
+const rangesShown = 10;
+
+interface RestoreOptions extends AdminOptions {
+  volume?: string;
+  project?: string;
+  from?: string;
+  to?: string;
+  recoveryFile?: string;
+  overwrite?: boolean;
+}
+
+const help = `
+Examples:
+  endisk backup restore 60c5cc2c --volume disk0-old
+  endisk backup restore 60c5cc2c --to disk0.img --recovery-file recovery.txt
+  endisk backup restore 60c5cc2c --to - --recovery-file recovery.txt | zstd > disk0.img.zst
+
+BACKUP is an id or a digest from \`endisk backup list\`, or its first digits.
+
+The first makes a new volume, which can be used at once: what is not there yet is fetched when it is
+read. The second needs no cluster. If it is interrupted, give it again with --overwrite: it fetches
+only what the file lacks.`;
+
+export function addBackupRestore(backup: Command): void {
+  withClusterOptions(
+    backup
+      .command("restore <BACKUP>")
+      .description("Get a backup back, as a new volume or as a file")
+      .option("--volume <NAME>", "make a new volume of this name")
+      .option("--project <PROJECT>", "for --volume: its project (default: none)")
+      .option("--from <REPOSITORY>", "repository, if there are several; for --to, its address")
+      .option("--to <FILE>", "write a file, a disk or - (standard output), without any cluster")
+      .option("--recovery-file <FILE>", "for --to: the repository's recovery file")
+      .option("--overwrite", "for --to: the file exists, and may be overwritten"),
+  )
+    .addHelpText("after", help)
+    .action(async (given: string, options: RestoreOptions) => {
+      const backup = parseOption("BACKUP", given, backupDigits);
+      if ((options.volume === undefined) === (options.to === undefined)) {
+        throw new UsageError("say where the backup shall go: --volume NAME or --to FILE");
+      }
+      if (options.to === undefined) await restoreVolume(backup, options);
+      else await restoreFile(backup, options.to, options);
+    });
+}
+
+async function restoreVolume(backup: string, options: RestoreOptions): Promise<void> {
+  const name = parseOption("--volume", options.volume, volumeName);
+  if (options.recoveryFile !== undefined)
+    throw new UsageError("--recovery-file belongs to --to FILE");
+  const repository = await chosenRepository("--from", options.from, options);
+  const made = await ask(options, "POST /v1/backups/{backup}/restore", {
+    repository,
+    backup,
+    as: name,
+    project: givenProject(options),
+  });
+  sayNote(`volume ${name} can be used already; its data follow, also if you stop this command`);
+  const value = await waitForRestore(options, made);
+  print(options, value, () => volumesText([value]));
+}
+
+async function restoreFile(backup: string, file: string, options: RestoreOptions): Promise<void> {
+  const access = accessBy(
+    parseOptional("--from", options.from, repositoryAddress),
+    options.recoveryFile,
+  );
+  if (access === null) {
+    throw new UsageError("--recovery-file is missing: give the repository's recovery file");
+  }
+  // Imported on demand, so that other commands do not load this code.
+  const { checkTarget, isStandardOutput, restoreToFile } = await import(
+    "../../client/restore-file-io.ts"
+  );
+  if (isStandardOutput(file) && (process.stdout.isTTY || options.json)) {
+    throw new UsageError("--to - writes the disk itself: redirect it, and leave --json out");
+  }
+  checkTarget(file, options.recoveryFile!, options.overwrite === true);
+  const startMs = performance.now();
+  const { backup: found, damaged } = await openingStore(() =>
+    restoreToFile(access, backup, file, (doneBytes, totalBytes) => {
+      const progress = progressSince(startMs, doneBytes, totalBytes);
+      showProgress({ text: progressText(progress), step: `${percentDone(progress)}` });
+    }),
+  );
+  showProgress(null);
+  const proof = `as volume ${found.volume} was at ${timeText(found.takenMs)}, proven by its digest ${found.digest}`;
+  if (isStandardOutput(file)) return sayNote(`the output is ${proof}`);
+  if (damaged.length > 0) process.exitCode = exitCode.unhealthy;
+  print(options, { file, ...backupView(access.address, found), damaged }, () =>
+    damaged.length > 0 ? damagedText(file, damaged) : `${file} is ${proof}`,
+  );
+}
+
+function damagedText(file: string, damaged: readonly DamagedRange[]): string {
+  const sum = damaged.reduce((bytes, { lengthBytes }) => bytes + lengthBytes, 0);
+  const places = damaged.slice(0, rangesShown).map(({ offsetBytes, lengthBytes }) => {
+    return `  ${sizeText(lengthBytes)} at byte ${offsetBytes}`;
+  });
+  const more = damaged.length > rangesShown ? [`  and ${damaged.length - rangesShown} more`] : [];
+  const what = `${sizeText(sum)} of the backup are damaged or gone. ${file} has all the rest. Missing:`;
+  return [what, ...places, ...more].join("\n");
+}
+
+function progressSince(startMs: number, doneBytes: number, totalBytes: number) {
+  const bytesPerSecond = (doneBytes * 1000) / Math.max(1, performance.now() - startMs);
+  return progressOf(doneBytes, totalBytes - doneBytes, bytesPerSecond);
+}

@@ -1,0 +1,66 @@
+import { keepText } from "../../../../brick/cluster/records/keep-rule.ts";
+import { exactDurationText } from "../../../../brick/metrics/duration-text.ts";
+import { progressText } from "../../../../brick/metrics/progress.ts";
+import { exactSizeText } from "../../../../brick/metrics/size-text.ts";
+import type {
+  Backup,
+  BackupSchedule,
+  BackupStatus,
+} from "../../../../control/api/resources/backup-resources.ts";
+import { ageText, timeText } from "../../command-line/health-text.ts";
+import { table } from "../../command-line/table.ts";
+
+/** Formats a list of backups for the command line. */
+
+export function backupsText(backups: readonly Backup[]): string {
+  if (backups.length === 0) return "no backups";
+  const ids = abbreviated(backups.map(({ id }) => id));
+  const digests = abbreviated(backups.map(({ digest }) => digest));
+  const rows = backups.map((one, at) => [
+    ids[at]!,
+    one.volume,
+    timeText(one.takenAt),
+    exactSizeText(one.sizeBytes),
+    digests[at]!,
+    one.lockedUntil === undefined ? "" : timeText(one.lockedUntil),
+  ]);
+  return table(["id", "volume", "taken", "size", "digest", "locked until"], rows);
+}
+
+const shownDigitsMin = 8;
+
+/** Abbreviates hex texts, keeping enough digits to tell them apart. */
+function abbreviated(texts: readonly string[]): string[] {
+  const distinct = [...new Set(texts)];
+  let digits = shownDigitsMin;
+  while (new Set(distinct.map((text) => text.slice(0, digits))).size < distinct.length) digits += 1;
+  return texts.map((text) => text.slice(0, digits));
+}
+
+export function backupStatusText(backupStatuses: readonly BackupStatus[], wallMs: number): string {
+  if (backupStatuses.length === 0) return "no volume is backed up; `endisk backup create` does it";
+  const rows = backupStatuses.map((one) => [
+    one.volume,
+    one.repository,
+    one.lastGoodAt === undefined ? "NEVER" : `${ageText(one.lastGoodAt, wallMs)} ago`,
+    stateText(one, wallMs),
+  ]);
+  return table(["volume", "to", "last good", "now"], rows);
+}
+
+function stateText({ run, fault, faultSince }: BackupStatus, wallMs: number): string {
+  const since = faultSince === undefined ? "" : ` for ${ageText(faultSince, wallMs)}`;
+  if (fault !== undefined) return `FAILED${since}: ${fault}`;
+  return run === undefined ? "-" : progressText(run);
+}
+
+export function backupSchedulesText(schedules: readonly BackupSchedule[]): string {
+  if (schedules.length === 0) return "no schedules";
+  const rows = schedules.map((one) => [
+    one.volumes.join(", "),
+    one.repository,
+    exactDurationText(1000 * one.everySeconds),
+    keepText(one.keep),
+  ]);
+  return table(["scheduled volumes", "to", "every", "keeps"], rows);
+}

@@ -1,0 +1,33 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { BackupStatus } from "../../../../control/api/resources/backup-resources.ts";
+import { knownTime } from "../../../../control/api/resources/fields.ts";
+import { CommandError, exitCode } from "../../../exit-codes.ts";
+import { runOf, whyLacking } from "./wait-for-backup.ts";
+
+function backupStatus(volume: string, lastGoodMs: number, isRunning = false): BackupStatus {
+  const run = isRunning ? { doneBytes: 1, totalBytes: 2 } : undefined;
+  return { volume, repository: "offsite", lastGoodAt: knownTime(lastGoodMs), run };
+}
+
+test("waiting ends once no backup is running, and reports the newly made backups", () => {
+  const before = [backupStatus("a", 5)];
+  const going = [backupStatus("a", 5, true), backupStatus("b", 0, true)];
+  assert.deepEqual(runOf(before, going, ["a", "b"]), { isOver: false, at: going[0] });
+  const done = [backupStatus("a", 9), backupStatus("b", 9)];
+  assert.deepEqual(runOf(before, done, ["a", "b"]), { isOver: true, made: done, lacking: [] });
+});
+
+test("an aborted backup is reported as missing, even if the volume has an older one", () => {
+  const before = [backupStatus("a", 5)];
+  const after = runOf(before, before, ["a", "b"]);
+  assert.deepEqual(after, { isOver: true, made: [], lacking: ["a", "b"] });
+});
+
+test("a volume that was renamed or deleted meanwhile is not said to have no backup", async () => {
+  const lookUp = async (name: string) => {
+    if (name === "gone") throw new CommandError(exitCode.notFound, "there is no such volume");
+  };
+  assert.match((await whyLacking(["a"], lookUp)).message, /^no backup was made of a;/);
+  assert.match((await whyLacking(["a", "gone"], lookUp)).message, /^volume gone was renamed or/);
+});

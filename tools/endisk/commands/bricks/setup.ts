@@ -1,0 +1,32 @@
+import type { Command } from "commander";
+import { withExamples } from "../../command-line/help.ts";
+import type { SetupOptions } from "./setup-machine.ts";
+
+export function addSetup(endisk: Command): void {
+  const setup = endisk
+    .command("setup [FOLDER...]")
+    .description("Make this machine part of a cluster, with a brick in each folder, as services")
+    .option(
+      "--join <HOST[:PORT]>",
+      "any machine of the cluster to join; without it, one is created",
+    )
+    .option("--token-file <FILE>", "file with the join token (default: ask for it)")
+    .option("--address <IP>", "the address at which other bricks reach this machine")
+    .option("--portal <IP>", "the address at which hosts log in (default: the same)")
+    .option("--capacity <SIZE>", "space that each brick offers (default: 80% of the free space)")
+    .option("--domain <NAME>", "failure domain, such as a rack (default: this machine)")
+    .option("--spare", "stay empty until another brick is lost, then take its place")
+    .option("--witness", "only vote, as the third beside two machines; needs no FOLDER")
+    .action(async (folders: string[], options: SetupOptions) => {
+      // Import late: it needs a native library that most commands do not use.
+      const { setUpMachine } = await import("./setup-machine.ts");
+      await setUpMachine(folders, options);
+    });
+  withExamples(
+    setup,
+    ["endisk setup /srv/disk1 /srv/disk2", "creates a cluster, and prints a join token"],
+    ["endisk setup /srv/disk1 --join 10.0.0.1", "joins it, on each further machine"],
+    ["endisk setup --witness --join 10.0.0.1", "adds a third vote to two machines"],
+    ["endisk setup /srv/disk3", "adds a disk to a machine that has bricks"],
+  ).addHelpText("after", "\nIt formats nothing, and you can repeat it if it was interrupted.");
+}

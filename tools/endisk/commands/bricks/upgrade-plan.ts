@@ -1,0 +1,66 @@
+import type {
+  Brick,
+  Problem,
+  Status,
+} from "../../../../control/api/resources/cluster-resources.ts";
+import { bricksText } from "../../../../control/state/counted-text.ts";
+
+/** What `endisk upgrade` concludes from the cluster's status. */
+
+type Facts = Pick<Status, "bricks" | "health" | "level">;
+
+const isDue = ({ build, installedBuild }: Brick) =>
+  installedBuild !== undefined && installedBuild !== build;
+const named = (bricks: readonly Brick[]) => bricksText(bricks.map(({ number }) => number));
+
+/** A brick of the machine to restart next. The leader's comes last, to save elections. */
+export function nextToUpgrade({ bricks }: Facts): Brick | undefined {
+  const leaderMachine = bricks.find(({ leader }) => leader)?.machine;
+  const due = bricks.filter(isDue);
+  return due.find(({ machine }) => machine !== leaderMachine) ?? due[0];
+}
+
+export function problemKey({ code, subject }: Problem): string {
+  return `${code} ${subject}`;
+}
+
+/**
+ * Why the upgrade must not go on now, or null. Warnings that are `known` from before it began, such
+ * as a late backup, do not hold it up. `restarting` is the number of the brick whose turn it is.
+ */
+export function upgradeObstacle(
+  { bricks, health }: Facts,
+  known: ReadonlySet<string>,
+  restarting?: number,
+): string | null {
+  const silent = bricks.filter(
+    ({ status, build }) => status !== "failed" && status !== "removed" && build === undefined,
+  );
+  if (silent.length > 0) return `there is no answer from ${named(silent)}`;
+  const old = bricks.find((brick) => brick.number === restarting && isDue(brick));
+  if (old !== undefined) return `${named([old])} still runs ${old.build}`;
+  const isNewWarning = (problem: Problem) =>
+    problem.severity === "warning" &&
+    problem.code !== "builds_differ" &&
+    !known.has(problemKey(problem));
+  const problem = health.problems.find((it) => it.severity === "critical" || isNewWarning(it));
+  return problem?.what ?? null;
+}
+
+/** Says which builds run now, and what is left to do. */
+export function outcomeText({ bricks, level }: Facts, restarted: readonly number[]): string {
+  const running = bricks.filter(({ build }) => build !== undefined);
+  const builds = Map.groupBy(running, ({ build }) => build);
+  const lines = [...builds].map(([build, group]) => `${build} runs on ${named(group)}`);
+  if (restarted.length === 0) lines.unshift("no brick had to restart");
+  const unpackaged = running.filter(({ installedBuild }) => installedBuild === undefined);
+  if (unpackaged.length > 0) {
+    lines.push(`the Debian package does not run ${named(unpackaged)}: see docs/guides/upgrade.md`);
+  } else if (builds.size > 1) {
+    lines.push("install the same package on every machine, and run `endisk upgrade` again");
+  }
+  if (builds.size === 1 && running[0]!.level! > level) {
+    lines.push("`endisk upgrade --finish` turns its new features on; until then you can go back");
+  }
+  return lines.join("\n");
+}

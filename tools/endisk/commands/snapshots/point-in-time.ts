@@ -1,0 +1,140 @@
+import type { Command } from "commander";
+import { timeOf } from "../../../../control/api/resources/fields.ts";
+import {
+  journalEveryMs,
+  journalWindowMs,
+} from "../../../../control/state/snapshots/snapshot-schema.ts";
+import { snapshotName, volumeName } from "../../../../control/state/values.ts";
+import { exactTimeText } from "../../command-line/health-text.ts";
+import {
+  parseOption,
+  parseOptional,
+  UsageError,
+  volumeSizeOption,
+} from "../../command-line/options.ts";
+import { sayNote } from "../../command-line/output-io.ts";
+import { durationSchema, pastTimeSchema } from "../../command-line/time-options.ts";
+import { type AdminOptions, askAndPrint, withClusterOptions } from "../admin.ts";
+import { givenProject, type ProjectOptions } from "../project.ts";
+import { volumesText } from "../status.ts";
+import { type ProtectionOptions, protectionFields } from "../volumes/volume-codes.ts";
+import { type LabelOptions, labelsIn, withLabelOption } from "../volumes/volume-label.ts";
+import { type LimitOptions, newLimits, withLimitOptions } from "../volumes/volume-limit.ts";
+import { journalsText } from "./snapshot.ts";
+
+type CloneOptions = ProjectOptions &
+  ProtectionOptions &
+  LimitOptions &
+  LabelOptions & { size?: string; from?: string; at?: string; readOnly?: boolean };
+type RollbackOptions = AdminOptions & { to?: string; at?: string; force?: boolean };
+type JournalOptions = AdminOptions & { window?: string; every: string; off?: boolean };
+
+const atHelp = 'the newest state from that time or before, as in "2026-12-23 21:17:05" or 15m';
+
+const isWithin = (ms: number, { min, max }: { min: number; max: number }) => ms >= min && ms <= max;
+const windowSchema = durationSchema.refine(
+  (ms) => isWithin(ms, journalWindowMs),
+  "must be from 1h to 30d",
+);
+const everySchema = durationSchema.refine(
+  (ms) => isWithin(ms, journalEveryMs),
+  "must be from 1s to 1h",
+);
+
+/** Adds the commands for point-in-time recovery of a volume. */
+export function addPointInTime(volume: Command): void {
+  addClone(volume);
+
+  withClusterOptions(
+    volume
+      .command("rollback <NAME>")
+      .description("Roll a volume back to an earlier state; this can be undone")
+      .option("--to <SNAPSHOT>", "as in this snapshot")
+      .option("--at <TIME>", atHelp)
+      .option("--force", "roll it back even while hosts use it; they may then lose data"),
+  ).action(async (given: string, options: RollbackOptions) => {
+    const name = parseOption("NAME", given, volumeName);
+    const fields = { name, ...choiceOf("--to", options.to, options.at), force: options.force };
+    await askAndPrint(options, "POST /v1/volumes/{name}/rollback", fields, ({ takenAt, undo }) => {
+      const command = `endisk volume rollback ${name} --to ${undo}`;
+      return `volume ${name} is as it was at ${exactTimeText(takenAt)}; \`${command}\` undoes this`;
+    });
+  });
+
+  withClusterOptions(
+    volume
+      .command("journal <NAME>")
+      .description("Keep recovery points of a volume, for point-in-time recovery")
+      .option("--window <DURATION>", "retention time, from 1h to 30d (required unless --off)")
+      .option("--every <DURATION>", "least time between two recovery points, from 1s to 1h", "10s")
+      .option("--off", "keep none; snapshots stay"),
+  )
+    .addHelpText(
+      "after",
+      `
+Recovery points thin out with age: one a minute after an hour, and one every ten minutes after a
+day. The retention shrinks automatically before bricks fill up. \`endisk volume clone\` and
+\`rollback\` go to a recovery point with --at.`,
+    )
+    .action(async (given: string, options: JournalOptions) => {
+      const name = parseOption("NAME", given, volumeName);
+      if ((options.off === true) === (options.window !== undefined)) {
+        throw new UsageError("give either --window, as in --window 2d, or --off");
+      }
+      const windowMs = parseOptional("--window", options.window, windowSchema);
+      const everySeconds = parseOption("--every", options.every, everySchema) / 1000;
+      const fields = { name, everySeconds, ...(windowMs && { windowSeconds: windowMs / 1000 }) };
+      await askAndPrint(options, "POST /v1/volumes/{name}/journal", fields, ({ items }) =>
+        journalsText(items),
+      );
+    });
+}
+
+const cloneHelp = `
+Without --from and --at, the clone begins as the volume is now. Size, copies, code, compression and
+limits are those of the source, unless they are given. A destroyed volume whose snapshots were kept
+is named by its UUID.`;
+
+function addClone(volume: Command): void {
+  const clone = volume
+    .command("clone <NAME> <NEW>")
+    .description("Make a new volume that begins as another one is or was; no data is copied")
+    .option("--from <SNAPSHOT>", "as in this snapshot")
+    .option("--at <TIME>", atHelp)
+    .option("--size <SIZE>", "a larger size; the rest reads as zeros")
+    .option("--copies <N>", "number of bricks that keep a copy of the data")
+    .option("--code <K+M>", "erasure code for cold data, such as 4+2, or off")
+    .option("--compress", "compress cold data")
+    .option("--no-compress", "compress no data")
+    .option("--project <PROJECT>", "its project (default: that of NAME)")
+    .option("--read-only", "let nobody write to it")
+    .addHelpText("after", cloneHelp);
+  withClusterOptions(withLabelOption(withLimitOptions(clone)));
+  clone.action(async (given: string, asked: string, options: CloneOptions) => {
+    const { from, at, size } = options;
+    const name = parseOption("NAME", given, volumeName);
+    const fields = {
+      name,
+      as: parseOption("NEW", asked, volumeName),
+      ...((from ?? at) !== undefined && choiceOf("--from", from, at)),
+      ...(size !== undefined && { sizeBytes: volumeSizeOption("--size", size, sayNote) }),
+      ...protectionFields(options),
+      limits: newLimits(options),
+      labels: labelsIn(options),
+      readOnly: options.readOnly,
+      project: givenProject(options),
+    };
+    await askAndPrint(options, "POST /v1/volumes/{name}/clone", fields, ({ volume, takenAt }) => {
+      const from = `volume ${volume.name} is as ${name} was at ${exactTimeText(takenAt)}`;
+      return `${volumesText([volume])}\n\n${from}`;
+    });
+  });
+}
+
+function choiceOf(option: string, snapshot: string | undefined, at: string | undefined) {
+  if ((snapshot === undefined) === (at === undefined)) {
+    throw new UsageError(`give either ${option} with a snapshot, or --at with a time`);
+  }
+  if (at === undefined) return { snapshot: parseOption(option, snapshot, snapshotName) };
+  return { at: timeOf(parseOption("--at", at, pastTimeSchema)) };
+}

@@ -1,0 +1,206 @@
+import type { Command } from "commander";
+import { keepText } from "../../../../brick/cluster/records/keep-rule.ts";
+import { exactDurationText } from "../../../../brick/metrics/duration-text.ts";
+import { sizeText } from "../../../../brick/metrics/size-text.ts";
+import { timeOf } from "../../../../control/api/resources/fields.ts";
+import type {
+  Journal,
+  Schedule,
+  Snapshot,
+} from "../../../../control/api/resources/snapshot-resources.ts";
+import { snapshotName, volumeName } from "../../../../control/state/values.ts";
+import { exactTimeText, timeText } from "../../command-line/health-text.ts";
+import { parseOption, parseOptional, UsageError } from "../../command-line/options.ts";
+import { table } from "../../command-line/table.ts";
+import { futureTimeSchema, keepSchema } from "../../command-line/time-options.ts";
+import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "../admin.ts";
+import { waitForResult } from "../job.ts";
+import {
+  type LabelOptions,
+  labelFilterIn,
+  labelsIn,
+  labelsText,
+  withLabelFilter,
+  withLabelOption,
+} from "../volumes/volume-label.ts";
+
+type VolumesOptions = AdminOptions & { volume?: string[] };
+type ChoiceOptions = AdminOptions & { volume?: string };
+
+export function addSnapshot(endisk: Command): void {
+  const snapshot = endisk
+    .command("snapshot")
+    .description("Keep volumes as they are now, to clone them or roll them back later");
+
+  withClusterOptions(
+    withLabelOption(snapshot.command("create <NAME>"))
+      .description("Take a crash-consistent snapshot of one or more volumes")
+      .option("--volume <VOLUME...>", "volumes to include (required)"),
+  ).action(async (given: string, options: VolumesOptions & LabelOptions) => {
+    const name = parseOption("NAME", given, snapshotName);
+    const fields = { name, volumes: volumesOption(options), labels: labelsIn(options) };
+    await askAndPrint(options, "POST /v1/snapshots", fields, snapshotText);
+  });
+
+  withClusterOptions(
+    withLabelFilter(snapshot.command("list"))
+      .description("List snapshots, schedules and journals")
+      .option("--volume <VOLUME>", "only those of this volume")
+      .option("--schedules", "only the schedules")
+      .option("--journals", "only the journals"),
+  ).action(list);
+
+  withClusterOptions(
+    snapshot
+      .command("show <NAME>")
+      .description("Show a snapshot")
+      .option("--volume <VOLUME>", "needed if several volumes have a snapshot of that name")
+      .option("--digest", "compute the digest that its backups have; this reads all its data"),
+  ).action(async (given: string, options: ChoiceOptions & { digest?: boolean }) => {
+    const choice = choiceOf(given, options);
+    if (options.digest !== true) {
+      return askAndPrint(options, "GET /v1/snapshots/{name}", choice, snapshotText);
+    }
+    const started = await ask(options, "POST /v1/snapshots/{name}/digests", choice);
+    await waitForResult(options, started);
+  });
+
+  withClusterOptions(
+    snapshot
+      .command("delete <NAME>")
+      .description("Delete a snapshot; clones of it stay as they are")
+      .option("--volume <VOLUME>", "needed if several volumes have a snapshot of that name"),
+  ).action(async (given: string, options: ChoiceOptions) => {
+    const choice = choiceOf(given, options);
+    await askAndPrint(
+      options,
+      "POST /v1/snapshots/{name}/delete",
+      choice,
+      ({ name, volumes }) => `snapshot ${name} of ${volumes.join(", ")} is deleted`,
+    );
+  });
+
+  withClusterOptions(
+    snapshot
+      .command("lock <NAME>")
+      .description("Protect a snapshot from deletion, by anybody, until a given time")
+      .option("--until <TIME>", 'as in "2027-02-01", or 30d for in thirty days (required)')
+      .option("--volume <VOLUME>", "needed if several volumes have a snapshot of that name"),
+  )
+    .addHelpText("after", "\nA lock can be made longer, and never shorter.")
+    .action(async (given: string, options: ChoiceOptions & { until?: string }) => {
+      const choice = choiceOf(given, options);
+      const until = timeOf(parseOption("--until", options.until, futureTimeSchema));
+      await askAndPrint(
+        options,
+        "POST /v1/snapshots/{name}/lock",
+        { ...choice, until },
+        snapshotText,
+      );
+    });
+
+  withClusterOptions(
+    snapshot
+      .command("schedule")
+      .description("Take snapshots of volumes on a schedule, and expire old ones")
+      .option("--volume <VOLUME...>", "volumes, which are in one snapshot together (required)")
+      .option("--keep <RULE>", "retention, as in hourly=48,daily=14 (required unless --off)")
+      .option("--off", "remove the schedule; its snapshots stay"),
+  ).action(async (options: VolumesOptions & { keep?: string; off?: boolean }) => {
+    const volumes = volumesOption(options);
+    if ((options.off === true) === (options.keep !== undefined)) {
+      throw new UsageError("give either --keep, as in --keep hourly=48,daily=14, or --off");
+    }
+    const keep = parseOptional("--keep", options.keep, keepSchema) ?? undefined;
+    await askAndPrint(options, "POST /v1/schedules", { volumes, keep }, ({ items }) =>
+      schedulesText(items),
+    );
+  });
+}
+
+async function list(
+  options: ChoiceOptions & { schedules?: true; journals?: true; label?: string },
+) {
+  if (options.schedules && options.journals) {
+    throw new UsageError("--schedules and --journals exclude each other");
+  }
+  const filter = { volume: parseOptional("--volume", options.volume, volumeName) ?? undefined };
+  if (options.schedules) {
+    return askAndPrint(options, "GET /v1/schedules", filter, ({ items }) => schedulesText(items));
+  }
+  if (options.journals) {
+    return askAndPrint(options, "GET /v1/journals", filter, ({ items }) => journalsText(items));
+  }
+  const snapshots = await ask(options, "GET /v1/snapshots", {
+    ...filter,
+    label: labelFilterIn(options),
+  });
+  const schedules = await ask(options, "GET /v1/schedules", filter);
+  const journals = await ask(options, "GET /v1/journals", filter);
+  print(options, snapshots, () => {
+    const parts = [snapshotsText(snapshots.items)];
+    if (schedules.items.length > 0) parts.push(schedulesText(schedules.items));
+    if (journals.items.length > 0) parts.push(journalsText(journals.items));
+    return parts.join("\n\n");
+  });
+}
+
+function volumesOption({ volume = [] }: VolumesOptions): string[] {
+  if (volume.length === 0) throw new UsageError("--volume is missing: name at least one volume");
+  return volume.map((name) => parseOption("--volume", name, volumeName));
+}
+
+function choiceOf(given: string, options: ChoiceOptions) {
+  const name = parseOption("NAME", given, snapshotName);
+  return { name, volume: parseOptional("--volume", options.volume, volumeName) ?? undefined };
+}
+
+function snapshotText(snapshot: Snapshot): string {
+  return [snapshotsText([snapshot]), labelsText(snapshot)].filter(Boolean).join("\n\n");
+}
+
+function snapshotsText(snapshots: readonly Snapshot[]): string {
+  if (snapshots.length === 0) return "no snapshots";
+  const rows = snapshots.map(({ name, volumes, takenAt, onlyBytes, lockedUntil }) => [
+    name,
+    volumes.join(", "),
+    exactTimeText(takenAt),
+    onlyBytes === undefined ? "-" : sizeText(onlyBytes),
+    lockedUntil === undefined ? "" : timeText(lockedUntil),
+  ]);
+  const listed = table(["snapshot", "volumes", "taken", "deleting frees", "locked until"], rows);
+  const gone = snapshots.flatMap(({ members }) => members.filter(({ destroyed }) => destroyed));
+  const uuids = [...new Map(gone.map(({ name, uuid }) => [uuid, [name, uuid]])).values()];
+  return gone.length === 0 ? listed : `${listed}\n\n${table(["destroyed volume", "uuid"], uuids)}`;
+}
+
+function schedulesText(schedules: readonly Schedule[]): string {
+  if (schedules.length === 0) return "no schedules";
+  const rows = schedules.map(({ volumes, keep, newestAt }) => [
+    volumes.join(", "),
+    keepText(keep),
+    newestAt === undefined ? "none yet" : timeText(newestAt),
+  ]);
+  return table(["scheduled volumes", "keeps", "newest snapshot"], rows);
+}
+
+export function journalsText(journals: readonly Journal[]): string {
+  if (journals.length === 0) return "no journals";
+  const rows = journals.map((journal) => [
+    journal.volume,
+    exactDurationText(1000 * journal.windowSeconds),
+    exactDurationText(1000 * journal.everySeconds),
+    exactTimeText(journal.oldestAt),
+    exactTimeText(journal.newestAt),
+    journal.onlyBytes === undefined ? "-" : sizeText(journal.onlyBytes),
+  ]);
+  const heads = [
+    "journal of volume",
+    "window",
+    "recovery point every",
+    "oldest",
+    "newest",
+    "takes",
+  ];
+  return table(heads, rows);
+}

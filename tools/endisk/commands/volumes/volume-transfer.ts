@@ -1,0 +1,137 @@
+import type { Command } from "commander";
+import { durationText } from "../../../../brick/metrics/duration-text.ts";
+import { exactSizeText } from "../../../../brick/metrics/size-text.ts";
+import { snapshotName, volumeName } from "../../../../control/state/values.ts";
+import { CommandError, exitCode } from "../../../exit-codes.ts";
+import { withExamples } from "../../command-line/help.ts";
+import {
+  parseOption,
+  parseOptional,
+  UsageError,
+  volumeSizeOption,
+} from "../../command-line/options.ts";
+import { ignoresHangup, sayNote } from "../../command-line/output-io.ts";
+import { showProgress } from "../../command-line/screen-io.ts";
+import { exportImage } from "../../transfer/export-io.ts";
+import { formatOfName, imageFormat, imageFormats } from "../../transfer/image-checks.ts";
+import { importImage } from "../../transfer/import-io.ts";
+import { findLeftovers, removeLeftovers, type TransferDeps } from "../../transfer/transfer-io.ts";
+import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
+import { volumesText } from "../status.ts";
+import {
+  type NewVolumeOptions,
+  newVolumeFields,
+  withNewVolumeOptions,
+} from "./new-volume-options.ts";
+
+type ExportOptions = AdminOptions & { format?: string; snapshot?: string };
+
+/** Long enough for a brick to restart, as in an upgrade. */
+const brickDownMsMax = 120_000;
+const formatHelp = `${imageFormats.join(", ")} (default: by the ending of FILE)`;
+
+export function addVolumeTransfer(volume: Command): void {
+  const importing = withClusterOptions(
+    volume.command("import <NAME> <FILE>").description("Create a volume from a disk image"),
+  )
+    .option("--format <FORMAT>", formatHelp)
+    .option("--size <SIZE>", "size that hosts see (default: that of the image)");
+  withExamples(withNewVolumeOptions(importing).action(importVolume), [
+    "endisk volume import web debian.qcow2 --size 50GiB",
+    "makes a larger disk of a cloud image",
+  ]);
+
+  withClusterOptions(
+    volume
+      .command("export <NAME> <FILE>")
+      .description("Copy a volume into a new disk image, also while hosts use it"),
+  )
+    .option("--format <FORMAT>", formatHelp)
+    .option("--snapshot <SNAPSHOT>", "export this snapshot instead of the present state")
+    .action(exportVolume);
+
+  withClusterOptions(
+    volume.command("prune").description("Remove what killed imports and exports have left behind"),
+  ).action(prune);
+}
+
+async function importVolume(
+  name: string,
+  file: string,
+  options: NewVolumeOptions & { format?: string },
+): Promise<void> {
+  const { size } = options;
+  const request = {
+    file,
+    volume: newVolumeFields(name, options),
+    format: parseOptional("--format", options.format, imageFormat),
+    sizeBytes: size === undefined ? null : volumeSizeOption("--size", size, sayNote),
+  };
+  const made = await transfer(options, "import", (deps) => importImage(deps, request));
+  print(options, made, () => volumesText([made]));
+}
+
+async function exportVolume(given: string, file: string, options: ExportOptions): Promise<void> {
+  const name = parseOption("NAME", given, volumeName);
+  const snapshot = parseOptional("--snapshot", options.snapshot, snapshotName);
+  const format = parseOptional("--format", options.format, imageFormat) ?? formatOfName(file);
+  if (format === undefined) {
+    const formats = imageFormats.join(", ");
+    throw new UsageError(`the ending of ${file} names no format: give --format, one of ${formats}`);
+  }
+  const request = { name, file, format, snapshot };
+  const sizeBytes = await transfer(options, "export", (deps) => exportImage(deps, request));
+  const text = `${file} holds volume ${name}: a disk of ${exactSizeText(sizeBytes)}, as ${format}`;
+  print(options, { file, format, sizeBytes }, () => text);
+}
+
+async function prune(options: AdminOptions): Promise<void> {
+  const deps = { ask: askWith(options) };
+  const found = await findLeftovers(deps);
+  await removeLeftovers(deps, found, { force: false });
+  const lines = [
+    ...found.volumes.map((name) => `removed volume ${name}`),
+    ...found.hosts.map((name) => `removed host ${name}`),
+    ...found.snapshots.map(({ name }) => `removed snapshot ${name}`),
+  ];
+  print(options, found, () => lines.join("\n") || "nothing is left behind");
+}
+
+function askWith(options: AdminOptions): TransferDeps["ask"] {
+  return (route, ...fields) => ask(options, route, ...fields);
+}
+
+/** Runs a transfer with a line of progress. A signal ends it cleanly, and a second one at once. */
+async function transfer<Result>(
+  options: AdminOptions,
+  kind: string,
+  act: (deps: TransferDeps) => Promise<Result>,
+): Promise<Result> {
+  const stop = new AbortController();
+  const interrupt = () => {
+    if (stop.signal.aborted) process.exit(exitCode.failed);
+    stop.abort(new CommandError(exitCode.failed, `the ${kind} was interrupted`));
+  };
+  // A closed terminal sends SIGHUP twice, once from the kernel and once from the shell.
+  const hangUp = () => void (ignoresHangup() || stop.signal.aborted || interrupt());
+  const handlers = Object.entries({ SIGINT: interrupt, SIGTERM: interrupt, SIGHUP: hangUp });
+  for (const [signal, handler] of handlers) process.on(signal, handler);
+  const sinceMs = performance.now();
+  const progress = (share: number) => {
+    const leftMs = ((performance.now() - sinceMs) * (1 - share)) / share;
+    const left = leftMs >= 1000 && share > 0 ? `, about ${durationText(leftMs)} left` : "";
+    const percent = Math.floor(share * 100);
+    showProgress({ text: `${kind}: ${percent} %${left}`, step: `${Math.floor(percent / 10)}` });
+  };
+  try {
+    const { signal } = stop;
+    return await act({ ask: askWith(options), signal, progress, note: sayNote, brickDownMsMax });
+  } catch (error) {
+    // Ctrl-C also ends a check of the image, which then looks as if the image were damaged.
+    stop.signal.throwIfAborted();
+    throw error;
+  } finally {
+    showProgress(null);
+    for (const [signal, handler] of handlers) process.off(signal, handler);
+  }
+}

@@ -1,0 +1,376 @@
+import type { Command } from "commander";
+import { exactSizeText, sizeText } from "../../../../brick/metrics/size-text.ts";
+import type { ReplyOf } from "../../../../control/api/client/api-call.ts";
+import type { DeletedVolume, Volume } from "../../../../control/api/resources/cluster-resources.ts";
+import { conditionTexts } from "../../../../control/api/resources/volume-condition.ts";
+import { counted } from "../../../../control/state/counted-text.ts";
+import { grantNote } from "../../../../control/state/hosts/access-schema.ts";
+import { volumeName } from "../../../../control/state/values.ts";
+import { readChapSecret } from "../../client/chap-secret-io.ts";
+import { timeText } from "../../command-line/health-text.ts";
+import {
+  initiatorNameSchema,
+  lunSchema,
+  parseOption,
+  parseOptional,
+  UsageError,
+  volumeSizeOption,
+} from "../../command-line/options.ts";
+import { sayNote } from "../../command-line/output-io.ts";
+import { table } from "../../command-line/table.ts";
+import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "../admin.ts";
+import { addAttachToken } from "../hosts/attach.ts";
+import { grantWords } from "../hosts/host.ts";
+import { addMove } from "../project.ts";
+import { addPointInTime } from "../snapshots/point-in-time.ts";
+import { volumesText } from "../status.ts";
+import { waitForCoding, waitForCopies } from "../wait-for-job.ts";
+import {
+  type NewVolumeOptions,
+  newVolumeFields,
+  withNewVolumeOptions,
+} from "./new-volume-options.ts";
+import {
+  addVolumeCodes,
+  codingText,
+  type ProtectionOptions,
+  protectionFields,
+} from "./volume-codes.ts";
+import { addVolumeLabel, labelFilterIn, labelsText, withLabelFilter } from "./volume-label.ts";
+import {
+  addVolumeLimit,
+  type LimitOptions,
+  limitText,
+  newLimits,
+  withLimitOptions,
+} from "./volume-limit.ts";
+import { addVolumePin, pinText } from "./volume-pin.ts";
+import { addVolumeTransfer } from "./volume-transfer.ts";
+
+type ResizeOptions = AdminOptions & { size?: string; shrink?: boolean; force?: boolean };
+
+export function addVolume(endisk: Command): void {
+  const volume = endisk
+    .command("volume")
+    .description("Manage volumes and the hosts that may use them");
+
+  const create = withClusterOptions(
+    volume.command("create <NAME>").description("Create a thin volume"),
+  ).option("--size <SIZE>", "size that hosts see", "1TiB");
+  withLimitOptions(withNewVolumeOptions(create));
+  create.action(async (given: string, options: NewVolumeOptions & LimitOptions) => {
+    const fields = {
+      ...newVolumeFields(given, options),
+      limits: newLimits(options),
+      sizeBytes: volumeSizeOption("--size", options.size, sayNote),
+    };
+    await askAndPrint(options, "POST /v1/volumes", fields, protectionText);
+  });
+
+  withLabelFilter(withClusterOptions(volume.command("list").description("List the volumes")))
+    .option("--deleted", "list deleted volumes that can still be restored")
+    .action(list);
+
+  withClusterOptions(volume.command("show <NAME>").description("Show one volume")).action(
+    async (given: string, options: AdminOptions) => {
+      const name = parseOption("NAME", given, volumeName);
+      await askAndPrint(options, "GET /v1/volumes/{name}", { name }, (shown) => {
+        const parts = [
+          volumesText([shown]),
+          `volume ${name} has the uuid ${shown.uuid}`,
+          shown.condition === "ok" ? null : `volume ${name}: ${conditionTexts[shown.condition]}`,
+          sourceText(shown),
+          codingText(shown),
+          pinText(shown),
+          limitText(shown),
+          labelsText(shown),
+          accessText(shown),
+        ];
+        return parts.filter((part) => part !== null).join("\n\n");
+      });
+    },
+  );
+
+  withClusterOptions(
+    volume
+      .command("resize <NAME>")
+      .description("Change the size of a volume; it can grow while it is in use"),
+  )
+    .option("--size <SIZE>", "new size (required)")
+    .option("--shrink", "allow a smaller size; data beyond the new end is lost for good")
+    .option("--force", "shrink it even while hosts use it")
+    .addHelpText(
+      "after",
+      "\nBefore --shrink, shrink the file system on the volume to less than the new size, and log out.",
+    )
+    .action(async (given: string, options: ResizeOptions) => {
+      const name = parseOption("NAME", given, volumeName);
+      const sizeBytes = volumeSizeOption("--size", options.size, sayNote);
+      const fields = { name, sizeBytes, shrink: options.shrink, force: options.force };
+      await askAndPrint(options, "POST /v1/volumes/{name}/resize", fields, (resized) =>
+        volumesText([resized]),
+      );
+    });
+
+  withClusterOptions(
+    volume
+      .command("set <NAME>")
+      .description("Change a volume's copies, erasure code or compression while it is in use"),
+  )
+    .option("--copies <N>", "number of bricks that keep a copy; with a code, give --code too")
+    .option("--code <K+M>", "erasure code for cold data, such as 4+2, or off")
+    .option("--compress", "compress cold data")
+    .option("--no-compress", "compress no further data")
+    .option("--wait", "convert what is there now, cold or not, and show the progress to the end")
+    .action(setProtection);
+
+  addVolumeCodes(volume);
+  addRename(volume);
+  addMove(volume, "volume", volumeName);
+  addVolumePin(volume);
+  addVolumeLimit(volume);
+  addVolumeLabel(volume);
+  addPointInTime(volume);
+  addVolumeTransfer(volume);
+  addDeletion(volume);
+  addAttachToken(volume);
+  addAccess(volume);
+}
+
+function list(options: AdminOptions & { deleted?: boolean; label?: string }): Promise<void> {
+  const label = labelFilterIn(options);
+  if (options.deleted !== true) {
+    return askAndPrint(options, "GET /v1/volumes", { label }, ({ items }) => volumesText(items));
+  }
+  if (label !== undefined) throw new UsageError("--deleted and --label exclude each other");
+  return askAndPrint(options, "GET /v1/deleted-volumes", {}, ({ items }) => deletedText(items));
+}
+
+const renameHelp = `
+The volume's iSCSI target gets the new name, so hosts must log in to that one. Its WWN, access,
+snapshots, schedules and backups stay as they are.`;
+
+function addRename(volume: Command): void {
+  withClusterOptions(
+    volume
+      .command("rename <NAME> <NEW>")
+      .description("Give a volume that is not in use another name"),
+  )
+    .option("--force", "rename it even while hosts use it; those at its own target lose it")
+    .addHelpText("after", renameHelp)
+    .action(async (given: string, asked: string, options: AdminOptions & { force?: boolean }) => {
+      const name = parseOption("NAME", given, volumeName);
+      const to = parseOption("NEW", asked, volumeName);
+      const fields = { name, to, force: options.force };
+      await askAndPrint(
+        options,
+        "POST /v1/volumes/{name}/rename",
+        fields,
+        (renamed) => `${volumesText([renamed])}\n\nhosts find it at ${renamed.target} now`,
+      );
+    });
+}
+
+type SetOptions = AdminOptions & ProtectionOptions & { wait?: boolean };
+
+async function setProtection(given: string, options: SetOptions): Promise<void> {
+  const name = parseOption("NAME", given, volumeName);
+  const { wait = false } = options;
+  const fields = protectionFields(options);
+  const isColdForm = (fields.code ?? fields.compress) !== undefined;
+  if (!isColdForm && fields.copies === undefined && !wait) {
+    throw new UsageError("give --copies, --code, --compress, --no-compress or --wait");
+  }
+  const now = wait && (isColdForm || fields.copies === undefined);
+  let value = await ask(options, "POST /v1/volumes/{name}/set", { name, ...fields, now });
+  if (now) value = await waitForCoding(options, value);
+  if (wait) value = await waitForCopies(options, value);
+  const coding = codingText(value);
+  const isMaking = value.copiesMade < value.copies;
+  const next = isMaking ? "\n\n`endisk status --watch` shows how far the copies are" : "";
+  print(options, value, () => `${protectionText(value)}${coding ? `\n\n${coding}` : ""}${next}`);
+}
+
+/** Shows a volume, with a warning if it has only one copy. */
+export function protectionText(volume: Volume): string {
+  const warning = `\n\nvolume ${volume.name} has one copy of its data: the loss of one disk loses data for good`;
+  return `${volumesText([volume])}${volume.copies > 1 ? "" : warning}`;
+}
+
+function sourceText({ name, readOnly, source = {} }: Volume): string | null {
+  const { volume, snapshot, backup } = source;
+  const facts = [
+    ...(readOnly ? ["is read-only"] : []),
+    ...(volume ? [`is a clone of ${volume}${snapshot ? `, from snapshot ${snapshot}` : ""}`] : []),
+    ...(backup ? [`is being restored from backup ${backup}`] : []),
+  ];
+  return facts.length === 0 ? null : `volume ${name} ${facts.join(", and ")}`;
+}
+
+/** Reports a delete. Without `kept` it is final. `now` is true if the user asked for that. */
+export function deletionText(
+  name: string,
+  kept: { restorableUntil: string } | undefined,
+  now: boolean,
+): string {
+  if (kept !== undefined) {
+    return `volume ${name} is deleted; until ${timeText(kept.restorableUntil)} \`endisk volume undelete ${name}\` brings it back`;
+  }
+  const why = now ? "" : " at once, because the bricks are nearly full; it cannot be restored";
+  return `volume ${name} is destroyed${why}`;
+}
+
+/** Says what becomes of a deleted volume's snapshots, or nothing if it has none. */
+function snapshotsFateText(reply: ReplyOf<"POST /v1/volumes/{name}/delete">): string {
+  const { uuid, deleted, snapshots } = reply;
+  if (snapshots === 0) return "";
+  const its = `its ${counted(snapshots, "snapshot")}`;
+  if (deleted === undefined || deleted.keepSnapshots) {
+    return `\nEND keeps ${its}; \`endisk volume clone ${uuid} NEW --from SNAPSHOT\` makes a volume of one`;
+  }
+  return `\n${its} will be destroyed with it; \`endisk volume delete ${uuid} --now --keep-snapshots\` destroys the volume alone`;
+}
+
+type DeleteOptions = AdminOptions & { force?: boolean; now?: boolean; keepSnapshots?: boolean };
+
+function addDeletion(volume: Command): void {
+  withClusterOptions(
+    volume
+      .command("delete <NAME>")
+      .description(
+        "Delete a volume that is not in use; it can be restored for a day, space permitting",
+      ),
+  )
+    .option("--force", "delete it even while hosts use it")
+    .option("--now", "destroy the data at once, also of a volume that is already deleted")
+    .option("--keep-snapshots", "keep its snapshots; otherwise they are destroyed with it")
+    .action(async (given: string, options: DeleteOptions) => {
+      const name = parseOption("NAME", given, volumeName);
+      const { force = false, now = false, keepSnapshots } = options;
+      await askAndPrint(
+        options,
+        "POST /v1/volumes/{name}/delete",
+        { name, force, now, keepSnapshots },
+        (reply) => deletionText(name, reply.deleted, now) + snapshotsFateText(reply),
+      );
+    });
+
+  withClusterOptions(
+    volume.command("undelete <NAME>").description("Restore a deleted volume by its name or UUID"),
+  )
+    .option("--as <NAME>", "new name, if another volume now has the old one")
+    .action(async (given: string, options: AdminOptions & { as?: string }) => {
+      const volume = parseOption("NAME", given, volumeName);
+      const as = parseOptional("--as", options.as, volumeName) ?? undefined;
+      await askAndPrint(
+        options,
+        "POST /v1/deleted-volumes/{volume}/restore",
+        { volume, as },
+        (restored) => volumesText([restored]),
+      );
+    });
+}
+
+function deletedText(volumes: readonly DeletedVolume[]): string {
+  if (volumes.length === 0) return "no deleted volumes";
+  const rows = volumes.map((volume) => [
+    volume.name,
+    exactSizeText(volume.sizeBytes),
+    sizeText(volume.usedBytes),
+    timeText(volume.deletedAt),
+    timeText(volume.restorableUntil),
+    volume.uuid,
+  ]);
+  return table(["volume", "size", "used", "deleted", "can be restored until", "uuid"], rows);
+}
+
+type AccessOptions = AdminOptions & { auth: boolean; loopback?: boolean };
+type AllowOptions = AccessOptions & {
+  lun?: string;
+  exclusive?: boolean;
+  readOnly?: boolean;
+  secretFile?: string;
+  note?: string;
+};
+
+const allowHelp = `
+On a network, the host must first be known, with a secret:
+  endisk host add iqn.1993-08.org.debian:01:4f2a --generate
+  endisk volume allow disk0 iqn.1993-08.org.debian:01:4f2a
+
+With --secret-file it need not be known. Its CHAP user is then its iSCSI name.`;
+
+function addAccess(volume: Command): void {
+  const everyone = "everyone at every portal, without authentication";
+  withClusterOptions(
+    volume
+      .command("allow <NAME> [HOST]")
+      .description("Let a host use a volume; from then on, only those that are allowed can"),
+  )
+    .option("--lun <N>", "also offer the volume as this LUN of the common target")
+    .option("--exclusive", "refuse if another host has access, and let none in later")
+    .option("--read-only", "the host can neither write nor reserve")
+    .option("--secret-file <FILE>", "CHAP secret of this grant alone; - reads standard input")
+    .option("--note <TEXT>", "text to show with the grant")
+    .option("--no-auth", `allow ${everyone}`)
+    .option("--loopback", "allow everyone at loopback portals, as for a new volume")
+    .addHelpText("after", allowHelp)
+    .action(async (given: string, host: string | undefined, options: AllowOptions) => {
+      const { exclusive, readOnly, secretFile } = options;
+      const lun = parseOptional("--lun", options.lun, lunSchema) ?? undefined;
+      if (lun !== undefined && host === undefined) {
+        throw new UsageError("--lun needs a HOST, which sees the volume as that LUN");
+      }
+      const who = accessFields(given, host, options);
+      const note = parseOptional("--note", options.note, grantNote) ?? undefined;
+      const secret =
+        secretFile === undefined
+          ? undefined
+          : readChapSecret("--secret-file", secretFile).toString();
+      const fields = { ...who, lun, exclusive, readOnly, secret, note };
+      await askAndPrint(options, "POST /v1/volumes/{name}/allow", fields, accessText);
+    });
+
+  withClusterOptions(
+    volume
+      .command("deny <NAME> [HOST]")
+      .description("Revoke a host's access to a volume, and wait until its commands are fenced"),
+  )
+    .option("--no-auth", `revoke the access of ${everyone}`)
+    .action(async (given: string, host: string | undefined, options: AccessOptions) => {
+      const fields = accessFields(given, host, options);
+      await askAndPrint(options, "POST /v1/volumes/{name}/deny", fields, accessText);
+    });
+}
+
+function accessFields(given: string, host: string | undefined, options: AccessOptions) {
+  const name = parseOption("NAME", given, volumeName);
+  const kinds = [host !== undefined, !options.auth, options.loopback === true];
+  if (kinds.filter((isGiven) => isGiven).length !== 1) {
+    throw new UsageError(
+      "give one of these: the iSCSI name of a HOST, --no-auth or, to allow, --loopback",
+    );
+  }
+  const others = options.auth ? "loopback" : "everyone";
+  return { name, to: parseOptional("HOST", host, initiatorNameSchema) ?? others };
+}
+
+function accessText({ name, access, allowed }: Volume): string {
+  const rows = allowed.map((grant) => [
+    grant.host,
+    grant.lun ?? "-",
+    grantWords(grant).join(", ") || "-",
+    grant.note ?? "-",
+  ]);
+  const hosts =
+    rows.length === 0
+      ? []
+      : [table(["allowed host", "LUN of the common target", "grant", "note"], rows)];
+  const general = {
+    everyone: [`volume ${name} is open to everyone at every portal, without authentication`],
+    loopback: [`volume ${name} is open to everyone at loopback portals, and to nobody at others`],
+    nobody: [`nobody may use volume ${name}`],
+    named: [],
+  };
+  return [...general[access], ...hosts].join("\n");
+}

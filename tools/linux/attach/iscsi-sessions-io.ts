@@ -1,0 +1,205 @@
+import { dirname } from "node:path";
+import { addressText } from "../../../brick/rpc/address.ts";
+import type { AttachGrant } from "../../../control/api/attach-protocol.ts";
+import type { HostCredentials } from "../../../control/api/client/attach-client-io.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
+import { outputOf } from "../run-program-io.ts";
+import { type HostMachine, namesAt, removeDraft, replaceFile, textAt } from "./host-machine-io.ts";
+import { runUnlocked } from "./iscsiadm-io.ts";
+
+/**
+ * One volume's records and sessions in open-iscsi. Each volume has an `iface` of its own, which
+ * carries the initiator name. Every call names it, so other targets are never touched, and the
+ * name in /etc/iscsi, which cloned machines share, is never used.
+ */
+
+export interface Portal {
+  /** HOST:PORT. */
+  readonly address: string;
+  /** The tag of its portal group: the brick's number. */
+  readonly tag: number;
+}
+
+/** All that a host needs to log in to a volume. */
+export interface Disk {
+  readonly target: string;
+  /** 32 hex digits. */
+  readonly wwn: string;
+  readonly portals: readonly Portal[];
+  /** The host's iSCSI name, which is also its CHAP user. */
+  readonly initiator: string;
+  readonly secret: string;
+}
+
+/** `grant` has the chosen portals only. */
+export function diskOf({ initiator, secret }: HostCredentials, grant: AttachGrant): Disk {
+  const portals = grant.portals.map(({ portalAddress, brick }) => ({
+    address: portalAddress,
+    tag: brick,
+  }));
+  return { target: grant.target, wwn: grant.wwn, portals, initiator, secret };
+}
+
+export interface Session {
+  readonly id: string;
+  /** HOST:PORT, as in its record. */
+  readonly portal: string;
+  readonly isLoggedIn: boolean;
+  /** Such as "sda". Undefined until the kernel has scanned the session. */
+  readonly blockDevice: string | undefined;
+}
+
+/** Debian 12 keeps open-iscsi's records in the second folder, most other systems in the first. */
+const recordFolders = ["/var/lib/iscsi", "/etc/iscsi"];
+/** An exit code of iscsiadm(8). */
+const exitAuthenticationFailed = 24;
+
+/** They override /etc/iscsi/iscsid.conf, which may be tuned for another vendor. */
+const nodeSettings = {
+  // open-iscsi's own service tries only once, and a dead portal holds up the boot.
+  "node.startup": "manual",
+  "node.conn[0].startup": "manual",
+  "node.leading_login": "No",
+  "node.session.nr_sessions": 1,
+  "node.session.scan": "auto",
+  "node.session.initial_login_retry_max": 1,
+  "node.conn[0].timeo.login_timeout": 10,
+  // Notice a dead machine after 10 s, hand its I/O to multipath, and reconnect without an end.
+  "node.conn[0].timeo.noop_out_interval": 5,
+  "node.conn[0].timeo.noop_out_timeout": 5,
+  "node.session.timeo.replacement_timeout": 5,
+  "node.session.reopen_max": 0,
+};
+
+function ifaceOf({ wwn }: Pick<Disk, "wwn">): string {
+  return `endisk-${wwn}`;
+}
+
+/** The arguments of iscsiadm that select all node records of the volume. */
+export function nodeArguments(disk: Disk): string[] {
+  return ["-m", "node", "-T", disk.target, "-I", ifaceOf(disk)];
+}
+
+/** iscsiadm reads all records for each call, and fails if another call deletes one meanwhile. */
+let lastChange: Promise<unknown> = Promise.resolve();
+
+function oneAtATime(change: () => Promise<void>): Promise<void> {
+  const done = lastChange.then(change);
+  lastChange = done.catch(() => {});
+  return done;
+}
+
+/** Writes the iface, and a node record for each portal. Sessions that exist go on. */
+export function writeRecords(host: HostMachine, disk: Disk): Promise<void> {
+  const iscsiadm = (...args: string[]) => outputOf(runUnlocked(host), "iscsiadm", args);
+  return oneAtATime(async () => {
+    const iface = ["-m", "iface", "-I", ifaceOf(disk)];
+    const known = await runUnlocked(host)("iscsiadm", iface);
+    if (!known.stdout.includes(`iface.initiatorname = ${disk.initiator}\n`)) {
+      if (known.exit !== 0) await iscsiadm(...iface, "-o", "new");
+      await iscsiadm(...iface, "-o", "update", "-n", "iface.initiatorname", "-v", disk.initiator);
+    }
+    for (const { address, tag } of disk.portals) {
+      const find = () => recordsOf(host, disk).find(({ portal }) => portal === address);
+      if (!find()) await iscsiadm(...nodeArguments(disk), "-p", `${address},${tag}`, "-o", "new");
+      const record = find();
+      if (record === undefined) {
+        const message = `open-iscsi keeps its records in neither ${recordFolders.join(" nor ")}`;
+        throw new CommandError(exitCode.failed, message);
+      }
+      // `iscsiadm -v SECRET` would show the secret in the process list.
+      const text = withSettings(textAt(host, record.path), disk);
+      replaceFile(host, record.path, text, { mode: 0o600, draftFolder: record.folder });
+    }
+  });
+}
+
+/** A node record's text with END's settings, and with no credentials but those of the disk. */
+export function withSettings(record: string, { initiator, secret }: Disk): string {
+  const settings = {
+    ...nodeSettings,
+    "node.session.auth.authmethod": "CHAP",
+    "node.session.auth.chap_algs": "SHA256",
+    "node.session.auth.username": initiator,
+    "node.session.auth.password": secret,
+  };
+  const kept = record.split("\n").filter((line) => {
+    return !/^(?:# END|node\.session\.auth\.)/.test(line) && !(line.split(" ")[0]! in settings);
+  });
+  const added = Object.entries(settings).map(([name, value]) => `${name} = ${value}`);
+  return [...kept, ...added, "# END RECORD", ""].join("\n");
+}
+
+/** The node records lie in FOLDER/nodes/TARGET/HOST,PORT,TAG/IFACE. */
+function recordsOf(host: HostMachine, disk: Disk) {
+  return recordFolders.flatMap((folder) =>
+    namesAt(host, `${folder}/nodes/${disk.target}`).flatMap((name) => {
+      const path = `${folder}/nodes/${disk.target}/${name}/${ifaceOf(disk)}`;
+      if (!namesAt(host, dirname(path)).includes(ifaceOf(disk))) return [];
+      const [address, port] = name.split(",");
+      return [{ folder, path, portal: addressText({ host: address!, port: Number(port) }) }];
+    }),
+  );
+}
+
+/**
+ * Logs in to all portals at once. Returns why one failed, or null if all have answered. iscsid goes
+ * on with a login after `timeoutMs` has ended iscsiadm.
+ */
+export async function logIn(host: HostMachine, disk: Disk, timeoutMs: number) {
+  const args = [...nodeArguments(disk), "--login"];
+  const { exit, stderr } = await runUnlocked(host)("iscsiadm", args, { timeoutMs });
+  if (exit === 0) return null;
+  if (exit === exitAuthenticationFailed) return "the cluster refuses this host";
+  return /initiator reported error \((.*)\)/.exec(stderr)?.[1] ?? stderr.trim().split("\n").at(-1)!;
+}
+
+export function sessionsOf(host: HostMachine, disk: Pick<Disk, "wwn">): Session[] {
+  return namesAt(host, "/sys/class/iscsi_session").flatMap((name) => {
+    const folder = `/sys/class/iscsi_session/${name}`;
+    if (textAt(host, `${folder}/ifacename`) !== ifaceOf(disk)) return [];
+    const id = name.slice("session".length);
+    const of = (field: string) =>
+      textAt(host, `/sys/class/iscsi_connection/connection${id}:0/${field}`);
+    const portal = addressText({
+      host: of("persistent_address"),
+      port: Number(of("persistent_port")),
+    });
+    const target = namesAt(host, `${folder}/device`).find((entry) => entry.startsWith("target"));
+    const lun = `${folder}/device/${target}/${target?.slice("target".length)}:0`;
+    const [blockDevice] = namesAt(host, `${lun}/block`);
+    return [
+      { id, portal, isLoggedIn: textAt(host, `${folder}/state`) === "LOGGED_IN", blockDevice },
+    ];
+  });
+}
+
+/** Ends the sessions and deletes the records of all portals but `kept`. */
+export async function dropPortals(host: HostMachine, disk: Disk, kept: readonly Portal[]) {
+  const isDropped = ({ portal }: { portal: string }) =>
+    !kept.some(({ address }) => address === portal);
+  // A logout by id reads no records. So it needs no turn, and a slow one holds up no other disk.
+  for (const { id, portal } of sessionsOf(host, disk).filter(isDropped)) {
+    const { stderr } = await runUnlocked(host)("iscsiadm", ["-m", "session", "-r", id, "--logout"]);
+    if (sessionsOf(host, disk).some((session) => session.id === id)) {
+      throw new CommandError(exitCode.failed, `cannot log out at ${portal}: ${stderr}`);
+    }
+  }
+  await oneAtATime(async () => {
+    // A draft holds the secret too.
+    for (const folder of recordFolders) removeDraft(host, `${folder}/${ifaceOf(disk)}`);
+    for (const { portal } of recordsOf(host, disk).filter(isDropped)) {
+      const node = [...nodeArguments(disk), "-p", portal];
+      await outputOf(runUnlocked(host), "iscsiadm", [...node, "-o", "delete"]);
+    }
+    const iface = ["-m", "iface", "-I", ifaceOf(disk)];
+    if (kept.length === 0 && (await runUnlocked(host)("iscsiadm", iface)).exit === 0) {
+      await outputOf(runUnlocked(host), "iscsiadm", [...iface, "-o", "delete"]);
+    }
+  });
+}
+
+/** Makes the kernel read the size of a session's disk again. */
+export async function rescan(host: HostMachine, { id }: Session): Promise<void> {
+  await outputOf(runUnlocked(host), "iscsiadm", ["-m", "session", "-r", id, "--rescan"]);
+}

@@ -1,0 +1,117 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { CommandError, exitCode } from "../../exit-codes.ts";
+import { outputOf } from "../run-program-io.ts";
+import { type HostMachine, namesAt, replaceFile, textAt } from "./host-machine-io.ts";
+import { multipathConfig, multipathConfigPath, wwidOf } from "./multipath-config.ts";
+
+/** The device that multipathd makes of a volume's paths. */
+
+export interface MultipathMap {
+  /** Such as "dm-0". */
+  readonly blockDevice: string;
+  /** Its name under /dev/mapper, which depends on the host's settings. */
+  readonly name: string;
+  /** Its paths, such as "sda". */
+  readonly paths: readonly string[];
+}
+
+/** udev opens a device for a moment after each change. */
+const openChecksMax = 10;
+const openCheckMs = 300;
+/** multipathd lets a command time out after 4 s while it waits for paths that have just died. */
+const commandTriesMax = 10;
+const commandPauseMs = 300;
+
+/** Links in /dev/disk lag behind the kernel and outlive their devices, so this reads /sys. */
+export function findMap(host: HostMachine, wwn: string): MultipathMap | undefined {
+  const blockDevice = namesAt(host, "/sys/block").find(
+    (name) => textAt(host, `/sys/block/${name}/dm/uuid`) === `mpath-${wwidOf(wwn)}`,
+  );
+  if (blockDevice === undefined) return undefined;
+  const paths = namesAt(host, `/sys/block/${blockDevice}/slaves`);
+  return { blockDevice, name: mapName(host, blockDevice), paths };
+}
+
+function mapName(host: HostMachine, blockDevice: string): string {
+  return textAt(host, `/sys/block/${blockDevice}/dm/name`);
+}
+
+/** Makes multipathd claim the disk from its first path on. An edited configuration file stays. */
+export async function registerWwn(host: HostMachine, wwn: string): Promise<void> {
+  if (textAt(host, multipathConfigPath) === "") {
+    replaceFile(host, multipathConfigPath, multipathConfig);
+  }
+  const { stdout } = await host.run("multipathd", ["show", "config"]);
+  if (!stdout.includes('"ENDISK"')) await outputOf(host.run, "multipathd", ["reconfigure"]);
+  await outputOf(host.run, "multipath", ["-a", wwidOf(wwn)]);
+}
+
+export async function unregisterWwn(host: HostMachine, wwn: string): Promise<void> {
+  // It fails if the WWN is not registered.
+  await host.run("multipath", ["-w", wwidOf(wwn)]);
+}
+
+/** Switching it off fails the I/O that waits for a path, so that it can never land later. */
+export async function setQueueing(host: HostMachine, map: MultipathMap, isOn: boolean) {
+  await tellMultipathd(host, [isOn ? "restorequeueing" : "disablequeueing", "map", map.name]);
+}
+
+/** Gives the map the size of its paths, which must all have the same. */
+export async function resizeMap(host: HostMachine, map: MultipathMap): Promise<void> {
+  await tellMultipathd(host, ["resize", "map", map.name]);
+}
+
+async function tellMultipathd(host: HostMachine, args: readonly string[]): Promise<void> {
+  for (let tries = 1; tries < commandTriesMax; tries++) {
+    if ((await host.run("multipathd", args)).stdout.trim() === "ok") return;
+    await sleep(commandPauseMs);
+  }
+  await outputOf(host.run, "multipathd", args);
+}
+
+/**
+ * Removes the map, with those of its partitions. Every failure is retried, because multipathd
+ * answers only "fail", even if udev has the map open briefly.
+ */
+export async function removeMap(host: HostMachine, map: MultipathMap): Promise<void> {
+  for (let tries = 1; ; tries++, await sleep(openCheckMs)) {
+    const { exit, stdout, stderr } = await host.run("multipath", ["-f", map.name]);
+    if (exit === 0) return;
+    if (tries < openChecksMax) continue;
+    const why = (stdout + stderr).trim();
+    const message = `multipath cannot remove /dev/mapper/${map.name}: ${why}`;
+    throw new CommandError(exitCode.inUse, message);
+  }
+}
+
+/** Says what uses the map or one of its partitions, or returns null if nothing does. */
+export async function userOfMap(host: HostMachine, map: MultipathMap): Promise<string | null> {
+  const holdersOf = (name: string) => namesAt(host, `/sys/block/${name}/holders`);
+  const partitions = holdersOf(map.blockDevice).filter((name) =>
+    /^part\d+-/.test(textAt(host, `/sys/block/${name}/dm/uuid`)),
+  );
+  const mounts = textAt(host, "/proc/1/mountinfo").split("\n");
+  for (const device of [map.blockDevice, ...partitions]) {
+    const number = textAt(host, `/sys/block/${device}/dev`);
+    const mount = mounts.map((line) => line.split(" ")).find((fields) => fields[2] === number);
+    if (mount !== undefined) return `it is mounted at ${mount[4]}; unmount it first`;
+    const holder = holdersOf(device).find((name) => !partitions.includes(name));
+    if (holder !== undefined) {
+      return `${mapName(host, holder) || holder} lies on it; deactivate that first`;
+    }
+    const name = mapName(host, device);
+    if (await staysOpen(host, name, device === map.blockDevice ? partitions.length : 0)) {
+      return `a program, a container or swap has it open; see \`fuser -v /dev/mapper/${name}\``;
+    }
+  }
+  return null;
+}
+
+async function staysOpen(host: HostMachine, name: string, expected: number): Promise<boolean> {
+  const args = ["info", "--columns", "--noheadings", "-o", "open", name];
+  for (let check = 0; check < openChecksMax; check++) {
+    if (Number(await outputOf(host.run, "dmsetup", args)) <= expected) return false;
+    await sleep(openCheckMs);
+  }
+  return true;
+}
