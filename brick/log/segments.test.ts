@@ -23,7 +23,7 @@ function started(
 /** Number of segments that were filled with zeros. */
 function zeroed(platform: TracePlatform): number {
   let bytes = 0;
-  for (const event of platform.trace) if (event.type === "write") bytes += event.bytes.length;
+  for (const event of platform.events) if (event.type === "write") bytes += event.bytes.length;
   return bytes / segmentBytes;
 }
 

@@ -1,6 +1,7 @@
 import type { BrickNumber } from "../sizes.ts";
 import type { LocalMessage } from "./codec.ts";
 import type { Prng } from "./prng.ts";
+import type { Trace } from "./traces.ts";
 
 /**
  * Everything that END needs from the machine: clock, disk, key-value index, network, randomness.
@@ -17,6 +18,7 @@ export interface Platform {
   readonly prng: Prng;
   /** Logs one line for the operator. It must not contain secrets or user data. */
   log(line: string): void;
+  readonly trace: Trace;
   /**
    * Stops this brick at once, as a crash would, after a failed assertion or a failed flush. In the
    * simulator only this brick stops.

@@ -31,7 +31,7 @@ async function later(platform: TracePlatform): Promise<void> {
 /** A copy of what the disk has synced so far. */
 function copyOf(platform: TracePlatform): TracePlatform {
   const image = new DiskImage();
-  for (const event of platform.trace) image.note(event);
+  for (const event of platform.events) image.note(event);
   return new TracePlatform(image);
 }
 

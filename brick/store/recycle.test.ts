@@ -21,7 +21,7 @@ function afterTornBatch(platform: TracePlatform): DiskImage {
     event.bytes.length > recordBytes &&
     event.bytes.length < 2 * recordBytes;
   const image = new DiskImage();
-  for (const event of platform.trace.slice(0, platform.trace.findLastIndex(isBatch) + 1))
+  for (const event of platform.events.slice(0, platform.events.findLastIndex(isBatch) + 1))
     image.note(event);
   const { unitCount } = image;
   return image.afterPowerCut((unit) => unit < unitCount - tornSectors);
@@ -29,7 +29,7 @@ function afterTornBatch(platform: TracePlatform): DiskImage {
 
 /** The machine after a power cut that kept only synced data. */
 function afterPowerCut(platform: TracePlatform, image: DiskImage): TracePlatform {
-  for (const event of platform.trace) image.note(event);
+  for (const event of platform.events) image.note(event);
   return new TracePlatform(image.afterPowerCut(() => false));
 }
 

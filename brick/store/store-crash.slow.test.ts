@@ -62,7 +62,7 @@ test("a flipped bit in any file of the store is detected or harmless", async () 
   const story = new StoreStory();
   await new StoreWork(await openStore(platform), prng, story).bursts(6);
   const image = new DiskImage();
-  for (const event of platform.trace) image.note(event);
+  for (const event of platform.events) image.note(event);
   for (const [path, bytes] of image.files) {
     for (let at = 0; at < bytes.length; at += path.startsWith("log/") ? 61 : 9) {
       const flipped = image.copy();

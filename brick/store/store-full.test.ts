@@ -49,7 +49,7 @@ async function later(platform: TracePlatform): Promise<void> {
 /** The machine after a power cut that kept only synced data. */
 function afterPowerCut(platform: TracePlatform): TracePlatform {
   const image = new DiskImage();
-  for (const event of platform.trace) image.note(event);
+  for (const event of platform.events) image.note(event);
   return new TracePlatform(image);
 }
 

@@ -34,7 +34,7 @@ function append(store: Store, record: Buffer, reserve = false): Promise<boolean>
 /** The disk after a power cut that kept only synced data. */
 function imageOf(platform: TracePlatform, before = new DiskImage()): DiskImage {
   const image = before.copy();
-  for (const event of platform.trace) image.note(event);
+  for (const event of platform.events) image.note(event);
   return image;
 }
 

@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import { z } from "zod";
+import { traceMeanings } from "../../brick/platform/traces.ts";
 import type { Route } from "../../control/api/admin/route.ts";
 import { routes } from "../../control/api/http/routes.ts";
 import { problemTable } from "../../control/health/problem-codes.ts";
@@ -25,6 +26,7 @@ export async function referencePages(): Promise<Record<string, string>> {
     "metrics.md": await metricsPage(),
     "problems.md": problemsPage(),
     "events.md": eventsPage(),
+    "traces.md": tracesPage(),
     "exit-codes.md": exitCodesPage(),
   };
   return Object.fromEntries(
@@ -173,6 +175,11 @@ function eventsPage(): string {
       "Internal events need no action, and are shown only with `--all`.",
     table(["about", "kinds"], rows),
   );
+}
+
+function tracesPage(): string {
+  const rows = Object.entries(traceMeanings).map(([name, meaning]) => [code(name), meaning]);
+  return page("Traces", "A brick records these decisions.", table(["trace", "meaning"], rows));
 }
 
 function exitCodesPage(): string {

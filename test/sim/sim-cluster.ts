@@ -421,6 +421,11 @@ export class SimCluster {
     this.world.machine(brick).crash();
   }
 
+  /** Runs until the next matching trace of any brick. Earlier ones are in `world.traces`. */
+  untilTrace(...wanted: Parameters<SimWorld["untilTrace"]>) {
+    return this.world.untilTrace(...wanted);
+  }
+
   /** The running brick with the newest cluster state. */
   anyNode(): BrickNode | undefined {
     let newest: BrickNode | undefined;

@@ -64,6 +64,7 @@ export async function openRealPlatform(options: RealPlatformOptions): Promise<Pl
     network,
     prng: new Prng(randomBytes(6).readUIntBE(0, 6)),
     log,
+    trace: () => {},
     crash: (reason): never => {
       // Write synchronously, because the process exits before any asynchronous write would run.
       try {

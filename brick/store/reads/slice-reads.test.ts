@@ -66,7 +66,15 @@ function withSlow(platform: TracePlatform, slowPath: string, turns: number): Pla
   };
   const { clock, network, prng } = platform;
   const disk = { ...platform.disk, open };
-  return { clock, network, prng, disk, log: () => {}, crash: (reason) => platform.crash(reason) };
+  return {
+    clock,
+    network,
+    prng,
+    disk,
+    log: () => {},
+    trace: () => {},
+    crash: (reason) => platform.crash(reason),
+  };
 }
 
 /** Reads and checks a slice; returns how many bytes were read from the disk. */
@@ -105,7 +113,7 @@ test("the slice hashes that a gateway supplies are stored with one write", async
   const platform = new TracePlatform();
   const store = await openStore(withSlow(platform, logFolder, 20), 4 * MiB);
   const chunks = await fill(store, 12, { isOwn: true });
-  const outboardWrites = platform.trace.filter(
+  const outboardWrites = platform.events.filter(
     (event) => event.type === "write" && event.path === outboardsPath,
   );
   assert.equal(outboardWrites.length, 1);

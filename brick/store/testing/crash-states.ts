@@ -85,7 +85,7 @@ async function exploreState(
   if (isBusy) {
     await recovered.work(prng);
     // Then the power fails again, possibly during the recovery.
-    const stopAt = prng.between(0, platform.trace.length);
+    const stopAt = prng.between(0, platform.events.length);
     await cutAgain(
       platform,
       left,
@@ -96,7 +96,7 @@ async function exploreState(
     count(counts, "second cut, in recovery or later work");
     return;
   }
-  const stopAt = platform.trace.length;
+  const stopAt = platform.events.length;
   await cutAgain(platform, left, recovered.story, { stopAt, arrives: 0, prng }, what);
   count(counts, "second cut, right after recovery");
 }
@@ -109,7 +109,7 @@ async function cutAgain(
   what: string,
 ): Promise<void> {
   const image = before.copy();
-  for (const event of platform.trace.slice(0, stopAt)) {
+  for (const event of platform.events.slice(0, stopAt)) {
     image.note(event);
     story.note(event);
   }

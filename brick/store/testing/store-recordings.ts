@@ -45,11 +45,11 @@ export async function recordStore(prng: Prng, writesMin: number): Promise<StoreR
     counters.dedupHits += dedupHits;
     if (isLong(platform, writesMin)) break;
   }
-  return { before: new DiskImage(), trace: platform.trace, story: new StoreStory(), counters };
+  return { before: new DiskImage(), trace: platform.events, story: new StoreStory(), counters };
 }
 
 function isLong(platform: TracePlatform, writesMin: number): boolean {
-  return writesOf(platform.trace).writes >= writesMin;
+  return writesOf(platform.events).writes >= writesMin;
 }
 
 const operations = {
@@ -105,7 +105,7 @@ export async function usedStore(prng: Prng): Promise<{ image: DiskImage; story: 
   await work.close();
   const image = new DiskImage();
   const told = new StoreStory();
-  for (const event of platform.trace) {
+  for (const event of platform.events) {
     image.note(event);
     told.note(event);
   }
@@ -126,9 +126,9 @@ export async function recordSequence(
   const given = { unwanted: working.live(), reopen };
   await settle();
   // All sequences share the same startup, so power cuts begin after it.
-  const fromEvent = platform.trace.length;
+  const fromEvent = platform.events.length;
   for (const operation of sequence) await operations[operation](work, given);
   await work.flush();
   await settle();
-  return { before: used.image, trace: platform.trace, story: used.story.copy(), fromEvent };
+  return { before: used.image, trace: platform.events, story: used.story.copy(), fromEvent };
 }

@@ -216,7 +216,7 @@ class BrickCrash extends Error {
 
 /** A machine for tests. The brick sees its page cache; `trace` records what happened. */
 export class TracePlatform implements Platform {
-  readonly trace: TraceEvent[] = [];
+  readonly events: TraceEvent[] = [];
   readonly prng = new Prng(1);
   readonly lines: string[] = [];
   crashed: unknown = null;
@@ -310,13 +310,15 @@ export class TracePlatform implements Platform {
     this.lines.push(line);
   }
 
+  trace(): void {}
+
   crash(reason: unknown): never {
     this.crashed ??= reason;
     throw new BrickCrash(String(reason));
   }
 
   mark(mark: unknown): void {
-    this.trace.push({ type: "mark", mark });
+    this.events.push({ type: "mark", mark });
   }
 
   readonly disk: Disk = {
@@ -343,7 +345,7 @@ export class TracePlatform implements Platform {
       this.#check("rename", from);
       this.#rename({ type: "rename", from, path, file: this.#named(from) });
     },
-    syncFolder: async (folder) => void this.trace.push({ type: "syncFolder", folder }),
+    syncFolder: async (folder) => void this.events.push({ type: "syncFolder", folder }),
     freeBytes: async () => this.freeBytes,
     openKv: async () => {
       this.#check("openKv", "index");
@@ -358,7 +360,7 @@ export class TracePlatform implements Platform {
   }
 
   #rename(event: NameEvent): void {
-    this.trace.push(event);
+    this.events.push(event);
     applyName(this.#names, event);
   }
 
@@ -383,7 +385,7 @@ export class TracePlatform implements Platform {
         operation("write", () => {
           this.#check("write", path);
           const all = Buffer.concat(buffers);
-          this.trace.push({ type: "write", path, file, offsetBytes, bytes: all });
+          this.events.push({ type: "write", path, file, offsetBytes, bytes: all });
           const before = this.#own.has(file) ? bytes() : Buffer.from(bytes());
           this.#own.add(file);
           this.#contents.set(file, written(before, offsetBytes, all));
@@ -391,7 +393,7 @@ export class TracePlatform implements Platform {
       sync: () =>
         operation("sync", () => {
           this.#check("sync", path);
-          this.trace.push({ type: "sync", path, file });
+          this.events.push({ type: "sync", path, file });
         }),
       sizeBytes: async () => bytes().length,
       allocate: async (offsetBytes, lengthBytes) => {
@@ -399,12 +401,12 @@ export class TracePlatform implements Platform {
         this.#check("allocate", path);
         // The only visible effect: the file gets longer, with zeros.
         const sizeBytes = Math.max(bytes().length, offsetBytes + lengthBytes);
-        this.trace.push({ type: "truncate", path, file, sizeBytes });
+        this.events.push({ type: "truncate", path, file, sizeBytes });
         this.#contents.set(file, resized(bytes(), sizeBytes));
         return true;
       },
       truncate: async (sizeBytes) => {
-        this.trace.push({ type: "truncate", path, file, sizeBytes });
+        this.events.push({ type: "truncate", path, file, sizeBytes });
         this.#contents.set(file, resized(bytes(), sizeBytes));
       },
       close: async () => {},
@@ -423,7 +425,7 @@ export class TracePlatform implements Platform {
       const code = this.fail?.("kv", "index") ?? null;
       failed = code === "ENOSPC";
       if (code !== null) throw new DiskError(code, "kv index");
-      this.trace.push({ type: "kv", batch, sync });
+      this.events.push({ type: "kv", batch, sync });
       applyBatch(store, batch);
     };
     const rangeOf = (start: Buffer, end: Buffer, limit: number): [Buffer, Buffer][] => {

@@ -250,7 +250,11 @@ export class Repair {
   #visit(page: Page<RepairWalk>): Promise<boolean> {
     const { replica, entries, walk } = page;
     if (walk.after === null) this.#forgetEndedMoves(this.#deps.state());
-    return this.mover.move(page, this.#tasksIn(replica, entries, walk), {
+    const tasks = this.#tasksIn(replica, entries, walk);
+    if (tasks.length > 0) {
+      this.#deps.platform.trace("repair.copying", { shard: replica.shard, chunks: tasks.length });
+    }
+    return this.mover.move(page, tasks, {
       urgency: "repair",
       moved: ({ to }, { bytes, done }) => this.#noteRepaired(walk, to, bytes, done),
     });

@@ -116,15 +116,15 @@ async function persistSome(
 export async function recordRaft(prng: Prng, writesMin: number): Promise<Recording> {
   const platform = new TracePlatform();
   const script = new Script(prng);
-  while (writesOf(platform.trace).writes < writesMin) {
+  while (writesOf(platform.events).writes < writesMin) {
     const { store } = await openStore(platform);
-    const from = platform.trace.length;
+    const from = platform.events.length;
     await persistSome(platform, store, script, prng, prng.between(1, 25));
     const { ticket } = script.works.at(-1)!;
-    while (!platform.trace.slice(from).some((event) => isPersisted(event, ticket))) await settle();
+    while (!platform.events.slice(from).some((event) => isPersisted(event, ticket))) await settle();
     await store.close();
   }
-  return { before: new DiskImage(), trace: platform.trace, story: new RaftStory() };
+  return { before: new DiskImage(), trace: platform.events, story: new RaftStory() };
 }
 
 function isPersisted(event: TraceEvent, wanted: number): boolean {

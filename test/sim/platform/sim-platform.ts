@@ -1,6 +1,7 @@
 import { assert } from "../../../brick/assert.ts";
 import { type Disk, DiskError, type Platform } from "../../../brick/platform/platform.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
+import type { TraceName } from "../../../brick/platform/traces.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import {
   BrickStopped,
@@ -11,6 +12,7 @@ import {
 } from "./sim-clock.ts";
 import { SimDiskStore } from "./sim-disk.ts";
 import { SimNetwork, type SimPort } from "./sim-network.ts";
+import { type SimTrace, SimTraces, type TraceMatch } from "./sim-traces.ts";
 
 /** Records why a brick's process ended. */
 export interface CrashRecord {
@@ -98,6 +100,10 @@ export class SimMachine {
       log: (line) => {
         if (boot.alive) this.#world.onLog?.(this.brick, line);
       },
+      trace: (name, fields = {}) => {
+        if (!boot.alive) return;
+        this.#world.traces.add({ brick: this.brick, name, fields, atMs: clock.nowMs });
+      },
       crash: (reason) => {
         if (boot.alive) this.end(boot, "self", reason);
         throw new BrickStopped(`brick ${this.brick} stopped itself`);
@@ -143,6 +149,7 @@ export class SimWorld {
   readonly prng: Prng;
   readonly network: SimNetwork;
   readonly crashes: CrashRecord[] = [];
+  readonly traces = new SimTraces();
   /** Receives the bricks' log lines. They are discarded if this is null. */
   onLog: ((brick: BrickNumber, line: string) => void) | null = null;
   /** Called before a brick changes anything on its disk. The callback may crash the brick. */
@@ -197,6 +204,16 @@ export class SimWorld {
   async runUntil(until: () => boolean, limitMs = 60_000): Promise<void> {
     const end = await this.clock.run({ until, untilMs: this.clock.nowMs + limitMs });
     if (end !== "until") throw new Error(`not within ${limitMs} virtual ms (${end})`);
+  }
+
+  /** Runs until the next matching trace; fails if none comes within `limitMs` of virtual time. */
+  async untilTrace(name: TraceName, match: TraceMatch = {}, limitMs = 60_000): Promise<SimTrace> {
+    const found: SimTrace[] = [];
+    const stop = this.traces.on(name, match, (trace) => found.push(trace));
+    await this.clock.run({ until: () => found.length > 0, untilMs: this.clock.nowMs + limitMs });
+    stop();
+    if (found.length === 0) throw new Error(`no trace ${name} within ${limitMs} virtual ms`);
+    return found[0]!;
   }
 
   async runFor(durationMs: number): Promise<void> {

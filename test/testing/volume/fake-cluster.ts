@@ -205,6 +205,7 @@ export class FakeCluster {
       disk: undefined as never,
       prng: this.prng.fork(),
       log: () => {},
+      trace: () => {},
       crash: (reason): never => {
         throw reason;
       },
