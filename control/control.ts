@@ -515,7 +515,7 @@ export class Control {
     const { superblock, cut, map, space } = this.#options;
     const { usedBytes, full, pressure } = space();
     const { oldest, newest } = this.#levels;
-    const { setBackBoot } = superblock.lineage;
+    const { rolledBackBoot } = superblock.lineage;
     const marksChecked = this.#options.marksChecked?.();
     const garbage = this.#options.garbage?.();
     const changed = this.#options.changedVolumes?.() ?? [];
@@ -526,7 +526,7 @@ export class Control {
       full,
       ...(pressure !== undefined && { pressure }),
       cut,
-      ...(setBackBoot > 0 && { setBackBoot }),
+      ...(rolledBackBoot > 0 && { rolledBackBoot }),
       discarded: this.#discarded,
       levels: { oldest, newest },
       shards: map.shardStatus(),

@@ -39,7 +39,7 @@ import { planVoters, voterCommands } from "./planning/voters.ts";
 import type { RaftPort } from "./raft/raft-port.ts";
 import { SnapshotKeeper, type TakeSnapshot } from "./snapshots.ts";
 import { isShortOfSpace } from "./state/bricks/free-space.ts";
-import { bricksToGrow, grownBricks } from "./state/bricks/growth.ts";
+import { bricksToRebalance, rebalancedBricks } from "./state/bricks/growth.ts";
 import type { CommandResult } from "./state/command-result.ts";
 import type { Command, CommandOf } from "./state/commands.ts";
 import { previewCommand } from "./state/committed-entry.ts";
@@ -324,11 +324,11 @@ export class Leadership {
 
   #review(state: ClusterState): void {
     for (const command of damageCommands(this.#tracker, state)) this.#decideIfValid(command);
-    for (const { number } of bricksToGrow(state)) {
-      this.#decideIfValid({ type: "growBrick", number });
+    for (const { number } of bricksToRebalance(state)) {
+      this.#decideIfValid({ type: "beginRebalance", number });
     }
-    for (const { number } of grownBricks(state)) {
-      this.#decideIfValid({ type: "brickGrown", number });
+    for (const { number } of rebalancedBricks(state)) {
+      this.#decideIfValid({ type: "endRebalance", number });
     }
     for (const number of drainedBricks(this.#tracker, state, this.#nowMs())) {
       this.#decideIfValid({ type: "dataMoved", number });

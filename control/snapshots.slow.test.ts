@@ -113,7 +113,7 @@ test("a pending snapshot of a crashed brick is removed, so that another can be t
   const begin = { type: "beginSnapshot", name: "monday", uuids, by } as const;
   await cluster.submit({ ...begin, id: uuid(1) });
   cluster.crash(by.brick);
-  const isFree = () => Object.keys(cluster.state().cuts).length === 0;
+  const isFree = () => Object.keys(cluster.state().pendingSnapshots).length === 0;
   await cluster.world.runUntil(isFree, 6 * second);
   const leader = { brick: cluster.oracle.leader, boot: 1 };
   await cluster.submit({ ...begin, id: uuid(2), by: leader });

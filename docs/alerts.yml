@@ -95,11 +95,11 @@ groups:
           summary: "cluster {{ $labels.cluster }}: {{ $value }} map shards have no primary, so hosts' I/O is stalled"
           action: "check that a majority of bricks are running and can reach each other"
       - alert: EndiskReducedRedundancy
-        expr: max by (cluster) (endisk_shards_short) > 0 or sum by (cluster) (endisk_repair_short_extents) > 0
+        expr: max by (cluster) (endisk_shards_degraded) > 0 or sum by (cluster) (endisk_repair_short_extents) > 0
         for: 15m
         labels:
           severity: warning
-          problem: shards_short
+          problem: shards_degraded
         annotations:
           summary: "cluster {{ $labels.cluster }}: map shards or data have been under-replicated for 15 minutes"
           action: "start the bricks that are down, or add one"

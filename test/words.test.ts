@@ -38,8 +38,6 @@ const exceptions = {
 const exceptionsByPage: Readonly<Record<string, RegExp>> = {
   // The format reference may quote on-disk names, which keep the old terms, in code spans.
   "docs/formats.md": /```.*?```|`[^`]+`/g,
-  // The changelog may use the old terms in its table of renames.
-  "CHANGELOG.md": /\| before \| now \|(?: \|[^|]*\|[^|]*\|)+/g,
 };
 
 /** Lists each use of an obsolete term, also inside snake_case and camelCase names. */

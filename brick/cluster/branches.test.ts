@@ -30,7 +30,7 @@ function stateOf(volumes: Volumes, snapshots: readonly Point[] = [], deleted: Vo
     volumes: { ...recordsOf(volumes), ...(snapshots.length > 0 && { past }) },
     deleted: recordsOf(deleted),
     snapshots: snapshots.map(snapshotOf),
-    cuts: {},
+    pendingSnapshots: {},
     journals: {},
     branchNext: 10,
   } as unknown as ClusterState;
@@ -69,7 +69,7 @@ test("data is kept for a pending snapshot and for every recovery point of a jour
     volumes: { a: volume },
     deleted: {},
     snapshots: [],
-    cuts: { id: { volumes: { a: { branch: 3, generation: 9, origins } } } },
+    pendingSnapshots: { id: { volumes: { a: { branch: 3, generation: 9, origins } } } },
     journals: { a: { lines: [{ branch: 2, origins, sizeBytes: 1, recoveryPoints }] } },
     branchNext: 10,
   } as unknown as ClusterState;

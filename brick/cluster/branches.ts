@@ -231,7 +231,7 @@ export class Branches {
     if (last === state) return;
     this.#state = state;
     this.#found = null;
-    const { volumes, deleted, destroyed, cuts, journals } = state;
+    const { volumes, deleted, destroyed, pendingSnapshots, journals } = state;
     if (last?.volumes !== volumes || last.deleted !== deleted || last.destroyed !== destroyed) {
       this.#written = new Map(keptVolumes(state).flatMap(writtenBranches));
     }
@@ -240,7 +240,7 @@ export class Branches {
       readersFrom(deleted, () => Object.values(deleted).map(asReader)),
       destroyed ? readersFrom(destroyed, () => Object.values(destroyed).map(asReader)) : none,
       snapshotsFrom(state, last?.snapshots ?? []),
-      readersFrom(cuts, () => snapshotReaders(state, Object.values(cuts))),
+      readersFrom(pendingSnapshots, () => snapshotReaders(state, Object.values(pendingSnapshots))),
       readersFrom(journals, () => journalReaders(state)),
     ];
   }

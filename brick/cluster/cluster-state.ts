@@ -21,7 +21,7 @@ import type {
 import type { IoLimits } from "./records/io-limits.ts";
 import type { KeepRule } from "./records/keep-rule.ts";
 import type { Labels } from "./records/labels.ts";
-import type { AuditRecord } from "./records/loss-records.ts";
+import type { LossChecksRecord } from "./records/loss-records.ts";
 import type { MachineRecord } from "./records/machine-record.ts";
 import type { MirrorRecord } from "./records/mirrors.ts";
 import type { Owned, ProjectRecord } from "./records/projects.ts";
@@ -66,7 +66,7 @@ export interface ClusterState {
   /** Oldest first. An array, as thousands copy faster in one. */
   readonly snapshots: readonly SnapshotRecord[];
   /** Pending snapshots, by id. They cannot be read yet, and may still fail. */
-  readonly cuts: { readonly [id: string]: PendingSnapshot };
+  readonly pendingSnapshots: { readonly [id: string]: PendingSnapshot };
   /** Snapshot schedules, which the leader runs. A volume has at most one. */
   readonly schedules: readonly ScheduleRecord[];
   /** The journals of recovery points for point-in-time recovery, by volume uuid. */
@@ -87,8 +87,8 @@ export interface ClusterState {
   /** One-time tokens for pairing, by the id that the pairing will have. */
   readonly siteTokens: { readonly [id: string]: SiteTokenRecord };
   readonly attachTokens: { readonly [id: string]: AttachTokenRecord };
-  /** The results of audits for lost data. Absent if no loss was ever suspected. */
-  readonly audit?: AuditRecord;
+  /** The results of checks for lost data. Absent if no loss was ever suspected. */
+  readonly lossChecks?: LossChecksRecord;
   /** iSCSI sessions whose volume was deleted or renamed while they used it, oldest first. */
   readonly orphans: readonly OrphanedSession[];
   readonly branchNext: number;
@@ -175,7 +175,7 @@ export interface BrickRecord {
   /** A witness only votes: it is a spare that is never used, and has no portal. */
   readonly witness?: true;
   /** The brick has far more free space than the others, and rebalancing fills it. */
-  readonly growing: boolean;
+  readonly rebalancing: boolean;
   /**
    * The brick is draining or lost, and some of its data has not been copied elsewhere yet. A lost
    * brick may be removed before that is done.
@@ -196,7 +196,7 @@ export interface BrickRecord {
    */
   readonly isPowerInDoubt: boolean;
   /** Set if the brick started from an old copy of its folder. It may lack chunks until refilled. */
-  readonly setBack?: { readonly boot: number; readonly isRefilled: boolean };
+  readonly rolledBack?: { readonly boot: number; readonly isRefilled: boolean };
 }
 
 /**
@@ -428,7 +428,7 @@ export interface JournalLine {
 export interface DeletedVolume extends VolumeRecord {
   /** When the volume was deleted, and when the leader will destroy it. Both in cluster time. */
   readonly deletedMs: number;
-  readonly endsMs: number;
+  readonly expiresMs: number;
   /** The volume's attachment when it was deleted, or null if it had none. */
   readonly attachment: AttachmentRecord | null;
   /** Set if its snapshots stay when it is destroyed. */
@@ -441,7 +441,7 @@ export interface PendingKey {
   readonly uuid: string;
   readonly check: string;
   /** The cluster time at which the key is destroyed if its volume has not been created by then. */
-  readonly endsMs: number;
+  readonly expiresMs: number;
 }
 
 /** The right of one brick, under one boot number, to serve a volume. */

@@ -8,23 +8,23 @@ import {
   type VolumeRecord,
 } from "./cluster-state.ts";
 import { mayHoldChunks } from "./placement/placement.ts";
-import type { AuditRecord, ShardLoss } from "./records/loss-records.ts";
+import type { LossChecksRecord, ShardLoss } from "./records/loss-records.ts";
 
 /** Queries of the cluster state about lost data. */
 
-export function auditOf({ audit }: ClusterState): AuditRecord {
-  return audit ?? { round: 0, shards: {} };
+export function lossChecksOf({ lossChecks }: ClusterState): LossChecksRecord {
+  return lossChecks ?? { round: 0, shards: {} };
 }
 
-/** Whether the shard has not yet been audited in the current round. */
-export function isAuditDue(state: ClusterState, shard: number): boolean {
-  const { round, shards } = auditOf(state);
+/** Whether the shard has not yet been checked in the current round. */
+export function isLossCheckDue(state: ClusterState, shard: number): boolean {
+  const { round, shards } = lossChecksOf(state);
   return (shards[shard]?.round ?? 0) < round;
 }
 
-/** The losses that audits have found, one for each affected shard. */
+/** The losses that loss checks have found, one for each affected shard. */
 export function shardLosses(state: ClusterState): ShardLoss[] {
-  return Object.values(auditOf(state).shards).flatMap(({ loss }) => loss ?? []);
+  return Object.values(lossChecksOf(state).shards).flatMap(({ loss }) => loss ?? []);
 }
 
 /** Whether every brick that may hold records of the shard is gone for good. */
@@ -35,7 +35,7 @@ export function isShardLost(state: ClusterState, shard: ShardRecord): boolean {
 
 /** Whether the brick started from an older copy of its folder and is still refetching chunks. */
 export function isRefilling(brick: BrickRecord | undefined): boolean {
-  return brick?.setBack?.isRefilled === false;
+  return brick?.rolledBack?.isRefilled === false;
 }
 
 /** The numbers of the shards whose bricks are all gone for good. */
@@ -59,7 +59,7 @@ export function volumesIn(state: ClusterState, shards: readonly number[]): Volum
 /**
  * A lower bound on how many copies the volume's data has. It is unknown which volumes had data on a
  * lost brick, so each such brick counts as a lost copy of every volume until it is rebuilt. The
- * result is at least 1 if an audit has found all of the volume's data.
+ * result is at least 1 if a loss check has found all of the volume's data.
  */
 export function copiesLeft(state: ClusterState, volume: VolumeRecord): number {
   const isLost = (brick: BrickRecord) => brick.moving && !mayHoldChunks(brick);
@@ -67,9 +67,9 @@ export function copiesLeft(state: ClusterState, volume: VolumeRecord): number {
   const left = (volume.copiesMade ?? volume.copies) - lostCount;
   if (left > 0) return left;
   const isFound = (shard: number) => {
-    const loss = auditOf(state).shards[shard]?.loss;
+    const loss = lossChecksOf(state).shards[shard]?.loss;
     const isHit = loss?.isPartial || loss?.branches.some(({ branch }) => branch === volume.branch);
-    return !isHit && !isAuditDue(state, shard) && !isShardLost(state, state.shards[shard]!);
+    return !isHit && !isLossCheckDue(state, shard) && !isShardLost(state, state.shards[shard]!);
   };
   return volume.shards.every(isFound) ? 1 : 0;
 }

@@ -11,5 +11,5 @@ export interface OrphanedSession {
   /** The LUN that the volume had for this initiator at the cluster's common target. */
   readonly lun: number | null;
   /** The cluster time when this record expires. */
-  readonly endsMs: number;
+  readonly expiresMs: number;
 }

@@ -13,7 +13,7 @@ export interface Lineage {
   /** The recent process starts, oldest first: a random id of 16 hex digits, and `progress` then. */
   readonly starts: readonly { readonly id: string; readonly progress: number }[];
   /** The boot number at which a rollback was last detected; 0 if never. */
-  readonly setBackBoot: number;
+  readonly rolledBackBoot: number;
   /** A Raft term above any in which the rolled-back store may have voted; 0 if no rollback. */
   readonly termFloor: number;
 }
@@ -25,7 +25,7 @@ export interface Mark {
 }
 
 export const lineageStartsMax = 24;
-export const noLineage: Lineage = { progress: 0, starts: [], setBackBoot: 0, termFloor: 0 };
+export const noLineage: Lineage = { progress: 0, starts: [], rolledBackBoot: 0, termFloor: 0 };
 
 /**
  * The brick that detects a rollback may itself have stale numbers. These gaps move the store past
@@ -54,7 +54,7 @@ export function afterRevert(highest: { boot: number; progress: number; term: num
   return {
     progress: highest.progress + progressGap,
     starts: [],
-    setBackBoot: highest.boot,
+    rolledBackBoot: highest.boot,
     termFloor: highest.term + termGap,
   };
 }

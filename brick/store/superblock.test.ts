@@ -18,7 +18,7 @@ const superblock = {
   lineage: {
     progress: 9,
     termFloor: 0x03e9,
-    setBackBoot: 2,
+    rolledBackBoot: 2,
     starts: [{ id: "a1a2a3a4a5a6a7a8", progress: 7 }],
   },
 };

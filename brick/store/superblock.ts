@@ -66,10 +66,10 @@ export function encodeSuperblock(superblock: Superblock, writeCount: number): Bu
   at += Buffer.from(superblock.uuid, "hex").copy(out, at);
   assert(at === 56, "cluster id and uuid are 32 hex digits each");
   at = writeUint64(out, superblock.recycled, at);
-  const { progress, termFloor, setBackBoot, starts } = superblock.lineage;
+  const { progress, termFloor, rolledBackBoot, starts } = superblock.lineage;
   at = writeUint64(out, progress, at);
   at = writeUint64(out, termFloor, at);
-  at = out.writeUInt32BE(setBackBoot, at);
+  at = out.writeUInt32BE(rolledBackBoot, at);
   at = out.writeUInt32BE(starts.length, at);
   for (const start of starts)
     at = writeUint64(out, start.progress, at + out.write(start.id, at, "hex"));
@@ -96,7 +96,7 @@ export function decodeSuperblock(
     lineage: {
       progress: readUint64(bytes, 64),
       termFloor: readUint64(bytes, 72),
-      setBackBoot: bytes.readUInt32BE(80),
+      rolledBackBoot: bytes.readUInt32BE(80),
       starts: Array.from(
         { length: Math.min(bytes.readUInt32BE(84), lineageStartsMax) },
         (_, index) => {

@@ -35,7 +35,7 @@ test("a brick that is down is one problem, with its consequences as effects", ()
     members: [1, 3],
     shortSinceMs,
   });
-  assert.deepEqual(codes(facts), [["brick_down", "quorum_thin", "shards_short"]]);
+  assert.deepEqual(codes(facts), [["brick_down", "quorum_thin", "shards_degraded"]]);
   assert.match(
     healthText(problemsOf(facts), wallMs),
     /^health {2}1 problem\n\n {2}warning: brick 3 is down, .*\n {4}so: {2}1 of 3 voters is down .*\n {4}so: {2}1 of 4 map shards is short of replicas.*\n {4}END: .*\n {4}you: start it again/,
@@ -88,7 +88,7 @@ test("a full cluster, or a damaged disk, is one problem with several effects", (
     damagedRanges: 1,
   });
   assert.deepEqual(codes(withShards(damaged, { damaged: [2] })), [
-    ["chunks_damaged", "log_damaged", "replicas_damaged", "shards_short"],
+    ["chunks_damaged", "log_damaged", "replicas_damaged", "shards_degraded"],
   ]);
 });
 
@@ -107,7 +107,7 @@ test("a blocked drain reports the volume that blocks it, even a deleted volume",
   assert.deepEqual(others, []);
   assert.match(problem!.what, /volume disk0 keeps 3 copies, but only bricks 1, 2 can hold them$/);
   assert.equal(problem!.advice, "add 1 brick");
-  const record: DeletedVolume = { ...disk0, deletedMs: 1, endsMs: 2, attachment: null };
+  const record: DeletedVolume = { ...disk0, deletedMs: 1, expiresMs: 2, attachment: null };
   const deleted = withState(draining, { volumes: {}, deleted: { [disk0.uuid]: record } });
   const [because] = problemsOf(deleted);
   assert.match(because!.what, /deleted volume disk0 keeps 3 copies while it can be restored/);
@@ -117,7 +117,7 @@ test("a blocked drain reports the volume that blocks it, even a deleted volume",
 test("the problem of a full cluster reports the space held by deleted volumes", () => {
   const { state } = healthyInput();
   const disk0 = state.volumes.disk0!;
-  const record: DeletedVolume = { ...disk0, deletedMs: 1, endsMs: 2, attachment: null };
+  const record: DeletedVolume = { ...disk0, deletedMs: 1, expiresMs: 2, attachment: null };
   const full = [1, 2, 3].reduce(
     (facts, number) => withStats(facts, number, { usedBytes: 85, freeBytes: 15 }),
     withState(healthyInput(), { volumes: {}, deleted: { [disk0.uuid]: record } }),
@@ -137,7 +137,7 @@ test("the advice for an unrecoverable shard lists 8 volumes and counts the rest"
   assert.match(problem!.advice, /restore disk0, .*, disk7 and 3 more from backups/);
 });
 
-const olderCopy = { setBack: { boot: 1, isRefilled: false } };
+const olderCopy = { rolledBack: { boot: 1, isRefilled: false } };
 
 test("chunks refetched by a brick started from an older disk copy are not disk damage", () => {
   const older = withBrick(healthyInput(), 2, olderCopy);

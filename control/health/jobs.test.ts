@@ -75,7 +75,7 @@ function withNewBrick(): HealthInput {
     (facts, number) => withBrick(facts, number, { capacityBytes: GiB, usedBytes: GiB / 2 }),
     healthyInput(),
   );
-  const facts = { capacityBytes: GiB, usedBytes: 100 * MiB, growing: true };
+  const facts = { capacityBytes: GiB, usedBytes: 100 * MiB, rebalancing: true };
   return withBrick(bricks, 3, facts);
 }
 

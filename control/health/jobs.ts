@@ -211,7 +211,7 @@ function sumOf(stats: HealthInput["stats"], pick: (report: BrickStats) => number
 }
 
 function isRebalancing(brick: BrickRecord): boolean {
-  return brick.growing && isReachable(brick);
+  return brick.rebalancing && isReachable(brick);
 }
 
 function rebalanceJob(facts: HealthInput, brick: BrickRecord): Job {

@@ -41,7 +41,7 @@ export const problemTable = {
   command_skipped: ["warning", "No brick could apply a command, so all of them skipped it."],
   shards_unavailable: ["critical", "Some map shards have no complete replica that is up."],
   shards_unled: ["warning", "Some map shards have no primary; the failover takes seconds."],
-  shards_short: ["warning", "Some map shards are under-replicated."],
+  shards_degraded: ["warning", "Some map shards are under-replicated."],
   replicas_damaged: ["warning", "Some replicas of map shards are damaged."],
   too_few_bricks: ["warning", "Volumes want more copies or fragments than there are bricks."],
   copies_missing: ["warning", "Some data lack copies, because bricks were down."],

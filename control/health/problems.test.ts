@@ -77,7 +77,7 @@ const backedUpAgo = (well: HealthInput, agoMs: number): HealthInput => {
 };
 const stuckRun = (well: HealthInput, fault: string, brick = 0): HealthInput => {
   const times = { takenMs: wallMs - 2 * hourMs, lockedUntilMs: 0 };
-  const snapshot = { id: uuid(64), name: "archive-1", scheduled: false, ...times, volumes: {} };
+  const snapshot = { id: uuid(64), name: "backup-1", scheduled: false, ...times, volumes: {} };
   const run = { id: uuid(63), repository: offsite.id, snapshot: uuid(64), uuids: [uuid(50)] };
   const since = { begunMs: wallMs - 2 * hourMs, faultSinceMs: fault === "" ? 0 : wallMs - hourMs };
   return withState(well, {
@@ -326,8 +326,8 @@ const cases: readonly Case[] = [
     code: "older_copy",
     broken: (well) =>
       noted(
-        withBrick(well, 2, { setBack: { boot: 1, isRefilled: false } }),
-        "brick_set_back",
+        withBrick(well, 2, { rolledBack: { boot: 1, isRefilled: false } }),
+        "brick_rolled_back",
         "brick 2",
         5,
       ),
@@ -419,7 +419,7 @@ const cases: readonly Case[] = [
     advice: /^wait; if it persists/,
   },
   {
-    code: "shards_short",
+    code: "shards_degraded",
     broken: (well) =>
       withShards(well, { members: [1], candidates: [3], shortSinceMs: clusterMs - 20_000 }),
     agoMs: 20_000,
@@ -428,7 +428,7 @@ const cases: readonly Case[] = [
     advice: /^keep all bricks running/,
   },
   {
-    code: "shards_short",
+    code: "shards_degraded",
     broken: (well) =>
       withShards(well, { members: [1], candidates: [3], transfer: true, shortSinceMs: 1 }),
     what: /short of replicas/,

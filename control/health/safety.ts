@@ -5,7 +5,7 @@ import {
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import { isSteady } from "../../brick/cluster/epochs.ts";
-import { isAuditDue, isGone, isRefilling, shardLosses } from "../../brick/cluster/losses.ts";
+import { isGone, isLossCheckDue, isRefilling, shardLosses } from "../../brick/cluster/losses.ts";
 import { areTogether } from "../../brick/cluster/placement/failure-domain.ts";
 import { mayHoldChunks } from "../../brick/cluster/placement/placement.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
@@ -106,13 +106,13 @@ export function removalRisk(
   number: number,
 ): { why: string; isFinal: boolean } | null {
   const { state, stats } = facts;
-  const isAuditing = state.shards.some((_, shard) => isAuditDue(state, shard));
+  const isCheckingLosses = state.shards.some((_, shard) => isLossCheckDue(state, shard));
   if (isGone(state, number)) {
     // The brick is already declared lost, but if it came back its chunks could still be read.
     if (shardLosses(state).some(({ chunks }) => chunks > 0)) {
       return { why: "some data has no copy on any other brick", isFinal: true };
     }
-    return isAuditing ? uncounted : null;
+    return isCheckingLosses ? uncounted : null;
   }
   if (hasDataOnlyOn(facts, [number])) {
     return { why: "it has the only copy of some data", isFinal: true };

@@ -50,8 +50,8 @@ const keepalive = z.object({
   pressure: spacePressure.optional(),
   /** True if the brick's log had a torn tail, which was truncated at startup. */
   cut: z.boolean(),
-  /** Present if the brick ever ran from an older copy of its disk; see `Lineage.setBackBoot`. */
-  setBackBoot: counter.optional(),
+  /** Present if the brick ever ran from an older copy of its disk; see `Lineage.rolledBackBoot`. */
+  rolledBackBoot: counter.optional(),
   /** The brick was declared lost, and has since discarded its map replicas. */
   discarded: z.boolean(),
   shards: z.array(shardStatus).max(shardsMax),

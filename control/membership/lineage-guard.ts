@@ -154,7 +154,7 @@ export class LineageGuard implements Network {
     const known = brickOf(state, brick);
     if (known === undefined || known.boot < boot) return;
     if (known.boot === boot && known.incarnation === lineage.starts.at(-1)?.id) return;
-    this.#setBack(`the cluster has seen another boot ${known.boot}`, { boot: known.boot });
+    this.#noteRolledBack(`the cluster has seen another boot ${known.boot}`, { boot: known.boot });
   }
 
   async close(): Promise<void> {
@@ -291,7 +291,7 @@ export class LineageGuard implements Network {
     const verdict = judge({ lineage, address, beat: this.#beat }, report);
     if (verdict === "elsewhere") this.#noteElsewhere(from, report);
     else if (verdict === "older") {
-      this.#setBack(`brick ${from} has seen a later state of it`, report.seen!);
+      this.#noteRolledBack(`brick ${from} has seen a later state of it`, report.seen!);
     } else if (verdict === "sound" && !this.#peer(from).isChecked) {
       this.#peer(from).isChecked = true;
       this.#connect();
@@ -332,7 +332,7 @@ export class LineageGuard implements Network {
   }
 
   /** Records on disk that this brick runs from an older copy of its data, and restarts it. */
-  #setBack(evidence: string, seen: Pick<Sighting, "boot"> & Partial<Sighting>): void {
+  #noteRolledBack(evidence: string, seen: Pick<Sighting, "boot"> & Partial<Sighting>): void {
     if (this.#ending !== null) return;
     const { platform, control, restart } = this.#deps;
     const store = this.#store!;

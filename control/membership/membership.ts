@@ -264,7 +264,7 @@ export function arrivalCommand(
     return { type: "brickUp", number, boot: brick.boot };
   }
   const { uuid, boot, incarnation, peerAddress, portalAddress, apiAddress } = keepalive;
-  const { domain, machine, capacityBytes, cut, discarded, setBackBoot } = keepalive;
+  const { domain, machine, capacityBytes, cut, discarded, rolledBackBoot } = keepalive;
   return {
     type: "announceBrick",
     number,
@@ -279,7 +279,7 @@ export function arrivalCommand(
     capacityBytes,
     cut,
     discarded,
-    ...(setBackBoot !== undefined && { setBackBoot }),
+    ...(rolledBackBoot !== undefined && { rolledBackBoot }),
     hasSurvivor: hasSurvivor(tracker, state),
   };
 }
@@ -316,10 +316,11 @@ export function shouldCommitTime(state: ClusterState, clusterNowMs: number): boo
   const { clusterTimeMs, deleted, orphans, pendingKeys } = state;
   const sinceMs = clusterNowMs - clusterTimeMs;
   const tables = [deleted, orphans, pendingKeys, state.attachTokens];
-  const ending = tables.flatMap((table) => Object.values<{ endsMs: number }>(table));
+  const ending = tables.flatMap((table) => Object.values<{ expiresMs: number }>(table));
   if (sinceMs >= slowTimeStepMs && (ending.length > 0 || countsTime(state))) return true;
   // Commit at once when a deadline has passed, because only committed time expires records.
-  if (ending.some(({ endsMs }) => clusterTimeMs < endsMs && endsMs <= clusterNowMs)) return true;
+  if (ending.some(({ expiresMs }) => clusterTimeMs < expiresMs && expiresMs <= clusterNowMs))
+    return true;
   if (sinceMs < timeStepMs) return false;
   return (
     Object.keys(state.joinTokens).length > 0 ||

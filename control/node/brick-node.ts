@@ -293,8 +293,8 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   const network = options.siteNetwork;
   const sites = new Sites({ ...deps, clock: platform.clock, network, control, secrets, random });
   sites.onState(state());
-  const audit = new LossCheck(deps);
-  const suspect = (key: Buffer) => audit.suspect(key);
+  const lossCheck = new LossCheck(deps);
+  const suspect = (key: Buffer) => lossCheck.suspect(key);
   const { chunkCacheBytes, readAheadBytes, mapCacheGrainsMax, mapCacheCellsMax } = memory.parts;
   const caches = { chunkCacheBytes, readAheadBytes, mapCacheGrainsMax, mapCacheCellsMax };
   let backups: Backups | null = null;
@@ -330,7 +330,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   });
   const repair = new Repair({
     ...deps,
-    isWrittenOff: (replica, key) => audit.isWrittenOff(replica, key),
+    isWrittenOff: (replica, key) => lossCheck.isWrittenOff(replica, key),
     copyBytesPerSecondMax: options.copyBytesPerSecondMax,
   });
   const pins = new PinnedCopies({ ...deps, mover: repair.mover });
@@ -375,7 +375,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     splitter,
     defrag,
     coder,
-    audit,
+    lossCheck,
     repair,
     backups,
     jobs,

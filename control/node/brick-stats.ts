@@ -204,7 +204,7 @@ interface StatsSources {
   readonly map: MapService;
   readonly repair: Repair;
   readonly heal: Pick<Heal, "counters" | "queuedCount">;
-  readonly audit: { readonly isSuspicious: boolean };
+  readonly lossCheck: { readonly isSuspicious: boolean };
   readonly volumes: { stalledVolumes(nowMs: number): string[] };
   readonly pins: PinnedCopies;
   readonly coder: Pick<Coder, "progress">;
@@ -256,7 +256,7 @@ export function brickStats(node: StatsSources): BrickStats {
     damagedRanges: node.store.counters.damagedRanges,
     healedChunks: node.heal.counters.healedChunks,
     healingChunks: node.heal.queuedCount,
-    chunksInDoubt: node.heal.queuedCount > 0 || node.audit.isSuspicious,
+    chunksInDoubt: node.heal.queuedCount > 0 || node.lossCheck.isSuspicious,
     thinHolders: repair.thinHolders.map((holders) => [...holders]),
     awaitsElection:
       node.control.term() > 0 && node.control.term() === node.store.superblock.lineage.termFloor,

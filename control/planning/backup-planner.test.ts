@@ -70,7 +70,7 @@ test("a backup run gets one snapshot, named after its repository", () => {
   const run = cluster.beginRun([red, green]);
   const wanted = () => backupSnapshotsDue(cluster.state, firstWallMs);
   const { snapshot: id } = cluster.state.backupRuns[run]!;
-  const name = "archive-offsite-2026-12-24T12:00:00Z";
+  const name = "backup-offsite-2026-12-24T12:00:00Z";
   assert.deepEqual(wanted(), [{ run, id, name, uuids: [red, green] }]);
   cluster.ok(deletion(green, day));
   assert.deepEqual(wanted()[0]!.uuids, [red]);

@@ -57,7 +57,7 @@ export interface SnapshotToTake {
 export function backupSnapshotsDue(state: ClusterState, wallMs: number): SnapshotToTake[] {
   return Object.values(state.backupRuns).flatMap(({ id, repository, snapshot, uuids }) => {
     const isThere =
-      snapshotById(state, snapshot) !== undefined || state.cuts[snapshot] !== undefined;
+      snapshotById(state, snapshot) !== undefined || state.pendingSnapshots[snapshot] !== undefined;
     if (isThere) return [];
     const prefix = `${backupPrefix}${repositoryById(state, repository)!.name}-`;
     const inUse = uuids.filter((uuid) => volumeByUuid(state, uuid) !== undefined);

@@ -25,7 +25,7 @@ interface ScheduledSnapshot {
 /** The snapshots due now: one per shortest retention period. One covers all missed periods. */
 export function snapshotsDue(state: ClusterState, wallMs: number): ScheduledSnapshot[] {
   const busy = new Set(
-    Object.values(state.cuts).flatMap(({ kind, volumes }) =>
+    Object.values(state.pendingSnapshots).flatMap(({ kind, volumes }) =>
       kind === "scheduled" ? Object.keys(volumes) : [],
     ),
   );

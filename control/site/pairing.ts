@@ -112,10 +112,10 @@ async function dialWithToken(
   try {
     return (await dialAny(deps, token.addresses, pairing)).connection;
   } catch (error) {
-    if (deps.clock.wallMs() < token.endsMs) {
+    if (deps.clock.wallMs() < token.expiresMs) {
       return { code: "not_now", message: `cannot pair: ${(error as Error).message}` };
     }
-    const message = `the token expired at ${new Date(token.endsMs).toISOString()}; make a new one with \`endisk site token\``;
+    const message = `the token expired at ${new Date(token.expiresMs).toISOString()}; make a new one with \`endisk site token\``;
     return { code: "token_refused", message };
   }
 }

@@ -15,7 +15,7 @@ const fields = z.object({
   clusterId: id128,
   addresses: siteAddresses,
   /** When it expires, in ms since 1970. It is for messages: the token's cluster decides. */
-  endsMs: counter.max(8e15),
+  expiresMs: counter.max(8e15),
 });
 export type SiteToken = z.infer<typeof fields>;
 const codec = jsonCodec(fields);

@@ -189,7 +189,7 @@ export class Sites {
     // The state drops an expired token only with its next command.
     const clusterNowMs = state.clusterTimeMs + clock.wallMs() - state.wallTimeMs;
     const hasExpired = (id: string) =>
-      id in state.siteTokens && state.siteTokens[id]!.endsMs <= clusterNowMs;
+      id in state.siteTokens && state.siteTokens[id]!.expiresMs <= clusterNowMs;
     return this.#pairings.all.filter(({ id }) => !hasExpired(id));
   }
 

@@ -82,7 +82,7 @@ export const emptyClusterState: ClusterState = {
   volumes: {},
   deleted: {},
   snapshots: [],
-  cuts: {},
+  pendingSnapshots: {},
   schedules: [],
   journals: {},
   repositories: {},
@@ -283,7 +283,7 @@ function addJoinToken(state: ClusterState, command: CommandOf<"addJoinToken">): 
     const message = `cannot add join token ${id}: there are ${joinTokensMax} already; wait until some have expired`;
     return refuse(state, "limit", message);
   }
-  const endsMs = state.clusterTimeMs + lifeMs;
-  const token = { hash, endsMs, ...(uses && { uses }), ...(maker && { maker }) };
+  const expiresMs = state.clusterTimeMs + lifeMs;
+  const token = { hash, expiresMs, ...(uses && { uses }), ...(maker && { maker }) };
   return done({ ...state, joinTokens: { ...state.joinTokens, [id]: token } });
 }

@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { commandTable } from "./cluster-machine.ts";
 import { brickNumber, type CommandIn, counter, type InScope } from "./command-row.ts";
-import { fromStoredJson, toStoredJson } from "./stored-names.ts";
 import { projectName } from "./values.ts";
 import { wrongValuesText } from "./wrong-values.ts";
 
@@ -67,7 +66,7 @@ type EnvelopeDecode =
   | { ok: false; fault: { code: "malformed"; message: string; wallMs: number; values?: string } };
 
 export function encodeEnvelope(value: Envelope): Buffer {
-  return Buffer.from(toStoredJson({ version: envelopeVersion, ...value }));
+  return Buffer.from(JSON.stringify({ version: envelopeVersion, ...value }));
 }
 
 export function decodeEnvelope(bytes: Buffer): EnvelopeDecode {
@@ -76,7 +75,7 @@ export function decodeEnvelope(bytes: Buffer): EnvelopeDecode {
   }
   let json: unknown;
   try {
-    json = fromStoredJson(bytes.toString("utf8"));
+    json = JSON.parse(bytes.toString("utf8"));
   } catch (error) {
     return malformed(`a command that is no JSON: ${String(error)}`);
   }

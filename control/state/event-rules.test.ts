@@ -249,7 +249,7 @@ test("corrupt chunks and the progress of repair are logged", () => {
 test("a lost brick logs one event per kind, not one per affected map shard", () => {
   const cluster = wholeCluster();
   assert.deepEqual(said(cluster, down(1, cluster)).slice(1), [
-    "shards_short/warning: 4 map shards with fewer complete replicas up than wanted",
+    "shards_degraded/warning: 4 map shards with fewer complete replicas up than wanted",
   ]);
   const step = { expect: 3, primary: 2, members: [2], candidates: [3] };
   assert.deepEqual(said(cluster, viewOf(0, step)), [
@@ -257,10 +257,10 @@ test("a lost brick logs one event per kind, not one per affected map shard", () 
   ]);
   const complete = { expect: 4, primary: 2, members: [2, 3], completed: [3] };
   assert.deepEqual(said(cluster, viewOf(0, complete)), [
-    "shards_whole/info: 1 map shard with enough complete replicas again",
+    "shards_healthy/info: 1 map shard with enough complete replicas again",
   ]);
   assert.deepEqual(said(cluster, down(2, cluster)).slice(1), [
-    "shards_short/warning: 1 map shard with fewer complete replicas up than wanted",
+    "shards_degraded/warning: 1 map shard with fewer complete replicas up than wanted",
     "shards_unavailable/critical: 3 map shards unavailable, because bricks 1, 2 are down",
   ]);
   assert.deepEqual(said(cluster, announcement(1, 2)).slice(1), [

@@ -151,7 +151,7 @@ function deletionEvents(before: ClusterState, after: ClusterState, command: Comm
     const fate =
       record === undefined
         ? " and destroyed"
-        : `; it can be restored for ${durationText(record.endsMs - record.deletedMs)}`;
+        : `; it can be restored for ${durationText(record.expiresMs - record.deletedMs)}`;
     const count = snapshotsOf(after, volume.uuid).length;
     const kept = keptText(after, volume.uuid);
     const what = count === 0 || kept ? "" : ` with ${counted(count, "snapshot")}`;

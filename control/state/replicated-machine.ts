@@ -6,7 +6,6 @@ import type { CommandFault, CommandResult } from "./command-result.ts";
 import type { CommandId, Envelope } from "./commands.ts";
 import { eventsOf, leaderEvent } from "./event-rules.ts";
 import { type EventDraft, type EventLog, emptyEventLog, withEvents } from "./events.ts";
-import { fromStoredJson, toStoredJson } from "./stored-names.ts";
 
 /** What Raft replicates: the cluster state, and recent results, which make retries idempotent. */
 export interface ReplicatedMachine {
@@ -128,14 +127,8 @@ function refused(code: CommandFault["code"], message: string): { result: Command
   return { result: { ok: false, fault: { code, message } } };
 }
 
-/** Older snapshots lack these tables, so an empty one is stored as an absent one. */
-const laterTables = { sites: {}, mirrors: {}, siteTokens: {}, attachTokens: {}, projects: {} };
-
 export function encodeSnapshot(machine: ReplicatedMachine): Buffer {
-  const stored = Object.entries(machine.cluster).filter(
-    ([name, value]) => !(name in laterTables) || Object.keys(value).length > 0,
-  );
-  const body = toStoredJson({ ...machine, cluster: Object.fromEntries(stored) });
+  const body = JSON.stringify(machine);
   const checksum = crc32(body);
   return Buffer.from(
     JSON.stringify({ format: "endisk-cluster", version: snapshotVersion, checksum, body }),
@@ -155,8 +148,7 @@ export function decodeSnapshot(bytes: Buffer): SnapshotDecode {
     if (typeof outer.body !== "string" || crc32(outer.body) !== outer.checksum) {
       return { ok: false, message: "the cluster snapshot's checksum is wrong" };
     }
-    const machine = fromStoredJson(outer.body) as ReplicatedMachine;
-    return { ok: true, machine: { ...machine, cluster: { ...laterTables, ...machine.cluster } } };
+    return { ok: true, machine: JSON.parse(outer.body) as ReplicatedMachine };
   } catch (error) {
     return { ok: false, message: `the cluster snapshot is no JSON: ${String(error)}` };
   }

@@ -59,6 +59,6 @@ test("a cluster state near its size limit refuses commands that add to it", () =
 
 test("a cluster state near its size limit takes no further labels, but gives them up", () => {
   const label = { type: "labelVolume" as const, name: "disk", remove: ["old"] };
-  assert.equal(spaceRefusal(stateBytesMax + 1, { ...label, set: [["a", "1"]] })?.code, "limit");
-  assert.equal(spaceRefusal(stateBytesMax + 1, { ...label, set: [] }), null);
+  assert.equal(spaceRefusal(stateBytesMax + 1, { ...label, set: { a: "1" } })?.code, "limit");
+  assert.equal(spaceRefusal(stateBytesMax + 1, { ...label, set: {} }), null);
 });

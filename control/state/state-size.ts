@@ -33,7 +33,7 @@ export function spaceRefusal(stateBytes: number, command: Command): CommandFault
 }
 
 function isAdding(command: Command): boolean {
-  if (command.type === "labelVolume" && command.set.length === 0) return false;
+  if (command.type === "labelVolume" && Object.keys(command.set).length === 0) return false;
   if (command.type !== "changeUnit") return commandTable[command.type].isAdding;
   const { change } = command;
   if (change.type !== "reserveOut") return false;

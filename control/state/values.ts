@@ -33,7 +33,7 @@ export const volumeName = z
 /** The prefix that is reserved for the names of scheduled snapshots. */
 export const scheduledPrefix = "auto-";
 /** The name prefix that is reserved for the snapshots that backups take. */
-export const backupPrefix = "archive-";
+export const backupPrefix = "backup-";
 /** The name prefix that is reserved for the snapshots that mirrors take. */
 export const mirrorPrefix = "mirror-";
 /** Begins the name of the snapshot that a primary keeps when it becomes a secondary. */
@@ -147,10 +147,13 @@ export const labelValue = z
     (text) => text.isWellFormed() && new TextEncoder().encode(text).length <= labelValueBytesMax,
     `is not a label's value: at most ${labelValueBytesMax} bytes of UTF-8`,
   );
-export const labelPairs = z
-  .array(z.tuple([labelKey, labelValue]).readonly())
-  .max(labelsMax, `must be at most ${labelsMax} labels`)
-  .readonly();
+export const labelSet = z
+  .record(labelKey, labelValue, {
+    // A wrong key would otherwise be reported as "Invalid key in record".
+    error: (issue) =>
+      issue.code === "invalid_key" ? `the key ${issue.issues[0]?.message}` : undefined,
+  })
+  .refine((all) => Object.keys(all).length <= labelsMax, `must be at most ${labelsMax} labels`);
 
 /** The share of its bricks' capacity that a project may use. */
 export const credit = z

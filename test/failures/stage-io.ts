@@ -134,7 +134,7 @@ export class Stage {
     await this.cluster.waitFor("repair done", hangMsMax, async () => {
       const { bricks, shards } = await this.cluster.callApi("GET /v1/status");
       const voters = bricks.filter((brick) => brick.voter && brick.status === "up").length;
-      if (voters < votersWanted(this.bricks.length) || shards.whole < shards.total) return false;
+      if (voters < votersWanted(this.bricks.length) || shards.healthy < shards.total) return false;
       for (const number of this.bricks) {
         const pending = await this.cluster.metric(number, "endisk_repair_pending_shards");
         if (pending > 0) return false;

@@ -4,10 +4,7 @@ import { test } from "node:test";
 import { decodeEnvelope, encodeEnvelope } from "../../control/state/commands.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../control/state/replicated-machine.ts";
 
-/**
- * An older build, which used other terms, wrote these files: one Raft entry for each kind of
- * command, and a Raft snapshot. Names chosen by users, such as "home", must not be translated.
- */
+/** The golden files hold a Raft entry for each type of command, and a Raft snapshot. */
 
 const linesOf = (name: string) =>
   readFileSync(new URL(`golden/${name}`, import.meta.url), "utf8")
@@ -16,7 +13,7 @@ const linesOf = (name: string) =>
 
 test("every stored command of version 1 is decoded, and is encoded as before", () => {
   const lines = linesOf("commands-1.jsonl");
-  assert.ok(lines.length > 60);
+  assert.ok(lines.length >= 129);
   for (const line of lines) {
     const decoded = decodeEnvelope(Buffer.from(line));
     assert.ok(decoded.ok, line);

@@ -282,7 +282,7 @@ export class RealCluster {
     await this.waitFor("all shards whole", waitMsMax, async () => {
       try {
         const { shards } = await this.callApi("GET /v1/status");
-        return shards.whole === shards.total;
+        return shards.healthy === shards.total;
       } catch {
         return false;
       }

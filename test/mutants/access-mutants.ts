@@ -20,8 +20,8 @@ export const accessMutants: readonly Mutant[] = [
     {
       name: "access: what a token makes outlives it",
       file: "control/api/admin/admin.ts",
-      text: "[wantedEndsMs, token?.endsMs ?? 0]",
-      instead: "[wantedEndsMs]",
+      text: "[wantedExpiresMs, token?.expiresMs ?? 0]",
+      instead: "[wantedExpiresMs]",
       scenario: "what a token makes is listed with its maker, expires with it, and ends with it",
     },
     {

@@ -111,11 +111,12 @@ export const codeUpkeepMutants: readonly Mutant[] = [
       scenario: "a brick rebuilds a damaged fragment without the map",
     },
     {
-      name: "coding: an audit is content with one fragment",
+      name: "coding: a loss check is content with one fragment",
       file: "brick/upkeep/loss/chunk-search.ts",
       text: "(chunk.dataFragments ?? 1)",
       instead: "1",
-      scenario: "marks find a fragment that is gone, and an audit finds a chunk with fewer than k",
+      scenario:
+        "marks find a fragment that is gone, and a loss check finds a chunk with fewer than k",
     },
     {
       name: "coding: a rehint may put two fragments on a brick",

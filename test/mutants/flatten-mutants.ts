@@ -44,7 +44,7 @@ const deciding = inFile("control/state/snapshots/flatten-commands.test.ts", [
   {
     name: "flattening: a pending snapshot keeps the old origins",
     file: "control/state/snapshots/flatten-commands.ts",
-    text: "    cuts: withEach(state.cuts, withParts),\n",
+    text: "    pendingSnapshots: withEach(state.pendingSnapshots, withParts),\n",
     instead: "",
     scenario: everyList,
   },
@@ -58,9 +58,9 @@ const deciding = inFile("control/state/snapshots/flatten-commands.test.ts", [
   {
     name: "flattening: lost data are forgotten",
     file: "control/state/snapshots/flatten-commands.ts",
-    text: "hasLosses ? withAuditDue(after) : after",
+    text: "hasLosses ? withLossCheckDue(after) : after",
     instead: "after",
-    scenario: "lost data are audited again after a flattening",
+    scenario: "lost data are checked again after a flattening",
   },
 ]);
 

@@ -122,7 +122,7 @@ const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
     name: "an older copy's replicas count as complete",
     file: "control/membership/lineage-guard.ts",
     text: "{ boot, damaged: true, lineage }",
-    instead: "{ boot, lineage: { ...lineage, setBackBoot: 0 } }",
+    instead: "{ boot, lineage: { ...lineage, rolledBackBoot: 0 } }",
     scenario: "a reverted brick does not lead its shard while the other replica is down",
   },
   {

@@ -13,7 +13,7 @@ export const snapshotMutants: readonly Mutant[] = [
     {
       name: "a snapshot that is being taken keeps nothing yet",
       file: "brick/cluster/branches.ts",
-      text: "      readersFrom(cuts, () => snapshotReaders(state, Object.values(cuts))),\n",
+      text: "      readersFrom(pendingSnapshots, () => snapshotReaders(state, Object.values(pendingSnapshots))),\n",
       instead: "",
       scenario: "under random commands, snapshots and clones keep their content and nothing leaks",
     },

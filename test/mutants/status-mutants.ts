@@ -52,7 +52,7 @@ export const statusMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/bricks/lost-data.test.ts", [
     {
-      name: "loss: a chunk that cannot be healed begins no audit",
+      name: "loss: a chunk that cannot be healed begins no loss check",
       file: "brick/upkeep/repair/heal.ts",
       text: "this.#deps.suspect(key);",
       instead: "void 0;",
@@ -74,9 +74,9 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "single-copy data is unavailable while its brick is down, and lost on removal",
     },
     {
-      name: "loss: the removal of a brick begins no audit",
+      name: "loss: the removal of a brick begins no loss check",
       file: "control/state/bricks/brick-commands.ts",
-      text: "moving ? withAuditDue(unpinned) : unpinned",
+      text: "moving ? withLossCheckDue(unpinned) : unpinned",
       instead: "unpinned",
       scenario: "single-copy data is unavailable while its brick is down, and lost on removal",
     },

@@ -16,8 +16,8 @@ export const verbMutants: readonly Mutant[] = [
     {
       name: "an unused encryption key is kept forever",
       file: "control/state/volumes/pending-keys.ts",
-      text: "([, { endsMs }]) => endsMs > toMs",
-      instead: "([, { endsMs }]) => endsMs > 0",
+      text: "([, { expiresMs }]) => expiresMs > toMs",
+      instead: "([, { expiresMs }]) => expiresMs > 0",
       scenario: "after a power cut, a new encryption key is either used by its volume or destroyed",
     },
     {

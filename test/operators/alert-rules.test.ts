@@ -37,7 +37,7 @@ const cases: Readonly<Record<string, Case | Case[]>> = {
   MemorySmall: { endisk_memory_needed_bytes: [9, 8], endisk_memory_budget_bytes: [8, 8] },
   ShardsUnavailable: gauge("shards_unavailable"),
   ShardsWithoutPrimary: gauge("shards_unled"),
-  ReducedRedundancy: [gauge("shards_short"), gauge("repair_short_extents")],
+  ReducedRedundancy: [gauge("shards_degraded"), gauge("repair_short_extents")],
   ReplicasDamaged: gauge("replicas_damaged"),
   Corruption: [{ endisk_chunk_corrupt_total: [grows(1), 5] }, gauge("log_damaged_ranges")],
   DataLost: gauge("lost_chunks"),

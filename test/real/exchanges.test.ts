@@ -44,6 +44,6 @@ describe("exchanges with a cluster", () => {
 async function mayLoseABrick(cluster: RealCluster): Promise<void> {
   await cluster.waitFor("three voters and every shard whole", 60_000, async () => {
     const { bricks, shards } = await cluster.status();
-    return bricks.filter((brick) => brick.voter).length === 3 && shards.whole === shards.total;
+    return bricks.filter((brick) => brick.voter).length === 3 && shards.healthy === shards.total;
   });
 }

@@ -234,6 +234,6 @@ describe("the first brick after a power cut", () => {
 async function allWhole(cluster: RealCluster): Promise<void> {
   await cluster.waitFor("all shards whole", 60_000, async () => {
     const { shards } = await cluster.status();
-    return shards.whole === shards.total;
+    return shards.healthy === shards.total;
   });
 }

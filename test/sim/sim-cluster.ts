@@ -153,7 +153,8 @@ export class SimCluster {
     // While a machine is full, copies share the other machines and must be moved later.
     const open = up.filter((number) => !state.bricks[number]!.full);
     const isCrowded = open.length >= copies && this.machines.count(open) < copies;
-    const isUneven = open.length < copies && open.some((number) => state.bricks[number]!.growing);
+    const isUneven =
+      open.length < copies && open.some((number) => state.bricks[number]!.rebalancing);
     if (this.machines.count(up) < copies || isCrowded || isUneven) this.everShort = true;
     this.machines.noteState(brick, state, this.world.clock.nowMs);
   }

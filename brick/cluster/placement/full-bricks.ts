@@ -58,7 +58,7 @@ export function spaceInView(
 export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
   const isBalancing =
     state.rebalance !== "off" &&
-    Object.values(state.bricks).some((brick) => brick.growing && isReachable(brick));
+    Object.values(state.bricks).some((brick) => brick.rebalancing && isReachable(brick));
   // Space may still come: the leader destroys deleted volumes to free it.
   const isDestroying =
     Object.keys(state.deleted).length > 0 ||

@@ -81,7 +81,7 @@ export interface ApiTokenRecord extends Made, Owned {
   readonly role: Role;
   readonly madeMs: number;
   /** When the token expires, or 0 if it never does. */
-  readonly endsMs: number;
+  readonly expiresMs: number;
 }
 
 export interface LoginLinkRecord extends Made, Owned {
@@ -89,14 +89,14 @@ export interface LoginLinkRecord extends Made, Owned {
   readonly role: Role;
   /** If set, the link creates no user: it gives this user a new password, and keeps the role. */
   readonly user?: string;
-  readonly endsMs: number;
+  readonly expiresMs: number;
 }
 
 export interface JoinTokenRecord extends Made {
   /** The SHA-256 of the token's secret. */
   readonly hash: string;
   /** In cluster time. */
-  readonly endsMs: number;
+  readonly expiresMs: number;
   /** How many bricks it admits; one if absent. */
   readonly uses?: number;
   /** The uuids of the bricks that used the token. Each may retry while it is `joining`. */
@@ -141,8 +141,8 @@ export function linkOf(accounts: Accounts, hash: string, nowMs: number): LoginLi
   return link === undefined || hasEnded(link, nowMs) ? null : link;
 }
 
-export function hasEnded({ endsMs }: { readonly endsMs: number }, nowMs: number): boolean {
-  return endsMs !== 0 && nowMs >= endsMs;
+export function hasEnded({ expiresMs }: { readonly expiresMs: number }, nowMs: number): boolean {
+  return expiresMs !== 0 && nowMs >= expiresMs;
 }
 
 /** Looks up a key, ignoring inherited properties such as "constructor". */

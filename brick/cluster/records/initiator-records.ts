@@ -39,7 +39,7 @@ export interface AttachTokenRecord extends Made, Owned {
   /** The volume. The token is void if the volume has left `project`. */
   readonly uuid: string;
   /** In cluster time. */
-  readonly endsMs: number;
+  readonly expiresMs: number;
 }
 
 export interface ChapRecord {

@@ -1,15 +1,15 @@
 import { printable } from "../../printable.ts";
 
 /**
- * What users and programs note on a volume or snapshot: pairs of a key and a value, sorted by key.
- * An object would not do, because the stored format translates the names of all fields.
+ * What users and programs note on a volume or snapshot. Users choose the keys, so a look-up must
+ * not find an inherited property such as "constructor".
  */
-export type Labels = readonly (readonly [key: string, value: string])[];
+export type Labels = { readonly [key: string]: string };
 
-/** The field `labels` of a record, which is absent if there are none. A later pair wins. */
-export function labelled(pairs: Labels = []): { labels?: Labels } {
-  const labels = [...new Map(pairs)].sort(([a], [b]) => (a < b ? -1 : 1));
-  return labels.length === 0 ? {} : { labels };
+/** The field `labels` of a record, with its keys sorted. It is absent if there are none. */
+export function labelled(labels: Labels = {}): { labels?: Labels } {
+  const pairs = Object.entries(labels).sort(([a], [b]) => (a < b ? -1 : 1));
+  return pairs.length === 0 ? {} : { labels: Object.fromEntries(pairs) };
 }
 
 export function areSameLabels(a: Labels | undefined, b: Labels | undefined): boolean {
@@ -23,16 +23,15 @@ export function splitLabel(text: string): [key: string, value?: string] {
 }
 
 /** Whether the record has the label "KEY=VALUE", or "KEY" with any value. No filter admits all. */
-export function hasLabel({ labels = [] }: { labels?: Labels }, filter?: string): boolean {
+export function hasLabel({ labels = {} }: { labels?: Labels }, filter?: string): boolean {
   if (filter === undefined) return true;
   const [key, value] = splitLabel(filter);
-  return labels.some((label) => label[0] === key && label[1] === (value ?? label[1]));
+  return Object.hasOwn(labels, key) && (value === undefined || labels[key] === value);
 }
 
 /** The Kubernetes claim that the CSI driver made a volume for, as "namespace/claim". */
-export function claimOf({ labels }: { labels?: Labels }): string | undefined {
-  const values = new Map(labels);
-  const [namespace, claim] = [values.get("kubernetes/namespace"), values.get("kubernetes/claim")];
+export function claimOf({ labels = {} }: { labels?: Labels }): string | undefined {
+  const { "kubernetes/namespace": namespace, "kubernetes/claim": claim } = labels;
   if (claim === undefined) return undefined;
   return printable(namespace === undefined ? claim : `${namespace}/${claim}`);
 }

@@ -2,10 +2,10 @@
  * The record of lost data (brick/upkeep/loss/). It is part of the cluster state so that every brick
  * reports the same losses, even after a restart.
  */
-export interface AuditRecord {
-  /** Incremented whenever data may have been lost, which starts an audit of every shard. */
+export interface LossChecksRecord {
+  /** Incremented whenever data may have been lost, which starts a loss check of every shard. */
   readonly round: number;
-  /** For each shard, the last audit round that it completed and any data loss that was found. */
+  /** For each shard, the last round that it completed and any data loss that was found. */
   readonly shards: {
     readonly [shard: string]: { readonly round: number; readonly loss?: ShardLoss };
   };

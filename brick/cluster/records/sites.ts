@@ -28,7 +28,7 @@ export interface SiteTokenRecord extends Made {
   /** The name that the other site will get here. If absent, it is named after its cluster id. */
   readonly name?: string;
   /** In cluster time. */
-  readonly endsMs: number;
+  readonly expiresMs: number;
 }
 
 export function siteNamed(

@@ -42,7 +42,7 @@ function stateOf({ snapshots = [], recoveryPoints = [], cloned, isWritten = true
     snapshots: taken,
     journals: recoveryPoints.length === 0 ? {} : { "uuid 1": { lines: [line] } },
     deleted: {},
-    cuts: {},
+    pendingSnapshots: {},
     branchNext: 10,
   } as unknown as ClusterState;
 }

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { ownBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import { auditOf } from "../../cluster/losses.ts";
+import { lossChecksOf } from "../../cluster/losses.ts";
 import type { FoundLoss } from "../../cluster/records/loss-records.ts";
 import type { MapService } from "../../map/map-service.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
@@ -24,7 +24,7 @@ import { LossTally, type LostGrain } from "./loss-tally.ts";
  * volumes and snapshots are lost. The brick that notices cannot tell: only the address map knows a
  * chunk's readers, and the map has no index by chunk.
  *
- * So that brick requests an audit round through the cluster state, as does the loss of a brick. In
+ * So that brick requests a round through the cluster state, as does the loss of a brick. In
  * a round, each primary walks its shard and checks that some brick has every chunk. It records the
  * lost chunks and their readers in the cluster state, then rechecks only those grains every few
  * seconds. The record shrinks as grains are overwritten, snapshots are deleted, or a copy turns up.
@@ -47,9 +47,9 @@ const suspectedKeptMs = 3_600_000;
 const suspectedKeysMax = 65_536;
 
 export type LossCheckCommand =
-  | { readonly type: "beginAudit" }
+  | { readonly type: "beginLossCheck" }
   | {
-      readonly type: "noteAudit";
+      readonly type: "noteLossCheck";
       readonly shard: number;
       readonly view: number;
       readonly round: number;
@@ -95,7 +95,7 @@ export class LossCheck {
   readonly #walkOf: WalkOf<LossCheckWalk>;
   readonly #suspected = new Set<string>();
   #suspectedSinceMs = 0;
-  /** Counts the chunks reported as missing, and how many of them an audit round has covered. */
+  /** Counts the chunks reported as missing, and how many of them a round has covered. */
   #suspicions = 0;
   #suspicionsTold = 0;
   #closed = false;
@@ -113,7 +113,9 @@ export class LossCheck {
     repeatSteps(deps.platform.clock, { ...work, pauseMs: idleMs, step: () => this.#askForRound() });
   }
 
-  /** Notes that no brick seems to have this chunk. An audit decides if it is lost or garbage. */
+  /**
+   * Notes that no brick seems to have this chunk. A loss check decides if it is lost or garbage.
+   */
   suspect(key: Buffer): void {
     const nowMs = this.#deps.platform.clock.nowMs();
     const isOld = nowMs - this.#suspectedSinceMs >= suspectedKeptMs;
@@ -124,7 +126,7 @@ export class LossCheck {
     this.#suspected.add(name);
   }
 
-  /** Whether a chunk was reported missing and no audit round has been started for it yet. */
+  /** Whether a chunk was reported missing and no loss check has been started for it yet. */
   get isSuspicious(): boolean {
     return this.#suspicionsTold < this.#suspicions;
   }
@@ -142,7 +144,7 @@ export class LossCheck {
   async #askForRound(): Promise<boolean> {
     if (!this.isSuspicious) return false;
     const suspicions = this.#suspicions;
-    if ((await this.#deps.submit({ type: "beginAudit" })).ok) this.#suspicionsTold = suspicions;
+    if ((await this.#deps.submit({ type: "beginLossCheck" })).ok) this.#suspicionsTold = suspicions;
     return true;
   }
 
@@ -163,9 +165,11 @@ export class LossCheck {
     return isDue && this.#leads(replica) ? found : null;
   }
 
-  /** The shard's audit, or null if it needs none. A pass is reported before the next begins. */
+  /**
+   * The shard's loss check, or null if it needs none. A pass is reported before the next begins.
+   */
   #findingsOf(replica: Replica): Findings | null {
-    const { round, shards } = auditOf(this.#deps.state());
+    const { round, shards } = lossChecksOf(this.#deps.state());
     const noted = shards[replica.shard];
     const walk = this.#walkOf(replica)!;
     const { found } = walk;
@@ -214,10 +218,10 @@ export class LossCheck {
     const loss = found.lostKeys.size > 0 || found.isPartial ? tally.result(found.isPartial) : null;
     const { shard } = replica;
     const { round } = found;
-    const noted = auditOf(this.#deps.state()).shards[shard];
+    const noted = lossChecksOf(this.#deps.state()).shards[shard];
     const expected = loss === null ? { round } : { round, loss: { ...noted?.loss, ...loss } };
     if (!isDeepStrictEqual(noted, expected)) {
-      await submit({ type: "noteAudit", shard, view: replica.view!.view, round, loss });
+      await submit({ type: "noteLossCheck", shard, view: replica.view!.view, round, loss });
     }
     found.stage = "reported";
     found.resumeAtMs = platform.clock.nowMs() + recheckMs;

@@ -6,7 +6,7 @@ import { lastingPlacement } from "../../cluster/placement/placement.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { Prng } from "../../platform/prng.ts";
 import { type BrickNumber, GiB } from "../../sizes.ts";
-import { growingBricks, planMove } from "./balance-plan.ts";
+import { planMove, rebalancingBricks } from "./balance-plan.ts";
 
 /** Builds a cluster state with bricks numbered from 1. By default they are up and half full. */
 function stateOf(...bricks: Partial<BrickRecord>[]): ClusterState {
@@ -36,7 +36,7 @@ function placed(state: ClusterState, bricks: number): Map<Buffer, BrickNumber[]>
   return new Map(keys.map((key) => [key, before.order(key).slice(0, 2)]));
 }
 
-const empty = { usedBytes: 0, growing: true } as const;
+const empty = { usedBytes: 0, rebalancing: true } as const;
 
 test("a newly added brick gets about its share of chunks, and no chunk moves twice", () => {
   const state = stateOf({}, {}, {}, empty);
@@ -59,7 +59,7 @@ test("a newly added brick gets about its share of chunks, and no chunk moves twi
 
 test("chunks move only to bricks marked as rebalance targets, however empty others are", () => {
   const state = stateOf({}, {}, {}, { usedBytes: 0 });
-  assert.equal(growingBricks(state), "");
+  assert.equal(rebalancingBricks(state), "");
   for (const [key, holders] of placed(state, 3)) assert.equal(move(state, key, holders), null);
 });
 
@@ -71,7 +71,7 @@ test("nothing moves to a brick that is down, full, draining or failed", () => {
     { full: true },
   ] as const) {
     const state = stateOf({}, {}, {}, { ...empty, ...facts });
-    assert.equal(growingBricks(state), "");
+    assert.equal(rebalancingBricks(state), "");
     for (const [key, holders] of placed(state, 3)) assert.equal(move(state, key, holders), null);
   }
 });

@@ -14,7 +14,7 @@ import type { Relocation } from "./chunk-mover.ts";
 import { planFragmentMoves } from "./fragment-plan.ts";
 
 /** The bricks that rebalancing can move chunks to now, comma-separated (empty if none). */
-export function growingBricks(state: ClusterState): string {
+export function rebalancingBricks(state: ClusterState): string {
   return Object.values(state.bricks)
     .filter(({ number }) => isRebalancing(state, number))
     .map(({ number }) => number)
@@ -23,7 +23,7 @@ export function growingBricks(state: ClusterState): string {
 
 function isRebalancing(state: ClusterState, number: BrickNumber): boolean {
   const brick = brickOf(state, number);
-  return brick?.status === "up" && brick.reachable && brick.growing && !brick.full;
+  return brick?.status === "up" && brick.reachable && brick.rebalancing && !brick.full;
 }
 
 /** Plans the moves of a chunk's copies or fragments. They wait while any of its holders is away. */

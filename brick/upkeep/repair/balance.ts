@@ -5,7 +5,7 @@ import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { MapWalk } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
-import { growingBricks, planMoves } from "./balance-plan.ts";
+import { planMoves, rebalancingBricks } from "./balance-plan.ts";
 import type { ChunkMover, Move } from "./chunk-mover.ts";
 import { extentsByChunk } from "./repair-plan.ts";
 
@@ -30,7 +30,7 @@ interface BalanceDeps {
 export function addBalance(deps: BalanceDeps): void {
   deps.walk.add({
     newWalk: () => new ShardWalk(),
-    goalOf: () => growingBricks(deps.state()) || null,
+    goalOf: () => rebalancingBricks(deps.state()) || null,
     mayRun: (_replica, walk) => walk.isDue(deps.platform.clock.nowMs()) && mayMove(deps),
     visit: (page) =>
       deps.mover.move(page, movesIn(deps, page.entries), {

@@ -63,18 +63,20 @@ function repairsOf(state: ClusterState, copies: number, grain: number, extent: E
   );
 }
 
-/** Plans to move fragments to those bricks that are `growing` and that the key places them on. */
+/**
+ * Plans to move fragments to those bricks that are `rebalancing` and that the key places them on.
+ */
 export function planFragmentMoves(
   state: ClusterState,
   copies: number,
   extent: Extent,
-  isGrowing: (brick: BrickNumber) => boolean,
+  isRebalancing: (brick: BrickNumber) => boolean,
 ): Relocation[] {
   const code = { copies, dataFragments: extent.dataFragments };
   const holders = [...extent.holders];
   if (holders.length !== widthOf(code)) return [];
   const ideal = fragmentBricks(state, code, extent.key, [], () => true, holders);
-  return ideal.filter(isGrowing).flatMap((target) => {
+  return ideal.filter(isRebalancing).flatMap((target) => {
     // The choice depends on the extent alone, so records that share the chunk still share it after.
     const index = holders.findIndex(
       (brick, at) =>

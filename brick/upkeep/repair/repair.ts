@@ -322,7 +322,7 @@ function noteThin(
       continue;
     }
     const left = chunk.holders.filter((brick) => !isGone(state, brick));
-    // Skip a chunk with no copy left: the audit reports it as lost.
+    // Skip a chunk with no copy left: the loss check reports it as lost.
     const isThin = left.length < Math.max(2, copies) || areTogether(state, left, copies);
     if (left.length > 0 && isThin) walk.noteThin(left.sort((a, b) => a - b));
   }

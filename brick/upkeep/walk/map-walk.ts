@@ -8,8 +8,8 @@ import type { ShardWalk } from "./shard-walk.ts";
 
 /**
  * The address map is the only persistent state of upkeep: marks, repair, rebalancing, pinned
- * copies, rewrites, audits and the counts of space all find their work by reading it. This is the
- * one loop that does the reading, for the shards that this brick leads.
+ * copies, rewrites, loss checks and the counts of space all find their work by reading it. This is
+ * the one loop that does the reading, for the shards that this brick leads.
  *
  * Each job handles one page at a time, and no job waits for another: a repair that waits for a disk
  * must not hold up the marks that free space. Jobs that are at the same place get the same page,

@@ -227,7 +227,7 @@ export class SnapshotTaker {
     const { platform, state, changed } = this.#deps;
     for (;;) {
       if (snapshotById(state(), id) !== undefined) return "ready";
-      const cut = state().cuts[id];
+      const cut = state().pendingSnapshots[id];
       const known = Object.values(cut?.volumes ?? {})[0]?.generation ?? 0;
       if (cut !== undefined && known >= generation) return cut;
       if (platform.clock.nowMs() >= deadlineMs) return null;

@@ -154,10 +154,10 @@ export class ForeignLookup implements CopyLookup {
    */
   #isBehindOpenCut(generation: number): boolean {
     const { uuid } = this.#volume;
-    const { cuts } = this.#attached.state();
+    const { pendingSnapshots } = this.#attached.state();
     const volume = volumeByUuid(this.#attached.state(), uuid);
     if (volume !== undefined && generation > volume.generation) return true;
-    return Object.values(cuts).some(
+    return Object.values(pendingSnapshots).some(
       ({ volumes }) => (volumes[uuid]?.generation ?? Infinity) <= generation,
     );
   }

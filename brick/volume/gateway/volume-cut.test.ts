@@ -106,11 +106,11 @@ test("a copy from a volume with a pending snapshot waits until the snapshot is r
     family: 9,
     shards: fakeShards(9, cluster.shards.length),
   };
-  const withSource = (generation: number, cuts: Record<string, PendingSnapshot>) =>
+  const withSource = (generation: number, pendingSnapshots: Record<string, PendingSnapshot>) =>
     cluster.setState({
       volumes: { ...cluster.state.volumes, source: { ...source, generation } },
       attachments: { [uuid]: { brick: 2, boot: 1, epoch: 1 } },
-      cuts,
+      pendingSnapshots,
     });
   withSource(1, {});
   const { gateway } = makeBench(cluster, noCache, 1, 2, "source");

@@ -218,7 +218,7 @@ const apiTokenRoutes = {
     reply: listOf(apiToken),
     act: async ({ accounts }, input) => {
       const tokens = Object.values(accounts.tokens).map((token) => {
-        const times = { createdAt: timeOf(token.madeMs), validUntil: knownTime(token.endsMs) };
+        const times = { createdAt: timeOf(token.madeMs), validUntil: knownTime(token.expiresMs) };
         const { name, role, project } = token;
         return { name, role, project, madeBy: makerText(token), ...times };
       });
@@ -249,7 +249,7 @@ const apiTokenRoutes = {
       const made = admin.madeByCaller(days === undefined ? 0 : nowMs + days * dayMs);
       const hash = secretHash(token);
       await admin.change({ type: "addApiToken", hash, name, role, project, ...made, nowMs });
-      const times = { createdAt: timeOf(nowMs), validUntil: knownTime(made.endsMs) };
+      const times = { createdAt: timeOf(nowMs), validUntil: knownTime(made.expiresMs) };
       return { name, role, project, madeBy: makerText(made), ...times, token };
     },
   }),

@@ -83,6 +83,6 @@ export function wrongCertificate(chain: string, key: string, nowMs: number): str
   } catch {
     return "key: this is not a private key in PEM text without a password";
   }
-  const endsMs = certificate.validToDate.getTime();
-  return endsMs > nowMs ? null : `chain: this certificate expired at ${timeOf(endsMs)}`;
+  const expiresMs = certificate.validToDate.getTime();
+  return expiresMs > nowMs ? null : `chain: this certificate expired at ${timeOf(expiresMs)}`;
 }

@@ -56,21 +56,21 @@ function credentialsOf(admin: Admin): Credential[] {
   const nowMs = admin.wallMs();
   const wallMsAt = (timeMs: number) => (wallTimeMs || nowMs) + timeMs - clusterTimeMs;
   const userOf = (user = "") => own(accounts.users, user);
-  const view = (key: string, made: Made, endsMs: number) => {
-    return { id: credentialIdOf(key), madeBy: makerText(made), validUntil: knownTime(endsMs) };
+  const view = (key: string, made: Made, expiresMs: number) => {
+    return { id: credentialIdOf(key), madeBy: makerText(made), validUntil: knownTime(expiresMs) };
   };
   const tokens = Object.entries(accounts.tokens)
     .filter(([, token]) => !hasEnded(token, nowMs))
     .map(([key, token]): Credential => {
-      const { name, role, project, endsMs } = token;
-      return { ...view(key, token, endsMs), kind: "API token", name, role, project };
+      const { name, role, project, expiresMs } = token;
+      return { ...view(key, token, expiresMs), kind: "API token", name, role, project };
     });
   const links = Object.entries(accounts.links)
     .filter(([, link]) => !hasEnded(link, nowMs))
     .map(([key, link]): Credential => {
       const { role, project } = userOf(link.user) ?? link;
       return {
-        ...view(key, link, link.endsMs),
+        ...view(key, link, link.expiresMs),
         kind: "login link",
         name: link.user,
         role,
@@ -79,16 +79,16 @@ function credentialsOf(admin: Admin): Credential[] {
     });
   // A join token leads to the cluster secret, so it is worth as much as the role admin.
   const joins = Object.entries(joinTokens).map(([key, token]): Credential => {
-    return { ...view(key, token, wallMsAt(token.endsMs)), kind: "join token", role: "admin" };
+    return { ...view(key, token, wallMsAt(token.expiresMs)), kind: "join token", role: "admin" };
   });
   // A paired site can create volumes for its mirrors, as an operator can.
   const sites = Object.entries(siteTokens).map(([key, token]): Credential => {
-    const shown = view(key, token, wallMsAt(token.endsMs));
+    const shown = view(key, token, wallMsAt(token.expiresMs));
     return { ...shown, kind: "site token", name: token.name, role: "operator" };
   });
   const attaches = Object.entries(admin.state.attachTokens).map(([key, token]): Credential => {
     const shown = { name: volumeByUuid(admin.state, token.uuid)?.name, project: token.project };
-    return { ...view(key, token, wallMsAt(token.endsMs)), kind: "attach token", ...shown };
+    return { ...view(key, token, wallMsAt(token.expiresMs)), kind: "attach token", ...shown };
   });
   const sessions = Object.entries(accounts.sessions)
     .filter(([, session]) => isSessionLive(session, nowMs))

@@ -95,12 +95,12 @@ export class Admin {
    * The maker and the expiry of a credential that the caller makes; 0 means never. What an API
    * token makes expires with that token at the latest.
    */
-  madeByCaller(wantedEndsMs: number): { maker?: Account; endsMs: number } {
+  madeByCaller(wantedExpiresMs: number): { maker?: Account; expiresMs: number } {
     const maker = this.requester.caller!.account;
-    if (maker === null) return { endsMs: wantedEndsMs };
+    if (maker === null) return { expiresMs: wantedExpiresMs };
     const token = maker.kind === "token" ? tokenNamed(this.accounts, maker.name) : undefined;
-    const ends = [wantedEndsMs, token?.endsMs ?? 0].filter((endsMs) => endsMs !== 0);
-    return { maker, endsMs: ends.length === 0 ? 0 : Math.min(...ends) };
+    const ends = [wantedExpiresMs, token?.expiresMs ?? 0].filter((expiresMs) => expiresMs !== 0);
+    return { maker, expiresMs: ends.length === 0 ? 0 : Math.min(...ends) };
   }
 
   /** 32 random hex digits. */

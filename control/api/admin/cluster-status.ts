@@ -160,15 +160,15 @@ function shardCounts(state: ClusterState): Status["shards"] {
   const wanted = replicasNow(state);
   const counts: Status["shards"] = {
     total: state.shards.length,
-    whole: 0,
-    short: 0,
+    healthy: 0,
+    degraded: 0,
     unavailable: 0,
   };
   for (const [number, shard] of state.shards.entries()) {
     const live = shard.members.filter((brick) => isReachable(brickOf(state, brick)));
     if (live.length === 0) counts.unavailable += 1;
-    else if (live.length < wanted(number) || shard.candidates.length > 0) counts.short += 1;
-    else counts.whole += 1;
+    else if (live.length < wanted(number) || shard.candidates.length > 0) counts.degraded += 1;
+    else counts.healthy += 1;
   }
   return counts;
 }

@@ -30,7 +30,7 @@ function survivesAnyBrick({ bricks, volumes, shards }: Parts): boolean {
   return (
     volumes.length > 0 &&
     volumes.every(({ copies }) => copies > 1) &&
-    shards.whole === shards.total &&
+    shards.healthy === shards.total &&
     bricks.filter(({ voter, reachable }) => voter && reachable).length > 2
   );
 }

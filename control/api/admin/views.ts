@@ -90,7 +90,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
       formerName,
       project: volume.project,
       uuid,
-      labels: volume.labels && Object.fromEntries(volume.labels),
+      labels: volume.labels,
       claim: claimOf(volume),
       condition: conditionOf(volume),
       target: targetNameOf(name),
@@ -155,8 +155,8 @@ export function deletedVolumeViews(reports: Omit<Reports, "activity">): DeletedV
   const wallMs = node.platform.clock.wallMs();
   const wallOf = (ms: number) => timeOf(Math.max(0, wallMs + ms - clusterTimeMs));
   const viewOf = (record: DeletedRecord) => {
-    const { name, project, uuid, sizeBytes, copies, branch, deletedMs, endsMs } = record;
-    const times = { deletedAt: wallOf(deletedMs), restorableUntil: wallOf(endsMs) };
+    const { name, project, uuid, sizeBytes, copies, branch, deletedMs, expiresMs } = record;
+    const times = { deletedAt: wallOf(deletedMs), restorableUntil: wallOf(expiresMs) };
     const [usedBytes, { keepSnapshots }] = [mapped.get(branch) ?? 0, record];
     return { name, project, uuid, sizeBytes, usedBytes, copies, ...times, keepSnapshots };
   };
@@ -176,7 +176,7 @@ export function brickView(
   return {
     ...{ number, uuid, status, reachable, voter, boot, full, spare },
     leader: control.leader() === number,
-    rebalancing: brick.growing,
+    rebalancing: brick.rebalancing,
     capacityBytes: (stats ?? brick).capacityBytes,
     usedBytes: (stats ?? brick).usedBytes,
     job: jobs.find((job) => job.brick === number),

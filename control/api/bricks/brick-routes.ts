@@ -133,8 +133,8 @@ export const brickRoutes = {
       const id = admin.deps.random(8);
       const secret = tokenSecret(admin.clusterSecret, id.toString("hex"));
       const nowMs = admin.wallMs();
-      const { maker, endsMs } = admin.madeByCaller(nowMs + minutes * 60_000);
-      const lifeMs = Math.max(0, Math.round(endsMs - nowMs));
+      const { maker, expiresMs } = admin.madeByCaller(nowMs + minutes * 60_000);
+      const lifeMs = Math.max(0, Math.round(expiresMs - nowMs));
       const token = { id: id.toString("hex"), hash: tokenHash(secret), lifeMs, uses, maker };
       await admin.submit({ type: "addJoinToken", ...token });
       return { token: joinTokenText(id, secret), minutes: Math.floor(lifeMs / 60_000) };

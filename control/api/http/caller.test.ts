@@ -24,8 +24,8 @@ const accounts: Accounts = {
     [secretHash("widowed")]: { user: "bob", from: "::1", madeMs: nowMs, usedMs: nowMs },
   },
   tokens: {
-    [secretHash("lasting")]: { name: "backup", role: "viewer", madeMs: 1, endsMs: 0 },
-    [secretHash("ended")]: { name: "trial", role: "viewer", madeMs: 1, endsMs: nowMs },
+    [secretHash("lasting")]: { name: "backup", role: "viewer", madeMs: 1, expiresMs: 0 },
+    [secretHash("ended")]: { name: "trial", role: "viewer", madeMs: 1, expiresMs: nowMs },
   },
   links: {},
 };

@@ -97,7 +97,7 @@ test("an account's calls wait for their share, and a revocation ends those that 
   const tokens = Object.fromEntries(
     ["a", "b"].map((name) => [
       secretHash(name),
-      { name, role: "viewer", madeMs: 1, endsMs: 0 } as const,
+      { name, role: "viewer", madeMs: 1, expiresMs: 0 } as const,
     ]),
   );
   await withApi({ ...noAccounts, tokens }, async ({ ask, stub }) => {
@@ -163,7 +163,7 @@ test("an operator gets a snapshot's data as raw bytes, and a viewer is refused",
   const stub = new StubNode({ snapshots }, { volumes: { openSnapshot: () => reader } });
   const roles = ["viewer", "operator"] as const;
   const tokens = Object.fromEntries(
-    roles.map((role) => [secretHash(role), { name: role, role, madeMs: 1, endsMs: 2e12 }]),
+    roles.map((role) => [secretHash(role), { name: role, role, madeMs: 1, expiresMs: 2e12 }]),
   );
   const ask = "/v1/snapshots/monday/data?offset=0&length=3000";
   await withApi(

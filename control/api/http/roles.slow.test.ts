@@ -18,7 +18,7 @@ const password = "correct horse";
 /** Serves a stub brick. Each role has an API token whose name and secret are that role. */
 async function serve(t: TestContext, stub = new StubNode()) {
   for (const role of roles) {
-    const token = { hash: secretHash(role), name: role, role, endsMs: 0, nowMs: 1 };
+    const token = { hash: secretHash(role), name: role, role, expiresMs: 0, nowMs: 1 };
     stub.cluster.ok({ type: "addApiToken", ...token });
   }
   const metrics = async () => "";
@@ -98,7 +98,7 @@ const forProjects = [
 test("a project's token is admitted to exactly the routes that the policy names", async (t) => {
   const { stub, send } = await serve(t);
   stub.cluster.ok({ type: "createProject", name: "lab" });
-  const token = { hash: secretHash("lab"), name: "lab", endsMs: 0, nowMs: 1, project: "lab" };
+  const token = { hash: secretHash("lab"), name: "lab", expiresMs: 0, nowMs: 1, project: "lab" };
   assert.equal(stub.cluster.refused({ type: "addApiToken", ...token, role: "admin" }), "bad_value");
   stub.cluster.ok({ type: "addApiToken", ...token, role: "operator" });
   for (const name of [...Object.keys(routes), "GET /metrics"]) {

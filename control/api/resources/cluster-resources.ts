@@ -362,7 +362,7 @@ export const status = overview
     level: about(count, "the feature level that every brick supports, and the cluster uses"),
     commonTarget: about(z.string(), "the target in which hosts see several volumes as LUNs"),
     shards: about(
-      z.object({ total: count, whole: count, short: count, unavailable: count }),
+      z.object({ total: count, healthy: count, degraded: count, unavailable: count }),
       "parts of the address map: fully replicated, under-replicated, and without a replica",
     ),
     gc: about(

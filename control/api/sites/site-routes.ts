@@ -45,12 +45,12 @@ export const siteRoutes = {
       const addresses = ownAddresses(state);
       if (addresses === null) throw refusalOf(noSitePort);
       const [id, nowMs] = [admin.newId(), Math.floor(admin.wallMs())];
-      const { maker, endsMs } = admin.madeByCaller(nowMs + minutes * 60_000);
-      const lifeMs = Math.max(0, endsMs - nowMs);
+      const { maker, expiresMs } = admin.madeByCaller(nowMs + minutes * 60_000);
+      const lifeMs = Math.max(0, expiresMs - nowMs);
       await admin.change({ type: "addSiteToken", id, name, lifeMs, maker });
       const secret = tokenPairing(admin.clusterSecret, id).secret.toString("hex");
-      const token = siteTokenText({ id, secret, clusterId: state.clusterId, addresses, endsMs });
-      return { token, validUntil: timeOf(endsMs), addresses };
+      const token = siteTokenText({ id, secret, clusterId: state.clusterId, addresses, expiresMs });
+      return { token, validUntil: timeOf(expiresMs), addresses };
     },
   }),
   "POST /v1/sites": route({

@@ -52,7 +52,7 @@ export async function cloneVolume(admin: Admin, request: CloneRequest) {
   const command: CloneCommand = {
     ...{ type: "cloneVolume", uuid, name, readOnly, sizeBytes, limits, project, loopback },
     ...protectionAskedFor(request),
-    labels: request.labels && Object.entries(request.labels),
+    labels: request.labels,
   };
   const first = await replyOf(async () => {
     const takenMs = isPresent(request)

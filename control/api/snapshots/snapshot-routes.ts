@@ -106,7 +106,7 @@ export const snapshotRoutes = {
     reply: snapshot,
     act: async (admin, { name, volumes, labels = {}, id = admin.newId() }) => {
       const uuids = await uuidsOf(admin, volumes);
-      await takeSnapshot(admin, id, name, uuids, labelled(Object.entries(labels)));
+      await takeSnapshot(admin, id, name, uuids, labelled(labels));
       return showSnapshot(admin, id);
     },
   }),

@@ -106,7 +106,7 @@ export async function snapshotViews(admin: Admin, snapshots: readonly SnapshotRe
       takenAt: timeOf(takenMs),
       volumes: volumeNames(state, Object.keys(volumes)),
       members: membersOf(state, snapshot),
-      labels: snapshot.labels && Object.fromEntries(snapshot.labels),
+      labels: snapshot.labels,
       scheduled,
       lockedUntil: lockedMs > 0 ? timeOf(state.wallTimeMs + lockedMs) : undefined,
       onlyBytes: bytes.ofSnapshot(snapshot),

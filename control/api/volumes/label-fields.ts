@@ -1,19 +1,18 @@
 import { z } from "zod";
 import { splitLabel } from "../../../brick/cluster/records/labels.ts";
-import { labelKey, labelsMax, labelValue, labelValueBytesMax } from "../../state/values.ts";
+import {
+  labelKey,
+  labelSet,
+  labelsMax,
+  labelValue,
+  labelValueBytesMax,
+} from "../../state/values.ts";
 import { about } from "../resources/fields.ts";
 
 /** Labels as requests give them. */
 
 export const labelsField = about(
-  z
-    .record(labelKey, labelValue, {
-      // A wrong key would otherwise be reported as "Invalid key in record".
-      error: (issue) =>
-        issue.code === "invalid_key" ? `the key ${issue.issues[0]?.message}` : undefined,
-    })
-    .refine((all) => Object.keys(all).length <= labelsMax, `must be at most ${labelsMax} labels`)
-    .optional(),
+  labelSet.optional(),
   `up to ${labelsMax} keys, each with a value of up to ${labelValueBytesMax} bytes`,
 );
 

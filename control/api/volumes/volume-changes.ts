@@ -73,7 +73,7 @@ export function limitsAsked({ iops, bytesPerSecond }: IoLimits = {}) {
  */
 export async function madeBefore(
   admin: Admin,
-  { name, uuid, labels = [] }: Pick<NewVolume, "name" | "uuid" | "labels">,
+  { name, uuid, labels = {} }: Pick<NewVolume, "name" | "uuid" | "labels">,
   expected: Partial<Volume> & IoLimits,
 ): Promise<Volume | null> {
   if (volumeNamed(await admin.fresh(), name)?.uuid !== uuid) return null;
@@ -82,7 +82,7 @@ export async function madeBefore(
   const differences = (Object.keys(expected) as (keyof typeof expected)[])
     .filter((field) => has[field] !== expected[field])
     .map((field) => `${field} is ${has[field] ?? "none"}, not ${expected[field] ?? "none"}`);
-  for (const [key, value] of labels) {
+  for (const [key, value] of Object.entries(labels)) {
     if (volume.labels?.[key] !== value) differences.push(`its label ${key} differs`);
   }
   if (differences.length > 0) throw uuidTaken(volume, differences.join(", and "));

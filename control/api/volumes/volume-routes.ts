@@ -95,7 +95,7 @@ export const volumeRoutes = {
       const { name, sizeBytes, encrypt, uuid = admin.newId(), project = admin.project } = input;
       const { copies = copiesDefault, ...form } = protectionAskedFor(input);
       const access = { project, loopback: input.loopback };
-      const notes = { limits: input.limits, labels: input.labels && Object.entries(input.labels) };
+      const notes = { limits: input.limits, labels: input.labels };
       const wanted = { name, sizeBytes, copies, ...form, uuid, ...access, ...notes };
       return createVolume(admin, wanted, encrypt);
     },
@@ -211,7 +211,7 @@ export const volumeRoutes = {
     }),
     reply: volume,
     act: (admin, { name, set = {}, remove }) =>
-      admin.changeVolume({ type: "labelVolume", name, set: Object.entries(set), remove }),
+      admin.changeVolume({ type: "labelVolume", name, set, remove }),
   }),
   "POST /v1/volumes/{name}/delete": route({
     summary: "Delete a volume; it can be restored for a day",
@@ -314,8 +314,8 @@ export const volumeRoutes = {
       const { uuid } = await admin.freshVolume(name);
       const id = admin.deps.random(8).toString("hex");
       const nowMs = admin.wallMs();
-      const { maker, endsMs } = admin.madeByCaller(nowMs + minutes * 60_000);
-      const lifeMs = Math.max(0, Math.round(endsMs - nowMs));
+      const { maker, expiresMs } = admin.madeByCaller(nowMs + minutes * 60_000);
+      const lifeMs = Math.max(0, Math.round(expiresMs - nowMs));
       await admin.submit({ type: "addAttachToken", id, uuid, lifeMs, maker });
       const token = attachTokenText(admin.clusterSecret, id);
       return { token, minutes: Math.floor(lifeMs / 60_000) };

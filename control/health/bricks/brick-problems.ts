@@ -34,7 +34,7 @@ function olderCopies(facts: HealthInput): Finding[] {
       code: "older_copy",
       subject: `brick ${number}`,
       what: `brick ${number} was started from an older copy of its folder, so data written since that copy may have one copy fewer`,
-      sinceMs: notedAt(facts, "brick_set_back", `brick ${number}`),
+      sinceMs: notedAt(facts, "brick_rolled_back", `brick ${number}`),
       doing: "it fetches what it lacks from the other bricks; that needs all bricks to be up",
       advice: "keep all bricks running; to take a volume back in time, use its snapshots instead",
       isCause: [diskOf(number)],

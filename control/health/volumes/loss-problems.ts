@@ -1,6 +1,6 @@
 import { type ClusterState, keptVolumes } from "../../../brick/cluster/cluster-state.ts";
 import {
-  isAuditDue,
+  isLossCheckDue,
   isShardLost,
   lostShards,
   shardLosses,
@@ -32,7 +32,7 @@ export function lossProblems(facts: HealthInput): Finding[] {
 export function doubtProblems({ state }: HealthInput): Finding[] {
   const isUnnamed = shardLosses(state).some((loss) => loss.isPartial && loss.chunks === 0);
   const due = state.shards.filter(
-    (shard, at) => isAuditDue(state, at) && !isShardLost(state, shard),
+    (shard, at) => isLossCheckDue(state, at) && !isShardLost(state, shard),
   );
   if (due.length === 0 && !isUnnamed) return [];
   const bricks = Object.values(state.bricks);

@@ -130,7 +130,7 @@ function short(facts: HealthInput): Finding[] {
   const isAnyDown = downBricks(state).length > 0;
   const action = isAnyDown ? "start the bricks that are down" : "keep all bricks running";
   const problem = {
-    code: "shards_short",
+    code: "shards_degraded",
     what: `${of(shards.length, facts)} short of replicas: fewer than ${wanted} complete ones are running`,
     doing,
     advice: `${action}; another failure could make these shards unavailable`,

@@ -21,7 +21,7 @@ const ada = { kind: "user", name: "ada" } as const;
 const tokenOf = (digit: string) => ({ kind: "token", name: `t${digit}` }) as const;
 
 function grants(digit: string, maker?: Account): Command[] {
-  const made = { role: "admin", endsMs: nowMs + 600_000, nowMs, maker } as const;
+  const made = { role: "admin", expiresMs: nowMs + 600_000, nowMs, maker } as const;
   const keyOf = (last: string) => `${digit}${last.repeat(63)}`;
   return [
     { type: "addApiToken", hash: keyOf("a"), name: `t${digit}`, ...made },
@@ -36,8 +36,8 @@ class People extends TestCluster {
   }
 
   link(digit: string, role: Role, more: { user?: string; maker?: Account } = {}): void {
-    const endsMs = nowMs + 600_000;
-    this.ok({ type: "addLoginLink", hash: hashOf(digit), role, endsMs, nowMs, ...more });
+    const expiresMs = nowMs + 600_000;
+    this.ok({ type: "addLoginLink", hash: hashOf(digit), role, expiresMs, nowMs, ...more });
   }
 
   /** Adds a user, whose password and session are both named by `digit`. */
@@ -249,7 +249,7 @@ test("what a viewer can repeat makes no event", () => {
 
 test("API token names are unique, and a token can be removed once", () => {
   const people = new People();
-  const token = { type: "addApiToken", role: "viewer", endsMs: 0, nowMs } as const;
+  const token = { type: "addApiToken", role: "viewer", expiresMs: 0, nowMs } as const;
   people.ok({ ...token, hash: hashOf("a"), name: "nightly" });
   assert.equal(people.refused({ ...token, hash: hashOf("b"), name: "nightly" }), "taken");
   people.ok({ type: "removeApiToken", name: "nightly" });

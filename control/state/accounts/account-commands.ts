@@ -49,7 +49,7 @@ export const accountCommands = {
     project,
     user: userName.optional(),
     maker,
-    endsMs: counter,
+    expiresMs: counter,
     nowMs: counter,
   }),
   /** Redeems a login link: creates the user or resets the password, and starts a session. */
@@ -83,7 +83,7 @@ export const accountCommands = {
     role,
     project,
     maker,
-    endsMs: counter,
+    expiresMs: counter,
     nowMs: counter,
   }),
   removeApiToken: plainCommand(removeApiToken, { name: apiTokenName }),
@@ -96,7 +96,7 @@ export const accountCommands = {
 type CommandOf<Type> = CommandIn<typeof accountCommands, Type>;
 
 function addLoginLink(state: ClusterState, command: CommandOf<"addLoginLink">): Applied {
-  const { hash, role, project, user, maker, endsMs, nowMs } = command;
+  const { hash, role, project, user, maker, expiresMs, nowMs } = command;
   const refusal = makerRefusal(state, maker) ?? roleRefusal(state, role, project);
   if (refusal !== null) return refusal;
   if (user !== undefined && own(state.accounts.users, user) === undefined) {
@@ -104,7 +104,7 @@ function addLoginLink(state: ClusterState, command: CommandOf<"addLoginLink">): 
   }
   const link = {
     role,
-    endsMs,
+    expiresMs,
     ...(project && { project }),
     ...(user && { user }),
     ...(maker && { maker }),
@@ -222,7 +222,7 @@ function endSession(state: ClusterState, { hash }: CommandOf<"endSession">): App
 }
 
 function addApiToken(state: ClusterState, command: CommandOf<"addApiToken">): Applied {
-  const { hash, name, role, project, maker, endsMs, nowMs } = command;
+  const { hash, name, role, project, maker, expiresMs, nowMs } = command;
   const { tokens } = state.accounts;
   const refusal = makerRefusal(state, maker) ?? roleRefusal(state, role, project);
   if (refusal !== null) return refusal;
@@ -238,7 +238,7 @@ function addApiToken(state: ClusterState, command: CommandOf<"addApiToken">): Ap
     name,
     role,
     madeMs: nowMs,
-    endsMs,
+    expiresMs,
     ...(project && { project }),
     ...(maker && { maker }),
   };

@@ -130,12 +130,12 @@ test("the pending snapshot of an abandoned backup run is discarded", () => {
   const { snapshot } = cluster.state.backupRuns[run]!;
   const begin = { type: "beginSnapshot", id: snapshot, uuids: [red], by, kind: "backup" } as const;
   assert.equal(cluster.refused({ ...begin, name: "monday" }), "bad_value");
-  cluster.ok({ ...begin, name: "archive-1" });
+  cluster.ok({ ...begin, name: "backup-1" });
   cluster.ok({ type: "endBackup", id: run, backups: [], sentBytes: 0 });
   cluster.ok({ type: "endSnapshot", id: snapshot, ok: true });
-  assert.deepEqual([snapshotIds(cluster), cluster.state.cuts], [[], {}]);
-  assert.equal(cluster.refused({ ...begin, name: "archive-1" }), "unknown");
-  assert.equal(cluster.refused({ ...begin, name: "archive-1", kind: "named" }), "bad_value");
+  assert.deepEqual([snapshotIds(cluster), cluster.state.pendingSnapshots], [[], {}]);
+  assert.equal(cluster.refused({ ...begin, name: "backup-1" }), "unknown");
+  assert.equal(cluster.refused({ ...begin, name: "backup-1", kind: "named" }), "bad_value");
 });
 
 test("a volume has at most one backup run per repository, and a run ends only once", () => {

@@ -292,7 +292,7 @@ function beginBackup(state: ClusterState, command: CommandOf<"beginBackup">): Ap
   }
   const isTaken =
     snapshotById(state, snapshot) !== undefined ||
-    state.cuts[snapshot] !== undefined ||
+    state.pendingSnapshots[snapshot] !== undefined ||
     backupSnapshotIds(state).has(snapshot);
   if (isTaken) return refused("taken", `${snapshot} is the id of another snapshot or backup`);
   const running = runs.reduce((sum, run) => sum + run.uuids.length, uuids.length);

@@ -28,7 +28,7 @@ import {
 } from "../command-row.ts";
 import { counted } from "../counted-text.ts";
 import { withoutPort } from "../hosts/unit-commands.ts";
-import { withAuditDue } from "../shards/loss-commands.ts";
+import { withLossCheckDue } from "../shards/loss-commands.ts";
 import {
   holdsReplica,
   liveMembers,
@@ -112,8 +112,10 @@ export const brickCommands = {
     ...brickFacts,
     /** The brick's log lost its tail: its replicas may lack entries that they acknowledged. */
     cut: z.boolean(),
-    /** Present if the brick ever ran from an older copy of its disk; see `Lineage.setBackBoot`. */
-    setBackBoot: counter.optional(),
+    /**
+     * Present if the brick ever ran from an older copy of its disk; see `Lineage.rolledBackBoot`.
+     */
+    rolledBackBoot: counter.optional(),
     /** The brick was `failed`, and has durably dropped its replicas of the map. */
     discarded: z.boolean(),
     /** True if another brick is known to have kept running, which rules out a total power loss. */
@@ -176,7 +178,7 @@ export function newBrick(number: BrickNumber, report: NewBrickReport): BrickReco
     full: false,
     voter: false,
     spare: false,
-    growing: false,
+    rebalancing: false,
     moving: false,
     health: noHealth,
     downSinceMs: 0,
@@ -203,7 +205,7 @@ function roleOf(brick: { spare: boolean; witness?: true | undefined }): keyof ty
 function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">): Applied {
   const { tokenId, tokenHash, uuid } = command;
   const token = state.joinTokens[tokenId];
-  if (token === undefined || token.hash !== tokenHash || token.endsMs <= state.clusterTimeMs) {
+  if (token === undefined || token.hash !== tokenHash || token.expiresMs <= state.clusterTimeMs) {
     const message = `brick ${uuid} cannot join with token ${tokenId}: it is unknown, wrong or has expired; make a new one with \`endisk join-token\``;
     return refuse(state, "token_refused", message);
   }
@@ -281,12 +283,12 @@ function announceBrick(state: ClusterState, command: CommandOf<"announceBrick">)
     return refuse(state, "no_change", `brick ${number} has announced boot ${boot} already`);
   }
   const restarted = boot !== brick.boot;
-  const { setBackBoot, machine } = command;
+  const { rolledBackBoot, machine } = command;
   const others = Object.values(state.bricks).filter((other) => other !== brick);
-  const isSetBack = setBackBoot !== undefined && setBackBoot !== brick.setBack?.boot;
+  const isRolledBack = rolledBackBoot !== undefined && rolledBackBoot !== brick.rolledBack?.boot;
   const announced: BrickRecord = {
     ...brick,
-    ...(isSetBack && { setBack: { boot: setBackBoot, isRefilled: false } }),
+    ...(isRolledBack && { rolledBack: { boot: rolledBackBoot, isRefilled: false } }),
     status: brick.status === "draining" ? "draining" : "up",
     reachable: true,
     boot,
@@ -305,7 +307,7 @@ function announceBrick(state: ClusterState, command: CommandOf<"announceBrick">)
   // A failed brick returns empty, as its data was rebuilt elsewhere, so rebalancing refills it.
   const begun = command.discarded ? withGrowth(state, announced) : announced;
   const after = withoutPort(withBrick(state, begun), number);
-  const damaged = (command.cut && restarted) || isSetBack;
+  const damaged = (command.cut && restarted) || isRolledBack;
   if (!damaged) return done(after);
   return done({ ...after, shards: after.shards.map((shard) => withDamaged(shard, number)) });
 }
@@ -314,10 +316,12 @@ function noteRefilled(state: ClusterState, { number, boot }: CommandOf<"noteRefi
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "note the repair of", number);
   if (boot !== brick.boot) return otherBoot(state, brick, boot);
-  if (brick.setBack?.isRefilled !== false) {
+  if (brick.rolledBack?.isRefilled !== false) {
     return refuse(state, "no_change", `brick ${number} is not being repaired`);
   }
-  return done(withBrick(state, { ...brick, setBack: { ...brick.setBack, isRefilled: true } }));
+  return done(
+    withBrick(state, { ...brick, rolledBack: { ...brick.rolledBack, isRefilled: true } }),
+  );
 }
 
 export function removedForGood(number: BrickNumber): string {
@@ -400,7 +404,7 @@ function brickFailed(state: ClusterState, command: CommandOf<"brickFailed">): Ap
   }
   const gone = { reachable: false, downSinceMs: 0, moving: leavesData(brick) } as const;
   const failed = withBrick(state, { ...brick, status: "failed", ...gone });
-  return done(withSubstitute(gone.moving ? withAuditDue(failed) : failed, brick));
+  return done(withSubstitute(gone.moving ? withLossCheckDue(failed) : failed, brick));
 }
 
 /**
@@ -474,8 +478,8 @@ export function removeBrick(state: ClusterState, command: CommandOf<"removeBrick
   const gone = { reachable: false, downSinceMs: 0 } as const;
   const moving = command.force && leavesData(brick);
   const unpinned = withoutPinsOn(state, number);
-  const audited = moving ? withAuditDue(unpinned) : unpinned;
-  const noted = withoutSecretHolder(audited, number, command.force);
+  const checked = moving ? withLossCheckDue(unpinned) : unpinned;
+  const noted = withoutSecretHolder(checked, number, command.force);
   const left = withBrick(noted, { ...brick, status: "removed", ...gone, moving });
   // Activate a spare, unless the brick had failed (and was replaced then) or was drained.
   const isLost = brick.status === "up" || brick.status === "down";

@@ -113,10 +113,10 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
     const text = `brick ${number} has restarted (boot ${brick.boot})`;
     events.push(onBrick(number, "brick_restarted", text));
   }
-  if (old.setBack?.boot !== brick.setBack?.boot) {
+  if (old.rolledBack?.boot !== brick.rolledBack?.boot) {
     const text = `brick ${number} was started from an older copy of its folder: what it lacks is copied from the other bricks`;
-    events.push(onBrick(number, "brick_set_back", text, "critical"));
-  } else if (old.setBack?.isRefilled !== brick.setBack?.isRefilled) {
+    events.push(onBrick(number, "brick_rolled_back", text, "critical"));
+  } else if (old.rolledBack?.isRefilled !== brick.rolledBack?.isRefilled) {
     const text = `brick ${number} has caught up with the other bricks after starting from an older copy`;
     events.push(onBrick(number, "brick_refilled", text));
   }
@@ -125,8 +125,8 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
       onBrick(number, "spare_used", `brick ${number} is no longer a spare: it stores data`),
     );
   }
-  if (old.growing && !brick.growing) {
-    events.push(onBrick(number, "brick_grown", `brick ${number} has finished rebalancing`));
+  if (old.rebalancing && !brick.rebalancing) {
+    events.push(onBrick(number, "brick_rebalanced", `brick ${number} has finished rebalancing`));
   }
   if (old.voter !== brick.voter) {
     const text = `brick ${number} is ${brick.voter ? "now" : "no longer"} a voter of the control plane`;
@@ -203,8 +203,8 @@ function downtimeText({ downSinceMs }: BrickRecord, { clusterTimeMs }: ClusterSt
 }
 
 function isOrdinaryStart(before: ClusterState, after: ClusterState, number: number): boolean {
-  const isSetBack = before.bricks[number]?.setBack !== after.bricks[number]?.setBack;
-  return isNewBoot(before, after, number) && !isSetBack;
+  const isRolledBack = before.bricks[number]?.rolledBack !== after.bricks[number]?.rolledBack;
+  return isNewBoot(before, after, number) && !isRolledBack;
 }
 
 function isNewBoot(before: ClusterState, after: ClusterState, number: number): boolean {

@@ -3,15 +3,15 @@ import { brickOf, type ClusterState } from "../../../brick/cluster/cluster-state
 import { rebalanceModes } from "../../../brick/cluster/records/settings.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { brickNumber, type CommandIn, leaderCommand, plainCommand } from "../command-row.ts";
-import { bricksToGrow, withSpareUsed } from "./growth.ts";
+import { bricksToRebalance, withSpareUsed } from "./growth.ts";
 
 export const growthCommands = {
   /** Puts a spare into service although no brick was lost. */
   useSpare: plainCommand(useSpare, { number: brickNumber }),
   /** Starts rebalancing onto a brick, because the others are full. */
-  growBrick: leaderCommand(growBrick, { number: brickNumber }),
+  beginRebalance: leaderCommand(beginRebalance, { number: brickNumber }),
   /** Records that rebalancing has moved a fair share of the data to the brick. */
-  brickGrown: leaderCommand(brickGrown, { number: brickNumber }),
+  endRebalance: leaderCommand(endRebalance, { number: brickNumber }),
   setRebalance: plainCommand(setRebalance, { mode: z.enum(rebalanceModes) }),
 };
 type CommandOf<Type> = CommandIn<typeof growthCommands, Type>;
@@ -36,20 +36,20 @@ function useSpare(state: ClusterState, { number }: CommandOf<"useSpare">): Appli
   return done(withSpareUsed(state, brick));
 }
 
-function growBrick(state: ClusterState, { number }: CommandOf<"growBrick">): Applied {
-  const brick = bricksToGrow(state).find((brick) => brick.number === number);
+function beginRebalance(state: ClusterState, { number }: CommandOf<"beginRebalance">): Applied {
+  const brick = bricksToRebalance(state).find((brick) => brick.number === number);
   if (brick === undefined) {
     return refuse(state, "no_change", `brick ${number} needs no rebalancing`);
   }
-  return done({ ...state, bricks: { ...state.bricks, [number]: { ...brick, growing: true } } });
+  return done({ ...state, bricks: { ...state.bricks, [number]: { ...brick, rebalancing: true } } });
 }
 
-function brickGrown(state: ClusterState, { number }: CommandOf<"brickGrown">): Applied {
+function endRebalance(state: ClusterState, { number }: CommandOf<"endRebalance">): Applied {
   const brick = brickOf(state, number);
-  if (brick === undefined || !brick.growing) {
+  if (brick === undefined || !brick.rebalancing) {
     return refuse(state, "no_change", `brick ${number} is not rebalancing`);
   }
-  const grown = { ...brick, growing: false };
+  const grown = { ...brick, rebalancing: false };
   return done({ ...state, bricks: { ...state.bricks, [number]: grown } });
 }
 

@@ -7,7 +7,7 @@ import type { Command } from "../commands.ts";
 import { replicasNow } from "../shards/shard-commands.ts";
 import { announcement, facts, TestCluster, uuid } from "../testing/test-cluster.ts";
 import { noHealth } from "./brick-commands.ts";
-import { bricksToGrow, grownBricks } from "./growth.ts";
+import { bricksToRebalance, rebalancedBricks } from "./growth.ts";
 
 /** Joins and announces another brick, and returns its number. */
 function join(cluster: TestCluster, { spare = false, domain = "" } = {}): number {
@@ -42,27 +42,27 @@ function brick(cluster: TestCluster, number: number): BrickRecord {
 test("a brick that joins a cluster with data receives data until it is about as full", () => {
   const cluster = clusterUsed(3, 0.5);
   const number = join(cluster);
-  assert.equal(brick(cluster, number).growing, true);
-  assert.deepEqual(grownBricks(cluster.state), []);
+  assert.equal(brick(cluster, number).rebalancing, true);
+  assert.deepEqual(rebalancedBricks(cluster.state), []);
   space(cluster, number, 0.44 * brick(cluster, number).capacityBytes);
-  assert.deepEqual(grownBricks(cluster.state), []);
+  assert.deepEqual(rebalancedBricks(cluster.state), []);
   space(cluster, number, 0.46 * brick(cluster, number).capacityBytes);
   assert.deepEqual(
-    grownBricks(cluster.state).map((brick) => brick.number),
+    rebalancedBricks(cluster.state).map((brick) => brick.number),
     [number],
   );
-  cluster.ok({ type: "brickGrown", number });
-  assert.equal(brick(cluster, number).growing, false);
+  cluster.ok({ type: "endRebalance", number });
+  assert.equal(brick(cluster, number).rebalancing, false);
 });
 
 test("a brick is not rebalanced if it joins an empty cluster, or was only down", () => {
   const cluster = clusterUsed(3, 0);
   const number = join(cluster);
-  assert.equal(brick(cluster, number).growing, false);
+  assert.equal(brick(cluster, number).rebalancing, false);
   cluster.ok({ type: "brickDown", number, boot: brick(cluster, number).boot });
   for (const other of [1, 2, 3]) space(cluster, other, 0.9 * brick(cluster, other).capacityBytes);
   cluster.ok({ type: "brickUp", number, boot: brick(cluster, number).boot });
-  assert.equal(brick(cluster, number).growing, false);
+  assert.equal(brick(cluster, number).rebalancing, false);
 });
 
 /** Bricks 1 and 2 are full, brick 3 is half empty, and a volume wants two copies. */
@@ -71,7 +71,7 @@ function unevenCluster(): TestCluster {
   const volume = { name: "red", uuid: uuid(100), sizeBytes: 2 ** 30, copies: 2 };
   cluster.ok({ type: "createVolume", ...volume, degradedWrites: true });
   space(cluster, 1, 0.96 * brick(cluster, 1).capacityBytes, true);
-  assert.deepEqual(bricksToGrow(cluster.state), []);
+  assert.deepEqual(bricksToRebalance(cluster.state), []);
   space(cluster, 2, 0.96 * brick(cluster, 2).capacityBytes, true);
   return cluster;
 }
@@ -80,13 +80,13 @@ test("the last brick with space is rebalanced before writes are refused", () => 
   const cluster = unevenCluster();
   cluster.down(3);
   assert.equal(isSpaceExhausted(cluster.state, 2), false);
-  cluster.refused({ type: "growBrick", number: 3 });
+  cluster.refused({ type: "beginRebalance", number: 3 });
   cluster.up(3);
-  cluster.ok({ type: "growBrick", number: 3 });
-  assert.equal(brick(cluster, 3).growing, true);
+  cluster.ok({ type: "beginRebalance", number: 3 });
+  assert.equal(brick(cluster, 3).rebalancing, true);
   space(cluster, 3, 0.92 * brick(cluster, 3).capacityBytes);
-  cluster.ok({ type: "brickGrown", number: 3 });
-  assert.deepEqual(bricksToGrow(cluster.state), []);
+  cluster.ok({ type: "endRebalance", number: 3 });
+  assert.deepEqual(bricksToRebalance(cluster.state), []);
   assert.equal(isSpaceExhausted(cluster.state, 2), true);
 });
 
@@ -101,7 +101,7 @@ test("writes do not wait for a rebalancing that could never end", () => {
   for (const obstacle of obstacles) {
     const cluster = unevenCluster();
     cluster.ok(obstacle);
-    assert.deepEqual(bricksToGrow(cluster.state), [], obstacle.type);
+    assert.deepEqual(bricksToRebalance(cluster.state), [], obstacle.type);
     assert.equal(isSpaceExhausted(cluster.state, 2), true, obstacle.type);
   }
 });
@@ -128,7 +128,7 @@ test("a spare holds nothing until a brick is lost, and then takes its place", ()
     if (how === "failed") cluster.ok({ type: "brickFailed", number: 3 });
     else cluster.ok({ type: "removeBrick", number: 3, drained: false, force: true });
     assert.equal(brick(cluster, spare).spare, false);
-    assert.equal(brick(cluster, spare).growing, true);
+    assert.equal(brick(cluster, spare).rebalancing, true);
     assert.ok(repairPlacement(cluster.state, 2).order(Buffer.alloc(32)).includes(spare));
   }
 });
@@ -158,7 +158,7 @@ test("an operator can put a spare into service, and turn rebalancing off", () =>
   const cluster = clusterUsed(3, 0.5);
   const spare = join(cluster, { spare: true });
   cluster.ok({ type: "useSpare", number: spare });
-  assert.equal(brick(cluster, spare).growing, true);
+  assert.equal(brick(cluster, spare).rebalancing, true);
   assert.equal(cluster.refused({ type: "useSpare", number: spare }), "no_change");
   assert.equal(cluster.refused({ type: "setRebalance", mode: "idle" }), "no_change");
   cluster.ok({ type: "setRebalance", mode: "off" });

@@ -7,23 +7,23 @@ import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import { isBelowShare, strandedBricks } from "../../../brick/cluster/placement/fair-share.ts";
 
 /**
- * Decides which bricks are rebalanced. A brick is `growing` if it starts emptier than the others: a
- * new brick, a spare that replaces a lost one, or a lost one that returns. Rebalancing moves data
- * to it until it has its share. A brick that was only down is not rebalanced, so that reboots move
- * no data, unless new data would otherwise be refused.
+ * Decides which bricks are rebalanced. A brick is `rebalancing` if it starts emptier than the
+ * others: a new brick, a spare that replaces a lost one, or a lost one that returns. Rebalancing
+ * moves data to it until it has its share. A brick that was only down is not rebalanced, so that
+ * reboots move no data, unless new data would otherwise be refused.
  */
 
 /** Marks a brick that enters service as a rebalancing target if it is emptier than the others. */
 export function withGrowth(state: ClusterState, brick: BrickRecord): BrickRecord {
-  return { ...brick, growing: !brick.spare && isBelowShare(state, brick) };
+  return { ...brick, rebalancing: !brick.spare && isBelowShare(state, brick) };
 }
 
 /** The `strandedBricks` that are to be rebalanced, once the others are certain to be full. */
-export function bricksToGrow(state: ClusterState): BrickRecord[] {
+export function bricksToRebalance(state: ClusterState): BrickRecord[] {
   const isUncertain = (brick: BrickRecord) =>
     brick.full && isReachable(brick) && (brick.pressure?.reclaiming || brick.pressure?.counting);
   if (Object.values(state.bricks).some(isUncertain)) return [];
-  return strandedBricks(state).filter((brick) => isReachable(brick) && !brick.growing);
+  return strandedBricks(state).filter((brick) => isReachable(brick) && !brick.rebalancing);
 }
 
 /** Puts a spare, if there is one, into service for a lost brick. It prefers the same rack. */
@@ -46,8 +46,9 @@ export function withSpareUsed(state: ClusterState, spare: BrickRecord): ClusterS
 }
 
 /** The rebalancing targets that need no more data, because they are balanced or full. */
-export function grownBricks(state: ClusterState): BrickRecord[] {
+export function rebalancedBricks(state: ClusterState): BrickRecord[] {
   return Object.values(state.bricks).filter(
-    (brick) => brick.growing && (brick.full || (isReachable(brick) && !isBelowShare(state, brick))),
+    (brick) =>
+      brick.rebalancing && (brick.full || (isReachable(brick) && !isBelowShare(state, brick))),
   );
 }

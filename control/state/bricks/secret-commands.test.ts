@@ -36,7 +36,7 @@ test("only the newest draw can come into force, and only for the bricks it was d
 /** Makes credentials with the secret and as a user, and rotates. Returns what is left. */
 function credentialsAfter(...requests: boolean[]) {
   const cluster = drawn();
-  const times = { role: "admin", endsMs: 0, nowMs: 1 } as const;
+  const times = { role: "admin", expiresMs: 0, nowMs: 1 } as const;
   const hash = (digit: number) => String(digit).repeat(64);
   const password = { salt: "0".repeat(32), hash: hash(0) };
   cluster.ok({ type: "addLoginLink", hash: hash(1), ...times });

@@ -85,9 +85,12 @@ export function withoutOldSecretCredentials(
 }
 
 export function withoutExpiredTokens(state: ClusterState, nowMs: number): ClusterState {
-  const joinTokens = kept(state.joinTokens, ({ endsMs }) => endsMs > nowMs);
-  const siteTokens = kept(state.siteTokens, ({ endsMs }) => endsMs > nowMs);
-  return withAttachTokens({ ...state, joinTokens, siteTokens }, ({ endsMs }) => endsMs > nowMs);
+  const joinTokens = kept(state.joinTokens, ({ expiresMs }) => expiresMs > nowMs);
+  const siteTokens = kept(state.siteTokens, ({ expiresMs }) => expiresMs > nowMs);
+  return withAttachTokens(
+    { ...state, joinTokens, siteTokens },
+    ({ expiresMs }) => expiresMs > nowMs,
+  );
 }
 
 /** A used-up join token serves only retries. It ends when its bricks have started or left. */

@@ -78,7 +78,7 @@ function isShared(state: ClusterState, { uuid, family, restore }: VolumeRecord):
     restore !== undefined ||
     mirrorOf(state, uuid) !== undefined ||
     state.snapshots.some(isIn) ||
-    Object.values(state.cuts).some(isIn) ||
+    Object.values(state.pendingSnapshots).some(isIn) ||
     (state.journals[uuid]?.lines.length ?? 0) > 0 ||
     keptVolumes(state).some((other) => other.family === family && other.uuid !== uuid)
   );

@@ -71,7 +71,7 @@ function addSiteToken(state: ClusterState, command: CommandOf<"addSiteToken">): 
     return refuse(state, "limit", message);
   }
   const token = {
-    endsMs: state.clusterTimeMs + lifeMs,
+    expiresMs: state.clusterTimeMs + lifeMs,
     ...(name && { name }),
     ...(maker && { maker }),
   };

@@ -142,7 +142,7 @@ export function usageByProject(state: ClusterState): Map<string, ProjectUsage> {
  * mirrors are the cluster's.
  */
 function snapshotCounts(state: ClusterState): Map<string, number> {
-  const { snapshots, cuts, schedules, deleted, clusterTimeMs } = state;
+  const { snapshots, pendingSnapshots, schedules, deleted, clusterTimeMs } = state;
   const counts = new Map<string, number>();
   const [prepaid, undone] = [new Map<string, number>(), new Set<string>()];
   for (const { uuids, keep } of schedules) {
@@ -150,7 +150,7 @@ function snapshotCounts(state: ClusterState): Map<string, number> {
     const live = uuids.filter((uuid) => deleted[uuid] === undefined);
     for (const uuid of live) for (const table of [counts, prepaid]) table.set(uuid, kept);
   }
-  const pending = Object.values(cuts).filter(({ kind }) => kind === "named");
+  const pending = Object.values(pendingSnapshots).filter(({ kind }) => kind === "named");
   for (const snapshot of [...snapshots, ...pending]) {
     const { name, volumes } = snapshot;
     if (name.startsWith(backupPrefix) || name.startsWith(mirrorPrefix)) continue;

@@ -139,7 +139,7 @@ test("a project's user never becomes an admin, and its links end with the projec
   const cluster = new TestCluster(1);
   cluster.ok({ type: "createProject", name: scope });
   const [first, second, session] = ["a".repeat(64), "b".repeat(64), "c".repeat(64)];
-  const link = { type: "addLoginLink", project: scope, endsMs: 0, nowMs: 1 } as const;
+  const link = { type: "addLoginLink", project: scope, expiresMs: 0, nowMs: 1 } as const;
   assert.equal(cluster.refused({ ...link, hash: first, role: "admin" }), "bad_value");
   for (const hash of [first, second]) cluster.ok({ ...link, hash, role: "operator" });
   const password = { salt: uuid(1), hash: first };

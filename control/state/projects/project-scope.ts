@@ -62,7 +62,7 @@ function filtered(state: ClusterState, project: string): ClusterState {
     initiators: kept(state.initiators, isOwn),
     attachTokens: kept(state.attachTokens, isOwn),
     snapshots: state.snapshots.filter(hasAll),
-    cuts: kept(state.cuts, hasAll),
+    pendingSnapshots: kept(state.pendingSnapshots, hasAll),
     schedules: state.schedules.filter((schedule) => schedule.uuids.every(has)),
     journals: kept(state.journals, (_journal, uuid) => has(uuid)),
     orphans: state.orphans.filter(({ uuid }) => has(uuid)),

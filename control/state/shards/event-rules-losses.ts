@@ -4,7 +4,7 @@ import type { Command } from "../commands.ts";
 import type { EventDraft } from "../events.ts";
 
 const causes: ReadonlySet<Command["type"]> = new Set([
-  "noteAudit",
+  "noteLossCheck",
   "brickFailed",
   "removeBrick",
   "expelBricks",

@@ -83,8 +83,8 @@ class Counts {
 }
 
 const available = onMap("shards_available", "available again");
-const whole = onMap("shards_whole", "with enough complete replicas again");
-const short = onMap("shards_short", "with fewer complete replicas up than wanted", "warning");
+const whole = onMap("shards_healthy", "with enough complete replicas again");
+const short = onMap("shards_degraded", "with fewer complete replicas up than wanted", "warning");
 const recovered = onMap("shards_recovered", "recovered by merging the remaining replicas");
 
 function unavailable(after: ClusterState, shard: ShardRecord): ShardEvent {

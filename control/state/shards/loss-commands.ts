@@ -5,7 +5,7 @@ import {
   isReachable,
   type ShardRecord,
 } from "../../../brick/cluster/cluster-state.ts";
-import { auditOf, isGone, volumesIn } from "../../../brick/cluster/losses.ts";
+import { isGone, lossChecksOf, volumesIn } from "../../../brick/cluster/losses.ts";
 import {
   lostBranchesMax,
   lostGenerationsMax,
@@ -39,7 +39,7 @@ const branchLoss = z.object({
 /** Commands about lost data (brick/cluster/records/loss-records.ts). */
 export const lossCommands = {
   /** Records the result of a primary's scan for lost chunks. `loss` is null if it found none. */
-  noteAudit: plainCommand(noteAudit, {
+  noteLossCheck: plainCommand(noteLossCheck, {
     shard: counter,
     view: counter,
     round: counter,
@@ -54,42 +54,46 @@ export const lossCommands = {
   /** Resets an unrecoverable shard to empty, once no volume uses it. */
   restartShard: leaderCommand(restartShard, { shard: counter }),
   /** Requests a scan of every shard for lost chunks, because a chunk may have been lost. */
-  beginAudit: plainCommand(beginAudit, {}),
+  beginLossCheck: plainCommand(beginLossCheck, {}),
 };
 type CommandOf<Type> = CommandIn<typeof lossCommands, Type>;
 
-/** Requests an audit of every shard, which searches for lost chunks. */
-export function withAuditDue(state: ClusterState): ClusterState {
-  const audit = auditOf(state);
-  return { ...state, audit: { ...audit, round: audit.round + 1 } };
+/** Requests a loss check of every shard, which searches for lost chunks. */
+export function withLossCheckDue(state: ClusterState): ClusterState {
+  const lossChecks = lossChecksOf(state);
+  return { ...state, lossChecks: { ...lossChecks, round: lossChecks.round + 1 } };
 }
 
-function beginAudit(state: ClusterState): Applied {
-  return done(withAuditDue(state));
+function beginLossCheck(state: ClusterState): Applied {
+  return done(withLossCheckDue(state));
 }
 
-function noteAudit(state: ClusterState, command: CommandOf<"noteAudit">): Applied {
+function noteLossCheck(state: ClusterState, command: CommandOf<"noteLossCheck">): Applied {
   const { shard, view, round, loss } = command;
-  const audit = auditOf(state);
-  const known = audit.shards[shard];
-  if (state.shards[shard]?.view !== view || round > audit.round || round < (known?.round ?? 0)) {
-    const message = `the audit of shard ${shard} in view ${view} and round ${round} is out of date`;
+  const lossChecks = lossChecksOf(state);
+  const known = lossChecks.shards[shard];
+  if (
+    state.shards[shard]?.view !== view ||
+    round > lossChecks.round ||
+    round < (known?.round ?? 0)
+  ) {
+    const message = `the loss check of shard ${shard} in view ${view} and round ${round} is out of date`;
     return refuse(state, "stale", message);
   }
   const hadReaders = (known?.loss?.branches.length ?? 0) > 0;
   const sinceMs = hadReaders ? known!.loss!.sinceMs : state.wallTimeMs;
-  return done(withAudited(state, shard, round, loss && { ...loss, sinceMs }));
+  return done(withLossChecked(state, shard, round, loss && { ...loss, sinceMs }));
 }
 
-export function withAudited(
+export function withLossChecked(
   state: ClusterState,
   shard: number,
   round: number,
   loss: ShardLoss | null,
 ) {
-  const audit = auditOf(state);
-  const shards = { ...audit.shards, [shard]: loss === null ? { round } : { round, loss } };
-  return { ...state, audit: { ...audit, shards } };
+  const lossChecks = lossChecksOf(state);
+  const shards = { ...lossChecks.shards, [shard]: loss === null ? { round } : { round, loss } };
+  return { ...state, lossChecks: { ...lossChecks, shards } };
 }
 
 /**
@@ -132,6 +136,6 @@ function restartShard(state: ClusterState, { shard }: CommandOf<"restartShard">)
   // Skip a view: a recovery in progress may be merging records under the next view's number.
   const view = old.view + 2;
   const record: ShardRecord = { ...firstView(taker, [taker.number]), view, restartedIn: view };
-  const audited = withAudited(state, shard, auditOf(state).round, null);
-  return done({ ...audited, shards: state.shards.with(shard, record) }, view);
+  const checked = withLossChecked(state, shard, lossChecksOf(state).round, null);
+  return done({ ...checked, shards: state.shards.with(shard, record) }, view);
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { shardOf, type VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
-import { isAuditDue } from "../../../brick/cluster/losses.ts";
+import { isLossCheckDue } from "../../../brick/cluster/losses.ts";
 import { planGc } from "../../planning/gc-planner.ts";
 import { deletion, facts, TestCluster, uuid } from "../testing/test-cluster.ts";
 
@@ -138,14 +138,17 @@ test("a brick gets shards to lead although the volumes of another have reached t
   assert.equal(cluster.state.shards.length, 260);
 });
 
-test("a volume can be created while all shards are lost, and needs no audit", () => {
+test("a volume can be created while all shards are lost, and needs no loss check", () => {
   const cluster = new Growing(3);
   cluster.serve(1, 1);
   cluster.down(1);
   cluster.ok({ type: "expelBricks", bricks: [1] });
-  cluster.ok({ type: "beginAudit" });
+  cluster.ok({ type: "beginLossCheck" });
   assert.deepEqual(cluster.create(2).shards, [4, 5, 6, 7]);
-  assert.deepEqual([isAuditDue(cluster.state, 0), isAuditDue(cluster.state, 4)], [true, false]);
+  assert.deepEqual(
+    [isLossCheckDue(cluster.state, 0), isLossCheckDue(cluster.state, 4)],
+    [true, false],
+  );
 });
 
 test("an epoch does not end by a count of marked shards from before a shard was added", () => {

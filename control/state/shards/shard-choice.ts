@@ -7,13 +7,13 @@ import {
   shardsMax,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
-import { auditOf } from "../../../brick/cluster/losses.ts";
+import { lossChecksOf } from "../../../brick/cluster/losses.ts";
 import { spreadOverDomains } from "../../../brick/cluster/placement/failure-domain.ts";
 import { isOutOfSpace } from "../../../brick/cluster/placement/full-bricks.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { firstView } from "./first-view.ts";
-import { isShardStranded, withAudited } from "./loss-commands.ts";
+import { isShardStranded, withLossChecked } from "./loss-commands.ts";
 import { liveMembers, replicasNow } from "./shard-commands.ts";
 
 /**
@@ -121,9 +121,9 @@ function appendSet(state: ClusterState, limit: number, gateway: BrickNumber | nu
   const record = firstView(state.bricks[members[0]!]!, members);
   const shards = shardSetFrom(first, state.shardSpan);
   let after: ClusterState = { ...state, shards: [...state.shards, ...shards.map(() => record)] };
-  // An empty shard has lost nothing, so it need not catch up with earlier audits.
-  const { round } = auditOf(state);
-  if (round > 0) for (const shard of shards) after = withAudited(after, shard, round, null);
+  // An empty shard has lost nothing, so it need not catch up with earlier loss checks.
+  const { round } = lossChecksOf(state);
+  if (round > 0) for (const shard of shards) after = withLossChecked(after, shard, round, null);
   return { state: after, shards };
 }
 

@@ -15,7 +15,7 @@ import { type Applied, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn, counter, id128, plainCommand } from "../command-row.ts";
 import { rolledBackUnit } from "../hosts/unit-commands.ts";
 import { consistentParts, rollbackObstacle, withNewSession } from "../mirrors/mirror-rules.ts";
-import { ioLimits, labelPairs, projectName, volumeName, wrongVolumeSize } from "../values.ts";
+import { ioLimits, labelSet, projectName, volumeName, wrongVolumeSize } from "../values.ts";
 import { goneVolume, withoutDeletion } from "../volumes/deletion-commands.ts";
 import {
   newVolumeFault,
@@ -51,7 +51,7 @@ export const cloneCommands = {
     sizeBytes: counter.optional(),
     ...protectionFields,
     limits: ioLimits.optional(),
-    labels: labelPairs.optional(),
+    labels: labelSet.optional(),
     /** Absent: the project of the source, if it has one. */
     project: projectName.optional(),
     /** The volume admits no host at first, not even at loopback portals. */
@@ -124,7 +124,7 @@ function wrongCloneSize(sizeBytes: number, past: SnapshotVolume): string | null 
 
 /** The volume in a pending snapshot. Null if that was aborted, or has begun again. */
 function presentOf(state: ClusterState, id: string, from: Point & { uuid: string }) {
-  const cut = state.cuts[id];
+  const cut = state.pendingSnapshots[id];
   if (cut?.kind !== "clone" || cut.volumes[from.uuid]?.generation !== from.generation) return null;
   return consistentParts(state, cut).volumes[from.uuid]!;
 }

@@ -38,7 +38,9 @@ function uuidsIn(before: ClusterState, command: Command): readonly string[] {
   if (command.type === "setSchedule") return command.uuids;
   if (command.type === "rollbackVolume" || command.type === "setJournal") return [command.uuid];
   const ids = "ids" in command ? command.ids : "id" in command ? [command.id] : [];
-  return ids.flatMap((id) => Object.keys((snapshotById(before, id) ?? before.cuts[id]!).volumes));
+  return ids.flatMap((id) =>
+    Object.keys((snapshotById(before, id) ?? before.pendingSnapshots[id]!).volumes),
+  );
 }
 
 function draftsOf(before: ClusterState, after: ClusterState, command: Command): EventDraft[] {

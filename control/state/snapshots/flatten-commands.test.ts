@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { Branches, historyOf } from "../../../brick/cluster/branches.ts";
 import { keptVolumes } from "../../../brick/cluster/cluster-state.ts";
 import { flattenFromCount } from "../../../brick/cluster/flattening.ts";
-import { auditOf } from "../../../brick/cluster/losses.ts";
+import { lossChecksOf } from "../../../brick/cluster/losses.ts";
 import { red, SnapshotScene } from "../testing/snapshot-scene.ts";
 import { uuid } from "../testing/test-cluster.ts";
 import { flatteningsDue } from "./flatten-commands.ts";
@@ -82,16 +82,16 @@ test("a branch that is being merged is kept in the copies and pins of its future
   assert.deepEqual(branches.pinsBetween(state, branch, 1, 2), [{ uuid: tip, brick: 2 }]);
 });
 
-test("lost data are audited again after a flattening", () => {
+test("lost data are checked again after a flattening", () => {
   const cluster = deepChain();
-  cluster.ok({ type: "beginAudit" });
-  const { round } = auditOf(cluster.state);
+  cluster.ok({ type: "beginLossCheck" });
+  const { round } = lossChecksOf(cluster.state);
   const loss = { chunks: 1, branches: [], isPartial: false };
   for (const [shard, { view }] of cluster.state.shards.entries()) {
-    cluster.ok({ type: "noteAudit", shard, view, round, loss: shard === 0 ? loss : null });
+    cluster.ok({ type: "noteLossCheck", shard, view, round, loss: shard === 0 ? loss : null });
   }
   flatten(cluster);
-  assert.equal(auditOf(cluster.state).round, round + 1);
+  assert.equal(lossChecksOf(cluster.state).round, round + 1);
 });
 
 test("the kept snapshot of a destroyed volume is flattened", () => {

@@ -12,10 +12,10 @@ import {
   flattenFromCount,
   flatteningOf,
 } from "../../../brick/cluster/flattening.ts";
-import { auditOf } from "../../../brick/cluster/losses.ts";
+import { lossChecksOf } from "../../../brick/cluster/losses.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { type CommandIn, counter, id128, leaderCommand, plainCommand } from "../command-row.ts";
-import { withAuditDue } from "../shards/loss-commands.ts";
+import { withLossCheckDue } from "../shards/loss-commands.ts";
 import { withEach } from "../tables.ts";
 
 /** Shortens long lists of origins (brick/cluster/flattening.ts). No operator takes part in it. */
@@ -94,9 +94,12 @@ function noteFlattened(state: ClusterState, command: CommandOf<"noteFlattened">)
   const others = flattenings.filter((other) => other !== flattening);
   const ended = { ...rest, ...(others.length > 0 && { flattenings: others }) };
   const after = withShorterOrigins(ended, flattening);
-  // An audit knows lost chunks by the records that name them, and volumes now read other records.
-  const hasLosses = Object.values(auditOf(state).shards).some(({ loss }) => loss !== undefined);
-  return done(hasLosses ? withAuditDue(after) : after);
+  // A loss check knows lost chunks by the records that name them, and volumes now read other
+  // records.
+  const hasLosses = Object.values(lossChecksOf(state).shards).some(
+    ({ loss }) => loss !== undefined,
+  );
+  return done(hasLosses ? withLossCheckDue(after) : after);
 }
 
 /** Replaces the merged origins everywhere. Records that are not affected keep their identity. */
@@ -105,7 +108,9 @@ function withShorterOrigins(state: ClusterState, flattening: Flattening): Cluste
     const origins = flattened(record.origins, flattening);
     return origins === record.origins ? record : { ...record, origins };
   };
-  const withParts = <T extends ClusterState["cuts"][string] | ClusterState["snapshots"][number]>(
+  const withParts = <
+    T extends ClusterState["pendingSnapshots"][string] | ClusterState["snapshots"][number],
+  >(
     snapshot: T,
   ): T => {
     const volumes = withEach(snapshot.volumes, shortened);
@@ -116,7 +121,7 @@ function withShorterOrigins(state: ClusterState, flattening: Flattening): Cluste
     volumes: withEach(state.volumes, shortened),
     deleted: withEach(state.deleted, shortened),
     snapshots: state.snapshots.map(withParts),
-    cuts: withEach(state.cuts, withParts),
+    pendingSnapshots: withEach(state.pendingSnapshots, withParts),
     journals: withEach(state.journals, (journal) => {
       const lines = journal.lines.map(shortened);
       return lines.every((line, at) => line === journal.lines[at])

@@ -84,5 +84,5 @@ test("only the latest attempt at a pending snapshot becomes a clone", () => {
   assert.equal(scene.refused(cloneOf(first!)), "stale");
   scene.ok(cloneOf(second!));
   assert.deepEqual(scene.state.volumes.copy!.origins, [{ branch, generation: second }]);
-  assert.deepEqual([scene.state.cuts, scene.state.snapshots], [{}, []]);
+  assert.deepEqual([scene.state.pendingSnapshots, scene.state.snapshots], [{}, []]);
 });

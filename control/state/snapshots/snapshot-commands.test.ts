@@ -11,15 +11,15 @@ test("a group snapshot gives its volumes one generation, and `endSnapshot` commi
   const cluster = new SnapshotScene();
   cluster.take("monday", [red]);
   const id = cluster.begin("tuesday", [red, green]);
-  const { cuts, volumes } = cluster.state;
+  const { pendingSnapshots, volumes } = cluster.state;
   assert.deepEqual([volumes.red!.generation, volumes.green!.generation], [3, 3]);
-  assert.deepEqual([Object.keys(cuts), cluster.state.snapshots.length], [[id], 1]);
+  assert.deepEqual([Object.keys(pendingSnapshots), cluster.state.snapshots.length], [[id], 1]);
   cluster.wait(5);
   cluster.ok({ type: "endSnapshot", id, ok: true });
   const { takenMs, name, scheduled } = snapshotById(cluster.state, id)!;
   assert.deepEqual([takenMs, name, scheduled], [cluster.state.wallTimeMs, "tuesday", false]);
   assert.deepEqual(cluster.pointOf(id, green), { branch: volumes.green!.branch, generation: 3 });
-  assert.deepEqual(cluster.state.cuts, {});
+  assert.deepEqual(cluster.state.pendingSnapshots, {});
 });
 
 test("taking a snapshot is idempotent by id, and a retry supersedes a pending attempt", () => {
@@ -46,7 +46,7 @@ test("a volume has one pending snapshot at a time, and an aborted one leaves not
   assert.equal(cluster.refused({ ...other, uuids: [green, red] }), "not_now");
   cluster.ok({ type: "endSnapshot", id, ok: false });
   assert.equal(cluster.refused({ type: "endSnapshot", id, ok: true }), "unknown");
-  assert.deepEqual([cluster.state.cuts, cluster.state.snapshots], [{}, []]);
+  assert.deepEqual([cluster.state.pendingSnapshots, cluster.state.snapshots], [{}, []]);
   assert.equal(cluster.ok({ ...other, uuids: [green, red] }), 3, "some shards may be at 2");
 });
 

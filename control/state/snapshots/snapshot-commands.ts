@@ -39,7 +39,7 @@ import { withShardsFixed } from "../shards/shard-choice.ts";
 import {
   backupPrefix,
   clientId,
-  labelPairs,
+  labelSet,
   mirrorPrefix,
   scheduledPrefix,
   snapshotName,
@@ -49,9 +49,9 @@ import { withoutVolumes } from "./schedule-commands.ts";
 import { snapshotIdsMax } from "./snapshot-schema.ts";
 
 /**
- * A snapshot takes two commands. `beginSnapshot` records a pending snapshot in `cuts`, and the
- * shards start a new generation. `endSnapshot` turns it into a snapshot, or into a recovery point
- * in each volume's journal. If a shard did not switch in time, it only removes the pending
+ * A snapshot takes two commands. `beginSnapshot` records a pending snapshot in `pendingSnapshots`,
+ * and the shards start a new generation. `endSnapshot` turns it into a snapshot, or into a recovery
+ * point in each volume's journal. If a shard did not switch in time, it only removes the pending
  * snapshot. A clone of the present takes `cloneVolume` in place of `endSnapshot`.
  */
 
@@ -77,7 +77,7 @@ export const snapshotCommands = {
     /** Absent means "named": a snapshot that a user took. */
     kind: z.enum(snapshotKinds).optional(),
     uuids,
-    labels: labelPairs.optional(),
+    labels: labelSet.optional(),
     by: asker,
   }),
   /** Commits a pending snapshot if all shards took it at one instant (`ok`), and else aborts it. */
@@ -102,7 +102,7 @@ function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">)
   const what = snapshotText({ kind, name });
   const refused = (code: "not_now" | "unknown" | "taken" | "bad_value" | "limit", why: string) =>
     refuse(state, code, `cannot take ${what}: ${why}`);
-  const known = snapshotById(state, id) ?? state.cuts[id];
+  const known = snapshotById(state, id) ?? state.pendingSnapshots[id];
   if (known !== undefined) {
     const hasAll = uuids.every((uuid) => known.volumes[uuid] !== undefined);
     const hasMore = Object.keys(known.volumes).length > new Set(uuids).size;
@@ -120,8 +120,8 @@ function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">)
       return refused("not_now", `brick ${known.by.brick} is taking it`);
     }
     // A retry needs a new generation number, as some shards may already be using the old one.
-    const { [id]: _given, ...cuts } = state.cuts;
-    const { state: begun, result } = beginSnapshot({ ...state, cuts }, command);
+    const { [id]: _given, ...pendingSnapshots } = state.pendingSnapshots;
+    const { state: begun, result } = beginSnapshot({ ...state, pendingSnapshots }, command);
     return { state: result.ok ? begun : state, result };
   }
   const wrong = wrongName(name, kind);
@@ -162,20 +162,23 @@ function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">)
   const byName = Object.fromEntries(raised.map((volume) => [volume.name, volume]));
   let after: ClusterState = { ...state, volumes: { ...state.volumes, ...byName } };
   for (const volume of raised) after = withShardsFixed(after, volume, by.brick);
-  const cuts = { ...state.cuts, [id]: { ...cut, ...labelled(command.labels) } };
-  return done({ ...after, cuts }, generation);
+  const pendingSnapshots = {
+    ...state.pendingSnapshots,
+    [id]: { ...cut, ...labelled(command.labels) },
+  };
+  return done({ ...after, pendingSnapshots }, generation);
 }
 
 function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot">): Applied {
   const { id, generation, ok } = command;
-  const { [id]: cut, ...cuts } = state.cuts;
+  const { [id]: cut, ...pendingSnapshots } = state.pendingSnapshots;
   const isOther = ({ generation: its }: SnapshotVolume) => its !== (generation ?? its);
   if (cut === undefined || Object.values(cut.volumes).some(isOther)) {
     if (ok && snapshotById(state, id) !== undefined) return done(state);
     const message = `snapshot ${id} is not being taken, or was aborted; take another one`;
     return refuse(state, "unknown", message);
   }
-  const after = { ...state, cuts };
+  const after = { ...state, pendingSnapshots };
   if (!ok || cut.kind === "clone") return done(after);
   if (cut.kind === "recoveryPoint") {
     const parts = Object.entries(cut.volumes).filter(([uuid]) => !isInconsistent(state, uuid));
@@ -282,7 +285,9 @@ export function snapshotsOf({ snapshots }: ClusterState, uuid: string): Snapshot
 
 /** Returns why no snapshot of the volume can start now, or null if one can. */
 export function snapshotObstacle(state: ClusterState, { uuid, name }: VolumeRecord): string | null {
-  const isBeingCut = Object.values(state.cuts).some(({ volumes }) => volumes[uuid] !== undefined);
+  const isBeingCut = Object.values(state.pendingSnapshots).some(
+    ({ volumes }) => volumes[uuid] !== undefined,
+  );
   if (isBeingCut) return `another snapshot of volume ${name} is being taken`;
   const sanitize = state.units[uuid]?.sanitize ?? null;
   return sanitize === null ? null : `volume ${name} is being sanitized, or that has failed`;
@@ -290,7 +295,7 @@ export function snapshotObstacle(state: ClusterState, { uuid, name }: VolumeReco
 
 /** Aborts pending snapshots that have timed out, or whose brick has restarted or is down. */
 export function abandonedSnapshots(state: ClusterState, nowMs: number): CommandOf<"endSnapshot">[] {
-  return Object.values(state.cuts)
+  return Object.values(state.pendingSnapshots)
     .filter(({ by, begunMs }) => !isHeld(state, by) || nowMs - begunMs >= cutMsMax)
     .map(({ id, volumes }) => {
       // Pass the generation, so that a newer attempt under the same id is not aborted by mistake.
@@ -305,11 +310,11 @@ export function withoutPendingSnapshots(
   uuid: string,
   kinds: readonly SnapshotKind[] = snapshotKinds,
 ): ClusterState {
-  const cuts = Object.entries(state.cuts).filter(
+  const pendingSnapshots = Object.entries(state.pendingSnapshots).filter(
     ([, { kind, volumes }]) => volumes[uuid] === undefined || !kinds.includes(kind),
   );
-  if (cuts.length === Object.keys(state.cuts).length) return state;
-  return { ...state, cuts: Object.fromEntries(cuts) };
+  if (pendingSnapshots.length === Object.keys(state.pendingSnapshots).length) return state;
+  return { ...state, pendingSnapshots: Object.fromEntries(pendingSnapshots) };
 }
 
 /** The volume's snapshots that can outlive it: all but the unlocked ones of backups and mirrors. */
@@ -346,11 +351,11 @@ export function withoutHistoryOf(
 }
 
 function snapshotNamed(
-  { snapshots, cuts }: ClusterState,
+  { snapshots, pendingSnapshots }: ClusterState,
   uuid: string,
   name: string,
 ): { readonly volumes: { readonly [uuid: string]: SnapshotVolume } } | undefined {
-  return [...snapshots, ...Object.values(cuts)].find(
+  return [...snapshots, ...Object.values(pendingSnapshots)].find(
     (snapshot) => snapshot.name === name && snapshot.volumes[uuid] !== undefined,
   );
 }

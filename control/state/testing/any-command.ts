@@ -145,8 +145,8 @@ const examples: Examples = {
   ],
   noteDelivery: [{ type: "noteDelivery", id: uuid(90), why: "it answered HTTP 500" }],
   useSpare: [{ type: "useSpare", number: 3 }],
-  growBrick: [{ type: "growBrick", number: 3 }],
-  brickGrown: [{ type: "brickGrown", number: 3 }],
+  beginRebalance: [{ type: "beginRebalance", number: 3 }],
+  endRebalance: [{ type: "endRebalance", number: 3 }],
   dataMoved: [{ type: "dataMoved", number: 3 }],
   setSettings: [{ type: "setSettings", backgroundPercent: 25, lostAfterSeconds: 3600 }],
   setRebalance: [{ type: "setRebalance", mode: "off" }],
@@ -190,11 +190,11 @@ const examples: Examples = {
   setTransfer: [{ type: "setTransfer", shard: 0, view: 2, transfer: false }],
   expelBricks: [{ type: "expelBricks", bricks: [3, 9] }],
   noteExpelled: [{ type: "noteExpelled", number: 3 }],
-  beginAudit: [{ type: "beginAudit" }],
-  noteAudit: [
-    { type: "noteAudit", shard: 0, view: 1, round: 0, loss: null },
+  beginLossCheck: [{ type: "beginLossCheck" }],
+  noteLossCheck: [
+    { type: "noteLossCheck", shard: 0, view: 1, round: 0, loss: null },
     {
-      type: "noteAudit",
+      type: "noteLossCheck",
       shard: 0,
       view: 1,
       round: 0,
@@ -256,7 +256,7 @@ const examples: Examples = {
   averageContributions: [{ type: "averageContributions" }],
   limitVolume: [{ type: "limitVolume", name: exampleVolume.name, iops: 2000, bytesPerSecond: 0 }],
   labelVolume: [
-    { type: "labelVolume", name: exampleVolume.name, set: [["pin", "a"]], remove: ["backup"] },
+    { type: "labelVolume", name: exampleVolume.name, set: { pin: "a" }, remove: ["backup"] },
   ],
   pinVolume: [{ type: "pinVolume", name: exampleVolume.name, brick: 1 }],
   deleteVolume: [
@@ -324,7 +324,7 @@ const examples: Examples = {
     {
       type: "beginSnapshot",
       id: uuid(62),
-      name: "archive-1",
+      name: "backup-1",
       kind: "backup",
       uuids: [exampleVolume.uuid],
       by,
@@ -385,7 +385,9 @@ const examples: Examples = {
     },
   ],
   detach: [{ type: "detach", uuid: exampleVolume.uuid, epoch: 1 }],
-  addLoginLink: [{ type: "addLoginLink", hash: digest, role: "viewer", endsMs: 60_000, nowMs: 1 }],
+  addLoginLink: [
+    { type: "addLoginLink", hash: digest, role: "viewer", expiresMs: 60_000, nowMs: 1 },
+  ],
   useLoginLink: [
     {
       type: "useLoginLink",
@@ -418,7 +420,7 @@ const examples: Examples = {
       name: "backup",
       role: "viewer",
       maker: { kind: "user", name: "ada" },
-      endsMs: 0,
+      expiresMs: 0,
       nowMs: 5,
     },
   ],

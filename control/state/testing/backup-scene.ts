@@ -48,7 +48,7 @@ export class BackupScene extends SnapshotScene {
   /** Takes the run's snapshot as the leader would, and returns its id. */
   takeSnapshotOf(run: string): string {
     const { snapshot, uuids } = this.state.backupRuns[run]!;
-    const asked = { id: snapshot, name: `archive-${snapshot.slice(-8)}`, uuids: [...uuids], by };
+    const asked = { id: snapshot, name: `backup-${snapshot.slice(-8)}`, uuids: [...uuids], by };
     this.ok({ type: "beginSnapshot", ...asked, kind: "backup" });
     this.ok({ type: "endSnapshot", id: snapshot, ok: true });
     return snapshot;

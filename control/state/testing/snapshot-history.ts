@@ -100,10 +100,11 @@ export class SnapshotHistory {
     for (const uuid of Object.keys(this.state.deleted)) {
       this.cluster.ok({ type: "destroyVolume", uuid, why: "asked" });
     }
-    const { volumes, deleted, snapshots, cuts, schedules, journals, units } = this.state;
+    const { volumes, deleted, snapshots, pendingSnapshots, schedules, journals, units } =
+      this.state;
     const { backupRuns, backedUp } = this.state;
     const tables: readonly object[] = [
-      ...[volumes, deleted, snapshots, cuts, schedules, journals, units],
+      ...[volumes, deleted, snapshots, pendingSnapshots, schedules, journals, units],
       ...[backupRuns, backedUp],
     ];
     assert.deepEqual(
@@ -123,8 +124,8 @@ export class SnapshotHistory {
     const snapshot = pick(state.snapshots, b);
     if (kind === "create") this.#create(pick(volumeNames, a)!, b % 2 === 0);
     else if (kind === "wait") cluster.wait(10 ** (a % 8));
-    else if (kind === "cut") this.#cut(pick(Object.values(state.cuts), a), b % 8 > 0);
-    else if (kind === "end") this.#end(pick(Object.values(state.cuts), a));
+    else if (kind === "cut") this.#cut(pick(Object.values(state.pendingSnapshots), a), b % 8 > 0);
+    else if (kind === "end") this.#end(pick(Object.values(state.pendingSnapshots), a));
     else if (kind === "restore" && deleted !== undefined) {
       cluster.run({ type: "restoreVolume", uuid: deleted.uuid, name: pick(volumeNames, b)! });
     } else if (kind === "destroy" && deleted !== undefined) {
@@ -339,8 +340,12 @@ export class SnapshotHistory {
     const scheduled = state.schedules.flatMap(({ uuids }) => uuids);
     assert.ok([...uuidsIn(state.snapshots), ...scheduled].every((uuid) => kept.has(uuid)));
     assert.ok(Object.keys(state.journals).every((uuid) => kept.has(uuid)));
-    assert.ok(uuidsIn(state.cuts).every((uuid) => inUse.has(uuid)));
-    assert.equal(new Set(uuidsIn(state.cuts)).size, uuidsIn(state.cuts).length, "cuts overlap");
+    assert.ok(uuidsIn(state.pendingSnapshots).every((uuid) => inUse.has(uuid)));
+    assert.equal(
+      new Set(uuidsIn(state.pendingSnapshots)).size,
+      uuidsIn(state.pendingSnapshots).length,
+      "pending snapshots overlap",
+    );
     assert.equal(new Set(scheduled).size, scheduled.length, "a volume has two schedules");
     for (const { uuid, keyDomain, origins } of keptVolumes(state)) {
       const named = state.snapshots.filter(({ volumes }) => volumes[uuid]);

@@ -23,7 +23,7 @@ function withToken(maker?: Account): TestCluster {
     degradedWrites: true,
   };
   cluster.ok({ type: "createVolume", ...volume, project: "lab" });
-  const token = { name: "robot", hash: "a".repeat(64), nowMs: 1, endsMs: 0 };
+  const token = { name: "robot", hash: "a".repeat(64), nowMs: 1, expiresMs: 0 };
   cluster.ok({ type: "addApiToken", ...token, role: "operator" });
   cluster.ok({ ...add, maker });
   return cluster;

@@ -50,7 +50,7 @@ function addAttachToken(state: ClusterState, command: CommandOf<"addAttachToken"
   }
   const token = {
     uuid,
-    endsMs: state.clusterTimeMs + lifeMs,
+    expiresMs: state.clusterTimeMs + lifeMs,
     ...(volume.project && { project: volume.project }),
     ...(maker && { maker }),
   };
@@ -60,7 +60,7 @@ function addAttachToken(state: ClusterState, command: CommandOf<"addAttachToken"
 /** The token's volume. Undefined if the token has ended, or the volume is gone or has moved. */
 export function volumeOfToken(state: ClusterState, id: string) {
   const token = own(state.attachTokens, id);
-  if (token === undefined || token.endsMs <= state.clusterTimeMs) return undefined;
+  if (token === undefined || token.expiresMs <= state.clusterTimeMs) return undefined;
   const volume = volumeByUuid(state, token.uuid);
   return volume?.project === token.project ? volume : undefined;
 }

@@ -128,12 +128,12 @@ test("an undeleted volume keeps its persistent reservation, but not a RESERVE(6)
 test("a deleted volume is destroyed when its retention expires, and not before", () => {
   const cluster = withDisk();
   cluster.ok(deletion(disk, 1000));
-  const { endsMs } = cluster.state.deleted![disk]!;
-  assert.deepEqual(due(cluster.state, endsMs - 1), []);
-  assert.deepEqual(due(cluster.state, endsMs), [[disk, "expired"]]);
-  cluster.ok({ type: "advanceTime", toMs: endsMs - 1 });
+  const { expiresMs } = cluster.state.deleted![disk]!;
+  assert.deepEqual(due(cluster.state, expiresMs - 1), []);
+  assert.deepEqual(due(cluster.state, expiresMs), [[disk, "expired"]]);
+  cluster.ok({ type: "advanceTime", toMs: expiresMs - 1 });
   assert.equal(cluster.refused(destroy("expired")), "not_now");
-  cluster.ok({ type: "advanceTime", toMs: endsMs });
+  cluster.ok({ type: "advanceTime", toMs: expiresMs });
   cluster.ok(destroy("expired"));
   assert.equal(cluster.refused(destroy("asked")), "unknown");
   assert.equal(cluster.refused(restore("disk")), "unknown");

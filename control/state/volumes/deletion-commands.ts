@@ -102,7 +102,7 @@ function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): 
   const record: DeletedVolume = {
     ...volume,
     deletedMs,
-    endsMs: deletedMs + keepMs,
+    expiresMs: deletedMs + keepMs,
     attachment,
     ...(keepSnapshots && { keepSnapshots }),
   };
@@ -192,7 +192,7 @@ function destroyVolume(state: ClusterState, command: CommandOf<"destroyVolume">)
       `cannot destroy volume ${uuid}: it is live, or already destroyed`,
     );
   }
-  if (why === "expired" && state.clusterTimeMs < record.endsMs) {
+  if (why === "expired" && state.clusterTimeMs < record.expiresMs) {
     return refuse(state, "not_now", `volume ${record.name} can still be restored`);
   }
   if (why === "space" && !isShortOfSpace(state)) {
@@ -234,7 +234,13 @@ function destroyed(state: ClusterState, uuid: string, isKeeping = false): Cluste
 
 /** The record without the fields that only a deleted volume has. */
 export function withoutDeletion(record: VolumeRecord & Partial<DeletedVolume>): VolumeRecord {
-  const { deletedMs: _at, endsMs: _end, attachment: _held, keepSnapshots: _keep, ...rest } = record;
+  const {
+    deletedMs: _at,
+    expiresMs: _end,
+    attachment: _held,
+    keepSnapshots: _keep,
+    ...rest
+  } = record;
   return rest;
 }
 
@@ -296,7 +302,7 @@ export function destructionsDue(
   shortSinceMs: number,
 ): CommandOf<"destroyVolume">[] {
   const oldest = oldestFirst(state);
-  const expired = oldest.filter(({ endsMs }) => endsMs <= nowMs);
+  const expired = oldest.filter(({ expiresMs }) => expiresMs <= nowMs);
   if (expired.length > 0) {
     return expired.map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "expired" }));
   }
@@ -315,10 +321,10 @@ function withOrphans(
   sessions: readonly string[],
 ): ClusterState {
   if (sessions.length === 0) return state;
-  const endsMs = state.clusterTimeMs + keepDeletedMs;
+  const expiresMs = state.clusterTimeMs + keepDeletedMs;
   const added = sessions.map((initiatorPort) => {
     const lun = access[initiatorNameOf(initiatorPort)]?.lun ?? null;
-    return { initiatorPort, uuid, volume: name, lun, endsMs };
+    return { initiatorPort, uuid, volume: name, lun, expiresMs };
   });
   const others = state.orphans.filter(
     ({ initiatorPort, volume }) => volume !== name || !sessions.includes(initiatorPort),
@@ -328,7 +334,7 @@ function withOrphans(
 
 export function withoutStaleOrphans(state: ClusterState, toMs: number): ClusterState {
   const { orphans } = state;
-  const live = orphans.filter(({ endsMs }) => endsMs > toMs);
+  const live = orphans.filter(({ expiresMs }) => expiresMs > toMs);
   return live.length === orphans.length ? state : { ...state, orphans: live };
 }
 

@@ -31,8 +31,8 @@ function reserveKeyDomain(state: ClusterState, command: CommandOf<"reserveKeyDom
     const message = `cannot create another key now: ${pendingKeysMax} are being created; try again in a minute`;
     return refuse(state, "limit", message);
   }
-  const endsMs = state.clusterTimeMs + pendingKeyLifeMs;
-  const pendingKeys = { ...pending, [domain]: { uuid, check, endsMs } };
+  const expiresMs = state.clusterTimeMs + pendingKeyLifeMs;
+  const pendingKeys = { ...pending, [domain]: { uuid, check, expiresMs } };
   return done({ ...state, pendingKeys, keyDomainNext: domain + 1 }, domain);
 }
 

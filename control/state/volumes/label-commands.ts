@@ -3,14 +3,14 @@ import { type ClusterState, volumeCalled } from "../../../brick/cluster/cluster-
 import { areSameLabels, labelled } from "../../../brick/cluster/records/labels.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn } from "../command-row.ts";
-import { labelKey, labelPairs, labelsMax, volumeName } from "../values.ts";
+import { labelKey, labelSet, labelsMax, volumeName } from "../values.ts";
 import { unknownVolume, withVolume } from "./volume-commands.ts";
 
 export const labelCommands = {
   /** Removes labels by their keys, and then sets others. The rest stay as they are. */
   labelVolume: addingCommand(labelVolume, {
     name: volumeName,
-    set: labelPairs,
+    set: labelSet,
     remove: z.array(labelKey).max(labelsMax),
   }),
 };
@@ -19,10 +19,10 @@ type CommandOf<Type> = CommandIn<typeof labelCommands, Type>;
 function labelVolume(state: ClusterState, command: CommandOf<"labelVolume">): Applied {
   const volume = volumeCalled(state, command.name);
   if (volume === undefined) return unknownVolume(state, "label", command.name);
-  const { labels: old = [], ...rest } = volume;
-  const staying = old.filter(([key]) => !command.remove.includes(key));
-  const changed = { ...rest, ...labelled([...staying, ...command.set]) };
-  const count = changed.labels?.length ?? 0;
+  const { labels: old = {}, ...rest } = volume;
+  const staying = Object.entries(old).filter(([key]) => !command.remove.includes(key));
+  const changed = { ...rest, ...labelled({ ...Object.fromEntries(staying), ...command.set }) };
+  const count = Object.keys(changed.labels ?? {}).length;
   if (count > labelsMax) {
     const message = `cannot label volume ${volume.name}: it would have ${count} labels, and the limit is ${labelsMax}; remove some`;
     return refuse(state, "limit", message);

@@ -26,7 +26,7 @@ export function pendingUnknown(state: ClusterState, name: string, domain: number
 /** Drops expired reservations. The bricks then destroy those keys. */
 export function withoutStaleKeys(state: ClusterState, toMs: number): ClusterState {
   const { pendingKeys } = state;
-  const live = Object.entries(pendingKeys).filter(([, { endsMs }]) => endsMs > toMs);
+  const live = Object.entries(pendingKeys).filter(([, { expiresMs }]) => expiresMs > toMs);
   if (live.length === Object.keys(pendingKeys).length) return state;
   return { ...state, pendingKeys: Object.fromEntries(live) };
 }

@@ -49,7 +49,7 @@ import { firstShards } from "../shards/shard-choice.ts";
 import {
   clientId,
   ioLimits,
-  labelPairs,
+  labelSet,
   projectName,
   volumeName,
   wrongCopies,
@@ -80,7 +80,7 @@ export const volumeCommands = {
     ...coldFormFields,
     degradedWrites: z.boolean(),
     limits: ioLimits.optional(),
-    labels: labelPairs.optional(),
+    labels: labelSet.optional(),
     project: projectName.optional(),
     /** The volume admits no host at first, not even at loopback portals. */
     loopback: z.literal(false).optional(),
@@ -297,7 +297,12 @@ export function withNewPlacement(state: ClusterState, volume: VolumeRecord): Clu
   const snapshots = state.snapshots.map((snapshot) =>
     Object.hasOwn(snapshot.volumes, uuid) ? { ...snapshot } : snapshot,
   );
-  return { ...after, snapshots, cuts: { ...state.cuts }, journals: { ...state.journals } };
+  return {
+    ...after,
+    snapshots,
+    pendingSnapshots: { ...state.pendingSnapshots },
+    journals: { ...state.journals },
+  };
 }
 
 function copiesMade(state: ClusterState, { uuid, copies }: CommandOf<"copiesMade">): Applied {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { auditOf, shardLosses } from "../../../brick/cluster/losses.ts";
+import { lossChecksOf, shardLosses } from "../../../brick/cluster/losses.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
 import { clusterGauges } from "../../../tools/endisk/server/metrics/brick-metrics.ts";
 import { ClusterScene, keyOf } from "../rules/testing/cluster-scene.ts";
@@ -157,13 +157,13 @@ test("damage that was healed or that hit only garbage leaves the status ok", asy
   const [note] = (await healthAt(scene, 1)).problems;
   const what = `brick ${holder} has found 1 damaged chunk since it started, and healed 1`;
   assert.deepEqual([note!.severity, note!.what], ["info", what]);
-  assert.equal(auditOf(scene.state).round, 0);
+  assert.equal(lossChecksOf(scene.state).round, 0);
 
   await rot(scene, "garbage", holders);
   await scene.run(30_000);
   const { state, dataIsSafe } = await healthAt(scene, 1);
   assert.deepEqual([state, dataIsSafe, shardLosses(scene.state)], ["ok", true, []]);
-  const { round } = auditOf(scene.state);
+  const { round } = lossChecksOf(scene.state);
   assert.ok(round > 0 && round <= holders.length, "each brick asks once, however often it scrubs");
 });
 

@@ -137,7 +137,7 @@ export class OlderCopies {
       !this.#atlas.isFree
     );
     const record = () => cluster.anyNode()?.control.state().bricks[brick];
-    const before = record()?.setBack?.boot;
+    const before = record()?.rolledBack?.boot;
     this.counts.setBacks += 1;
     this.harmed.add(brick);
     this.isInFlight = true;
@@ -147,7 +147,8 @@ export class OlderCopies {
     await pause(this.#scene, prng.between(0, this.#dials.restartMsMax));
     cluster.start(brick);
     // The run hangs, and so fails, unless the cluster detects the revert and repairs the brick.
-    const isRepaired = () => record()?.setBack?.isRefilled && record()?.setBack?.boot !== before;
+    const isRepaired = () =>
+      record()?.rolledBack?.isRefilled && record()?.rolledBack?.boot !== before;
     while (!cluster.gone.has(brick) && !isRepaired()) await pause(this.#scene, pollEveryMs);
     this.#atlas.release();
     this.isInFlight = false;

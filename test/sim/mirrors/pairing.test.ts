@@ -200,7 +200,7 @@ test("many checks of a site at once share one connection", async () => {
 
 test("a cluster without a site port can neither make a token nor use one", async () => {
   const { cluster, refusal } = await beginOperating(1, "another brick");
-  const fields = { id: "1".repeat(32), ...thief, endsMs: 8e15 };
+  const fields = { id: "1".repeat(32), ...thief, expiresMs: 8e15 };
   assert.match(await refusal("POST /v1/site-tokens", {}), /--site-listen/);
   assert.match(
     await refusal("POST /v1/sites", { name: "oslo", token: siteTokenText(fields) }),

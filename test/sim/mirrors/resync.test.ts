@@ -64,7 +64,7 @@ test("a long outage leaves no snapshot at the primary, and only differences trav
   for (let round = 0; round < 5; round += 1) {
     await change(scene, bern, allGrains);
     await sites.run(30_000);
-    assert.deepEqual([bern.state.snapshots, bern.state.cuts], [[], {}]);
+    assert.deepEqual([bern.state.snapshots, bern.state.pendingSnapshots], [[], {}]);
   }
   const beforeBytes = scene.sentBytes(bern);
   scene.dials.isCut = false;
@@ -223,7 +223,7 @@ test("a backup during a resync reads the recovery snapshot, and has its time", a
   await oslo.order((api) => api("POST /v1/backups", wanted));
   await scene.until(() => oslo.state.backedUp.length > 0);
   const { snapshots } = oslo.state;
-  const read = snapshots.find(({ name }) => name.startsWith("archive-"))!;
+  const read = snapshots.find(({ name }) => name.startsWith("backup-"))!;
   const recovery = snapshots.find(({ id }) => id === scene.record(oslo)!.recovery)!;
   assert.deepEqual([read.volumes, read.takenMs], [recovery.volumes, recovery.takenMs]);
 });

@@ -79,7 +79,7 @@ test("in a large cluster, a brick reports to the voters and to the peers that it
   copy.putOn();
   await scene.start(one);
   await scene.until(
-    () => scene.cluster.anyNode()!.control.state().bricks[one]!.setBack !== undefined,
+    () => scene.cluster.anyNode()!.control.state().bricks[one]!.rolledBack !== undefined,
   );
 });
 

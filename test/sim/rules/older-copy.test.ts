@@ -26,8 +26,8 @@ function revert(scene: ClusterScene, copy: DiskCopy): void {
   copy.putOn();
 }
 
-const setBackOf = (scene: ClusterScene, brick: BrickNumber) =>
-  scene.cluster.anyNode()?.control.state().bricks[brick]?.setBack;
+const rolledBackOf = (scene: ClusterScene, brick: BrickNumber) =>
+  scene.cluster.anyNode()?.control.state().bricks[brick]?.rolledBack;
 
 async function problems(scene: ClusterScene): Promise<string[]> {
   const status = await scene.cluster.world.complete(
@@ -47,13 +47,13 @@ test("a disk reverted to an image of the same boot is reported, and its data is 
   const scene = await ClusterScene.begin({ healOptions: { queueKeysMax: 2 } });
   revert(scene, await outdatedCopy(scene, 3));
   await scene.start(3);
-  await scene.until(() => setBackOf(scene, 3) !== undefined);
+  await scene.until(() => rolledBackOf(scene, 3) !== undefined);
   assert.ok((await problems(scene)).includes("older_copy brick 3"));
-  await scene.until(() => setBackOf(scene, 3)!.isRefilled);
+  await scene.until(() => rolledBackOf(scene, 3)!.isRefilled);
   assert.equal(shortOfCopies(scene.cluster), null);
   assert.deepEqual(await problems(scene), []);
-  const told = eventKinds(scene).filter((kind) => /set_back|refilled|log_damaged/.test(kind));
-  assert.deepEqual(told, ["brick_set_back", "brick_refilled"]);
+  const told = eventKinds(scene).filter((kind) => /rolled_back|refilled|log_damaged/.test(kind));
+  assert.deepEqual(told, ["brick_rolled_back", "brick_refilled"]);
   // The repaired brick must vote again: with brick 1 down, the quorum needs it.
   scene.crash(1);
   await scene.write(3, 7, "later");
@@ -72,7 +72,7 @@ test("a reverted disk is still detected after many restarts in isolation", async
   }
   await scene.start(3);
   scene.heal();
-  await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
+  await scene.until(() => rolledBackOf(scene, 3)?.isRefilled === true);
 });
 
 test("a reverted brick does not help elect a leader that lacks committed entries", async () => {
@@ -93,7 +93,7 @@ test("a reverted brick does not help elect a leader that lacks committed entries
   const why = await scene.cluster.world.complete(noQuorumText(scene.node(late)));
   assert.match(why, new RegExp(`Brick ${older} started from an older copy`));
   await scene.start(leader);
-  await scene.until(() => setBackOf(scene, older) !== undefined);
+  await scene.until(() => rolledBackOf(scene, older) !== undefined);
   assert.equal(scene.state.rebalance, "off");
 });
 
@@ -124,8 +124,8 @@ test("after a power cut of all bricks, only the reverted one is flagged as an ol
   scene.crash(1, 3);
   revert(scene, copy);
   await scene.start(1, 2, 3);
-  await scene.until(() => setBackOf(scene, 2)?.isRefilled === true);
-  assert.deepEqual([setBackOf(scene, 1), setBackOf(scene, 3)], [undefined, undefined]);
+  await scene.until(() => rolledBackOf(scene, 2)?.isRefilled === true);
+  assert.deepEqual([rolledBackOf(scene, 1), rolledBackOf(scene, 3)], [undefined, undefined]);
   assert.deepEqual(await scene.readEverywhere(0), new Set(["new 0"]));
 });
 
@@ -140,7 +140,7 @@ test("a reverted disk is detected even if the peers' records of that brick are d
     scene.cluster.world.machine(brick).disk.file("control/sightings.json")!.flipBit(400);
   revert(scene, copy);
   await scene.start(1, 2, 3);
-  await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
+  await scene.until(() => rolledBackOf(scene, 3)?.isRefilled === true);
 });
 
 /** Makes brick 3 seem resumed from a VM snapshot: brick 1 reports a later heartbeat of it. */
@@ -153,7 +153,7 @@ test("a brick resumed from a memory snapshot restarts and is treated as a revert
   const scene = await ClusterScene.begin();
   await scene.run(2000);
   pretendResumed(scene);
-  await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
+  await scene.until(() => rolledBackOf(scene, 3)?.isRefilled === true);
 });
 
 test("a resumed brick restarts only after its slow disk has recorded the revert", async () => {
@@ -164,7 +164,7 @@ test("a resumed brick restarts only after its slow disk has recorded the revert"
   pretendResumed(scene);
   await scene.run(1000);
   dials.slowness = 1;
-  await scene.until(() => setBackOf(scene, 3)?.isRefilled === true);
+  await scene.until(() => rolledBackOf(scene, 3)?.isRefilled === true);
 });
 
 test("a clone of a running brick is refused and reported, and the original continues", async () => {

@@ -37,7 +37,7 @@ test("twenty clones of the present at once have its data, and leave no snapshot"
   const names = Array.from({ length: 20 }, (_, at) => `copy-${at}`);
   const calls = names.map((as, at) => scene.api("red", 1 + (at % 3))(clone, { name: uuid, as }));
   for (const call of calls) await done(call);
-  assert.deepEqual([scene.state.snapshots, scene.state.cuts], [[], {}]);
+  assert.deepEqual([scene.state.snapshots, scene.state.pendingSnapshots], [[], {}]);
   await scene.write("db", 0, 2, 2);
   await done(scene.api()("POST /v1/volumes/{name}/delete", { name: uuid, now: true }));
   await scene.until(() => scene.storedBytes < 3 * data.length);
@@ -78,8 +78,8 @@ test("a clone of the present that is refused leaves nothing", async () => {
   assert.match(await refused({}), /^quota_exceeded/);
   const stranger = scene.api("blue")(clone, { name: uuid, as: "copy" });
   assert.match(await refusal(stranger), /^not_found/);
-  const { snapshots, cuts, volumes } = scene.state;
-  assert.deepEqual([snapshots, cuts, volumes.copy], [[], {}, undefined]);
+  const { snapshots, pendingSnapshots, volumes } = scene.state;
+  assert.deepEqual([snapshots, pendingSnapshots, volumes.copy], [[], {}, undefined]);
 });
 
 test("a larger clone maps what it inherits, and nothing beyond the end of a shrunk source", async () => {

@@ -35,7 +35,7 @@ function sharesOf(scene: RepairScene): Map<BrickNumber, number> {
 
 /** Runs until no brick is still receiving its share of the data. */
 async function grown(scene: RepairScene): Promise<void> {
-  const isOver = () => Object.values(scene.state.bricks).every((brick) => !brick.growing);
+  const isOver = () => Object.values(scene.state.bricks).every((brick) => !brick.rebalancing);
   await scene.cluster.world.runUntil(isOver, 3_600_000);
 }
 
@@ -53,7 +53,7 @@ test("a new brick gets its share of chunks, and each chunk moves only once", asy
     return true;
   };
   const added = await cluster.join();
-  assert.equal(brickOf(scene.state, added)!.growing, true);
+  assert.equal(brickOf(scene.state, added)!.rebalancing, true);
   await grown(scene);
   await cluster.world.runFor(60_000);
   const { repairBytes, rebalanceBytes } = scene.counters();

@@ -11,7 +11,7 @@ const token = "3c".repeat(32);
 
 async function withAdmin({ cluster, state }: VerbScene): Promise<void> {
   const nowMs = state.wallTimeMs;
-  const made = { role: "admin", endsMs: 0, nowMs } as const;
+  const made = { role: "admin", expiresMs: 0, nowMs } as const;
   const user = { user: name, password: { salt: "4d".repeat(16), hash: "5e".repeat(32) } };
   await cluster.submit({ type: "addLoginLink", hash: link, ...made });
   await cluster.submit({ type: "useLoginLink", hash: link, ...user, session, from: "", nowMs });

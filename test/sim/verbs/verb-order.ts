@@ -55,7 +55,7 @@ function bricksAmiss(cluster: SimCluster, state: ClusterState): string | null {
     if (boot !== node.store.superblock.boot) return `brick ${number} is not known under its boot`;
     const { version } = node.control.state();
     if (version !== state.version) return `brick ${number} knows version ${version}`;
-    if (brick.growing) return `brick ${number} has not got its share`;
+    if (brick.rebalancing) return `brick ${number} has not got its share`;
     const pending = node.repair.pendingShards();
     if (pending.length > 0) return `brick ${number} has not put shards ${pending} in order`;
     if (status === "draining" && isUsed(state, number)) return `brick ${number} is still used`;
@@ -86,7 +86,7 @@ function shardsAmiss(state: ClusterState): string | null {
 
 /** Describes what an interrupted multi-step command has left in the cluster state. */
 function leftOver(state: ClusterState): string | null {
-  const { attachments, units, cuts, pendingKeys, backupRuns } = state;
+  const { attachments, units, pendingSnapshots, pendingKeys, backupRuns } = state;
   const uuids = new Set(keptVolumes(state).map(({ uuid }) => uuid));
   for (const uuid of [...Object.keys(attachments), ...Object.keys(units)]) {
     if (!uuids.has(uuid)) return `there is something of volume ${uuid}, which is not there`;
@@ -95,7 +95,7 @@ function leftOver(state: ClusterState): string | null {
   if (moving !== undefined) return `the data of brick ${moving.number} still moves`;
   const erased = Object.entries(units).find(([, { sanitize }]) => sanitize !== null);
   if (erased !== undefined) return `volume ${erased[0]} is being erased`;
-  const [cut] = Object.values(cuts);
+  const [cut] = Object.values(pendingSnapshots);
   if (cut !== undefined) return `snapshot ${cut.name} is being taken`;
   const [run] = Object.keys(backupRuns);
   if (run !== undefined) return `backup run ${run} goes on`;

@@ -10,7 +10,9 @@ import { misplacedFragment, readExtents } from "../engine/code-watch.ts";
 import { CodeScene } from "../testing/code-scene.ts";
 import { apiAt } from "../testing/sim-api.ts";
 
-/** What keeps the fragments of coded chunks: marks, repair, healing, rebalancing and audits. */
+/**
+ * What keeps the fragments of coded chunks: marks, repair, healing, rebalancing and loss checks.
+ */
 
 async function lose({ scene, cluster }: CodeScene, brick: BrickNumber): Promise<void> {
   cluster.dismiss(brick);
@@ -136,7 +138,7 @@ test("a brick rebuilds a damaged fragment without the map", async () => {
   assert.equal(misplacedFragment(codes.cluster), null);
 });
 
-test("marks find a fragment that is gone, and an audit finds a chunk with fewer than k", async () => {
+test("marks find a fragment that is gone, and a loss check finds a chunk with fewer than k", async () => {
   const codes = await CodeScene.begin();
   await codes.protect({ dataFragments: 4 });
   await codes.swept();

@@ -14,8 +14,8 @@ test("labels are given, changed and searched for, within their bounds and their 
   const scene = await ApiScene.begin();
   const { done, refusal } = scene;
   const api = scene.api();
-  // The stored format translates fields and values of these names.
-  const odd = { pin: "a", home: "b", type: "admin", address: "servers:x", constructor: "" };
+  // Every object inherits properties with some of these names.
+  const odd = { pin: "a", toJSON: "b", valueOf: "c", 7: "d", constructor: "" };
   const labels = { ...odd, "csi/name": `a=b\n${"é".repeat(126)}` };
   const asked = { name: `pvc-${"0".repeat(36)}`, uuid, sizeBytes, labels, limits: { iops: 500 } };
   for (let call = 0; call < 2; call += 1) {

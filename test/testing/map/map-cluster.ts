@@ -127,7 +127,7 @@ export class MapCluster {
     return {
       ...state,
       deleted: {},
-      cuts: {},
+      pendingSnapshots: {},
       journals,
       flattenings,
       gc,

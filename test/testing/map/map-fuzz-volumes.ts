@@ -53,7 +53,7 @@ export class FuzzVolumes {
 
   /** The generation that the volume's pending snapshot starts, or 0 if none is pending. */
   cutting(branch: number): number {
-    const points = Object.values(this.#state().cuts).map(pointOf);
+    const points = Object.values(this.#state().pendingSnapshots).map(pointOf);
     return points.find((point) => point.branch === branch)?.generation ?? 0;
   }
 
@@ -108,28 +108,31 @@ export class FuzzVolumes {
   }
 
   #endCuts(): void {
-    for (const cut of Object.values(this.#state().cuts)) {
+    for (const cut of Object.values(this.#state().pendingSnapshots)) {
       const point = pointOf(cut);
       const isCut = this.#histories.every((history) => history.cutOf(point) !== undefined);
       const isWanted = this.volumes.some(({ branch }) => branch === point.branch);
       const isGivenUp = !isWanted || this.#prng.chance(0.05);
       if (!isGivenUp && !isCut) continue;
-      const { [cut.id]: _, ...cuts } = this.#state().cuts;
+      const { [cut.id]: _, ...pendingSnapshots } = this.#state().pendingSnapshots;
       const taken = { ...cut, scheduled: false, takenMs: 0, lockedUntilMs: 0 };
       const snapshots = isGivenUp ? [] : [taken];
-      this.#change({ cuts, snapshots: [...this.#snapshots, ...snapshots] });
+      this.#change({ pendingSnapshots, snapshots: [...this.#snapshots, ...snapshots] });
       if (!isGivenUp) this.counts.snapshots += 1;
     }
   }
 
   #snapshot(volume: VolumeRecord): void {
-    const { cuts, volumes } = this.#state();
+    const { pendingSnapshots, volumes } = this.#state();
     if (this.#snapshots.length >= snapshotsMax || this.cutting(volume.branch) > 0) return;
     const id = `snapshot-${this.#idNext}`;
     this.#idNext += 1;
     const next = { ...volume, generation: volume.generation + this.#prng.between(1, 2) };
     const cut = { id, name: id, volumes: { [volume.uuid]: next } } as unknown as PendingSnapshot;
-    this.#change({ volumes: { ...volumes, [volume.name]: next }, cuts: { ...cuts, [id]: cut } });
+    this.#change({
+      volumes: { ...volumes, [volume.name]: next },
+      pendingSnapshots: { ...pendingSnapshots, [id]: cut },
+    });
   }
 
   #deleteSnapshot(deleted: SnapshotRecord): void {
@@ -175,6 +178,6 @@ export class FuzzVolumes {
 
   /** Abandons all pending snapshots. */
   endAllCuts(): void {
-    this.#change({ cuts: {} });
+    this.#change({ pendingSnapshots: {} });
   }
 }

@@ -133,7 +133,7 @@ export function jobProgressText(job: Job): string {
 
 function internalLines(status: Status): string[] {
   const { shards, gc, chunks } = status;
-  const short = shards.short === 0 ? "" : `, ${shards.short} short of copies`;
+  const short = shards.degraded === 0 ? "" : `, ${shards.degraded} short of copies`;
   const away = shards.unavailable === 0 ? "" : `, ${shards.unavailable} UNAVAILABLE`;
   const overhead = `${sizeText(chunks.overheadBytes)} in headers`;
   return [
@@ -142,7 +142,7 @@ function internalLines(status: Status): string[] {
     `garbage epoch ${gc.epoch}${gc.marked < gc.epoch ? ", marking" : ""}`,
     `balance ${status.rebalance}`,
     `level   ${levelText(status)}`,
-    `map     ${shards.whole} of ${shards.total} shards fully replicated${short}${away}`,
+    `map     ${shards.healthy} of ${shards.total} shards fully replicated${short}${away}`,
     `chunks  ${chunks.count} stored`,
     `dedup   ${chunks.dedupHits} duplicate chunks, ${sizeText(chunks.dedupBytes)} saved`,
     `targets one for each volume, and ${status.commonTarget} with volumes as LUNs`,

@@ -423,7 +423,7 @@ async function waitFullyReplicated(api: Api): Promise<void> {
 function isFullyReplicated({ bricks, shards }: Status): boolean {
   const lasting = bricks.filter((brick) => brick.status === "up" || brick.status === "down");
   const voters = lasting.filter((brick) => brick.voter);
-  return shards.whole === shards.total && voters.length >= votersWanted(lasting.length);
+  return shards.healthy === shards.total && voters.length >= votersWanted(lasting.length);
 }
 
 async function isReady(plan: UpPlan, number: number): Promise<boolean> {

@@ -14,7 +14,7 @@ test("no control character of a label reaches the terminal, and JSON still has t
   const value = "é\u001b[2J\u009b\u007f\u202e\u{e0001}\nforged";
   const labels = { note: value };
   assert.equal(labelsText({ labels }), "label  value\nnote   é?[2J?????forged");
-  assert.equal(claimOf({ labels: [["kubernetes/claim", value]] }), "é?[2J?????forged");
+  assert.equal(claimOf({ labels: { "kubernetes/claim": value } }), "é?[2J?????forged");
   const json = printableJson(labels, 0);
   assert.match(json, /^[ -~é]*$/);
   assert.deepEqual(JSON.parse(json), labels);

@@ -33,7 +33,7 @@ export function clusterGauges(state: ClusterState) {
     endisk_lost_chunks: shardLosses(state).reduce((sum, { chunks }) => sum + chunks, 0),
     endisk_shards_unavailable: unavailable,
     endisk_shards_unled: unled,
-    endisk_shards_short: short,
+    endisk_shards_degraded: short,
     endisk_replicas_damaged: state.shards.reduce((sum, { damaged }) => sum + damaged.length, 0),
   };
 }

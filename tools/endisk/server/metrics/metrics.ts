@@ -106,7 +106,7 @@ export const metricTable = {
   endisk_bricks_failed: ["gauge", "Bricks that are considered lost but not yet removed"],
   endisk_shards_unavailable: ["gauge", "Map shards with no complete replica running"],
   endisk_shards_unled: ["gauge", "Map shards of the cluster without a primary"],
-  endisk_shards_short: ["gauge", "Map shards that are under-replicated"],
+  endisk_shards_degraded: ["gauge", "Map shards that are under-replicated"],
   endisk_replicas_damaged: ["gauge", "Damaged replicas of map shards"],
   endisk_backups_old: ["gauge", "Scheduled backups with no success for two intervals"],
   endisk_projects_near_quota: ["gauge", "Projects that use 80 % of their quota of space or more"],
