@@ -1,425 +1,106 @@
-import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
-import { type ClusterState, isReachable, keptVolumes } from "../../brick/cluster/cluster-state.ts";
-import { type MemoryParts, memoryPartsDefault } from "../../brick/memory/memory-budget.ts";
-import { DiskError, type Platform } from "../../brick/platform/platform.ts";
-import { Prng } from "../../brick/platform/prng.ts";
-import type { SiteNetwork } from "../../brick/platform/site-network.ts";
-import type { FeatureLevels } from "../../brick/rpc/feature-level.ts";
-import type { BrickNumber } from "../../brick/sizes.ts";
-import { GiB, KiB, MiB } from "../../brick/sizes.ts";
-import type { HealOptions } from "../../brick/upkeep/repair/heal-options.ts";
-import type { DefragOptions } from "../../brick/upkeep/rewrite/defrag-options.ts";
-import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts";
-import type { Volume } from "../../brick/volume/volume.ts";
-import type { Bootstrap } from "../../control/control.ts";
-import type { MembershipTiming } from "../../control/membership/membership.ts";
-import { type BrickNode, type MemoryUse, openBrickNode } from "../../control/node/brick-node.ts";
-import { planVoters, voterCommands } from "../../control/planning/voters.ts";
-import type { Command, CommandOf } from "../../control/state/commands.ts";
-import type { applyEntry } from "../../control/state/committed-entry.ts";
-import { Machines } from "./engine/machines.ts";
-import { SecretFiles } from "./engine/secret-files.ts";
-import { noSiteNetwork } from "./platform/no-site-network.ts";
-import type { EventOwner, SimClock } from "./platform/sim-clock.ts";
-import type { DiskDials } from "./platform/sim-disk.ts";
-import { SimWorld } from "./platform/sim-platform.ts";
+import assert from "node:assert/strict";
+import { isReachable, type ShardRecord } from "../../brick/cluster/cluster-state.ts";
+import { messageType } from "../../brick/rpc/message-types.ts";
+import { type BrickNumber, KiB } from "../../brick/sizes.ts";
+import type { InputOf } from "../../control/api/client/api-call.ts";
+import { defaultTiming } from "../../control/membership/membership.ts";
+import type { BrickNode } from "../../control/node/brick-node.ts";
+import { decodeRaftMessage, encodeRaftMessage } from "../../control/raft/raft-messages.ts";
+import { type Asked, KnownDisk } from "./engine/known-disk.ts";
+import { SimBricks, type SimClusterOptions, volumeName } from "./engine/sim-bricks.ts";
+import { simClient } from "./engine/sim-client.ts";
+import type { SimWorld } from "./platform/sim-platform.ts";
+import { apiAt } from "./testing/sim-api.ts";
 
-const clusterIdDefault = "0123456789abcdef".repeat(2);
-export const volumeName = "disk0";
-const joinSecondsMax = 60;
-
-export interface SimClusterOptions {
-  readonly seed: number;
-  readonly bricks: number;
-  readonly shardCount: number;
-  /** Number of shards per volume. Default: two, or one if the cluster has only one. */
-  readonly shardSpan?: number;
-  /** Lets the number of shards grow, as in the product. Default: it stays `shardCount`. */
-  readonly shardsPerBrick?: number;
-  readonly volumeBytes: number;
-  readonly copies: number;
-  /** Minimum length of a GC epoch. Setting it also makes the bricks small. */
-  readonly gcEveryMs?: number;
-  readonly timing?: Partial<MembershipTiming>;
-  readonly healOptions?: Partial<HealOptions>;
-  readonly copyBytesPerSecondMax?: number;
-  /** The range of feature levels that each brick's software supports. */
-  readonly levelsOf?: (brick: BrickNumber) => FeatureLevels;
-  readonly defragOptions?: Partial<DefragOptions>;
-  /** The volume is encrypted. */
-  readonly encrypt?: boolean;
-  /** The capacity of each brick. Setting it also makes the log segments small. */
-  readonly capacityBytes?: number;
-  /** The capacities of the first bricks, if they differ. */
-  readonly capacitiesBytes?: readonly number[];
-  /** The failure domain names of the first bricks. */
-  readonly domains?: readonly string[];
-  /** The machine names of the first bricks. Later bricks each get their own machine. */
-  readonly machines?: readonly string[];
-  /** Overrides the default latency and fault settings of every disk. */
-  readonly disk?: Partial<DiskDials>;
-  readonly memory?: Partial<MemoryParts>;
-  /** Creates the source from which a brick restores backups. */
-  readonly backups?: (platform: Platform) => BackupSource;
-  /** Creates the worker for repository operations. Called at each start of a brick. */
-  readonly backupWorker?: () => BackupWorker;
-  /** Replaces the function by which each brick applies a committed Raft entry. */
-  readonly applyEntry?: typeof applyEntry;
-  /** Called whenever a brick learns a new cluster state, after its services. */
-  readonly onState?: (brick: BrickNumber, state: ClusterState) => void;
-  /** Set for a cluster that shares its simulation with another one. */
-  readonly site?: {
-    readonly clock: SimClock;
-    readonly clusterId: string;
-    /** Creates the site network of a process. Called at each start of a brick. */
-    plug(owner: EventOwner): SiteNetwork;
-    /** Called whenever a brick learns a new cluster state. */
-    onState?(state: ClusterState): void;
-  };
-}
+export { type SimClusterOptions, volumeName };
 
 /** A copy rate so slow that a test can observe a drain in progress. */
 export const slowCopies = 256 * KiB;
 
-/** The sizes of a small brick: enough for its volume, and not much more. */
-const smallBytes = { capacityBytes: 256 * MiB, segmentBytes: 1 * MiB };
-const largeBytes = { capacityBytes: 4 * GiB, segmentBytes: 4 * MiB };
+/** The shards count as settled once no view has changed for this long. */
+const calmMs = 1_000;
+/** At the product's rate, the scrub would reread a scenario's few data every second or two. */
+const scrubBytesPerSecondMin = 32 * KiB;
+const pollMs = 100;
+const waitMsDefault = 60_000;
 
-/** The bricks of one cluster, each the product's own code on a simulated machine. */
-export class SimCluster {
-  readonly world: SimWorld;
-  readonly options: SimClusterOptions;
-  readonly machines: Machines;
-  readonly secretFiles: SecretFiles;
-  /** Running bricks that have completed their start. */
-  readonly nodes = new Map<BrickNumber, BrickNode>();
-  /** Running bricks, including those that are still starting. */
-  readonly starting = new Set<BrickNumber>();
-  /** Chunk bytes that repair copied during earlier boots of the bricks. */
-  #copiedBefore = 0;
-  /** Chunk bytes fetched for pinned copies during earlier boots of the bricks. */
-  #fetchedBefore = 0;
-  /** True if too few machines were ever up, or had free space, to hold all copies apart. */
-  everShort = false;
-  /** The version of the cluster state when `create` finished. */
-  #versionMade = Number.POSITIVE_INFINITY;
-  readonly #numbers: BrickNumber[] = [];
-  #moves = 0;
-  /** The peers that each brick was given when it joined. */
-  readonly #seedPeers = new Map<BrickNumber, readonly BrickNumber[]>();
-  /** The version of the newest state that any brick has known. */
-  #versionSeen = 0;
-  /** Bricks that were lost or removed permanently, with the time at which that happened. */
-  readonly gone = new Map<BrickNumber, number>();
-  /** Called when a brick fails to start; by default that ends the run. */
-  onStartFailure: ((brick: BrickNumber, error: unknown) => void) | null = null;
+type VolumeOptions = Partial<InputOf<"POST /v1/volumes">> & { readonly filledGrains?: number };
 
-  constructor(options: SimClusterOptions) {
-    this.options = options;
-    this.machines = new Machines(options.machines);
-    this.world = new SimWorld(options.seed, options.site?.clock);
-    this.secretFiles = new SecretFiles(this.world);
-    this.world.onCrash = ({ brick }) => {
-      this.#copiedBefore += copiedBytesOf(this.nodes.get(brick));
-      this.#fetchedBefore += this.nodes.get(brick)?.pins.copiedBytes ?? 0;
-      this.nodes.delete(brick);
-      this.starting.delete(brick);
-    };
-    this.world.isBug = ({ cause, reason }) => cause !== "power" && !(reason instanceof DiskError);
-  }
+/**
+ * A whole cluster with the product's defaults, and the verbs in which scenarios are written. It has
+ * no faults but those that the test injects. Each asynchronous verb advances simulated time as far
+ * as it needs, and throws if that exceeds its limit. All times are simulated.
+ */
+export class SimCluster extends SimBricks {
+  /** The volume that the cluster starts with. */
+  readonly disk = new KnownDisk(this, volumeName);
+  readonly #admin = simClient(this, () => apiAt(this.anyNode()!));
+  /** Calls a route as an admin, at any brick. It must succeed. */
+  readonly api = this.#admin.api;
+  /** Like `api`, but returns the reply, which may be a refusal. */
+  readonly ask = this.#admin.ask;
+  /** Like `api`, but it must be refused. Returns "CODE: MESSAGE". */
+  readonly refusal = this.#admin.refusal;
 
-  /** Chunk bytes that repair has copied, over all boots. */
-  get copiedBytes(): number {
-    let bytes = this.#copiedBefore;
-    for (const node of this.nodes.values()) bytes += copiedBytesOf(node);
-    return bytes;
-  }
-
-  /** Chunk bytes fetched for pinned copies, over all boots. */
-  get fetchedBytes(): number {
-    let bytes = this.#fetchedBefore;
-    for (const { pins } of this.nodes.values()) bytes += pins.copiedBytes;
-    return bytes;
-  }
-
-  /** Called whenever a brick learns a new cluster state. Bricks may act on different versions. */
-  #noteMembership(brick: BrickNumber, state: ClusterState): void {
-    // Ignore states from the cluster's creation, which a starting brick replays from Raft.
-    if (state.version < this.#versionMade) return;
-    const up = Object.values(state.bricks).flatMap((record) =>
-      isReachable(record) ? record.number : [],
-    );
-    const { copies } = this.options;
-    // While a machine is full, copies share the other machines and must be moved later.
-    const open = up.filter((number) => !state.bricks[number]!.full);
-    const isCrowded = open.length >= copies && this.machines.count(open) < copies;
-    const isUneven =
-      open.length < copies && open.some((number) => state.bricks[number]!.rebalancing);
-    if (this.machines.count(up) < copies || isCrowded || isUneven) this.everShort = true;
-    this.machines.noteState(brick, state, this.world.clock.nowMs);
-  }
-
-  /** All bricks that were not lost or removed permanently. */
-  get bricks(): readonly BrickNumber[] {
-    return this.#numbers.filter((brick) => !this.gone.has(brick));
-  }
-
-  /** Creates the cluster brick by brick, and one volume. */
-  async create(): Promise<void> {
-    await this.createBricks();
-    await this.addVolume(volumeName, "abcdef0123456789".repeat(2), this.options.encrypt);
-    await this.settled();
-    await this.world.runUntil(() => this.areVotesSettled());
-    const state = this.anyNode()!.control.state();
-    this.#versionMade = state.version;
-    for (const brick of this.bricks) this.machines.noteState(brick, state, this.world.clock.nowMs);
-  }
-
-  async createBricks(): Promise<void> {
-    await this.#add(1);
-    for (let brick = 2; brick <= this.options.bricks; brick += 1) await this.join();
-  }
-
-  /** Whether no change of Raft voters is pending, and the cluster state lists the voters. */
-  areVotesSettled(): boolean {
-    const { control } = this.anyNode()!;
-    const [state, members] = [control.state(), control.members()];
-    return (
-      planVoters(state, members, new Set()) === null && voterCommands(state, members).length === 0
-    );
-  }
-
-  async addVolume(
-    name: string,
-    uuid: string,
-    encrypt = false,
-    restore?: CommandOf<"createVolume">["restore"],
-  ): Promise<void> {
-    const keyDomain = encrypt ? await this.#newKey(uuid) : undefined;
-    await this.submit({
-      ...(keyDomain !== undefined && { keyDomain }),
-      ...(restore !== undefined && { restore }),
-      type: "createVolume",
-      name,
-      uuid,
-      sizeBytes: this.options.volumeBytes,
-      copies: this.options.copies,
-      degradedWrites: true,
+  /** Creates the bricks and one empty volume, and waits until votes and shards have settled. */
+  static async start(options: SimClusterOptions = {}): Promise<SimCluster> {
+    const healOptions = { scrubBytesPerSecondMin, ...options.healOptions };
+    const cluster = new SimCluster({
+      ...options,
+      healOptions,
+      timing: { transferAfterMs: defaultTiming.transferAfterMs, ...options.timing },
     });
-  }
-
-  async #newKey(uuid: string): Promise<number> {
-    const { keys } = this.anyNode()!;
-    const made = await this.world.complete(keys.make(uuid, this.options.copies), 120_000);
-    if (!made.ok) throw new Error(made.reason);
-    return made.domain;
-  }
-
-  /** Key material for one boot of a brick. Its generator is independent of all others. */
-  #keysOf(brick: BrickNumber, boot: number) {
-    const prng = new Prng(this.options.seed + brick * 65_536 + boot);
-    const random = (bytes: number) => prng.fill(Buffer.alloc(bytes));
-    return { masterKey: Buffer.alloc(32, brick), random };
-  }
-
-  /** Adds a brick, as `endisk brick --join` does. */
-  async join(as: { spare?: boolean; witness?: true } = {}): Promise<BrickNumber> {
-    const { brick, token, join } = this.joining(as);
-    await this.submit(token);
-    const value = await this.submit(join);
-    if (value !== brick) throw new Error(`joined as brick ${value}, not ${brick}`);
-    await this.#add(brick);
-    return brick;
-  }
-
-  /** Adds many bricks at once. It does not wait for them to come up. */
-  async joinMany(count: number): Promise<void> {
-    const { control } = this.anyNode()!;
-    const joins = Array.from({ length: count }, (_, at) => this.joining({ later: at }));
-    for (const step of ["token", "join"] as const) {
-      const submitted = Promise.all(joins.map((join) => control.submit(join[step])));
-      for (const [at, result] of (await this.world.complete(submitted)).entries()) {
-        if (result.ok && (step === "token" || result.value === joins[at]!.brick)) continue;
-        throw new Error(`brick ${joins[at]!.brick} cannot join: ${JSON.stringify(result)}`);
-      }
+    await cluster.create();
+    for (let before = ""; ; await cluster.run(calmMs)) {
+      const views = cluster.state.shards.map(({ view }) => view).join();
+      if (views === before && cluster.isWhole()) return cluster;
+      before = views;
     }
-    for (const { brick } of joins) this.admit(brick);
   }
 
-  /** The commands that register the next brick, or a `later` one. `admit` then starts it. */
-  joining(as: { spare?: boolean; witness?: true; later?: number } = {}): {
-    brick: BrickNumber;
-    token: Command;
-    join: Command;
-  } {
-    const { later = 0, ...role } = as;
-    const brick = this.#numbers.length + 1 + later;
-    const id = `token-${brick}`;
-    const hash = String(brick).padStart(64, "0");
-    const join: Command = {
-      type: "joinBrick",
-      tokenId: id,
-      tokenHash: hash,
-      ...this.factsOf(brick),
-      spare: false,
-      ...role,
-    };
-    return { brick, token: { type: "addJoinToken", id, hash, lifeMs: 3_600_000 }, join };
+  // What operators do.
+
+  /** Creates a volume through the API, and waits until every running brick offers it. */
+  async volume(name: string, { filledGrains = 0, ...fields }: VolumeOptions = {}) {
+    const { volumeBytes: sizeBytes, copies } = this.options;
+    await this.api("POST /v1/volumes", { name, sizeBytes, copies, ...fields });
+    await this.until(() => [...this.nodes.keys()].every((brick) => this.volumeAt(brick, name)));
+    const disk = new KnownDisk(this, name);
+    await disk.fill(filledGrains);
+    return disk;
   }
 
-  /** The metadata that a joining brick reports about itself. */
-  factsOf(brick: BrickNumber) {
-    const { capacityBytes } = this.#bytesOf(brick);
-    const domain = this.#domainOf(brick);
-    return { uuid: uuidOf(brick), ...this.addressesOf(brick), domain, capacityBytes };
+  /** The API of one brick, for an admin. */
+  at(brick: BrickNumber) {
+    return simClient(this, () => apiAt(this.node(brick)));
   }
 
-  /** Where a brick listens from its next start on. */
-  addressesOf(brick: BrickNumber) {
-    const host = `10.0.${this.#moves}.${brick}`;
-    const [peerAddress, portalAddress, apiAddress] = [3270, 3260, 3280].map(
-      (port) => `${host}:${port}`,
-    ) as [string, string, string];
-    return { peerAddress, portalAddress, apiAddress };
+  /** The API for an operator of the project, by default at any brick. */
+  operatorOf(project: string, brick?: BrickNumber) {
+    const caller = { role: "operator", project, by: "ada", account: null, session: null } as const;
+    const requester = { caller, from: "10.0.0.9", cookie: { set() {}, clear() {} } };
+    return simClient(this, () => apiAt(brick ? this.node(brick) : this.anyNode()!, { requester }));
   }
 
-  /** Gives all bricks new addresses from their next start on. */
-  moveAway(): void {
-    this.#moves += 1;
+  // Time.
+
+  run(ms: number): Promise<void> {
+    return this.world.runFor(ms);
   }
 
-  admit(brick: BrickNumber): void {
-    this.#seedPeers.set(brick, this.bricks);
-    const [member] = this.nodes.values();
-    if (member !== undefined) this.secretFiles.give(brick, member.secrets.current);
-    this.#numbers.push(brick);
-    this.start(brick);
+  /** Stops right after the event that makes the condition true, so a fault can be aimed there. */
+  async until(holds: () => boolean, limitMs = waitMsDefault): Promise<void> {
+    const { clock } = this.world;
+    const end = await clock.run({ until: holds, untilMs: clock.nowMs + limitMs });
+    assert.ok(end === "until", `not within ${limitMs} ms: ${holds}`);
   }
 
-  /** Switches the brick off permanently. */
-  dismiss(brick: BrickNumber): void {
-    this.gone.set(brick, this.world.clock.nowMs);
-    this.crash(brick);
-  }
-
-  async #add(brick: BrickNumber): Promise<void> {
-    this.admit(brick);
-    await this.world.runUntil(() => this.nodes.has(brick), joinSecondsMax * 1000);
-    await this.world.runUntil(() => {
-      const state = this.anyNode()?.control.state();
-      return isReachable(state?.bricks[String(brick)]);
-    }, joinSecondsMax * 1000);
-  }
-
-  #domainOf(brick: BrickNumber): string {
-    return this.options.domains?.[brick - 1] ?? "";
-  }
-
-  #bytesOf(brick: BrickNumber) {
-    const { gcEveryMs, capacityBytes, capacitiesBytes } = this.options;
-    const usual = (gcEveryMs ?? capacityBytes) === undefined ? largeBytes : smallBytes;
-    const givenBytes = capacitiesBytes?.[brick - 1] ?? capacityBytes;
-    return { ...usual, capacityBytes: givenBytes ?? usual.capacityBytes };
-  }
-
-  #bootstrap(): Bootstrap {
-    const { shardCount, shardSpan = Math.min(2, shardCount), shardsPerBrick } = this.options;
-    return { shardCount, shardSpan, ...(shardsPerBrick !== undefined && { shardsPerBrick }) };
-  }
-
-  #timing() {
-    const { gcEveryMs } = this.options;
-    // Runs last only minutes, so shorten the delay before a down brick's map is rebuilt.
-    const timing = { transferAfterMs: 60_000, ...this.options.timing };
-    if (gcEveryMs === undefined) return { timing };
-    return {
-      timing: { gcEveryMs, gcUrgentEveryMs: gcEveryMs, ...timing },
-      gcOptions: { releasedShare: 0, idleMs: 0, markPageRecords: 16, sweepStepChunks: 32 },
-    };
-  }
-
-  /** Boots the brick. It appears in `nodes` once it has started. */
-  start(brick: BrickNumber): void {
-    if (this.starting.has(brick) || this.gone.has(brick)) return;
-    this.starting.add(brick);
-    Object.assign(this.world.machine(brick).disk.dials, this.options.disk ?? {});
-    const platform = this.world.platform(brick);
-    const addresses = this.addressesOf(brick);
-    const told = this.#seedPeers.get(brick) ?? [];
-    const { bootCount } = this.world.machine(brick);
-    const seeds = new Map(told.map((peer) => [peer, this.addressesOf(peer).peerAddress]));
-    const machine = this.machines.factsAtStart(brick, this.starting);
-    const { site } = this.options;
-    const opened = openBrickNode(platform, {
-      self: brick,
-      ...this.#bytesOf(brick),
-      ...this.#timing(),
-      ...(this.options.healOptions !== undefined && { healOptions: this.options.healOptions }),
-      ...(this.options.copyBytesPerSecondMax !== undefined && {
-        copyBytesPerSecondMax: this.options.copyBytesPerSecondMax,
-      }),
-      ...(this.options.applyEntry !== undefined && { applyEntry: this.options.applyEntry }),
-      ...(this.options.levelsOf !== undefined && { levels: this.options.levelsOf(brick) }),
-      ...(this.options.defragOptions !== undefined && {
-        defragOptions: this.options.defragOptions,
-      }),
-      ...(this.options.memory !== undefined && { memory: memoryOf(this.options.memory) }),
-      ...(this.options.backups !== undefined && { backups: this.options.backups(platform) }),
-      ...(this.options.backupWorker !== undefined && {
-        backupWorker: this.options.backupWorker(),
-      }),
-      siteNetwork: site?.plug(this.world.network.ownerOf(brick)!) ?? noSiteNetwork,
-      domain: this.#domainOf(brick),
-      ...(machine !== undefined && { machine }),
-      identity: { clusterId: site?.clusterId ?? clusterIdDefault, brick, uuid: uuidOf(brick) },
-      addresses: {
-        peer: addresses.peerAddress,
-        portal: addresses.portalAddress,
-        api: addresses.apiAddress,
-      },
-      seeds,
-      keys: { ...this.#keysOf(brick, bootCount), secrets: this.secretFiles.open(brick, platform) },
-      inquiries: platform.network,
-      restart: () => {
-        this.world.machine(brick).kill();
-        this.start(brick);
-      },
-      refuse: (why) => platform.crash(new Error(why)),
-      onStoreOpen: (boot) => {
-        platform.network.setBoot(boot);
-        platform.network.listen(addresses.peerAddress);
-      },
-      onState: (state) => {
-        this.#noteMembership(brick, state);
-        site?.onState?.(state);
-        this.options.onState?.(brick, state);
-      },
-      ...(brick === 1 && { bootstrap: this.#bootstrap() }),
-    });
-    const boot = this.world.machine(brick).bootCount;
-    opened.then(
-      (node) => {
-        if (this.starting.has(brick) && this.world.machine(brick).bootCount === boot) {
-          node.usersOf = () => [];
-          this.nodes.set(brick, node);
-        }
-      },
-      (error) => {
-        const simulated = this.world.machine(brick);
-        if (simulated.bootCount !== boot || !this.starting.has(brick)) return;
-        if (this.onStartFailure !== null) {
-          this.starting.delete(brick);
-          this.onStartFailure(brick, error);
-        }
-        // The disk has failed: the process ends, and its supervisor restarts it.
-        else if (error instanceof DiskError) simulated.kill();
-        else this.world.clock.failure ??= { error };
-      },
-    );
-  }
-
-  crash(brick: BrickNumber): void {
-    this.world.machine(brick).crash();
+  /** Like `until`, but looks only every 100 ms: for conditions that read the map or the API. */
+  async poll(holds: () => boolean | Promise<boolean>, limitMs = waitMsDefault): Promise<void> {
+    const { clock } = this.world;
+    for (const endMs = clock.nowMs + limitMs; !(await holds()); await this.run(pollMs)) {
+      assert.ok(clock.nowMs < endMs, `not within ${limitMs} ms: ${holds}`);
+    }
   }
 
   /** Runs until the next matching trace of any brick. Earlier ones are in `world.traces`. */
@@ -427,102 +108,119 @@ export class SimCluster {
     return this.world.untilTrace(...wanted);
   }
 
-  /** The running brick with the newest cluster state. */
-  anyNode(): BrickNode | undefined {
-    let newest: BrickNode | undefined;
-    for (const node of this.nodes.values()) {
-      if (newest === undefined || node.control.state().version > newest.control.state().version) {
-        newest = node;
-      }
-    }
-    if (newest !== undefined) {
-      this.#versionSeen = Math.max(this.#versionSeen, newest.control.state().version);
-    }
-    return newest;
+  /** Waits for the outcome of a command. Returns null on timeout. */
+  async answerTo(asked: Asked, withinMs = 3_000): Promise<string | null> {
+    const { clock } = this.world;
+    await clock.run({ until: () => asked.outcome !== null, untilMs: clock.nowMs + withinMs });
+    return asked.outcome;
   }
 
-  volumeAt(brick: BrickNumber, name = volumeName): Volume | undefined {
-    return this.nodes.get(brick)?.volumes.open(name);
+  // Bricks and their roles.
+
+  node(brick: BrickNumber): BrickNode {
+    return this.nodes.get(brick)!;
   }
 
-  /** The bytes that are stored for a write at this sector: the ciphertext, if encrypted. */
-  storedOf(firstSector: number, written: Buffer): Buffer {
-    const { keyDomain } = this.anyNode()!.control.state().volumes[volumeName]!;
-    if (keyDomain === undefined) return written;
-    const ciphers = [...this.nodes.values()].map((node) => node.keys.keyring.xtsOf(keyDomain));
-    const cipher = ciphers.find((candidate) => candidate !== null);
-    if (cipher === undefined) throw new Error("no brick that runs has the volume's key");
-    return cipher!.encrypt(firstSector, [written]);
+  shard(number = 0): ShardRecord {
+    return this.state.shards[number]!;
   }
 
-  /** The brick whose gateway serves the volume, as the newest state says. */
-  volumeHolder(name: string): BrickNumber | undefined {
-    const state = this.anyNode()?.control.state();
-    const uuid = state?.volumes[name]?.uuid;
-    return uuid === undefined ? undefined : state!.attachments[uuid]?.brick;
+  /** The first brick that believes it is the Raft leader. Throws if there is none. */
+  get raftLeader(): BrickNumber {
+    for (const [brick, { control }] of this.nodes) if (control.leader() === brick) return brick;
+    throw new Error("nobody leads");
   }
 
-  /** Destroys the volume: its data is garbage from now on. */
-  async destroyVolume(name: string): Promise<void> {
-    const { uuid } = this.anyNode()!.control.state().volumes[name]!;
-    await this.submit({ type: "deleteVolume", uuid, keepMs: 0, sessions: [] });
+  /** The first brick that has no vote in Raft. */
+  get nonVoter(): BrickNumber {
+    return Object.values(this.state.bricks).find(({ voter }) => !voter)!.number;
   }
 
-  async submit(command: Command): Promise<number> {
-    for (let attempt = 0; attempt < 50; attempt += 1) {
-      const node = this.anyNode();
-      if (node === undefined) throw new Error("no brick runs");
-      const result = await this.world.complete(node.control.submit(command), 120_000);
-      if (result.ok) return result.value;
-      if (result.fault.code !== "unavailable") throw new Error(result.fault.message);
-    }
-    throw new Error(`${command.type}: no leader answers`);
+  /** The first brick that is not in the list. */
+  otherThan(...bricks: readonly BrickNumber[]): BrickNumber {
+    return this.bricks.find((brick) => !bricks.includes(brick))!;
   }
 
-  /** Whether every brick is up and every shard is fully replicated. */
-  isWhole(): boolean {
-    return this.notWhole() === null;
+  isDown(brick: BrickNumber): boolean {
+    return !isReachable(this.state.bricks[brick]);
   }
 
-  /** Describes why `isWhole` is false, or returns null. */
-  notWhole(): string | null {
-    const state = this.anyNode()?.control.state();
-    if (state === undefined) return "no brick runs";
-    // A restarted brick has only its last Raft snapshot until it catches up.
-    if (state.version < this.#versionSeen) return "the newest state is not known yet";
-    const stopped = this.bricks.filter((brick) => !this.nodes.has(brick));
-    if (stopped.length > 0) return `bricks ${stopped} do not run`;
-    const bricks = Object.values(state.bricks).filter(({ number }) => !this.gone.has(number));
-    const away = bricks.filter((brick) => !isReachable(brick));
-    if (away.length > 0) return JSON.stringify(away);
-    const copies = keptVolumes(state).map((volume) => volume.copies);
-    const wanted = Math.min(Math.max(2, ...copies), bricks.length);
-    const broken = state.shards.filter(
-      ({ members, candidates, chain }) =>
-        members.length !== wanted || candidates.length > 0 || chain.length > 0,
-    );
-    return broken.length > 0 ? `shards not whole: ${JSON.stringify(broken)}` : null;
+  /** Whether the brick's lease is valid for at least another `forMs`. */
+  isLeased(brick: BrickNumber, forMs = 0): boolean {
+    const { control, platform } = this.node(brick);
+    return control.leaseValid(platform.clock.nowMs() + forMs);
   }
 
-  /** Runs until every brick is up and every shard is fully replicated. */
-  async settled(limitMs = 300_000): Promise<void> {
-    await this.world.runUntil(() => this.isWhole(), limitMs);
+  // Faults, besides `crash` and `kill`.
+
+  /** Crashes the bricks, and waits until the cluster has declared them down. */
+  async takeDown(...bricks: readonly BrickNumber[]): Promise<void> {
+    this.crash(...bricks);
+    await this.until(() => bricks.every((brick) => this.isDown(brick)));
   }
-}
 
-function memoryOf(parts: Partial<MemoryParts>): MemoryUse {
-  return {
-    budgetBytes: 0,
-    parts: { ...memoryPartsDefault, ...parts },
-    residentBytes: () => 0,
-  };
-}
+  /** Starts the bricks, and waits until they have opened their stores. */
+  async boot(...bricks: readonly BrickNumber[]): Promise<void> {
+    for (const brick of bricks) this.start(brick);
+    await this.until(() => bricks.every((brick) => this.nodes.has(brick)));
+  }
 
-function copiedBytesOf(node: BrickNode | undefined): number {
-  if (node === undefined) return 0;
-  return node.repair.counters.repairBytes + node.repair.counters.rebalanceBytes;
-}
+  /** Boots the bricks, and waits until the cluster knows of it and all shards are replicated. */
+  async bringBack(...bricks: readonly BrickNumber[]): Promise<void> {
+    await this.boot(...bricks);
+    const isKnown = (brick: BrickNumber) =>
+      this.state.bricks[brick]?.boot === this.node(brick).store.superblock.boot;
+    await this.until(() => bricks.every(isKnown));
+    await this.settled();
+  }
 
-function uuidOf(brick: BrickNumber): string {
-  return brick.toString(16).padStart(32, "0");
+  /** Crashes the bricks together, and brings them back at once. */
+  reboot(...bricks: readonly BrickNumber[]): Promise<void> {
+    this.crash(...bricks);
+    return this.bringBack(...bricks);
+  }
+
+  /** Cuts these bricks off from all others. */
+  isolate(...some: readonly BrickNumber[]): void {
+    const others = this.bricks.filter((brick) => !some.includes(brick));
+    this.world.network.partition(some, others);
+  }
+
+  /** Keeps the messages of one direction in the network, or lets them arrive. */
+  hold(from: BrickNumber, to: BrickNumber, clogged = true): void {
+    this.world.network.set(from, to, { clogged });
+  }
+
+  /** Ends `isolate` and `hold`. */
+  heal(): void {
+    this.world.network.heal();
+  }
+
+  /** Drops all messages of this type from one brick, until called again or with null. */
+  lose(from: BrickNumber | null, type = 0): void {
+    this.world.network.filter =
+      from === null ? null : (sender, _to, message) => sender !== from || message.type !== type;
+  }
+
+  stepWallClocks(byMs: number): void {
+    for (const brick of this.bricks) this.world.machine(brick).clock.wallSkewMs += byMs;
+  }
+
+  /** Hands Raft leadership over: the leader asks the brick to stand for election at once. */
+  async handOver(to: BrickNumber): Promise<void> {
+    const { network } = this.world;
+    const from = this.raftLeader;
+    let term = 0;
+    network.filter = (sender, _to, { type, body }) => {
+      if (sender !== from || type !== messageType.raft) return true;
+      const decoded = decodeRaftMessage(Buffer.concat(body as Buffer[]));
+      if (decoded.ok && "term" in decoded.message) term = decoded.message.term;
+      return true;
+    };
+    await this.until(() => term > 0);
+    network.filter = null;
+    const body = encodeRaftMessage({ type: "timeoutNow", term });
+    this.node(from).calls.tell(to, messageType.raft, body);
+    await this.until(() => this.node(to).control.leader() === to);
+  }
 }

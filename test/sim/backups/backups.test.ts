@@ -6,7 +6,6 @@ import {
   memoryIdentity,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
 import { chunkKey } from "../../../brick/chunk/key.ts";
-import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { workerBrickOf } from "../../../brick/cluster/worker-brick.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
@@ -44,10 +43,6 @@ class BackupCluster extends SimCluster {
     this.#prng = prng;
   }
 
-  get state(): ClusterState {
-    return this.anyNode()!.control.state();
-  }
-
   get backups() {
     return this.repositories.backups.get(address) ?? [];
   }
@@ -56,7 +51,7 @@ class BackupCluster extends SimCluster {
     return this.world.complete(ask(apiAt(this.anyNode()!, { prng: this.#prng })), 120 * second);
   }
 
-  async ask<Value>(ask: (api: Api) => Promise<AdminReply<Value>>): Promise<Value> {
+  async order<Value>(ask: (api: Api) => Promise<AdminReply<Value>>): Promise<Value> {
     const told = await this.asked(ask);
     assert.ok(told.ok, JSON.stringify(told));
     return told.value;
@@ -65,7 +60,7 @@ class BackupCluster extends SimCluster {
   addRepository(name = "offsite") {
     const s3 = { endpoint: "", region: "", accessKeyId: "me", secretAccessKey: "secret" };
     const repository = { name, address, ...s3, encrypt: true };
-    return this.ask((api) => api("POST /v1/repositories", { ...repository }));
+    return this.order((api) => api("POST /v1/repositories", { ...repository }));
   }
 
   async write(byte: number, grain = 0): Promise<void> {
@@ -97,7 +92,7 @@ test("a backup holds the volume's data as of the time its request was acknowledg
   await cluster.write(7);
   // Slow disks make the snapshot take longer than the rest of the request.
   for (const brick of cluster.bricks) cluster.world.machine(brick).disk.dials.slowness = 20;
-  const { items: statuses } = await cluster.ask((api) =>
+  const { items: statuses } = await cluster.order((api) =>
     api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
   );
   assert.equal(cluster.state.snapshots.length, 1, "the snapshot precedes the acknowledgement");
@@ -121,12 +116,12 @@ test("an abandoned backup is reported as a problem until the next one succeeds",
   const key = chunkKey(Buffer.alloc(grainBytes, 7));
   for (const { store } of cluster.nodes.values()) store.chunks.drop(key);
   const failedAfterRun = async () => {
-    await cluster.ask((api) =>
+    await cluster.order((api) =>
       api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
     );
     await cluster.world.runFor(30 * second);
     assert.deepEqual(cluster.state.backupRuns, {});
-    const { problems } = (await cluster.ask((api) => api("GET /v1/status"))).health;
+    const { problems } = (await cluster.order((api) => api("GET /v1/status"))).health;
     const all = problems.flatMap((problem) => [problem, ...problem.effects]);
     return all.find(({ code }) => code === "backup_failed")?.what;
   };
@@ -142,7 +137,7 @@ test("an incremental backup reads only the data written since the previous backu
   await cluster.addRepository();
   for (const grain of [0, 1, 2, 3]) await cluster.write(1, grain);
   const backup = async (count: number) => {
-    await cluster.ask((api) =>
+    await cluster.order((api) =>
       api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
     );
     await cluster.world.runUntil(() => cluster.backups.length === count, 60 * second);
@@ -167,14 +162,14 @@ test("no snapshot can take the id of the last backup's, and so make the next bac
   await cluster.addRepository();
   const volumes = [volumeName];
   const backup = async () => {
-    await cluster.ask((api) => api("POST /v1/backups", { volumes, repository: "offsite" }));
+    await cluster.order((api) => api("POST /v1/backups", { volumes, repository: "offsite" }));
     await cluster.world.runFor(30 * second);
   };
   await cluster.write(1, 0);
   await backup();
   await cluster.write(2, 0);
   const { id, name } = cluster.state.snapshots[0]!;
-  await cluster.ask((api) => api("POST /v1/snapshots/{name}/delete", { name }));
+  await cluster.order((api) => api("POST /v1/snapshots/{name}/delete", { name }));
   const forged = { name: "forged", volumes, id };
   assert.equal((await cluster.asked((api) => api("POST /v1/snapshots", forged))).ok, false);
   await backup();
@@ -190,7 +185,7 @@ test("the last backup's snapshot is deleted when writes need space; a full backu
   for (const count of [1, 2]) {
     const all = { first: 0, count: volume.blockCount };
     assert.equal(await world.complete(volume.fill(all), hour), volume.blockCount);
-    await cluster.ask((api) =>
+    await cluster.order((api) =>
       api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
     );
     await world.runUntil(() => cluster.backups.length === count, hour);
@@ -208,7 +203,7 @@ for (const seed of [3, 4, 5]) {
     await cluster.addRepository();
     const rule = { volumes: [volumeName], repository: "offsite", everySeconds: 3600, keep };
     await cluster.write(1);
-    await cluster.ask((api) => api("POST /v1/backup-schedules", rule));
+    await cluster.order((api) => api("POST /v1/backup-schedules", rule));
     const prng = new Prng(seed);
     cluster.stepMsMax = 4 * second;
     const periods = 5;
@@ -243,14 +238,14 @@ test("a volume restored from a backup has the backup's data", async () => {
   await cluster.create();
   await cluster.addRepository();
   for (const grain of [0, 5, 1500]) await cluster.write(9, grain);
-  await cluster.ask((api) =>
+  await cluster.order((api) =>
     api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
   );
   await cluster.world.runUntil(() => cluster.state.backedUp.length === 1, 60 * second);
   await cluster.write(3);
   const { digest } = cluster.backups[0]!;
   cluster.stepMsMax = 2 * second;
-  await cluster.ask((api) =>
+  await cluster.order((api) =>
     api("POST /v1/backups/{backup}/restore", { repository: "offsite", backup: digest, as: "old" }),
   );
   const early = await cluster.asked((api) =>
@@ -280,15 +275,15 @@ test("a store that denies access is reported once, and the backup resumes later"
   await cluster.addRepository();
   cluster.repositories.fault = "denied";
   await cluster.write(1);
-  await cluster.ask((api) =>
+  await cluster.order((api) =>
     api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
   );
   const faultOf = () => Object.values(cluster.state.backupRuns)[0]?.fault;
   const told = /^brick \d says: the store is denied$/;
   await cluster.world.runUntil(() => told.test(faultOf() ?? ""), 60 * second);
-  const { items: statuses } = await cluster.ask((api) => api("GET /v1/backup-status"));
+  const { items: statuses } = await cluster.order((api) => api("GET /v1/backup-status"));
   assert.match(statuses[0]!.fault ?? "", told);
-  const { problems } = (await cluster.ask((api) => api("GET /v1/status"))).health;
+  const { problems } = (await cluster.order((api) => api("GET /v1/status"))).health;
   assert.ok(problems.some(({ code }) => code === "backup_stuck"));
   await cluster.world.runFor(60 * second);
   cluster.repositories.fault = null;
@@ -342,7 +337,7 @@ test("repeating a create request with encryption fails if the repository is unen
   await cluster.create();
   const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };
   const asked = { name: "usb", address, ...s3 };
-  await cluster.ask((api) => api("POST /v1/repositories", { ...asked, encrypt: false }));
+  await cluster.order((api) => api("POST /v1/repositories", { ...asked, encrypt: false }));
   const told = await cluster.asked((api) =>
     api("POST /v1/repositories", { ...asked, encrypt: true }),
   );
@@ -388,13 +383,13 @@ test("backups can be listed, locked and deleted; a wrong recovery key is rejecte
   const confirm = (key: string) => (api: Api) =>
     api("POST /v1/repositories/{name}/confirm", { name: "offsite", key });
   assert.equal(await faultOf(confirm(otherKey)), "refused");
-  assert.equal((await cluster.ask(confirm(memoryIdentity))).confirmed, true);
-  await cluster.ask((api) =>
+  assert.equal((await cluster.order(confirm(memoryIdentity))).confirmed, true);
+  await cluster.order((api) =>
     api("POST /v1/backups", { volumes: [volumeName], repository: "offsite" }),
   );
   await cluster.world.runUntil(() => cluster.state.backedUp.length === 1, 60 * second);
   const list = () =>
-    cluster.ask((api) => api("GET /v1/backups", { repository: "offsite", volume: volumeName }));
+    cluster.order((api) => api("GET /v1/backups", { repository: "offsite", volume: volumeName }));
   const start = (await list()).items[0]!.digest.slice(0, 8);
   const untilMs = cluster.anyNode()!.platform.clock.wallMs() + hour;
   const lock = (ms: number) => (api: Api) =>
@@ -403,21 +398,21 @@ test("backups can be listed, locked and deleted; a wrong recovery key is rejecte
       backup: start,
       until: timeOf(ms),
     });
-  await cluster.ask(lock(untilMs));
+  await cluster.order(lock(untilMs));
   const shorter = untilMs - 60 * second;
   const remove = (api: Api) =>
     api("POST /v1/backups/{backup}/delete", { repository: "offsite", backup: start });
   assert.equal(await faultOf(lock(shorter)), "conflict");
   assert.equal(await faultOf(remove), "conflict");
   cluster.backups[0]!.lockedUntilMs = 0;
-  await cluster.ask(remove);
+  await cluster.order(remove);
   assert.deepEqual((await list()).items, []);
   assert.equal(await faultOf(remove), "not_found");
-  const { items: checks } = await cluster.ask((api) =>
+  const { items: checks } = await cluster.order((api) =>
     api("POST /v1/repositories/{name}/test", { name: "offsite" }),
   );
   assert.equal(checks.length, 1);
-  await cluster.ask((api) => api("POST /v1/repositories/{name}/forget", { name: "offsite" }));
+  await cluster.order((api) => api("POST /v1/repositories/{name}/forget", { name: "offsite" }));
   assert.deepEqual(cluster.state.snapshots, []);
   assert.equal(
     await faultOf((api) => api("POST /v1/repositories/{name}/test", { name: "offsite" })),

@@ -40,7 +40,7 @@ export class CloneChain {
 
   private constructor(options: SimClusterOptions, grainCount: number) {
     this.cluster = new SimCluster(options);
-    this.prng = new Prng(options.seed);
+    this.prng = new Prng(this.cluster.options.seed);
     this.grains = Array.from({ length: grainCount }, (_, at) => 1024 - grainCount / 2 + at);
     this.volumes.set(volumeName, new Map());
   }

@@ -40,7 +40,7 @@ export class VerbScene {
   private constructor(options: SimClusterOptions) {
     this.cluster = new SimCluster(options);
     this.load = new VerbLoad(this.cluster);
-    this.#prng = new Prng(options.seed + 0.375 * 2 ** 32);
+    this.#prng = new Prng(this.cluster.options.seed + 0.375 * 2 ** 32);
   }
 
   static async begin(seed: number, options: Partial<SimClusterOptions> = {}): Promise<VerbScene> {
