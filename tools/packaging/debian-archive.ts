@@ -5,13 +5,20 @@ import { join } from "node:path";
 /** Takes files from Debian 13, on any release of Debian and without root. */
 
 export const suite = "trixie";
+const keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
 
-/** The mirror from which this machine takes Debian's packages. */
+/** What the functions of this file need; see build-needs.ts. */
+export const archiveNeeds = {
+  "apt-get": "apt",
+  "dpkg-deb": "dpkg",
+  [keyring]: "debian-archive-keyring",
+};
+
+/** The mirror from which this machine takes Debian's packages, or else Debian's own. */
 export function debianMirror(): string {
   const args = ["indextargets", "--format", "$(REPO_URI)", "Origin: Debian", "Label: Debian"];
   const [mirror] = execFileSync("apt-get", args, { encoding: "utf8" }).split("\n");
-  if (!mirror) throw new Error("apt knows no Debian mirror: run `apt-get update` on Debian");
-  return mirror;
+  return mirror || "http://deb.debian.org/debian";
 }
 
 /**
@@ -21,7 +28,7 @@ export function debianMirror(): string {
 export function unpackPackages(folder: string, architecture: string, packages: readonly string[]) {
   const state = join(folder, "apt");
   mkdirSync(join(state, "lists/partial"), { recursive: true });
-  const keys = "signed-by=/usr/share/keyrings/debian-archive-keyring.gpg";
+  const keys = `signed-by=${keyring}`;
   writeFileSync(join(state, "sources.list"), `deb [${keys}] ${debianMirror()} ${suite} main\n`);
   const settings = Object.entries({
     "Dir::State": state,

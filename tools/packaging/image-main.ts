@@ -2,8 +2,10 @@ import { copyFileSync, existsSync, mkdirSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Command, Option } from "commander";
 import { releaseVersion } from "../../brick/build-version.ts";
+import { missingForBuild } from "./build-needs.ts";
 import { buildImage, type ImageOptions, writeContext } from "./image.ts";
 import { type Architecture, architectures, ownArchitecture, root } from "./program-tree.ts";
+import { systemBindingNeeds } from "./system-binding.ts";
 
 /** `npm run image`: builds the OCI archive of this checkout, and prints its path. */
 
@@ -27,15 +29,28 @@ const options = command.opts<
   ImageOptions & { out: string; context?: string; arch: Architecture }
 >();
 
-if (options.context !== undefined) {
-  const context = resolve(options.context);
-  if (existsSync(context)) command.error(`${context} exists: name a new folder`);
-  writeContext(context, options.arch);
-  console.log(context);
-} else {
-  if (options.arch !== ownArchitecture) command.error(`--arch ${options.arch} needs --context`);
-  const path = resolve(options.out, `endisk_${releaseVersion}_${options.arch}.oci.tar`);
-  mkdirSync(options.out, { recursive: true });
-  copyFileSync(buildImage(options), path);
-  console.log(path);
+const builds = options.context === undefined;
+if (builds && options.arch !== ownArchitecture)
+  command.error(`--arch ${options.arch} needs --context`);
+const missing = missingForBuild({
+  ...(builds && { buildah: "buildah", flock: "util-linux" }),
+  ...(builds && options.base === undefined && { mmdebstrap: "mmdebstrap" }),
+  ...systemBindingNeeds(options.arch),
+});
+if (missing !== null) command.error(missing);
+
+try {
+  if (options.context !== undefined) {
+    const context = resolve(options.context);
+    if (existsSync(context)) command.error(`${context} exists: name a new folder`);
+    writeContext(context, options.arch);
+    console.log(context);
+  } else {
+    const path = resolve(options.out, `endisk_${releaseVersion}_${options.arch}.oci.tar`);
+    mkdirSync(options.out, { recursive: true });
+    copyFileSync(buildImage(options), path);
+    console.log(path);
+  }
+} catch (error) {
+  command.error(`the build failed: ${(error as Error).message}`);
 }

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { Command, Option } from "commander";
 import { releaseVersion } from "../../brick/build-version.ts";
+import { missingForBuild } from "./build-needs.ts";
 import { writeDebianPackage } from "./debian-package.ts";
 import {
   type Architecture,
@@ -15,11 +16,11 @@ import {
   writeFile,
   writeProgram,
 } from "./program-tree.ts";
-import { addSystemBinding } from "./system-binding.ts";
+import { addSystemBinding, systemBindingNeeds } from "./system-binding.ts";
 
 /** `npm run package`: builds the packages from this checkout, and prints their paths. */
 
-const options = new Command("npm run package --")
+const command = new Command("npm run package --")
   .addOption(
     new Option("--arch <NAME>", "processor architecture")
       .choices(Object.keys(architectures))
@@ -27,8 +28,16 @@ const options = new Command("npm run package --")
   )
   .option("--out <DIR>", "folder for the packages", join(root, "dist"))
   .option("--deb-only", "build only the Debian package")
-  .parse()
-  .opts<{ arch: Architecture; out: string; debOnly?: true }>();
+  .parse();
+const options = command.opts<{ arch: Architecture; out: string; debOnly?: true }>();
+
+/** The npm package has a RocksDB binding for each of these. */
+const npmArchitectures = options.debOnly ? [] : [...new Set([options.arch, ownArchitecture])];
+const needs = [options.arch, ...npmArchitectures].map(systemBindingNeeds);
+const missing = missingForBuild(
+  Object.assign({ "dpkg-deb": "dpkg", tar: "tar", gzip: "gzip" }, ...needs),
+);
+if (missing !== null) command.error(missing);
 
 const outputOf = (folder: string, program: string, ...args: string[]) =>
   execFileSync(program, args, { cwd: folder, encoding: "utf8" }).trim();
@@ -64,9 +73,7 @@ try {
   writeProgram(program, commit);
   if (!options.debOnly) {
     make(`endisk-${releaseVersion}.tgz`, () => {
-      // The npm package is the same for all processors.
-      const all = Object.keys(architectures) as Architecture[];
-      const bindings = all.map((each) => addSystemBinding(program, each));
+      const bindings = npmArchitectures.map((each) => addSystemBinding(program, each));
       outputOf(program, "npm", "pack", "--silent", `--pack-destination=${out}`);
       for (const path of bindings) rmSync(path);
     });
@@ -87,6 +94,9 @@ try {
     const names = readdirSync(out).filter((name) => /^endisk[-_].*\.(?:deb|t?gz|json)$/.test(name));
     make("SHA256SUMS", (path) => writeFile(path, checksumLines("sha256", out, names)));
   }
+} catch (error) {
+  console.error(`the build failed: ${(error as Error).message}`);
+  process.exitCode = 1;
 } finally {
   rmSync(scratch, { recursive: true, force: true });
 }

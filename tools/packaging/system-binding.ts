@@ -6,8 +6,15 @@ import {
   systemBindingPath,
   systemRocksPackage,
 } from "../../brick/platform/linux/rocks-binding-io.ts";
-import { unpackPackages } from "./debian-archive.ts";
-import { type Architecture, architectures, cacheFolder, root } from "./program-tree.ts";
+import type { Needs } from "./build-needs.ts";
+import { archiveNeeds, unpackPackages } from "./debian-archive.ts";
+import {
+  type Architecture,
+  architectures,
+  cacheFolder,
+  ownArchitecture,
+  root,
+} from "./program-tree.ts";
 
 /**
  * Users on arm64, or without AVX2, are to compile nothing. So each package has a second binding of
@@ -20,11 +27,16 @@ const sources = join(root, "node_modules/@nxtedition/rocksdb");
 /** With `-z now`, a library that lacks a function fails when it loads, and not amid a write. */
 const flags = "-std=c++20 -O2 -fPIC -fstack-protector-strong -shared -s -w -Wl,-z,relro,-z,now";
 
+/** What `addSystemBinding` needs. Only another architecture needs a cross compiler. */
+export function systemBindingNeeds(architecture: Architecture): Needs {
+  if (fs.existsSync(cachedPath(architecture))) return {};
+  const { program, debianPackage } = compilerFor(architecture);
+  return { [program]: debianPackage, ...archiveNeeds };
+}
+
 /** Adds the binding to `folder`, and returns its path. The first time needs the network. */
 export function addSystemBinding(folder: string, architecture: Architecture): string {
-  const { version } = JSON.parse(fs.readFileSync(join(sources, "package.json"), "utf8"));
-  const key = hash("sha256", [version, systemRocksPackage, flags].join()).slice(0, 12);
-  const cached = join(cacheFolder, `rocksdb-${architecture}-${key}.node`);
+  const cached = cachedPath(architecture);
   if (!fs.existsSync(cached)) {
     fs.mkdirSync(cacheFolder, { recursive: true });
     const scratch = fs.mkdtempSync(join(cacheFolder, "compiling-"));
@@ -40,12 +52,20 @@ export function addSystemBinding(folder: string, architecture: Architecture): st
   return target;
 }
 
+function cachedPath(architecture: Architecture): string {
+  const { version } = JSON.parse(fs.readFileSync(join(sources, "package.json"), "utf8"));
+  const key = hash("sha256", [version, systemRocksPackage, flags].join()).slice(0, 12);
+  return join(cacheFolder, `rocksdb-${architecture}-${key}.node`);
+}
+
+function compilerFor(architecture: Architecture) {
+  if (architecture === ownArchitecture) return { program: "g++", debianPackage: "g++" };
+  const triplet = triplets[architecture];
+  return { program: `${triplet}-g++`, debianPackage: `g++-${triplet.replace("_", "-")}` };
+}
+
 function compile(scratch: string, architecture: Architecture): string {
   const triplet = triplets[architecture];
-  const compiler = `/usr/bin/${triplet}-g++`;
-  if (!fs.existsSync(compiler)) {
-    throw new Error(`${compiler} is missing; run: apt install g++-${triplet.replace("_", "-")}`);
-  }
   unpackPackages(scratch, architecture, ["librocksdb-dev", systemRocksPackage]);
   const headers = [
     join(scratch, "usr/include"),
@@ -53,7 +73,7 @@ function compile(scratch: string, architecture: Architecture): string {
     join(root, "node_modules/napi-macros"),
   ];
   const output = join(scratch, "binding.node");
-  execFileSync(compiler, [
+  execFileSync(compilerFor(architecture).program, [
     ...flags.split(" "),
     ...headers.map((path) => `-I${path}`),
     ...[join(sources, "binding.cc"), "-o", output],
