@@ -73,8 +73,12 @@ export class ReadRing {
   readonly #freeSlots = Array.from({ length: ringReadsMax }, (_, slot) => slot);
   #unsubmitted = 0;
 
-  /** Null where the kernel is too old or forbids io_uring, as most containers do. */
+  /**
+   * Null where the kernel is too old or forbids io_uring, as most containers do, and with
+   * ENDISK_IO_URING=off, which is the way out of a kernel's bug.
+   */
   static open(): ReadRing | null {
+    if (process.env.ENDISK_IO_URING === "off") return null;
     if (process.platform !== "linux" || syscall === null || mmap === null) return null;
     for (const flags of [cooperative, 0]) {
       const parameters = new Uint32Array(parameter.words);

@@ -5,6 +5,11 @@ import { lackOf, type Machine } from "./machine-needs.ts";
 
 /** Throws an error for the operator if bricks cannot run on this machine. */
 export function requireMachine(): void {
+  const ioUring = process.env.ENDISK_IO_URING || "on";
+  if (ioUring !== "on" && ioUring !== "off") {
+    const text = `ENDISK_IO_URING is ${JSON.stringify(ioUring)}: it must be "on" or "off"`;
+    throw new CommandError(exitCode.usage, text);
+  }
   const lack = lackOf(thisMachine());
   if (lack !== null) throw new CommandError(exitCode.failed, `${lack.text}; run: ${lack.remedy}`);
 }

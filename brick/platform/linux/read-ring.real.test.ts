@@ -63,3 +63,9 @@ test("reads beyond what the ring holds go to threads", async (t) => {
   await file.close();
   assert.ok(Buffer.concat(found).equals(content.subarray(0, 64 * offsets.length)));
 });
+
+test("ENDISK_IO_URING=off keeps a process from using io_uring", withRing, (t) => {
+  process.env.ENDISK_IO_URING = "off";
+  t.after(() => delete process.env.ENDISK_IO_URING);
+  assert.equal(ReadRing.open(), null);
+});
