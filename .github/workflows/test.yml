@@ -1,5 +1,4 @@
-# Together, these jobs run what `npm run test:all` runs, but for the short story of Kubernetes,
-# which needs a whole Debian machine.
+# Together, these jobs run what `npm run test:all` runs.
 name: test
 
 on:
@@ -38,7 +37,8 @@ jobs:
     container:
       image: node:20-bookworm
       # Tests kill supervisors, so an init process must reap the orphans.
-      options: --init
+      # Docker's default seccomp profile forbids io_uring.
+      options: --init --security-opt seccomp=unconfined
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"

@@ -18,6 +18,11 @@ const folders = ["brick", "control", "docs", "iscsi", "test", "tools"];
 const files = ["package.json", "tsconfig.json"];
 /** Mutants may make a test hang, which counts as caught. */
 const limitMs = 300_000;
+/** A mutant that no longer fits the code around it fails any test, which proves nothing. */
+const invalidCode =
+  /ReferenceError: \w+ is not defined|ERR_INVALID_TYPESCRIPT_SYNTAX|SyntaxError: Private field.*/;
+
+type Size = "gate" | "release";
 
 await new Command("mutants")
   .description("Make END wrong in many ways, one at a time, and see that the suite notices")
@@ -70,7 +75,7 @@ function runAll(chosen: readonly Mutant[], findings: Findings): boolean {
     for (const name of files) cpSync(join(root, name), join(folder, name));
     symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
     for (const [text, tests] of testsOf(chosen)) {
-      const { passed, output } = runTests(folder, tests);
+      const { passed, output } = runTests(folder, tests, "gate");
       if (passed) continue;
       say(`without any mutant this fails: ${text}\n${output}`);
       return false;
@@ -104,29 +109,40 @@ function testsOf(chosen: readonly Mutant[]): Map<string, Tests> {
   return all;
 }
 
+/** Tests at the gate's size catch nearly every mutant, so only the others get a release's size. */
 function isCaught(folder: string, mutant: Mutant): boolean {
-  const path = join(folder, mutant.file);
-  const sound = readFileSync(path, "utf8");
   const startedMs = performance.now();
-  writeFileSync(path, mutate(sound, mutant));
   const { caughtBy, scenario } = mutant;
-  const scenarios = scenario === undefined ? [] : [scenario];
-  const { passed } = runTests(folder, { caughtBy, scenarios });
-  writeFileSync(path, sound);
+  const tests = { caughtBy, scenarios: scenario === undefined ? [] : [scenario] };
+  const failsAt = (size: Size) => {
+    const path = join(folder, mutant.file);
+    const sound = readFileSync(path, "utf8");
+    writeFileSync(path, mutate(sound, mutant));
+    const { passed, output } = runTests(folder, tests, size);
+    writeFileSync(path, sound);
+    const mistake = invalidCode.exec(output);
+    if (mistake !== null) say(`"${mutant.name}" is not valid code: ${mistake[0]}`);
+    return !passed && mistake === null;
+  };
+  const caught =
+    failsAt("gate") || (failsAt("release") && runTests(folder, tests, "release").passed);
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(0).padStart(4);
-  say(`${passed ? "NOT CAUGHT" : "caught    "} ${seconds} s  ${mutant.name}`);
-  return !passed;
+  say(`${caught ? "caught    " : "NOT CAUGHT"} ${seconds} s  ${mutant.name}`);
+  return caught;
 }
 
 function runTests(
   folder: string,
   { caughtBy, scenarios }: Tests,
+  size: Size,
 ): { passed: boolean; output: string } {
-  const tests = caughtBy.every((program) => program.endsWith(".test.ts"));
+  // A single test file runs as a program, which saves the start of a second process.
+  const areSeveral = caughtBy.length > 1 && caughtBy.every((name) => name.endsWith(".test.ts"));
+  const runner = areSeveral ? ["--test", "--test-concurrency=1"] : [];
   const which = scenarios.map((name) => `--test-name-pattern=^${literally(name)}$`);
-  const args = tests ? ["--test", "--test-concurrency=1", ...which, ...caughtBy] : [...caughtBy];
-  const run = spawnSync(process.execPath, [compileCache, ...args], {
+  const run = spawnSync(process.execPath, [compileCache, ...runner, ...which, ...caughtBy], {
     cwd: folder,
+    env: { ...process.env, ENDISK_TEST_SIZE: size, PROPERTY_SEED: undefined },
     timeout: limitMs,
     killSignal: "SIGKILL",
     encoding: "utf8",

@@ -4,3 +4,8 @@ import { fileURLToPath } from "node:url";
 // Preloaded into test processes, most of which would spend more time on stripping types and
 // compiling than on their tests. NODE_COMPILE_CACHE would also affect the programs under test.
 enableCompileCache(fileURLToPath(new URL("../../.cache/compiled-tests", import.meta.url)));
+
+// Property tests try the same cases in every run, so that no change is judged by luck. Only `npm
+// run test:release` draws a new seed. The import is dynamic so that it uses the cache.
+const { configureGlobal } = await import("fast-check");
+configureGlobal({ seed: Number(process.env.PROPERTY_SEED ?? 1) });

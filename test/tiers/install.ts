@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { installStores, storesMissing } from "../harness/object-stores-io.ts";
-import { condaFolder, missingCondaPackages, missingPackages, tiers } from "./tiers.ts";
+import { condaFolder, missingCondaPackages, missingPackages, tiersNamed } from "./tiers.ts";
 
 /** `npm run test:install [-- TIER...]` installs any missing programs that the tests need. */
 
@@ -14,11 +14,9 @@ function aptGet(...args: string[]): void {
 
 try {
   const names = process.argv.slice(2);
-  const unknown = names.find((name) => !tiers.some((tier) => tier.name === name));
+  const unknown = names.find((name) => tiersNamed(name).length === 0);
   if (unknown !== undefined) throw new Error(`there is no tier "${unknown}"`);
-  const chosen = tiers.filter(({ name, isOnRequest }) =>
-    names.length === 0 ? !isOnRequest : names.includes(name),
-  );
+  const chosen = (names.length === 0 ? ["all"] : names).flatMap(tiersNamed);
   const packages = [...new Set(chosen.flatMap(missingPackages))];
   if (packages.length > 0) {
     console.log(`installing with apt-get: ${packages.join(" ")}`);
@@ -32,7 +30,7 @@ try {
     const args = [verb, "-y", "-q", "-p", condaFolder, "-c", "conda-forge", ...condaPackages];
     execFileSync("micromamba", args, { stdio: "inherit" });
   }
-  if (chosen.some(({ name }) => name === "real") && storesMissing()) {
+  if (chosen.some(({ name }) => name === "real" || name === "long") && storesMissing()) {
     console.log("installing with micromamba: seaweedfs garage");
     installStores();
   }

@@ -7,28 +7,30 @@ export interface Job {
   readonly tier: string;
   readonly name: string;
   readonly command: readonly string[];
-  /** True if the process reports its tests as node:test does. Any other job counts as one test. */
+  /** True if the command is Node.js with tests of node:test. Any other job counts as one test. */
   readonly hasTests?: boolean;
   /** True if no other job may run at the same time. */
   readonly isSerial?: boolean;
   /** True if the job runs beside all others, and gets only the processor time that they leave. */
   readonly isBackground?: boolean;
+  /** The time after which the job counts as hung, if the usual one is too short. */
+  readonly minutesMax?: number;
   /** Why the job cannot run on this machine. */
   readonly obstacle?: string;
 }
 
 const node = process.execPath;
-const reporter = "--test-reporter=spec";
 export const compileCache = "--import=./test/tiers/compile-cache.js";
 /** A larger V8 young generation: the simulator allocates many short-lived objects. */
 const largeNursery = "--max-semi-space-size=64";
+/** Half of the mutants can take over an hour. */
+const scriptMinutesMax = 240;
 
 const typesAndLint = [
   typesJob("types", ".", "server"),
   typesJob("types of the dashboard's page", "control/dashboard/page", "page"),
   { name: "lint and format", command: ["node_modules/.bin/biome", "check", "."] },
 ];
-const unusedCode = { name: "unused code", command: ["npm", "run", "--silent", "lint:unused"] };
 
 /** The processes to run for a tier of tests, limited to the files under `paths` if given. */
 export function tierJobs(tier: Tier, paths: readonly string[]): Job[] {
@@ -37,12 +39,13 @@ export function tierJobs(tier: Tier, paths: readonly string[]): Job[] {
   const shared = sharedJobs(filesOf(tier.shared, tier.parallel).filter(isChosen));
   const parallel = filesOf(tier.parallel, tier.except).filter(isChosen).map(parallelJob);
   const serial = filesOf(tier.serial, tier.except).filter(isChosen).map(serialJob);
-  const checks = tier.name === "quick" && paths.length === 0 ? [...typesAndLint, unusedCode] : [];
+  const checks = tier.name === "quick" && paths.length === 0 ? typesAndLint : [];
   const seeds = isChosen("test/sim/main.ts") ? (tier.seeds ?? []).map(seedJob) : [];
+  const scripts = paths.length === 0 ? (tier.scripts ?? []).map(scriptJob) : [];
   const missing = [...missingPackages(tier), ...missingCondaPackages(tier)].join(" ");
   const install = `npm run test:install${tier.isOnRequest ? ` -- ${tier.name}` : ""}`;
   const obstacle = `missing packages: ${missing}; run \`${install}\``;
-  return [...seeds, ...shared, ...checks, ...parallel, ...serial].map((job) => ({
+  return [...seeds, ...scripts, ...shared, ...checks, ...parallel, ...serial].map((job) => ({
     ...job,
     tier: tier.name,
     isBackground: tier.isBackground ?? false,
@@ -68,7 +71,7 @@ function sharedJobs(files: readonly string[]) {
   return Array.from({ length: count }, (_, index) => ({
     name: `unit tests, part ${index + 1} of ${count}`,
     command: [
-      ...[node, compileCache, reporter, "--test", "--test-isolation=none"],
+      ...[node, compileCache, "--test", "--test-isolation=none"],
       ...files.filter((_file, at) => at % count === index),
     ],
     hasTests: true,
@@ -77,11 +80,16 @@ function sharedJobs(files: readonly string[]) {
 
 function parallelJob(file: string) {
   const flags = file.startsWith("test/sim/") ? [compileCache, largeNursery] : [compileCache];
-  return { name: file, command: [node, ...flags, reporter, file], hasTests: true };
+  return { name: file, command: [node, ...flags, file], hasTests: true };
 }
 
 function serialJob(file: string) {
-  return { name: file, command: [node, reporter, file], hasTests: true, isSerial: true };
+  return { name: file, command: [node, compileCache, file], hasTests: true, isSerial: true };
+}
+
+function scriptJob(script: string) {
+  const command = ["npm", "run", "--silent", ...script.split(" ")];
+  return { name: `npm run ${script}`, command, minutesMax: scriptMinutesMax };
 }
 
 function seedJob(run: SimRun) {

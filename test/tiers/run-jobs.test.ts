@@ -9,7 +9,7 @@ import { isPassed, summaryLines } from "./summary.ts";
 
 function jobOf(name: string, code: string): Job {
   const program = `const { describe, test } = require("node:test"); ${code}`;
-  const command = [process.execPath, "--test-reporter=spec", "-e", program];
+  const command = [process.execPath, "-e", program];
   return { tier: "quick", name, command, hasTests: true };
 }
 
@@ -40,6 +40,23 @@ test("a file fails if a test fails, if it exits early, or if its exit code is no
     jobOf("code", 'test("a", () => {}); process.on("exit", () => { process.exitCode = 3; })'),
   );
   assert.deepEqual([result.isPassed, result.totals], [false, "1 passed, 3 failed, 0 not run"]);
+});
+
+test("printed totals cannot pass a file that leaves before its last test", async () => {
+  const leaves = `test("a", () => console.log("ℹ pass 2"));
+    test("b", () => new Promise(() => setTimeout(process.exit, 50, 0)));`;
+  assert.equal((await run(jobOf("file", leaves))).isPassed, false);
+});
+
+test("a job that hangs is killed, and fails", async () => {
+  const job = { tier: "quick", name: "hangs", command: ["sleep", "600"], minutesMax: 0.001 };
+  assert.equal((await run(job)).totals, "0 passed, 1 failed, 0 not run");
+});
+
+test("a job's result has its CPU time", async () => {
+  const job = jobOf("file", "while (process.cpuUsage().user < 200_000);");
+  const [result] = await runJobs([job], 1, () => {});
+  assert.ok(result!.cpuSeconds >= 0.15);
 });
 
 test("the summary repeats why a test or a program failed", async () => {

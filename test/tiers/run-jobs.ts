@@ -1,4 +1,7 @@
 import { spawn } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import type { Job } from "./jobs.ts";
@@ -11,9 +14,20 @@ export interface Result {
   /** Each test that did not run, with the reason. */
   readonly notRun: readonly string[];
   readonly seconds: number;
+  /** The CPU time of the job, and of the child processes that it has waited for. */
+  readonly cpuSeconds: number;
   /** The lines of the output that best explain a failure; empty if nothing failed. */
   readonly failure: readonly string[];
 }
+
+/** What event-reporter.cjs writes. */
+interface TestEvent {
+  readonly outcome: "passed" | "failed" | "skipped" | "ended";
+  readonly text: string;
+}
+
+/** The files to which a job writes its test events and its CPU time. */
+type Reports = Record<"events" | "times", string>;
 
 type Print = (line: string) => void;
 
@@ -53,45 +67,65 @@ async function runQueue(jobs: readonly Job[], width: number, print: Print): Prom
 /** Runs one job. Serial jobs print their output live; others print it only if they fail. */
 async function runJob(job: Job, print: Print): Promise<Result> {
   if (job.obstacle !== undefined) {
-    return { job, passed: 0, failed: 0, notRun: [job.obstacle], seconds: 0, failure: [] };
+    const notRun = [job.obstacle];
+    return { job, passed: 0, failed: 0, notRun, seconds: 0, cpuSeconds: 0, failure: [] };
   }
+  const folder = mkdtempSync(join(tmpdir(), "endisk-job-"));
+  const reports = { events: join(folder, "events"), times: join(folder, "times") };
+  for (const path of Object.values(reports)) writeFileSync(path, "");
   const startedMs = performance.now();
   const lines: string[] = [];
-  const isSuccess = await runProcess(job, (line) => {
+  const isSuccess = await runProcess(job, reports, (line) => {
     lines.push(stripVTControlCharacters(line));
     if (job.isSerial) print(line);
   });
-  const seconds = (performance.now() - startedMs) / 1000;
-  const counts = job.hasTests
-    ? countTests(isSuccess, lines)
-    : { passed: Number(isSuccess), failed: Number(!isSuccess), notRun: [] };
-  if (counts.failed > 0 && !job.isSerial) {
+  const result = {
+    job,
+    seconds: (performance.now() - startedMs) / 1000,
+    cpuSeconds: readCpuSeconds(reports.times),
+    ...countTests(
+      job.hasTests ? readEvents(reports.events) : asOneTest(isSuccess),
+      isSuccess,
+      lines,
+    ),
+  };
+  rmSync(folder, { recursive: true });
+  if (result.failed > 0 && !job.isSerial) {
     print(lines.filter((line) => !/^\s*✔/.test(line)).join("\n"));
   }
-  const word = counts.failed > 0 ? "FAILED" : counts.notRun.length > 0 ? "NOT RUN" : "ok";
-  print(`${word.padEnd(7)} ${seconds.toFixed(1).padStart(6)} s  ${job.name}`);
-  return { job, ...counts, seconds, failure: counts.failed > 0 ? failureIn(lines) : [] };
+  const word = result.failed > 0 ? "FAILED" : result.notRun.length > 0 ? "NOT RUN" : "ok";
+  print(`${word.padEnd(7)} ${timesLine(result)}`);
+  return result;
 }
 
-/** The start of the first error in the report of node's spec reporter, or else the last lines. */
-function failureIn(output: readonly string[]): string[] {
-  const lines = output.filter((line) => line.trim() !== "");
-  const at = lines.lastIndexOf("✖ failing tests:");
-  return at < 0 ? lines.slice(-failureLinesMax) : lines.slice(at + 1, at + 1 + failureLinesMax);
+export function timesLine({ job, seconds, cpuSeconds }: Result): string {
+  const column = (value: number) => value.toFixed(1).padStart(6);
+  return `${column(seconds)} s ${column(cpuSeconds)} s CPU  ${job.name}`;
 }
 
 /** Resolves to true if the process exits with code 0. */
-function runProcess({ command, isBackground }: Job, onLine: Print): Promise<boolean> {
-  const [program, ...args] = isBackground ? ["nice", "-n", "19", ...command] : command;
-  const minutesMax = isBackground ? backgroundMinutesMax : jobMinutesMax;
+function runProcess(job: Job, reports: Reports, onLine: Print): Promise<boolean> {
+  const minutesMax = job.minutesMax ?? (job.isBackground ? backgroundMinutesMax : jobMinutesMax);
+  const reporters = [
+    "--test-reporter=spec",
+    "--test-reporter-destination=stdout",
+    "--test-reporter=./test/tiers/event-reporter.cjs",
+    `--test-reporter-destination=${reports.events}`,
+  ];
+  const args = [
+    // Node.js does not tell the CPU time of a child process, but a shell does.
+    ...["-c", '"$@"; code=$?; times >"$0"; exit $code', reports.times],
+    ...["timeout", "--foreground", "--signal=KILL", `${minutesMax}m`],
+    ...(job.isBackground ? ["nice", "-n", "19"] : []),
+    ...(job.hasTests ? job.command.toSpliced(1, 0, ...reporters) : job.command),
+  ];
   // Unset NODE_TEST_CONTEXT, or jobs started from a test would report in node's internal format.
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
-  const child = spawn(program!, args, { cwd: root, env, stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn("sh", args, { cwd: root, env, stdio: ["ignore", "pipe", "pipe"] });
   const streams = [child.stdout, child.stderr];
   for (const input of streams) createInterface({ input }).on("line", onLine);
   const timer = setTimeout(() => {
     onLine(`killed: still running after ${minutesMax} minutes`);
-    child.kill("SIGKILL");
     // Processes that the job has started may hold the pipes open.
     for (const stream of streams) stream.destroy();
   }, minutesMax * 60_000);
@@ -104,18 +138,40 @@ function runProcess({ command, isBackground }: Job, onLine: Print): Promise<bool
   });
 }
 
-/** Reads the output of node's spec reporter. */
-function countTests(isSuccess: boolean, lines: readonly string[]) {
-  const total = (name: string) =>
-    Number(lines.findLast((line) => line.startsWith(`ℹ ${name} `))?.split(" ")[2] ?? 0);
-  // Count skips from the output lines, because the reporter's total omits skipped suites.
-  const notRun = lines.flatMap((line) => {
-    const [, name, reason] = /^\s*﹣ (.*?)(?: \([\d.]+ms\))? # (.*)$/.exec(line) ?? [];
-    return name === undefined ? [] : [`${name}: ${reason}`];
-  });
-  const passed = total("pass");
-  const failed = total("fail") + total("cancelled") + total("todo");
-  // A process that crashed or ran no tests prints no failure, so count one for it.
-  const isBroken = !isSuccess || passed + notRun.length === 0;
-  return { passed, failed: Math.max(failed, Number(isBroken)), notRun };
+/** Adds up what the shell's `times` has printed, such as "0m1.25s 0m0.10s". */
+function readCpuSeconds(path: string): number {
+  const times = readFileSync(path, "utf8").matchAll(/(\d+)m(\d+)[.,](\d+)s/g);
+  return [...times].reduce(
+    (sum, [, minutes, whole, fraction]) =>
+      sum + 60 * Number(minutes) + Number(`${whole}.${fraction}`),
+    0,
+  );
+}
+
+/** Leaves out a last line that a killed process has not finished. */
+function readEvents(path: string): TestEvent[] {
+  const lines = readFileSync(path, "utf8").split("\n").slice(0, -1);
+  return lines.map((line) => JSON.parse(line));
+}
+
+function asOneTest(isSuccess: boolean): TestEvent[] {
+  return isSuccess
+    ? [
+        { outcome: "passed", text: "" },
+        { outcome: "ended", text: "" },
+      ]
+    : [];
+}
+
+function countTests(events: readonly TestEvent[], isSuccess: boolean, output: readonly string[]) {
+  const textsOf = (wanted: TestEvent["outcome"]) =>
+    events.filter(({ outcome }) => outcome === wanted).map(({ text }) => text);
+  const passed = textsOf("passed").length;
+  const notRun = textsOf("skipped");
+  const failures = textsOf("failed");
+  // A process that crashed, left early or ran no tests reports no failure, so count one for it.
+  const isBroken = !isSuccess || textsOf("ended").length === 0 || passed + notRun.length === 0;
+  if (isBroken && failures.length === 0) failures.push(output.slice(-failureLinesMax).join("\n"));
+  const failure = failures[0]?.split("\n").slice(0, failureLinesMax) ?? [];
+  return { passed, failed: failures.length, notRun, failure };
 }

@@ -1,6 +1,6 @@
-import type { Result } from "./run-jobs.ts";
+import { type Result, timesLine } from "./run-jobs.ts";
 
-const slowestCount = 20;
+const costliestCount = 20;
 
 /** A run passes only if every test ran, so that a missing program cannot hide a bug. */
 export function isPassed(results: readonly Result[]): boolean {
@@ -10,13 +10,15 @@ export function isPassed(results: readonly Result[]): boolean {
 /** The summary printed after a test run. Its last line has the totals. */
 export function summaryLines(results: readonly Result[]): string[] {
   const byTier = [...Map.groupBy(results, ({ job }) => job.tier)];
-  const tierTotals = byTier.map(([tier, ofTier]) => `${tier}: ${totals(ofTier)}`);
+  const tierTotals = byTier.map(
+    ([tier, ofTier]) => `${tier}: ${totals(ofTier)}; ${cpuMinutes(ofTier)} CPU minutes`,
+  );
   const notRun = results.flatMap(({ job, notRun }) => notRun.map((why) => `${job.name}: ${why}`));
   const failed = results
     .filter((result) => result.failed > 0)
     .flatMap(({ job, failure }) => [job.name, ...failure.map((line) => `  ${line}`)]);
   return [
-    ...(byTier.length > 1 ? section("slowest", slowest(results)) : []),
+    ...(byTier.length > 1 ? section("most CPU time", costliest(results)) : []),
     ...(byTier.length > 1 ? section("tiers", tierTotals) : []),
     ...section("not run", notRun),
     ...section("failed", failed),
@@ -29,11 +31,15 @@ function section(title: string, lines: readonly string[]): string[] {
   return lines.length === 0 ? [] : ["", `${title}:`, ...lines.map((line) => `  ${line}`)];
 }
 
-function slowest(results: readonly Result[]): string[] {
+function costliest(results: readonly Result[]): string[] {
   return results
-    .toSorted((a, b) => b.seconds - a.seconds)
-    .slice(0, slowestCount)
-    .map(({ job, seconds }) => `${seconds.toFixed(1).padStart(6)} s  ${job.name}`);
+    .toSorted((a, b) => b.cpuSeconds - a.cpuSeconds)
+    .slice(0, costliestCount)
+    .map(timesLine);
+}
+
+function cpuMinutes(results: readonly Result[]): string {
+  return (results.reduce((sum, { cpuSeconds }) => sum + cpuSeconds, 0) / 60).toFixed(1);
 }
 
 function totals(results: readonly Result[]): string {

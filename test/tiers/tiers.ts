@@ -2,13 +2,15 @@ import { existsSync, globSync } from "node:fs";
 import { homedir, machine } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { furtherSeeds, quickSeeds, type SimRun } from "./seeds.ts";
+import { furtherSeeds, quickSeeds, releaseSeeds, type SimRun } from "./seeds.ts";
 
 /**
- * All tests together take most of an hour and need many programs, so they are split into tiers. A
- * test file's path decides its tier. A unit test is in the quick tier, unless its name ends in
+ * All tests together take hours and need many programs, so they are split into tiers. The gate,
+ * `test:all`, runs those that fit into half an hour, and `test:release` runs every tier.
+ *
+ * A test file's path decides its tier. A unit test is in the quick tier, unless its name ends in
  * `.slow.test.ts` because it takes more than a few seconds, or in `.real.test.ts` because it needs
- * another program or a real disk.
+ * another program or a real disk. A file that ends in `.long.test.ts` is not part of the gate.
  */
 
 export interface Tier {
@@ -24,6 +26,8 @@ export interface Tier {
   readonly serial?: readonly string[];
   readonly except?: readonly string[];
   readonly seeds?: readonly SimRun[];
+  /** Scripts of package.json, with their arguments. Each counts as one test. */
+  readonly scripts?: readonly string[];
   /** True if delays cannot fail these tests, so that they may run while other tiers wait. */
   readonly isBackground?: boolean;
   /** True if `test:all` leaves these tests out, and `test:install` their packages. */
@@ -47,7 +51,8 @@ export const condaFolder = join(cacheFolder, "conda");
 const product = "{brick,control,iscsi,tools}/**";
 const testTools =
   "test/{bench,crash-states,failures,formats,fuzz,harness,mutants,platform,tiers}/**";
-const quickName = "!(*.slow|*.real).test.ts";
+const quickName = "!(*.slow|*.real|*.long).test.ts";
+const gateName = "!(*.long).test.ts";
 
 /** Unit tests that start threads or servers, measure memory, or change the environment. */
 const ownProcess = [
@@ -72,49 +77,30 @@ const longUnitTests = [
 /** Scenarios of the simulator that take only seconds. */
 const quickScenarios = ["test/sim/rules/{acknowledge,attachment,lease,log,recovery}.test.ts"];
 
-const shortKubernetesStory = "test/kubernetes/claims.test.ts";
-const kubernetesNeeds = {
-  needsRoot: true,
-  packages: {
-    mmdebstrap: "/usr/bin/mmdebstrap",
-    buildah: "/usr/bin/buildah",
-    "g++": "/usr/bin/g++",
-    iproute2: "/usr/bin/ip",
-    e2fsprogs: "/usr/sbin/mkfs.ext4",
-    openssl: "/usr/bin/openssl",
-  },
-  condaPackages: {
-    etcd: "3.4.16",
-    "kubernetes-server": "1.34.3",
-    "kubernetes-node": "1.34.3",
-    "kubernetes-client": "1.34.3",
-    "kubernetes-helm": "4.2.0",
-  },
-};
-
-export const tiers: readonly Tier[] = [
+const gateTiers: readonly Tier[] = [
   {
     name: "quick",
     shared: [`${product}/${quickName}`, `test/${quickName}`],
     parallel: [...quickScenarios, ...ownProcess, ...longUnitTests, `${testTools}/${quickName}`],
     serial: ["test/smoke/*.test.ts"],
     seeds: quickSeeds,
+    scripts: ["lint:unused"],
   },
-  { name: "slow", parallel: [`${product}/*.slow.test.ts`, `${testTools}/*.slow.test.ts`] },
+  {
+    name: "slow",
+    parallel: [`${product}/*.slow.test.ts`, `${testTools}/*.slow.test.ts`],
+    scripts: ["lint:promises"],
+  },
   {
     name: "sim",
-    parallel: ["test/sim/**/*.test.ts"],
+    parallel: [`test/sim/**/${gateName}`],
     except: quickScenarios,
     seeds: furtherSeeds,
     isBackground: true,
   },
   {
     name: "real",
-    serial: [
-      `${product}/*.real.test.ts`,
-      `${testTools}/*.real.test.ts`,
-      "test/{csi,iscsi,real}/*.test.ts",
-    ],
+    serial: [`{${product},${testTools}}/*.real.test.ts`, `test/{csi,iscsi,real}/${gateName}`],
     packages: {
       "libiscsi-bin": "/usr/bin/iscsi-inq",
       "qemu-utils": "/usr/bin/qemu-img",
@@ -131,7 +117,7 @@ export const tiers: readonly Tier[] = [
   },
   {
     name: "kernel",
-    serial: ["test/kernel/*.test.ts"],
+    serial: [`test/kernel/${gateName}`],
     packages: {
       "qemu-system-x86": "/usr/bin/qemu-system-x86_64",
       "open-iscsi": "/usr/sbin/iscsid",
@@ -148,8 +134,34 @@ export const tiers: readonly Tier[] = [
   },
   {
     name: "dashboard",
-    serial: ["test/dashboard/*.test.ts"],
+    serial: [`test/dashboard/${gateName}`],
     packages: { chromium: "/usr/bin/chromium" },
+  },
+];
+
+const gatePackages = Object.assign({}, ...gateTiers.map(({ packages }) => packages));
+const realFolders = "{csi,dashboard,iscsi,kernel,real}";
+
+export const tiers: readonly Tier[] = [
+  ...gateTiers,
+  {
+    name: "long",
+    parallel: [`{${product},${testTools},test/sim/**}/*.long.test.ts`],
+    serial: [`test/${realFolders}/*.long.test.ts`],
+    seeds: releaseSeeds,
+    isOnRequest: true,
+    packages: gatePackages,
+  },
+  {
+    name: "search",
+    scripts: [
+      "sim -- --soak --minutes 20",
+      "fuzz",
+      "mutants -- --part 1/2",
+      "mutants -- --part 2/2",
+    ],
+    isOnRequest: true,
+    packages: gatePackages,
   },
   {
     name: "operators",
@@ -172,25 +184,40 @@ export const tiers: readonly Tier[] = [
       "qemu-block-extra": `/usr/lib/${machine()}-linux-gnu/qemu/block-iscsi.so`,
     },
   },
-  // `test:kubernetes` runs both of these, and `test:all` the first.
-  { name: "kubernetes", serial: [shortKubernetesStory], ...kubernetesNeeds },
   {
     name: "kubernetes",
     serial: ["test/kubernetes/*.test.ts"],
-    except: [shortKubernetesStory],
     isOnRequest: true,
     needsRoot: true,
     packages: {
-      ...kubernetesNeeds.packages,
+      mmdebstrap: "/usr/bin/mmdebstrap",
+      buildah: "/usr/bin/buildah",
+      "g++": "/usr/bin/g++",
+      iproute2: "/usr/bin/ip",
+      e2fsprogs: "/usr/sbin/mkfs.ext4",
+      openssl: "/usr/bin/openssl",
       runc: "/usr/sbin/runc",
       curl: "/usr/bin/curl",
       "qemu-utils": "/usr/bin/qemu-io",
       "qemu-block-extra": `/usr/lib/${machine()}-linux-gnu/qemu/block-iscsi.so`,
       "qemu-system-x86": "/usr/bin/qemu-system-x86_64",
     },
-    condaPackages: { ...kubernetesNeeds.condaPackages, "docker-compose": "5.5.1" },
+    condaPackages: {
+      etcd: "3.4.16",
+      "kubernetes-server": "1.34.3",
+      "kubernetes-node": "1.34.3",
+      "kubernetes-client": "1.34.3",
+      "kubernetes-helm": "4.2.0",
+      "docker-compose": "5.5.1",
+    },
   },
 ];
+
+/** The tier of this name, those of the gate for "all", or every tier for "release". */
+export function tiersNamed(name: string): readonly Tier[] {
+  if (name === "all") return gateTiers;
+  return tiers.filter((tier) => name === "release" || name === tier.name);
+}
 
 /** The paths, from the repository's root, of the files that match. */
 export function filesOf(
