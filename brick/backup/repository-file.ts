@@ -1,9 +1,10 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
+import { isSameSecret } from "../same-secret.ts";
 import { parsed } from "./backup-record.ts";
 import { unlessDamaged } from "./pack-reader.ts";
 import type { BackupStore } from "./store/backup-store.ts";
-import { isSameMac, keyFor, macOf } from "./store/repository-key.ts";
+import { keyFor, macOf } from "./store/repository-key.ts";
 
 /**
  * The files at the top of a repository, which people can read without a key. `repository.json`
@@ -43,7 +44,7 @@ export async function readRepositoryFile(
   const found = await unlessDamaged(store.get(repositoryFileName));
   if (found === null) return "missing";
   const file = parsed(fileSchema, found.bytes);
-  if (file === null || !isSameMac(Buffer.from(file.mac, "hex"), macOfFacts(identity, file))) {
+  if (file === null || !isSameSecret(Buffer.from(file.mac, "hex"), macOfFacts(identity, file))) {
     return "foreign";
   }
   return { isEncrypted: file.isEncrypted, scriptHash: file.scriptHash };

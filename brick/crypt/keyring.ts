@@ -1,5 +1,6 @@
 import { assert } from "../assert.ts";
 import type { Disk } from "../platform/platform.ts";
+import { draftSuffix, replaceFile } from "../platform/replace-file.ts";
 import {
   decodeKeyFile,
   domainOfName,
@@ -30,8 +31,6 @@ export interface KeyringDeps {
   random(bytes: number): Buffer;
 }
 
-const newSuffix = ".new";
-
 /**
  * The encryption keys that one brick stores, one file per key (key-file.ts). A change is durable
  * when its method resolves. The caller must make only one change at a time.
@@ -53,7 +52,7 @@ export class Keyring {
     for (const name of await deps.disk.list(keysFolder)) {
       const domain = domainOfName(name);
       if (domain !== null) await keyring.#load(domain);
-      else if (name.endsWith(newSuffix)) await keyring.#wipe(name);
+      else if (name.endsWith(draftSuffix)) await keyring.#wipe(name);
     }
     return keyring;
   }
@@ -85,18 +84,8 @@ export class Keyring {
   async put(domain: number, key: Buffer): Promise<void> {
     const { disk, clusterId, masterKey, random } = this.#deps;
     const bytes = encodeKeyFile(masterKey, { clusterId, domain }, key, random(nonceBytes));
-    const path = pathOf(keyFileName(domain));
-    // 1. Write and sync a temporary file, 2. rename it, 3. sync the folders.
-    const file = await disk.open(`${path}${newSuffix}`, { create: true });
-    try {
-      await file.write(0, [bytes]);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await disk.rename(`${path}${newSuffix}`, path);
+    await replaceFile(disk, pathOf(keyFileName(domain)), [bytes]);
     this.#files.add(domain);
-    await disk.syncFolder(keysFolder);
     await disk.syncFolder("");
     this.#keys.set(domain, { bytes: key, xts: new Xts(key) });
   }

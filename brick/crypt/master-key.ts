@@ -49,6 +49,21 @@ export function open(sealing: Buffer, nonce: Buffer, owner: Buffer, sealed: Buff
   }
 }
 
+/** Like `seal`, with the nonce in front, for formats that have no field for it. */
+export function sealWithNonce(
+  sealing: Buffer,
+  nonce: Buffer,
+  owner: Buffer,
+  secret: Buffer,
+): Buffer {
+  return Buffer.concat([nonce, seal(sealing, nonce, owner, secret)]);
+}
+
+/** Decrypts what `sealWithNonce` made. Returns null where `open` does. */
+export function openWithNonce(sealing: Buffer, owner: Buffer, sealed: Buffer): Buffer | null {
+  return open(sealing, sealed.subarray(0, nonceBytes), owner, sealed.subarray(nonceBytes));
+}
+
 /**
  * Identifies the key that a volume was made with, in 32 hex digits. The cluster state keeps it; it
  * does not reveal the key.

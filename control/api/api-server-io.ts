@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { z } from "zod";
 import { addressGroups, type Grouped, oldestOfBusiest } from "../../brick/rpc/eviction.ts";
+import { isSameSecret } from "../../brick/same-secret.ts";
 import { address, failureDomain, reachableAddress } from "../state/values.ts";
 import { wrongValuesText } from "../state/wrong-values.ts";
 import {
@@ -14,7 +15,7 @@ import {
 import { type ApiFront, type ApiFrontOptions, listenApiFront } from "./api-front-io.ts";
 import { attachPath } from "./attach-protocol.ts";
 import { blockedAmong, checkedAddressesMax } from "./blocked-ports-io.ts";
-import { joinProof, proofEquals, sealGrant, tokenHash, tokenSecret } from "./join-token.ts";
+import { joinProof, sealGrant, tokenHash, tokenSecret } from "./join-token.ts";
 import { readBody } from "./read-body-io.ts";
 
 /** Opens the API port, and admits new bricks there. All other requests are passed on. */
@@ -142,7 +143,7 @@ class Joins {
     const key = tokenSecret(secret, tokenId);
     if (tokenHash(key) !== hash.value) return refused;
     const expected = joinProof(key, tokenId, nonce, text);
-    if (!proofEquals(Buffer.from(proof, "hex"), expected)) return refused;
+    if (!isSameSecret(Buffer.from(proof, "hex"), expected)) return refused;
     const seal = (answer: object): AdminReply<string> => {
       const sealed = sealGrant(key, nonce, randomBytes(12), Buffer.from(JSON.stringify(answer)));
       return { ok: true, value: sealed.toString("hex") };

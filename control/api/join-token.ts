@@ -1,11 +1,5 @@
-import {
-  createCipheriv,
-  createDecipheriv,
-  createHash,
-  createHmac,
-  hkdfSync,
-  timingSafeEqual,
-} from "node:crypto";
+import { createHash, createHmac, hkdfSync } from "node:crypto";
+import { openWithNonce, sealWithNonce } from "../../brick/crypt/master-key.ts";
 
 /**
  * A new brick proves that it may join, and receives the cluster secret, by a one-time token from an
@@ -52,34 +46,17 @@ export function joinProof(secret: Buffer, id: string, nonce: Buffer, details: st
     .digest();
 }
 
-/** Compares in constant time. */
-export function proofEquals(given: Buffer, expected: Buffer): boolean {
-  return given.length === expected.length && timingSafeEqual(given, expected);
-}
-
-const ivBytes = 12;
-const tagBytes = 16;
+/** The key of a grant belongs to one request already, so it needs no associated data. */
+const noOwner = Buffer.alloc(0);
 
 /** Encrypts the reply to a join so that only the token decrypts it. `iv` is 12 random bytes. */
 export function sealGrant(secret: Buffer, nonce: Buffer, iv: Buffer, grant: Buffer): Buffer {
-  const cipher = createCipheriv("aes-256-gcm", joinKey(secret, nonce, "endisk join seal 1"), iv);
-  return Buffer.concat([iv, cipher.update(grant), cipher.final(), cipher.getAuthTag()]);
+  return sealWithNonce(joinKey(secret, nonce, "endisk join seal 1"), iv, noOwner, grant);
 }
 
 /** Decrypts the reply to a join. Returns null if it was encrypted for another token or nonce. */
 export function openGrant(secret: Buffer, nonce: Buffer, sealed: Buffer): Buffer | null {
-  if (sealed.length < ivBytes + tagBytes) return null;
-  const key = joinKey(secret, nonce, "endisk join seal 1");
-  const decipher = createDecipheriv("aes-256-gcm", key, sealed.subarray(0, ivBytes), {
-    authTagLength: tagBytes,
-  });
-  decipher.setAuthTag(sealed.subarray(sealed.length - tagBytes));
-  try {
-    const inner = sealed.subarray(ivBytes, sealed.length - tagBytes);
-    return Buffer.concat([decipher.update(inner), decipher.final()]);
-  } catch {
-    return null;
-  }
+  return openWithNonce(joinKey(secret, nonce, "endisk join seal 1"), noOwner, sealed);
 }
 
 function joinKey(secret: Buffer, nonce: Buffer, purpose: string): Buffer {

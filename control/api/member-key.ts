@@ -1,4 +1,5 @@
-import { createHmac, hkdfSync, timingSafeEqual } from "node:crypto";
+import { createHmac, hkdfSync } from "node:crypto";
+import { isSameSecret } from "../../brick/same-secret.ts";
 
 /**
  * Authenticates API clients that know the cluster secret. Both ends use TLS 1.3 with a pre-shared
@@ -29,6 +30,5 @@ export function memberProof(clusterSecret: Buffer, exported: Buffer): string {
 
 export function isMemberProof(clusterSecret: Buffer, exported: Buffer, given: string): boolean {
   const expected = Buffer.from(memberProof(clusterSecret, exported));
-  const proof = Buffer.from(given);
-  return proof.length === expected.length && timingSafeEqual(proof, expected);
+  return isSameSecret(Buffer.from(given), expected);
 }

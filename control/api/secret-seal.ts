@@ -1,4 +1,4 @@
-import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:crypto";
+import { createHmac, hkdfSync } from "node:crypto";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import type { CertificateRecord } from "../../brick/cluster/records/accounts.ts";
 import type { ChapRecord, SealedSecret } from "../../brick/cluster/records/initiator-records.ts";
@@ -10,6 +10,7 @@ import {
   secretIdDigits,
   secretIdOf,
 } from "../../brick/crypt/cluster-secrets.ts";
+import { openWithNonce, sealWithNonce } from "../../brick/crypt/master-key.ts";
 
 /**
  * Encrypts ("seals") the secrets in the cluster state with AES-256-GCM, under a key derived from
@@ -21,7 +22,7 @@ import {
  */
 
 export const sealIvBytes = 12;
-const tagBytes = 16;
+
 const fingerprintBytes = 16;
 
 /** A secret's owner. It is AES-GCM associated data, so the secret decrypts for no other owner. */
@@ -199,10 +200,7 @@ function seal(
   secret: Buffer,
   iv: Buffer,
 ): string {
-  const cipher = createCipheriv("aes-256-gcm", keyFor(clusterSecret, purpose), iv);
-  cipher.setAAD(about);
-  const inner = Buffer.concat([cipher.update(secret), cipher.final()]);
-  const sealed = Buffer.concat([iv, inner, cipher.getAuthTag()]);
+  const sealed = sealWithNonce(keyFor(clusterSecret, purpose), iv, about, secret);
   return secretIdOf(clusterSecret) + sealed.toString("hex");
 }
 
@@ -210,17 +208,7 @@ function open(clusterSecret: Buffer, purpose: Purpose, about: Buffer, sealed: st
   if (!sealed.startsWith(secretIdOf(clusterSecret))) return null;
   const key = keyFor(clusterSecret, purpose);
   const bytes = Buffer.from(sealed.slice(secretIdDigits), "hex");
-  if (bytes.length < sealIvBytes + tagBytes) return null;
-  const iv = bytes.subarray(0, sealIvBytes);
-  const decipher = createDecipheriv("aes-256-gcm", key, iv, { authTagLength: tagBytes });
-  decipher.setAAD(about);
-  decipher.setAuthTag(bytes.subarray(bytes.length - tagBytes));
-  try {
-    const inner = bytes.subarray(sealIvBytes, bytes.length - tagBytes);
-    return Buffer.concat([decipher.update(inner), decipher.final()]);
-  } catch {
-    return null;
-  }
+  return openWithNonce(key, about, bytes);
 }
 
 /** A keyed hash for comparing secrets. It reveals nothing without the cluster secret. */

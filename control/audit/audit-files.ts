@@ -1,4 +1,5 @@
 import { DiskError, type Platform } from "../../brick/platform/platform.ts";
+import { replaceFile } from "../../brick/platform/replace-file.ts";
 import { KiB, MiB } from "../../brick/sizes.ts";
 import {
   type AuditFileName,
@@ -118,27 +119,18 @@ export class AuditFiles {
       await this.#attempt(() => this.#platform.disk.remove(`${folder}/${name}`));
     }
     for (const [name, bytes] of [...this.#unwritten]) {
-      if ((await this.#attempt(() => this.#write(name, bytes))) === null) break;
+      if (
+        (await this.#attempt(() =>
+          replaceFile(this.#platform.disk, `${folder}/${name}`, [bytes], nextPath),
+        )) === null
+      )
+        break;
       if (this.#unwritten.get(name) === bytes) this.#unwritten.delete(name);
     }
     for (const name of [...this.#unwritten.keys()].slice(0, -unwrittenFilesMax)) {
       this.#unwritten.delete(name);
       this.#files.delete(name);
     }
-  }
-
-  async #write(name: string, bytes: Buffer): Promise<void> {
-    const { disk } = this.#platform;
-    const file = await disk.open(nextPath, { create: true });
-    try {
-      await file.truncate(0);
-      await file.write(0, [bytes]);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await disk.rename(nextPath, `${folder}/${name}`);
-    await disk.syncFolder(folder);
   }
 
   /** The expired files, and the oldest ones of a share that has outgrown its bound. */

@@ -25,8 +25,8 @@ const types: Readonly<Record<string, string>> = {
   ".svg": "image/svg+xml",
 };
 
-/** The only bundled module from outside page/. It must import nothing but types. */
-const apiClient = "../../api/client/api-call.ts";
+/** The only bundled modules from outside page/. They must import nothing but types. */
+const sharedModules = ["../../api/client/api-call.ts", "../../api/hosts/multipath-config.ts"];
 const firstModule = "main.ts";
 /** A classic script, not a module, so that it runs before the first paint. */
 const firstScript = "theme-first.ts";
@@ -44,7 +44,9 @@ function readPage(): Map<string, string> {
     .filter((name) => types[extname(name)] !== undefined && !name.endsWith(".test.ts"))
     .sort();
   const textOf = (name: string) => readFileSync(`${pageFolder}${name}`, "utf8");
-  return new Map([...names, apiClient].map((name) => [name.replaceAll("\\", "/"), textOf(name)]));
+  return new Map(
+    [...names, ...sharedModules].map((name) => [name.replaceAll("\\", "/"), textOf(name)]),
+  );
 }
 
 function readPackages(): Map<string, string> {

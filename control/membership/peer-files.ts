@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { crc32 } from "../../brick/crc32.ts";
 import { DiskError, type Platform } from "../../brick/platform/platform.ts";
+import { replaceFile } from "../../brick/platform/replace-file.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { PeerAddress } from "./peers.ts";
 
@@ -46,14 +47,6 @@ export async function writePeers<Note>(
   peers: ReadonlyMap<BrickNumber, Note>,
 ): Promise<void> {
   const body = JSON.stringify([...peers]);
-  const path = `${folder}/${name}`;
-  const next = `${path}.next`;
-  const file = await platform.disk.open(next, { create: true });
   const bytes = Buffer.from(JSON.stringify({ checksum: crc32(body), body }));
-  await file.truncate(0);
-  await file.write(0, [bytes]);
-  await file.sync();
-  await file.close();
-  await platform.disk.rename(next, path);
-  await platform.disk.syncFolder(folder);
+  await replaceFile(platform.disk, `${folder}/${name}`, [bytes]);
 }

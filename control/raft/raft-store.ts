@@ -1,4 +1,5 @@
 import { type Disk, DiskError, type DiskFile, isNoSpace } from "../../brick/platform/platform.ts";
+import { replaceFile } from "../../brick/platform/replace-file.ts";
 import {
   logName,
   readLogFiles,
@@ -308,22 +309,9 @@ export class RaftStore {
   }
 
   async #writeSnapshot(snapshot: Snapshot): Promise<void> {
-    const { disk, folder } = this.#options;
-    const temporary = this.#path("snapshot.tmp");
-    const file = await disk.open(temporary, { create: true });
-    await file.truncate(0);
-    try {
-      await file.write(0, encodeSnapshotFile(snapshot));
-      await flushOnce(file.sync());
-    } catch (error) {
-      // Free the space of the partial file.
-      if (isNoSpace(error)) await file.truncate(0);
-      throw error;
-    } finally {
-      await file.close();
-    }
-    await disk.rename(temporary, this.#path(snapshotName(snapshot.index)));
-    await flushOnce(disk.syncFolder(folder));
+    const path = this.#path(snapshotName(snapshot.index));
+    const draftPath = this.#path("snapshot.tmp");
+    await replaceFile(this.#options.disk, path, encodeSnapshotFile(snapshot), draftPath);
     this.#snapshots.push(snapshot.index);
   }
 

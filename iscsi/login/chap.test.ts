@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { chapResponse, chooseAlgorithm, decodeBinary, encodeBinary, sameBytes } from "./chap.ts";
+import { isSameSecret } from "../../brick/same-secret.ts";
+import { chapResponse, chooseAlgorithm, decodeBinary, encodeBinary } from "./chap.ts";
 
 const challenge = Buffer.from(Array.from({ length: 16 }, (_, at) => at));
 
@@ -42,8 +43,8 @@ test("the strongest common algorithm is chosen, whatever the order of the offer"
   assert.equal(chooseAlgorithm("1,9,x", [8, 7]), undefined);
 });
 
-test("sameBytes compares buffers of any length", () => {
-  assert.equal(sameBytes(Buffer.from("abc"), Buffer.from("abc")), true);
-  assert.equal(sameBytes(Buffer.from("abc"), Buffer.from("abd")), false);
-  assert.equal(sameBytes(Buffer.from("abc"), Buffer.from("ab")), false);
+test("isSameSecret compares buffers of any length", () => {
+  assert.equal(isSameSecret(Buffer.from("abc"), Buffer.from("abc")), true);
+  assert.equal(isSameSecret(Buffer.from("abc"), Buffer.from("abd")), false);
+  assert.equal(isSameSecret(Buffer.from("abc"), Buffer.from("ab")), false);
 });

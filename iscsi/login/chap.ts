@@ -1,4 +1,4 @@
-import { createHash, timingSafeEqual } from "node:crypto";
+import { createHash } from "node:crypto";
 
 /**
  * The Challenge-Handshake Authentication Protocol (RFC 1994) as iSCSI uses it (RFC 7143 §12.1.3):
@@ -36,12 +36,6 @@ export function chapResponse(
     .update(secret)
     .update(challenge)
     .digest();
-}
-
-/** Compares in constant time, so that timing does not reveal where the bytes differ. */
-export function sameBytes(a: Buffer, b: Buffer): boolean {
-  const sum = (bytes: Buffer) => createHash("sha256").update(bytes).digest();
-  return timingSafeEqual(sum(a), sum(b));
 }
 
 /**

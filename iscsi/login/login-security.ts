@@ -1,5 +1,6 @@
 import { assertNever } from "../../brick/assert.ts";
 import { canonicalName } from "../../brick/logical-unit/iscsi-name.ts";
+import { isSameSecret } from "../../brick/same-secret.ts";
 import { parseNumber, type TextPair } from "../wire/text-keys.ts";
 import type { ChapAccount, Proof } from "./authority.ts";
 import {
@@ -10,7 +11,6 @@ import {
   chooseAlgorithm,
   decodeBinary,
   encodeBinary,
-  sameBytes,
 } from "./chap.ts";
 import { loginStatus } from "./login-status.ts";
 
@@ -222,8 +222,8 @@ function verify(
   const known = accountOf(context.proof);
   const account = known ?? noAccount;
   const expected = chapResponse(algorithm, identifier, account.secret, challenge);
-  const rightName = sameBytes(userBytes(given.name), userBytes(account.user));
-  const rightResponse = sameBytes(given.response, expected);
+  const rightName = isSameSecret(userBytes(given.name), userBytes(account.user));
+  const rightResponse = isSameSecret(given.response, expected);
   const right = rightName && rightResponse && isAccepted && known !== null;
   // Every failure has the same reason, so that it does not reveal which part was wrong.
   if (!right) return refuseProof("wrong name or response");
@@ -237,7 +237,7 @@ function verify(
     return refuseProof("it asks the target to authenticate, which has no secret");
   const ours = chapResponse(algorithm, counter.identifier, mutual.secret, counter.challenge);
   // §9.2.1: equal responses mean that one secret serves both directions.
-  if (sameBytes(ours, given.response)) return refuseProof("both sides have the same secret");
+  if (isSameSecret(ours, given.response)) return refuseProof("both sides have the same secret");
   context.security = { state: "proven" };
   return {
     type: "answer",

@@ -36,7 +36,7 @@ export const accessMutants: readonly Mutant[] = [
     {
       name: "access: a host attaches without proving its token",
       file: "control/api/hosts/attaching.ts",
-      text: 'proofEquals(Buffer.from(request.proof, "hex"), expected)',
+      text: 'isSameSecret(Buffer.from(request.proof, "hex"), expected)',
       instead: "expected.length > 0",
       scenario: "a wrong token, or one for another volume, is refused and leaves nothing behind",
     },
@@ -96,8 +96,8 @@ export const accessMutants: readonly Mutant[] = [
     },
     {
       name: "access: an audit file is not synced",
-      file: "control/audit/audit-files.ts",
-      text: "    await disk.syncFolder(folder);\n",
+      file: "brick/platform/replace-file.ts",
+      text: 'await disk.syncFolder(path.split("/").slice(0, -1).join("/"));',
       instead: "",
       scenario: "an entry survives the loss of its brick and a power cut",
     },

@@ -6,14 +6,14 @@ export const hostileStoreMutants: readonly Mutant[] = [
     {
       name: "any age file for the repository's public key is accepted",
       file: "brick/backup/store/seals.ts",
-      text: "if (!isSameMac(nonce, macOf(this.#key, name, text))) return null;",
+      text: "if (!isSameSecret(nonce, macOf(this.#key, name, text))) return null;",
       instead: "",
       scenario: "an age file that somebody made with the public key is not accepted",
     },
     {
       name: "the tags of unencrypted objects are not checked",
       file: "brick/backup/store/seals.ts",
-      text: "isSameMac(tag, tagOf(nonce, body)) ? body : null",
+      text: "isSameSecret(tag, tagOf(nonce, body)) ? body : null",
       instead: "body",
       scenario: "an object that was changed, cut short, spliced or swapped is damaged",
     },
@@ -66,7 +66,7 @@ export const hostileStoreMutants: readonly Mutant[] = [
     {
       name: "a changed repository.json is believed",
       file: "brick/backup/repository-file.ts",
-      text: 'file === null || !isSameMac(Buffer.from(file.mac, "hex"), macOfFacts(identity, file))',
+      text: 'file === null || !isSameSecret(Buffer.from(file.mac, "hex"), macOfFacts(identity, file))',
       instead: "file === null",
       scenario: "a store cannot switch encryption off, or stop a restore, through repository.json",
     },
@@ -89,7 +89,7 @@ export const hostileStoreMutants: readonly Mutant[] = [
     {
       name: "a fragment passes for one of any object",
       file: "brick/backup/store/fragment.ts",
-      text: "!isSameMac(mac, macOf(key, name, bytes.subarray(0, macAt)))",
+      text: "!isSameSecret(mac, macOf(key, name, bytes.subarray(0, macAt)))",
       instead: "mac.length < macBytes",
       scenario: "a server that forges or swaps fragments counts as missing, and is named",
     },

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { devicePathOf } from "../../control/api/hosts/multipath-config.ts";
 import { exitCode } from "../../tools/exit-codes.ts";
-import { devicePathOf } from "../../tools/linux/attach/multipath-config.ts";
 import { Host } from "./host-io.ts";
 import { Lab } from "./machines-io.ts";
 import { buildPackage } from "./packages-io.ts";

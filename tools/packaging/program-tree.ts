@@ -45,14 +45,15 @@ const programFiles = [
 const testFiles = /\.(?:test|bench)\.ts$|\/testing\/|\/tsconfig\.json$/;
 /** Bricks bundle the dashboard from its sources; see control/dashboard/page-packer-io.ts. */
 const pageFolder = "control/dashboard/page/";
-const pageClient = "control/api/client/api-call.ts";
+const sharedWithPage = ["control/api/client/api-call.ts", "control/api/hosts/multipath-config.ts"];
 
 /** Writes END's own files into `folder`. `commit` is the hash that `endisk --version` reports. */
 export function writeProgram(folder: string, commit: string): void {
   const paths = globSync(programFiles, { cwd: root }).filter((path) => !testFiles.test(path));
   const modules = new Set(paths.filter((p) => p.endsWith(".ts") && !p.startsWith(pageFolder)));
   for (const path of paths) {
-    if (!modules.has(path) || path === pageClient) cpSync(join(root, path), join(folder, path));
+    if (!modules.has(path) || sharedWithPage.includes(path))
+      cpSync(join(root, path), join(folder, path));
     if (!modules.has(path) && !path.endsWith(".js")) continue;
     const code = stripTypeScriptTypes(readFileSync(join(root, path), "utf8"))
       .replaceAll(/"([\w./-]+)\.ts"/g, (literal, name: string) =>

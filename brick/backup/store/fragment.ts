@@ -1,7 +1,8 @@
 import { assert } from "../../assert.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { ReedSolomon } from "../../codes/reed-solomon.ts";
-import { isSameMac, macBytes, macOf } from "./repository-key.ts";
+import { isSameSecret } from "../../same-secret.ts";
+import { macBytes, macOf } from "./repository-key.ts";
 
 /**
  * The format of an object on backup servers. The object is split into k equal data blocks, the last
@@ -78,7 +79,7 @@ export function decodeFragmentHeader(
   bytes: Buffer,
 ): FragmentHeader | null {
   const mac = bytes.subarray(macAt, fragmentHeaderBytes);
-  if (!isSameMac(mac, macOf(key, name, bytes.subarray(0, macAt))) || bytes[4] !== version)
+  if (!isSameSecret(mac, macOf(key, name, bytes.subarray(0, macAt))) || bytes[4] !== version)
     return null;
   const [, , , , , dataCount = 0, parityCount = 0, index = 0] = bytes;
   return {

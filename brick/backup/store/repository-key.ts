@@ -1,4 +1,4 @@
-import { createHmac, timingSafeEqual } from "node:crypto";
+import { createHmac } from "node:crypto";
 import { bech32 } from "@scure/base";
 import { StoreError } from "./backup-store.ts";
 
@@ -36,9 +36,4 @@ export function macOf(key: Buffer, name: string, ...parts: readonly Buffer[]): B
   const mac = createHmac("sha256", key).update(`${name}\n`);
   for (const part of parts) mac.update(part);
   return mac.digest().subarray(0, macBytes);
-}
-
-/** Compares in constant time. */
-export function isSameMac(found: Buffer, expected: Buffer): boolean {
-  return found.length === expected.length && timingSafeEqual(found, expected);
 }

@@ -1,3 +1,4 @@
+import { isSameSecret } from "../../same-secret.ts";
 import { KiB } from "../../sizes.ts";
 import {
   type BackupStore,
@@ -9,7 +10,7 @@ import {
 } from "./backup-store.ts";
 import { rangeWithin } from "./object-range.ts";
 import type { RepositoryAccess } from "./repository-access.ts";
-import { isSameMac, keyFor, macOf } from "./repository-key.ts";
+import { keyFor, macOf } from "./repository-key.ts";
 import { AgeSeal, type PieceSeal, PlainSeal, type Seal, tagBytes } from "./seals.ts";
 
 /**
@@ -119,7 +120,7 @@ export class SealedStore implements BackupStore {
   async *#list(from: StoreReader, prefix: string): AsyncIterable<StoredObject> {
     for await (const { name: stored, sizeBytes, storedMs } of from.list(prefix)) {
       const name = stored.slice(0, -nameMacDigits - 1);
-      const isOwn = isSameMac(Buffer.from(stored), Buffer.from(this.storedName(name)));
+      const isOwn = isSameSecret(Buffer.from(stored), Buffer.from(this.storedName(name)));
       if (isOwn && name.startsWith(prefix)) yield { name, sizeBytes, storedMs };
     }
   }

@@ -1,7 +1,8 @@
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:crypto";
 import { chunkKey } from "../../chunk/key.ts";
+import { isSameSecret } from "../../same-secret.ts";
 import { type KeyPair, keyPairOf, sharedSecret } from "../../x25519.ts";
-import { identityBytes, isSameMac, macBytes, macOf } from "./repository-key.ts";
+import { identityBytes, macBytes, macOf } from "./repository-key.ts";
 
 /**
  * The two ways to seal an object: encrypted, or only authenticated. Both write a header and then
@@ -48,7 +49,7 @@ export class PlainSeal implements Seal {
     const tagOf = (nonce: Buffer, body: Buffer) => macOf(this.#key, name, kept, nonce, body);
     return {
       seal: (nonce, plain) => [plain, tagOf(nonce, plain)],
-      open: (nonce, body, tag) => (isSameMac(tag, tagOf(nonce, body)) ? body : null),
+      open: (nonce, body, tag) => (isSameSecret(tag, tagOf(nonce, body)) ? body : null),
     };
   }
 }
@@ -91,7 +92,7 @@ export class AgeSeal implements Seal {
 
   openHead(name: string, head: Buffer): PieceSeal | null {
     const [text, nonce] = [head.subarray(0, ageTextBytes), head.subarray(ageTextBytes)];
-    if (!isSameMac(nonce, macOf(this.#key, name, text))) return null;
+    if (!isSameSecret(nonce, macOf(this.#key, name, text))) return null;
     const [, , , share, body] = text.toString("latin1").split(/\s/);
     const wrapped = Buffer.from(body!, "base64");
     const unwrap = chaCha(this.#wrappingKey(Buffer.from(share!, "base64")));

@@ -1,5 +1,6 @@
+import { isSameSecret } from "../../same-secret.ts";
 import { StoreError } from "./backup-store.ts";
-import { isSameMac, macBytes, macOf } from "./repository-key.ts";
+import { macBytes, macOf } from "./repository-key.ts";
 import type { ServerLink } from "./server-link.ts";
 
 /**
@@ -43,7 +44,7 @@ async function readServers(
   const found = await orAway(link.call((server) => server.get(inUseName)));
   if (!found) return null;
   const [mac, text] = [found.bytes.subarray(0, macBytes), found.bytes.subarray(macBytes)];
-  return isSameMac(mac, macOf(key, inUseName, text)) ? JSON.parse(text.toString()) : null;
+  return isSameSecret(mac, macOf(key, inUseName, text)) ? JSON.parse(text.toString()) : null;
 }
 
 async function orAway<T>(call: Promise<T>): Promise<T | null> {

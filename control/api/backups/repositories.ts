@@ -1,4 +1,3 @@
-import { timingSafeEqual } from "node:crypto";
 import { z } from "zod";
 import { recoveryFileText } from "../../../brick/backup/recovery-file.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
@@ -8,6 +7,7 @@ import {
   repositoryById,
   repositoryNamed,
 } from "../../../brick/cluster/records/backups.ts";
+import { isSameSecret } from "../../../brick/same-secret.ts";
 import type { SealedRepository } from "../../backup/repository-keys.ts";
 import type { Work, WorkAnswer, WorkName } from "../../backup/work-messages.ts";
 import { newRepositoryFault } from "../../state/backups/backup-commands.ts";
@@ -105,13 +105,16 @@ async function changeCredentials(admin: Admin, known: RepositoryRecord, request:
     !known.isConfirmed &&
     request.encrypt === isEncrypted &&
     request.endpoint === known.endpoint &&
-    isEqual(request.secretAccessKey, old.secretAccessKey);
+    isSameSecret(Buffer.from(request.secretAccessKey), Buffer.from(old.secretAccessKey));
   if (address === request.address && isRepeated) return withRecoveryFile(admin, name);
   if (address === request.address && request.encrypt && !isEncrypted) {
     const message = `there is a repository ${name} already, and it is not encrypted; choose another name and address, or say --no-encrypt to change its credentials`;
     throw new Refusal("exists", message);
   }
-  if (address !== request.address || !isEqual(request.key ?? "", old.identity)) {
+  if (
+    address !== request.address ||
+    !isSameSecret(Buffer.from(request.key ?? ""), Buffer.from(old.identity))
+  ) {
     const message = `there is a repository ${name} already; to change its credentials, give the same address and its recovery file`;
     throw new Refusal("exists", message);
   }
@@ -134,7 +137,7 @@ async function withRecoveryFile(admin: Admin, name: string, isWritable = true) {
 export async function confirmRepository(admin: Admin, name: string, key: string) {
   const found = await freshRepository(admin, name);
   const { identity } = accessTo(admin, name, found);
-  if (!isEqual(key, identity)) {
+  if (!isSameSecret(Buffer.from(key), Buffer.from(identity))) {
     throw new Refusal("refused", `that is not the recovery key of repository ${name}`);
   }
   await admin.submit({ type: "confirmRepository", id: found.id });
@@ -183,10 +186,4 @@ function accessTo({ node }: Admin, name: string, repository: SealedRepository): 
 function lacksKey(name: string): never {
   const message = `this brick does not have the key of repository ${name} yet; try again shortly`;
   throw new Refusal("unavailable", message);
-}
-
-/** Compares in constant time. */
-function isEqual(given: string, right: string): boolean {
-  const [a, b] = [Buffer.from(given), Buffer.from(right)];
-  return a.length === b.length && timingSafeEqual(a, b);
 }

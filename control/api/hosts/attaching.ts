@@ -4,6 +4,7 @@ import {
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
+import { isSameSecret } from "../../../brick/same-secret.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import type { Command } from "../../state/commands.ts";
 import { listsHostRecord } from "../../state/hosts/access.ts";
@@ -19,7 +20,7 @@ import {
   attachTokenSecret,
 } from "../attach-protocol.ts";
 import { sealedChap, wrongSecret } from "../chap-secret.ts";
-import { joinProof, openGrant, proofEquals, sealGrant } from "../join-token.ts";
+import { joinProof, openGrant, sealGrant } from "../join-token.ts";
 import { grantOwner, openSecret, sealIvBytes, secretFor, secretInForce } from "../secret-seal.ts";
 import { attachGrantOf } from "../volumes/volume-access.ts";
 
@@ -82,7 +83,7 @@ function provenRequest(node: BrickNode, body: unknown): ProvenRequest | null {
   if (!key) return null;
   const nonce = Buffer.from(request.nonce, "hex");
   const expected = joinProof(key, attachPath, nonce, request.details);
-  return proofEquals(Buffer.from(request.proof, "hex"), expected) ? { details, key, nonce } : null;
+  return isSameSecret(Buffer.from(request.proof, "hex"), expected) ? { details, key, nonce } : null;
 }
 
 function detailsIn(text: string): AttachDetails | undefined {

@@ -5,7 +5,7 @@ import { z } from "zod";
 import { readPrivateFile, writePrivateFile } from "../../../control/api/api-secret-io.ts";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
-import { syncFolder } from "../../linux/sync-folder-io.ts";
+import { syncFolder } from "../../linux/durable-files-io.ts";
 import { schemaFault } from "../command-line/failure.ts";
 
 /**

@@ -1,7 +1,7 @@
 import fs from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { z } from "zod";
-import { syncFolder } from "../../linux/sync-folder-io.ts";
+import { syncFolder, writeDurably } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import type { BrickIdentity } from "../data-folder/brick-identity-io.ts";
 import { stateFolder } from "../data-folder/known-clusters-io.ts";
@@ -40,9 +40,8 @@ export function writeRecord(folder: string, { clusterId, number }: BrickIdentity
   const path = recordPath(folder);
   fs.mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const record: BrickRecord = { clusterId, number, hasOwnDisk: hasOwnDisk(folder) };
-  fs.writeFileSync(`${path}.new`, `${JSON.stringify(record)}\n`, { flush: true });
-  fs.renameSync(`${path}.new`, path);
-  for (const each of [dirname(path), stateFolder(), dirname(stateFolder())]) syncFolder(each);
+  writeDurably(path, `${JSON.stringify(record)}\n`);
+  for (const each of [stateFolder(), dirname(stateFolder())]) syncFolder(each);
 }
 
 /** Device numbers change at a reboot, so they are compared with each other, and never stored. */

@@ -7,7 +7,7 @@ import { parseAddress } from "../../../brick/rpc/address.ts";
 import { parseJoinToken } from "../../../control/api/join-token.ts";
 import { listText } from "../../../control/state/counted-text.ts";
 import { exitCode } from "../../exit-codes.ts";
-import { syncFolder } from "../../linux/sync-folder-io.ts";
+import { syncFolder } from "../../linux/durable-files-io.ts";
 import type { BrickOptions } from "../command-line/brick-options.ts";
 import { failureOf } from "../command-line/failure.ts";
 import { advertisedAddresses } from "../data-folder/advertised-addresses.ts";

@@ -1,16 +1,5 @@
 import { randomBytes } from "node:crypto";
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statfsSync,
-  writeSync,
-} from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, statfsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { crc32 } from "node:zlib";
 import { z } from "zod";
@@ -27,7 +16,7 @@ import {
 } from "../../../control/api/api-secret-io.ts";
 import { joinCluster } from "../../../control/api/client/join-client-io.ts";
 import { type JoinToken, parseJoinToken } from "../../../control/api/join-token.ts";
-import { syncFolder } from "../../linux/sync-folder-io.ts";
+import { writeDurably } from "../../linux/durable-files-io.ts";
 import { type BrickOptions, BrickStartError } from "../command-line/brick-options.ts";
 import { schemaFault } from "../command-line/failure.ts";
 import { addressHere, addressSchema, brickCapacityMin } from "../command-line/options.ts";
@@ -110,23 +99,13 @@ function checksumOf(identity: BrickIdentity): string {
 }
 
 export function writeIdentity(folder: string, identity: BrickIdentity): void {
-  const file = openSync(newIdentityPath(folder), "w", 0o600);
-  try {
-    const checked = { ...identity, checksum: checksumOf(identity) };
-    writeSync(file, `${JSON.stringify(checked, null, 2)}\n`);
-    fsyncSync(file);
-  } finally {
-    closeSync(file);
-  }
-  renameSync(newIdentityPath(folder), join(folder, identityFileName));
-  syncFolder(folder);
+  const checked = { ...identity, checksum: checksumOf(identity) };
+  writeDurably(join(folder, identityFileName), `${JSON.stringify(checked, null, 2)}\n`);
 }
 
 /** Records that the store exists. Call it once the store is durable, before serving requests. */
-export function markBegun(folder: string, identity: BrickIdentity): BrickIdentity {
-  const begun = { ...identity, begun: true };
-  writeIdentity(folder, begun);
-  return begun;
+export function markBegun(folder: string, identity: BrickIdentity): void {
+  writeIdentity(folder, { ...identity, begun: true });
 }
 
 /**
@@ -179,17 +158,13 @@ export async function establishIdentity(
     endJoining(folder);
     return { identity, secret: readSecret(folder)! };
   } catch (error) {
-    rmSync(newIdentityPath(folder), { force: true });
+    rmSync(join(folder, `${identityFileName}.new`), { force: true });
     // A joining brick keeps its saved uuid for the retry: the cluster may know it already.
     if (options.join === null) endJoining(folder);
     const isMade = existsSync(join(folder, identityFileName));
     if (isWritten && !isMade) rmSync(secretPath, { force: true });
     throw error;
   }
-}
-
-function newIdentityPath(folder: string): string {
-  return join(folder, `${identityFileName}.new`);
 }
 
 function withOptions(known: BrickIdentity, options: BrickOptions): BrickIdentity {

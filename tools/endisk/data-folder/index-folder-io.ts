@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { lockFile } from "../../../brick/platform/linux/c-library-io.ts";
-import { syncFolder } from "../../linux/sync-folder-io.ts";
+import { syncFolder } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import {
   type IndexLink,

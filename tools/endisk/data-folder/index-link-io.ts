@@ -1,7 +1,7 @@
 import fs from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { syncFolder } from "../../linux/sync-folder-io.ts";
+import { writeDurably } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 
 /**
@@ -44,9 +44,7 @@ export function readIndexLink(store: string): IndexLink | null {
 export function writeIndexLink(store: string, link: IndexLink): void {
   const path = join(store, indexLinkName);
   const text = `${JSON.stringify(link, null, 2)}\n`;
-  fs.writeFileSync(`${path}.new`, text, { mode: 0o600, flush: true });
-  fs.renameSync(`${path}.new`, path);
-  syncFolder(store);
+  writeDurably(path, text);
 }
 
 /** The names in a folder; none if it does not exist. */

@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { KiB } from "../../../brick/sizes.ts";
-import { syncFolder } from "../../linux/sync-folder-io.ts";
+import { syncFolder } from "../../linux/durable-files-io.ts";
 
 /**
  * A new brick writes its uuid to this file before it asks to join, because the cluster accepts a

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { syncFolder } from "../../linux/sync-folder-io.ts";
+import { syncFolder } from "../../linux/durable-files-io.ts";
 
 /**
  * An empty marker file in the first brick's folder while `endisk up` creates a cluster. If that

@@ -2,6 +2,7 @@ import fs from "node:fs";
 import { dirname } from "node:path";
 import { z } from "zod";
 import { type DiskReport, diskReports } from "../../../control/node/disk-report.ts";
+import { writeDurably } from "../../linux/durable-files-io.ts";
 
 /**
  * Only root can ask a disk for its health, and a brick is not root. So a timer leaves the answers
@@ -32,9 +33,7 @@ function healthFilePath(): string {
 export function writeHealthFile(content: HealthFile): void {
   const path = healthFilePath();
   fs.mkdirSync(dirname(path), { recursive: true });
-  fs.writeFileSync(`${path}.new`, `${JSON.stringify(content, null, 2)}\n`, { flush: true });
-  fs.chmodSync(`${path}.new`, 0o644);
-  fs.renameSync(`${path}.new`, path);
+  writeDurably(path, `${JSON.stringify(content, null, 2)}\n`, { mode: 0o644 });
 }
 
 /**

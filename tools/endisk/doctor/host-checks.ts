@@ -1,6 +1,6 @@
 import { parseAddress } from "../../../brick/rpc/address.ts";
+import { multipathConfigPath, wwidOf } from "../../../control/api/hosts/multipath-config.ts";
 import { counted } from "../../../control/state/counted-text.ts";
-import { multipathConfigPath, wwidOf } from "../../linux/attach/multipath-config.ts";
 import { error, type Finding, ok, warning } from "./findings.ts";
 
 /** Judges whether a Linux host can attach volumes, and how those are that it has attached. */

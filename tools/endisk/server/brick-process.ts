@@ -20,17 +20,18 @@ import { bootstrapDefault } from "../../../control/control.ts";
 import { watchQuorum } from "../../../control/health/quorum.ts";
 import { ExpelledError } from "../../../control/membership/expulsion.ts";
 import { serveActivity } from "../../../control/node/activity.ts";
-import { type BrickNode, openBrickNode } from "../../../control/node/brick-node.ts";
+import {
+  type BrickNode,
+  type NodeOptions,
+  openBrickNode,
+} from "../../../control/node/brick-node.ts";
 import { TrafficMeter, tickMs } from "../../../control/node/traffic.ts";
 import { hostsReturnMs } from "../../../control/node/volume-users.ts";
 import { deliver } from "../../../control/notify/sending/deliver-io.ts";
 import { runNotifier } from "../../../control/notify/sending/notifier.ts";
 import { isLoopback } from "../../../control/state/hosts/access.ts";
 import { type Portal, startPortal } from "../../../iscsi/portal.ts";
-import {
-  type ConnectionLimits,
-  connectionLimitsFor,
-} from "../../../iscsi/session/connection-limits.ts";
+import { connectionLimitsFor } from "../../../iscsi/session/connection-limits.ts";
 import { exitCode } from "../../exit-codes.ts";
 import { installationHere } from "../../linux/installation-io.ts";
 import {
@@ -78,53 +79,161 @@ export async function startBrick(
   options: BrickOptions,
   restart: () => void,
 ): Promise<RunningBrick> {
-  const { log, memoryBytes } = options;
   // No other user may read the files of this process or its workers, whatever the folder's mode.
   process.umask(0o077);
-  settleCollector(memoryBytes);
-  const parts = memoryParts(memoryBytes);
-  const { dataFolder, masterKeyFile } = options;
+  settleCollector(options.memoryBytes);
+  const folder = await openFolder(options);
+  const peers = peerNetworkOf(options, folder);
+  const sites = await openSiteNetwork(options);
+  const meter = new TrafficMeter();
+  const latencies = new Map<string, LatencyHistogram>();
+  for (const kind of ["read", "write", "unmap", "copy"])
+    latencies.set(kind, new LatencyHistogram());
+  let authority: ClusterAuthority | null = null;
+  const node = await openNode(options, folder, peers, {
+    installation: installationHere(restart),
+    siteNetwork: sites.network,
+    onState: (state) => authority?.onState(state),
+    hooks: {
+      answered: (kind, elapsedMs, volume, doneBytes) => {
+        latencies.get(kind)!.observe(elapsedMs);
+        meter.answered(kind, elapsedMs, volume, doneBytes);
+      },
+    },
+  });
+  const { identity } = folder;
+  const search = peers.search(node);
+  let isStopped = false;
+  void watchQuorum(node, () => isStopped);
+  void runNotifier(node, deliver, () => isStopped);
+  const commands = new CommandCounters(node.store.stages);
+  authority = authorityOf(node, identity, options);
+  const portal = identity.witness
+    ? null
+    : await openPortal(options, { identity, node, authority, commands });
+  if (portal === null) node.usersOf = () => [];
+  serveActivity(node.calls, { meter, hosts: () => portal?.opened?.hosts() ?? [] });
+  const ticking = setInterval(() => meter.tick(Date.now()), tickMs);
+  const diskHealth = diskHealthReader(options.dataFolder);
+  node.disks = () => diskHealth()?.disks;
+  const sources = brickMetrics({ node, wire: peers.wire, commands, latencies, meter });
+  const metrics = metricsText(node.number, { ...sources, diskHealth });
+  const { proxy, log } = options;
+  const hasPortal = () => portal?.isOpen ?? true;
+  const open = () => openApi(identity, node, { metrics, proxy, log, hasPortal });
+  const api = await LateListener.open({ what: "--api", open, log });
+  settleCompiler();
+  return {
+    number: node.number,
+    statusLine: () => `brick ${node.number} ${activityOf(node, portal)}`,
+    leaderState: () =>
+      node.control.leader() === node.number && hasLease(node) ? node.control.state() : null,
+    stop: async () => {
+      isStopped = true;
+      clearInterval(ticking);
+      search.stop();
+      await portal?.close();
+      await api.close();
+      await node.close();
+      folder.index?.release();
+      await peers.close();
+      await sites.close();
+    },
+  };
+}
+
+function hasLease({ control, platform }: BrickNode): boolean {
+  return control.leaseValid(platform.clock.nowMs());
+}
+
+function activityOf(node: BrickNode, portal: LateListener<Portal> | null): string {
+  if (!hasLease(node)) return "waits for a quorum";
+  if (portal === null) return "votes as a witness";
+  const address = portal.opened?.address;
+  return address ? `serves at ${address}` : "waits for its portal's address";
+}
+
+type BrickFolder = Awaited<ReturnType<typeof openFolder>>;
+
+/** Reads the brick's identity and secrets, joins the cluster if it is new, and locks its index. */
+async function openFolder(options: BrickOptions) {
+  const { dataFolder, masterKeyFile, log } = options;
   const storeFolder = join(dataFolder, storeFolderName);
   // Check the key file before the brick joins, because joining uses up the join token.
   if (masterKeyFile !== null) masterKeyOf(dataFolder, storeFolder, masterKeyFile);
   const establish = () => establishIdentity(options);
-  const established = await withStartSpace(dataFolder, log, establish);
-  let { identity } = established;
-  const secrets = openSecrets(dataFolder, established.secret);
-  const { clusterId, number: self, uuid } = identity;
-  const encrypt = encryptsTraffic(options, identity.listen);
-  const member = { self, clusterId, ...secrets.held, encrypt };
-  const network = new LateNetwork();
-  const files = openFilesMax();
-  const keptFilesMax = Math.min(segmentFilesMax, Math.floor(files * segmentFilesShare));
+  const { identity, secret } = await withStartSpace(dataFolder, log, establish);
+  const secrets = openSecrets(dataFolder, secret);
   if (identity.begun && namesIn(storeFolder).length === 0) {
-    const lost = `${storeFolder} is empty, but brick ${self} has stored data there`;
+    const lost = `${storeFolder} is empty, but brick ${identity.number} has stored data there`;
     throw new BrickStartError("invalid", `${lost}: mount it, or replace the brick by a new one`);
   }
   const indexRequest = { storeFolder, wanted: options.indexFolder ?? null, brick: identity, log };
   const index = await withStartSpace(dataFolder, log, () => holdIndex(indexRequest));
+  return { identity, secrets, storeFolder, index };
+}
+
+type PeerNetwork = ReturnType<typeof peerNetworkOf>;
+
+/** The connections to other bricks. They need the boot number, which only the open store knows. */
+function peerNetworkOf(options: BrickOptions, { identity, secrets }: BrickFolder) {
+  const { log } = options;
+  const { clusterId, number: self, listen } = identity;
+  const member = { self, clusterId, ...secrets.held, encrypt: encryptsTraffic(options, listen) };
+  const { sendQueueBytes } = memoryParts(options.memoryBytes);
+  const network = new LateNetwork();
+  let listener: LateListener<RealNetwork> | null = null;
+  return {
+    network,
+    wire: () => listener?.opened ?? null,
+    listen: async (boot: number) => {
+      listener = await LateListener.open({
+        what: "--listen",
+        open: () => openNetwork({ ...member, boot, listen, log, sendQueueBytes }),
+        opened: (opened) => {
+          secrets.onChange = (held) => opened.useSecrets(held);
+          opened.useSecrets(secrets.held);
+          network.attach(opened);
+        },
+        log,
+      });
+    },
+    search: (node: BrickNode) =>
+      searchPeers({
+        addresses: options.peers.filter((address) => address !== listen),
+        identity: member,
+        log,
+        found: (number, address) => node.control.learnPeer(number, address),
+      }),
+    close: () => listener?.close(),
+  };
+}
+
+async function openNode(
+  options: BrickOptions,
+  folder: BrickFolder,
+  peers: PeerNetwork,
+  wiring: Pick<NodeOptions, "installation" | "siteNetwork" | "onState" | "hooks">,
+): Promise<BrickNode> {
+  const { dataFolder, masterKeyFile, memoryBytes, log } = options;
+  const { identity, secrets, storeFolder, index } = folder;
+  const { clusterId, number: self, uuid } = identity;
+  const { network } = peers;
+  const parts = memoryParts(memoryBytes);
   const platform = await openRealPlatform({
     dataFolder: storeFolder,
     indexFolder: index?.apartFolder,
     network,
     log,
     memory: parts,
-    keptFilesMax,
+    keptFilesMax: Math.min(segmentFilesMax, Math.floor(openFilesMax() * segmentFilesShare)),
   });
   const findMaster = () => masterKeyOf(dataFolder, storeFolder, masterKeyFile);
   const master = await withStartSpace(dataFolder, log, findMaster);
-  let wire: RealNetwork | null = null;
-  let peers: LateListener<RealNetwork> | null = null;
-  let authority: ClusterAuthority | null = null;
-  const meter = new TrafficMeter();
-  const latencies = new Map<string, LatencyHistogram>();
-  for (const kind of ["read", "write", "unmap", "copy"])
-    latencies.set(kind, new LatencyHistogram());
-  const sites = await openSiteNetwork(options);
-  const node = await openBrickNode(platform, {
+  return openBrickNode(platform, {
+    ...wiring,
     self,
     build: buildVersion,
-    installation: installationHere(restart),
     capacityBytes: identity.capacityBytes,
     memory: {
       budgetBytes: memoryBytes,
@@ -137,7 +246,6 @@ export async function startBrick(
     machine: ownMachine(options.machine ?? ""),
     keys: { masterKey: master.bytes, secrets, random: randomBytes },
     inquiries: network,
-    siteNetwork: sites.network,
     restart: () => replaceProcess(),
     refuse: (why) => {
       log(why);
@@ -145,127 +253,44 @@ export async function startBrick(
     },
     seeds: new Map(identity.peers.map((peer) => [peer.number, peer.peerAddress])),
     ...(identity.origin === "init" && { bootstrap: bootstrapDefault }),
-    onState: (state) => authority?.onState(state),
     backupWorker: new WorkerProcess(join(dataFolder, backupCacheName), log),
-    hooks: {
-      answered: (kind, elapsedMs, volume, doneBytes) => {
-        latencies.get(kind)!.observe(elapsedMs);
-        meter.answered(kind, elapsedMs, volume, doneBytes);
-      },
-    },
     onStoreOpen: async (boot) => {
       if (index !== null) await withStartSpace(dataFolder, log, index.renewMark);
-      if (!identity.begun) identity = markBegun(options.dataFolder, identity);
-      const { sendQueueBytes } = parts;
-      const { listen } = identity;
-      const wireOptions = { ...member, boot, listen, log, sendQueueBytes };
-      peers = await LateListener.open({
-        what: "--listen",
-        open: () => openNetwork(wireOptions),
-        opened: (opened) => {
-          wire = opened;
-          secrets.onChange = (held) => opened.useSecrets(held);
-          opened.useSecrets(secrets.held);
-          network.attach(opened);
-        },
-        log,
-      });
+      if (!identity.begun) markBegun(dataFolder, identity);
+      await peers.listen(boot);
     },
   }).catch((error: unknown) => {
-    if (error instanceof ExpelledError) throw new BrickStartError("invalid", error.message);
-    if (error instanceof StoreOpenError && index?.apartFolder !== undefined) {
-      const where = `the log is in ${storeFolder}, the index in ${index.apartFolder}`;
-      const how = "mount the right disks, or replace the brick";
-      throw new BrickStartError("invalid", `${error.message}; ${where}: ${how}`);
-    }
-    if (!(error instanceof WrongMasterKeyError)) throw error;
-    const sealed = join(storeFolder, error.path);
-    const why = `${master.path} is not the master key that ${sealed} is sealed with`;
-    throw new BrickStartError("invalid", `${why}: give the right one as --master-key-file`);
+    throw startErrorOf(error, folder, master.path);
   });
-  const search = searchPeers({
-    addresses: options.peers.filter((address) => address !== identity.listen),
-    identity: member,
-    log,
-    found: (number, address) => node.control.learnPeer(number, address),
-  });
-  let isStopped = false;
-  void watchQuorum(node, () => isStopped);
-  void runNotifier(node, deliver, () => isStopped);
-  const commands = new CommandCounters(node.store.stages);
-  authority = new ClusterAuthority({
-    self,
+}
+
+/** Adds the remedy to an error that the operator can mend. */
+function startErrorOf(error: unknown, { storeFolder, index }: BrickFolder, masterKeyPath: string) {
+  if (error instanceof ExpelledError) return new BrickStartError("invalid", error.message);
+  if (error instanceof StoreOpenError && index?.apartFolder !== undefined) {
+    const where = `the log is in ${storeFolder}, the index in ${index.apartFolder}`;
+    const how = "mount the right disks, or replace the brick";
+    return new BrickStartError("invalid", `${error.message}; ${where}: ${how}`);
+  }
+  if (!(error instanceof WrongMasterKeyError)) return error;
+  const sealed = join(storeFolder, error.path);
+  const why = `${masterKeyPath} is not the master key that ${sealed} is sealed with`;
+  return new BrickStartError("invalid", `${why}: give the right one as --master-key-file`);
+}
+
+function authorityOf(node: BrickNode, identity: BrickIdentity, { log }: BrickOptions) {
+  return new ClusterAuthority({
+    self: node.number,
     state: () => node.control.state(),
     isStateKnown: () => node.control.isStateKnown(),
     refresh: (withinMs) => node.control.refresh(withinMs),
-    secrets,
+    secrets: node.secrets,
     // Treat the portal as local only if its announced address is too; else it may be proxied.
     loopback: [identity.portal, identity.announce].every((address) =>
       isLoopback(parseAddress(address).host),
     ),
     log,
   });
-  const limits = connectionLimitsFor({ memoryBytes: parts.connectionBytes, openFilesMax: files });
-  const portalParts = { identity, node, authority, commands, limits, log };
-  const portal = identity.witness
-    ? null
-    : await LateListener.open({
-        what: "--portal",
-        open: () => openPortal(portalParts),
-        opened: (opened) => {
-          const { boot } = node.store.superblock;
-          // After a restart, report a volume's sessions as unknown until hosts could reconnect.
-          const knownFromMs = boot === 1 ? 0 : performance.now() + hostsReturnMs;
-          node.usersOf = (uuid) => (performance.now() < knownFromMs ? null : opened.usersOf(uuid));
-          log(`brick ${self} (boot ${boot}): portal ${opened.address}`);
-        },
-        log,
-      });
-  if (portal === null) node.usersOf = () => [];
-  serveActivity(node.calls, { meter, hosts: () => portal?.opened?.hosts() ?? [] });
-  const ticking = setInterval(() => meter.tick(Date.now()), tickMs);
-  const diskHealth = diskHealthReader(dataFolder);
-  node.disks = () => diskHealth()?.disks;
-  const sources = brickMetrics({ node, wire: () => wire, commands, latencies, meter });
-  const metrics = metricsText(self, { ...sources, diskHealth });
-  const api = await LateListener.open({
-    what: "--api",
-    open: () =>
-      openApi(identity, node, {
-        metrics,
-        proxy: options.proxy,
-        log,
-        hasPortal: () => portal?.isOpen ?? true,
-      }),
-    log,
-  });
-  settleCompiler();
-  return {
-    number: self,
-    statusLine: () => {
-      if (!node.control.leaseValid(platform.clock.nowMs()))
-        return `brick ${self} waits for a quorum`;
-      if (portal === null) return `brick ${self} votes as a witness`;
-      const at = portal.opened?.address;
-      return `brick ${self} ${at ? `serves at ${at}` : "waits for its portal's address"}`;
-    },
-    leaderState: () => {
-      const { control } = node;
-      const leads = control.leader() === self && control.leaseValid(platform.clock.nowMs());
-      return leads ? control.state() : null;
-    },
-    stop: async () => {
-      isStopped = true;
-      clearInterval(ticking);
-      search.stop();
-      await portal?.close();
-      await api.close();
-      await node.close();
-      index?.release();
-      await peers?.close();
-      await sites.close();
-    },
-  };
 }
 
 /** A brick whose site port is closed can still call other sites. */
@@ -281,22 +306,40 @@ interface PortalDeps {
   node: BrickNode;
   authority: ClusterAuthority;
   commands: CommandCounters;
-  limits: ConnectionLimits;
-  log: (line: string) => void;
 }
 
-function openPortal(parts: PortalDeps): Promise<Portal> {
-  const { identity, node, authority, commands, limits, log } = parts;
-  return startPortal({
-    listen: identity.portal,
-    announce: identity.announce,
-    tag: identity.number,
-    directory: node.volumes,
-    authority,
-    connectionLimits: limits,
+function openPortal(
+  { memoryBytes, log }: BrickOptions,
+  deps: PortalDeps,
+): Promise<LateListener<Portal>> {
+  const { identity, node, authority, commands } = deps;
+  const limits = connectionLimitsFor({
+    memoryBytes: memoryParts(memoryBytes).connectionBytes,
+    openFilesMax: openFilesMax(),
+  });
+  const open = () =>
+    startPortal({
+      listen: identity.portal,
+      announce: identity.announce,
+      tag: identity.number,
+      directory: node.volumes,
+      authority,
+      connectionLimits: limits,
+      log,
+      metrics: commands,
+      onNameShared: (shared) => void node.control.submit({ type: "noteSharedName", ...shared }),
+    });
+  return LateListener.open({
+    what: "--portal",
+    open,
+    opened: (opened) => {
+      const { boot } = node.store.superblock;
+      // After a restart, report a volume's sessions as unknown until hosts could reconnect.
+      const knownFromMs = boot === 1 ? 0 : performance.now() + hostsReturnMs;
+      node.usersOf = (uuid) => (performance.now() < knownFromMs ? null : opened.usersOf(uuid));
+      log(`brick ${node.number} (boot ${boot}): portal ${opened.address}`);
+    },
     log,
-    metrics: commands,
-    onNameShared: (shared) => void node.control.submit({ type: "noteSharedName", ...shared }),
   });
 }
 
@@ -327,7 +370,7 @@ function openApi(
     trustedProxies: proxy?.trusted ?? [],
     health: () => {
       const { control, store } = node;
-      const ready = hasPortal() && control.leaseValid(node.platform.clock.nowMs());
+      const ready = hasPortal() && hasLease(node);
       const { usedBytes, capacityBytes, full } = store.space();
       const leader = control.leader();
       const { boot } = store.superblock;

@@ -1,10 +1,9 @@
 import { randomBytes } from "node:crypto";
-import { readdirSync, readFileSync, renameSync, statSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
 import { keysFolder } from "../../../brick/crypt/key-file.ts";
 import { masterKeyBytes } from "../../../brick/crypt/master-key.ts";
-import { writePrivateFile } from "../../../control/api/api-secret-io.ts";
-import { syncFolder } from "../../linux/sync-folder-io.ts";
+import { writeDurably } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 
 /** Loads the master key, which encrypts a brick's volume keys, or creates it at the first start. */
@@ -59,10 +58,8 @@ export function parseMasterKey(content: Buffer): Buffer | null {
 
 /** Writes a new key file atomically: a partial one would block every later start. */
 function makeMasterKey(path: string): void {
-  const made = `${path}.${randomBytes(4).toString("hex")}`;
-  writePrivateFile(made, `${randomBytes(masterKeyBytes).toString("hex")}\n`);
-  renameSync(made, path);
-  syncFolder(dirname(path));
+  const draftPath = `${path}.${randomBytes(4).toString("hex")}`;
+  writeDurably(path, `${randomBytes(masterKeyBytes).toString("hex")}\n`, { draftPath });
 }
 
 function isThere(path: string): boolean {

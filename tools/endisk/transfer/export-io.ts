@@ -1,7 +1,7 @@
 import fs from "node:fs";
 import { basename, dirname, resolve } from "node:path";
 import { CommandError, exitCode } from "../../exit-codes.ts";
-import { syncFolder } from "../../linux/sync-folder-io.ts";
+import { syncFolder } from "../../linux/durable-files-io.ts";
 import type { ImageFormat } from "./image-checks.ts";
 import { requireQemuImg, volumeOptions } from "./qemu-img-io.ts";
 import { copyAsHost, type TransferDeps, withTransfer } from "./transfer-io.ts";

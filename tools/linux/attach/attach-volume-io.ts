@@ -7,6 +7,7 @@ import {
   registerHost,
   showGrant,
 } from "../../../control/api/client/attach-client-io.ts";
+import { devicePathOf } from "../../../control/api/hosts/multipath-config.ts";
 import type { JoinToken } from "../../../control/api/join-token.ts";
 import { isLoopback } from "../../../control/state/hosts/access.ts";
 import { CommandError, exitCode, exitOfFault } from "../../exit-codes.ts";
@@ -21,7 +22,6 @@ import { choosePortals } from "./choose-portals.ts";
 import { connectDisk, disconnectDisk, releaseDisk, requireHostTools } from "./connect-disk-io.ts";
 import { addressesOfThisMachine, type HostMachine, textAt } from "./host-machine-io.ts";
 import { diskOf } from "./iscsi-sessions-io.ts";
-import { devicePathOf } from "./multipath-config.ts";
 
 /**
  * The steps of `endisk attach` and `endisk detach`. Each attachment has an initiator name and a

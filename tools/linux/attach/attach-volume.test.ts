@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { attachTokenText, parseAttachToken } from "../../../control/api/attach-protocol.ts";
 import { attachingAt } from "../../../control/api/hosts/attaching.ts";
+import { multipathConfig } from "../../../control/api/hosts/multipath-config.ts";
 import { tokenSecret } from "../../../control/api/join-token.ts";
 import { readBody } from "../../../control/api/read-body-io.ts";
 import { StubNode } from "../../../control/api/testing/stub-node.ts";
@@ -17,7 +18,6 @@ import { exitCode } from "../../exit-codes.ts";
 import { detachVolume, getAccess } from "./attach-volume-io.ts";
 import { attachmentsFolder, readAttachment } from "./attachments-io.ts";
 import { withSettings } from "./iscsi-sessions-io.ts";
-import { multipathConfig } from "./multipath-config.ts";
 
 /** What passes between host and cluster. test/operators/attach.test.ts has the real initiator. */
 
@@ -148,10 +148,8 @@ test("a node record keeps no credentials or timeouts that were meant for another
   assert.equal(withSettings(text.trim(), disk), text);
 });
 
-test("the guide and the dashboard show the same multipath settings, without defaults", () => {
-  for (const path of ["docs/guides/hosts.md", "control/dashboard/page/volumes/attach-steps.ts"]) {
-    const text = readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
-    assert.ok(text.includes(multipathConfig.trim()), path);
-    assert.ok(!text.includes("defaults {"), path);
-  }
+test("the guide shows the same multipath settings, without defaults", () => {
+  const text = readFileSync(new URL("../../../docs/guides/hosts.md", import.meta.url), "utf8");
+  assert.ok(text.includes(multipathConfig.trim()));
+  assert.ok(!text.includes("defaults {"));
 });

@@ -1,9 +1,9 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { devicePathOf } from "../../../control/api/hosts/multipath-config.ts";
 import { outputOf } from "../run-program-io.ts";
 import { type HostMachine, replaceFile, textAt } from "./host-machine-io.ts";
 import { type Disk, nodeArguments } from "./iscsi-sessions-io.ts";
-import { devicePathOf } from "./multipath-config.ts";
 
 /**
  * A systemd unit for each attached volume, which does what open-iscsi's own service does not:

@@ -1,9 +1,9 @@
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { basename, dirname, join } from "node:path";
+import { writeDurably } from "../durable-files-io.ts";
 import * as optional from "../optional-files-io.ts";
 import type { RunProgram } from "../run-program-io.ts";
-import { syncFolder } from "../sync-folder-io.ts";
 
 /** A Linux machine that uses volumes. A container reaches it through nsenter and /proc/1/root. */
 export interface HostMachine {
@@ -44,12 +44,9 @@ export function replaceFile(
   text: string,
   { mode = 0o644, draftFolder = dirname(path) } = {},
 ): void {
-  const folder = join(root, dirname(path));
-  const draft = join(root, draftFolder, draftNameOf(path));
-  mkdirSync(folder, { recursive: true });
-  writeFileSync(draft, text, { mode, flush: true });
-  renameSync(draft, join(root, path));
-  syncFolder(folder);
+  mkdirSync(join(root, dirname(path)), { recursive: true });
+  const draftPath = join(root, draftFolder, draftNameOf(path));
+  writeDurably(join(root, path), text, { mode, draftPath });
 }
 
 /** Removes what a `replaceFile` that was killed has left of the file at `path`. */

@@ -1,8 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import {
+  multipathConfig,
+  multipathConfigPath,
+  wwidOf,
+} from "../../../control/api/hosts/multipath-config.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { outputOf } from "../run-program-io.ts";
 import { type HostMachine, namesAt, replaceFile, textAt } from "./host-machine-io.ts";
-import { multipathConfig, multipathConfigPath, wwidOf } from "./multipath-config.ts";
 
 /** The device that multipathd makes of a volume's paths. */
 

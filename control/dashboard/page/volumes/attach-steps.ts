@@ -1,3 +1,9 @@
+import {
+  devicePathOf,
+  multipathConfig,
+  multipathConfigPath,
+  wwidOf,
+} from "../../../api/hosts/multipath-config.ts";
 import type { HostSystem } from "../frame/page-context.ts";
 
 /** Builds the commands that attach a volume, for each operating system. */
@@ -29,34 +35,17 @@ export const stepsFor: Readonly<Record<HostSystem, (attachment: Attachment) => S
   Other: plainFacts,
 };
 
-/** Makes multipathd use the ALUA-optimized path, and queue I/O while no path works. */
-const multipathFile = `devices {
-  device {
-    vendor "ENDISK"
-    product ".*"
-    path_grouping_policy group_by_prio
-    prio alua
-    path_checker tur
-    failback immediate
-    no_path_retry queue
-  }
-}`;
-
 const multipathStep: Step = {
   text: "Let the host reach the disk through every brick, so that I/O continues when one fails. Once for each host (Debian, Ubuntu):",
   code: [
     "sudo apt install open-iscsi multipath-tools",
     "sudo mkdir -p /etc/multipath/conf.d",
-    "sudo tee /etc/multipath/conf.d/endisk.conf >/dev/null <<'EOF'",
-    multipathFile,
+    `sudo tee ${multipathConfigPath} >/dev/null <<'EOF'`,
+    multipathConfig.trimEnd(),
     "EOF",
     "sudo systemctl restart multipathd",
   ].join("\n"),
 };
-
-/** multipath's name for the disk, and the link that never names a single path. */
-const wwidOf = (wwn: string) => wwn.replace("0x", "3");
-const multipathDevice = (wwn: string) => `/dev/disk/by-id/dm-uuid-mpath-${wwidOf(wwn)}`;
 
 function linuxSteps({ target, portal, wwn, proof }: Attachment): Step[] {
   const settings = (prefix: string) => [
@@ -75,7 +64,7 @@ function linuxSteps({ target, portal, wwn, proof }: Attachment): Step[] {
     ].join("\n"),
   };
   const node = `sudo iscsiadm -m node -T ${target}`;
-  const disk = multipathDevice(wwn);
+  const disk = devicePathOf(wwn);
   return [
     multipathStep,
     ...(prove ? [prove] : []),
@@ -171,7 +160,7 @@ function qemuSteps({ volume, target, portal, wwn, proof, host }: Attachment): St
     {
       text: "Proxmox: attach the volume on every node as under Linux. Then once, only if it is new:",
       code: [
-        `vgcreate ${volume} ${multipathDevice(wwn)}`,
+        `vgcreate ${volume} ${devicePathOf(wwn)}`,
         `pvesm add lvm ${volume} --vgname ${volume} --shared 1 --content images,rootdir`,
       ].join("\n"),
     },

@@ -19,9 +19,9 @@ export const multipathConfig = `devices {
 }
 `;
 
-/** multipath's name for the disk with this WWN of 32 hex digits. The 3 stands for NAA. */
+/** multipath's name for the disk with this WWN (32 hex digits, with or without 0x). 3 means NAA. */
 export function wwidOf(wwn: string): string {
-  return `3${wwn}`;
+  return `3${wwn.replace(/^0x/, "")}`;
 }
 
 /** The link to the multipath device. Unlike the `wwn-` link, it never names a single path. */

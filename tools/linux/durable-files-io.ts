@@ -1,0 +1,40 @@
+import {
+  chmodSync,
+  closeSync,
+  fsyncSync,
+  openSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { dirname } from "node:path";
+
+/**
+ * Creates or replaces a file so that a power cut leaves the old text or the new one. The new one is
+ * durable on return, and has `mode` whatever the umask is. Throws the errors of node:fs.
+ */
+export function writeDurably(
+  path: string,
+  text: string,
+  { mode = 0o600, draftPath = `${path}.new` } = {},
+): void {
+  try {
+    writeFileSync(draftPath, text, { mode, flush: true });
+    chmodSync(draftPath, mode);
+    renameSync(draftPath, path);
+  } catch (error) {
+    rmSync(draftPath, { force: true });
+    throw error;
+  }
+  syncFolder(dirname(path));
+}
+
+/** Syncs a folder, so that the creation and removal of its files are durable. */
+export function syncFolder(folder: string): void {
+  const file = openSync(folder, "r");
+  try {
+    fsyncSync(file);
+  } finally {
+    closeSync(file);
+  }
+}
