@@ -1,4 +1,5 @@
 import { availableParallelism } from "node:os";
+import { dirname } from "node:path";
 import { type SimRun, simOptions } from "./seeds.ts";
 import { filesOf, missingCondaPackages, missingPackages, type Tier, tiers } from "./tiers.ts";
 
@@ -37,6 +38,8 @@ export function tierJobs(tier: Tier, paths: readonly string[]): Job[] {
   const isChosen = (file: string) =>
     paths.length === 0 || paths.some((path) => file === path || file.startsWith(`${path}/`));
   const shared = sharedJobs(filesOf(tier.shared, tier.parallel).filter(isChosen));
+  const apart = [...(tier.parallel ?? []), ...(tier.except ?? [])];
+  const folders = folderJobs(filesOf(tier.byFolder, apart).filter(isChosen));
   const parallel = filesOf(tier.parallel, tier.except).filter(isChosen).map(parallelJob);
   const serial = filesOf(tier.serial, tier.except).filter(isChosen).map(serialJob);
   const checks = tier.name === "quick" && paths.length === 0 ? typesAndLint : [];
@@ -45,13 +48,15 @@ export function tierJobs(tier: Tier, paths: readonly string[]): Job[] {
   const missing = [...missingPackages(tier), ...missingCondaPackages(tier)].join(" ");
   const install = `npm run test:install${tier.isOnRequest ? ` -- ${tier.name}` : ""}`;
   const obstacle = `missing packages: ${missing}; run \`${install}\``;
-  return [...seeds, ...scripts, ...shared, ...checks, ...parallel, ...serial].map((job) => ({
-    ...job,
-    tier: tier.name,
-    isBackground: tier.isBackground ?? false,
-    ...(tier.needsRoot && process.getuid?.() !== 0 && { obstacle: "it needs root" }),
-    ...(missing !== "" && { obstacle }),
-  }));
+  return [...folders, ...seeds, ...scripts, ...shared, ...checks, ...parallel, ...serial].map(
+    (job) => ({
+      ...job,
+      tier: tier.name,
+      isBackground: tier.isBackground ?? false,
+      ...(tier.needsRoot && process.getuid?.() !== 0 && { obstacle: "it needs root" }),
+      ...(missing !== "" && { obstacle }),
+    }),
+  );
 }
 
 /** The jobs of `npm run check`: types, lint, and the unit tests that share processes. */
@@ -74,6 +79,14 @@ function sharedJobs(files: readonly string[]) {
       ...[node, compileCache, "--test", "--test-isolation=none"],
       ...files.filter((_file, at) => at % count === index),
     ],
+    hasTests: true,
+  }));
+}
+
+function folderJobs(files: readonly string[]) {
+  return [...Map.groupBy(files, (file) => dirname(file))].map(([folder, ofFolder]) => ({
+    name: folder,
+    command: [node, compileCache, largeNursery, "--test", "--test-isolation=none", ...ofFolder],
     hasTests: true,
   }));
 }

@@ -17,8 +17,8 @@ test("every test file is run by exactly one tier, once", () => {
 });
 
 test("every pattern of a tier matches a file", () => {
-  const patterns = tiers.flatMap(({ shared, parallel, serial }) =>
-    [shared, parallel, serial].flatMap((list) => list ?? []),
+  const patterns = tiers.flatMap(({ shared, byFolder, parallel, serial }) =>
+    [shared, byFolder, parallel, serial].flatMap((list) => list ?? []),
   );
   const unused = patterns.filter((pattern) => filesOf([pattern]).length === 0);
   assert.deepEqual(unused, []);

@@ -20,6 +20,8 @@ export interface Tier {
    * must not change global state. A file that `parallel` matches as well gets its own process.
    */
   readonly shared?: readonly string[];
+  /** Like `shared`, with one process for each folder. */
+  readonly byFolder?: readonly string[];
   /** Patterns of the files that run in parallel, each in a process of its own. */
   readonly parallel?: readonly string[];
   /** Patterns of the files that run alone, because they start processes that have timeouts. */
@@ -81,7 +83,8 @@ const gateTiers: readonly Tier[] = [
   {
     name: "quick",
     shared: [`${product}/${quickName}`, `test/${quickName}`],
-    parallel: [...quickScenarios, ...ownProcess, ...longUnitTests, `${testTools}/${quickName}`],
+    byFolder: quickScenarios,
+    parallel: [...ownProcess, ...longUnitTests, `${testTools}/${quickName}`],
     serial: ["test/smoke/*.test.ts"],
     seeds: quickSeeds,
     scripts: ["lint:unused"],
@@ -93,7 +96,9 @@ const gateTiers: readonly Tier[] = [
   },
   {
     name: "sim",
-    parallel: [`test/sim/**/${gateName}`],
+    // Loading and compiling a brick's code takes five seconds in each process.
+    byFolder: [`test/sim/**/${gateName}`],
+    parallel: ["test/sim/api/{any-command-line,listings}.test.ts"],
     except: quickScenarios,
     seeds: furtherSeeds,
     isBackground: true,
