@@ -19,15 +19,15 @@ import {
   attachRequest,
   attachTokenSecret,
 } from "../attach-protocol.ts";
+import { noContactText, sharedCatchUp } from "../catch-up.ts";
 import { sealedChap, wrongSecret } from "../chap-secret.ts";
 import { joinProof, openGrant, sealGrant } from "../join-token.ts";
 import { grantOwner, openSecret, sealIvBytes, secretFor, secretInForce } from "../secret-seal.ts";
 import { attachGrantOf } from "../volumes/volume-access.ts";
 
 /**
- * The cluster's side of attach-protocol.ts. The proof is checked against this brick's own copy of
- * the state, so a stranger's request never waits for the leader. Once the caller has proven its
- * key, faults are encrypted too, and the host can rely on them.
+ * The cluster's side of attach-protocol.ts. Once the caller has proven its key, faults are
+ * encrypted too, and the host can rely on them.
  */
 
 /** Answers the JSON body of a request. The value is an encrypted `AdminReply`, in hex. */
@@ -42,13 +42,14 @@ const action = `POST ${attachPath}`;
 
 export function attachingAt(deps: AttachingDeps): Attaching {
   const { node } = deps;
+  const catchUp = sharedCatchUp(node.control);
   return async (body, from) => {
+    // This brick may not know yet of a new host, a new grant or a new cluster secret.
+    if (provenRequest(node, body) === null && !(await catchUp())) {
+      return faultReply("unavailable", noContactText);
+    }
     const proven = provenRequest(node, body);
     if (proven === null) {
-      // Without a lease, this brick may not know yet of a new host or a new cluster secret.
-      if (!node.control.leaseValid(node.platform.clock.nowMs())) {
-        return faultReply("unavailable", "this brick has no contact with the cluster; try again");
-      }
       void node.auditLog.record({ from, action, outcome: "refused" });
       return faultReply("refused", "");
     }

@@ -38,7 +38,7 @@ export function faultAnswer(code: AdminFaultCode, message: string): HttpAnswer {
 }
 
 /** A message may quote the request, and is shown in terminals. */
-function answerOf(fault: AdminFault): HttpAnswer {
+export function answerOf(fault: AdminFault): HttpAnswer {
   const error = { ...fault, message: fault.message.split("\n").map(printable).join("\n") };
   return { status: statusOfFault[error.code], body: { error } };
 }

@@ -11,6 +11,7 @@ import { ClusterWatch } from "../admin/cluster-watch.ts";
 import { type ApiFrontOptions, type Client, endWithMetrics } from "../api-front-io.ts";
 import { audited, type Call } from "../audit/audited.ts";
 import { requestBytesMax } from "../call-limits.ts";
+import { type CatchUp, noContactText, sharedCatchUp } from "../catch-up.ts";
 import { byHeader, proofHeader } from "../member-key.ts";
 import { readBody } from "../read-body-io.ts";
 import { isMember } from "../tls-front-io.ts";
@@ -23,7 +24,14 @@ import {
   type RequestFacts,
   sessionKeyHeader,
 } from "./caller.ts";
-import { carryOut, faultAnswer, findRoute, type HttpAnswer, mayCall } from "./dispatch.ts";
+import {
+  answerOf,
+  carryOut,
+  faultAnswer,
+  findRoute,
+  type HttpAnswer,
+  mayCall,
+} from "./dispatch.ts";
 import { LiveStream } from "./live-io.ts";
 import { openApi } from "./openapi.ts";
 import { routes } from "./routes.ts";
@@ -87,18 +95,21 @@ class HttpApi {
   readonly #deps: AdminDeps;
   /** One stream for each project whose users have watched, and one for all other users. */
   readonly #live = new Map<string | undefined, LiveStream>();
+  readonly #catchUp: CatchUp;
   readonly #shares = new CallShares();
   #openApi: Promise<PageFile> | null = null;
   readonly #noting = new Set<string>();
 
   constructor(options: HttpApiOptions) {
     this.#options = options;
+    this.#catchUp = sharedCatchUp(options.node.control);
     const { watch = new ClusterWatch(options.node) } = options;
     this.#deps = { ...options, watch, deliver, attempts: new Attempts() };
   }
 
   async serve(request: IncomingMessage, reply: ServerResponse, client: Client): Promise<void> {
     const facts = factsOf(request, client, this.#options);
+    const exchange = { request, reply, client, facts };
     const path = pathOf(request);
     const isPage = path !== "/v1" && !path.startsWith("/v1/") && path !== "/metrics";
     const { isOurName, node } = this.#options;
@@ -113,21 +124,24 @@ class HttpApi {
       writeFile(request, reply, await (this.#openApi ??= openApiFile()));
     } else if (path === "/metrics") {
       const scrape = async () => endWithMetrics(reply, await this.#options.metrics());
-      await this.#inShare({ request, reply, client, facts }, metricsCall, scrape);
+      if (await this.#catchUpFor(exchange, metricsCall)) {
+        await this.#inShare(exchange, metricsCall, scrape);
+      }
     } else if (isPage) await writePage(request, reply, path);
-    else await this.#call({ request, reply, client, facts });
+    else await this.#call(exchange);
   }
 
   async #call(exchange: Exchange): Promise<void> {
     const { request, reply, client, facts } = exchange;
     const { method } = facts;
     const path = pathOf(request);
+    const found = findRoute(routes, { method, path });
+    if ("status" in found) return write(request, reply, found);
+    if (!(await this.#catchUpFor(exchange, found))) return;
     const caller = this.#callerOf(facts);
     const known = provenCaller(caller);
     // Renew the session only on a new request, not on the periodic checks of an open event stream.
     if (known !== null) this.#noteUse(known);
-    const found = findRoute(routes, { method, path });
-    if ("status" in found) return write(request, reply, found);
     const refusal = mayCall(found.route, caller);
     if (refusal !== null) return this.#refuse(exchange, found, known, refusal);
     if (known !== null) client.noteAccount(accountOf(known));
@@ -148,6 +162,25 @@ class HttpApi {
       );
       return write(request, reply, answer);
     });
+  }
+
+  /**
+   * Catches up with the leader before a sign-in, and before a token or session is refused. Returns
+   * false if the request has ended.
+   */
+  async #catchUpFor(exchange: Exchange, call: Call): Promise<boolean> {
+    const { reply, facts } = exchange;
+    const { authorization, cookie } = facts.headers;
+    const refusal = () => mayCall(call.route, this.#callerOf(facts));
+    const isDoubted = (authorization ?? cookie) !== undefined && refusal() !== null;
+    if (!isDoubted && call.route.role !== null) return true;
+    const isCurrent = await this.#catchUp();
+    if (reply.destroyed) return false;
+    if (isCurrent || authorization === undefined || refusal()?.status !== 401) return true;
+    // The token may be good, so its program should fail over, not give up.
+    const unknown = answerOf({ code: "unavailable", message: noContactText, askAnother: true });
+    await this.#refuse(exchange, call, null, unknown);
+    return false;
   }
 
   /** Runs `work` within the share of the caller's account, if the caller still has the role. */

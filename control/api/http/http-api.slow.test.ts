@@ -10,7 +10,7 @@ import { hashPassword, secretHash } from "../accounts/secrets.ts";
 import { listenApiFront } from "../api-front-io.ts";
 import { requestBytesMax } from "../call-limits.ts";
 import { StubNode } from "../testing/stub-node.ts";
-import { runningCallsMax } from "./call-shares-io.ts";
+import { CallShares, runningCallsMax } from "./call-shares-io.ts";
 import { httpApi } from "./http-api-io.ts";
 
 const password = "correct horse";
@@ -93,6 +93,39 @@ test("the cookie alone, which other ports of the host get too, is no session", a
   });
 });
 
+test("a brick that lags accepts a new token, login link, password and session", async () => {
+  await withApi(noAccounts, async ({ ask, stub }) => {
+    const older = stub.cluster.state;
+    const accepted = async (path: string, init: RequestInit) => {
+      stub.lagAt(older);
+      const reply = await ask(path, init);
+      assert.equal(reply.status, 200, path);
+      return reply;
+    };
+    const token = { hash: secretHash("new"), name: "new", role: "admin", expiresMs: 0 } as const;
+    stub.cluster.ok({ type: "addApiToken", ...token, nowMs: 1 });
+    const bearer = { authorization: "Bearer new" };
+    await accepted("/metrics", { headers: bearer });
+    const links = await (await accepted("/v1/login-links", post({}, bearer))).text();
+    const code = /#([\w-]+)/.exec(links)![1];
+    await accepted("/v1/session/first", post({ code, name: "ada", password }));
+    const { headers } = await accepted("/v1/session", post({ name: "ada", password }));
+    const cookie = headers.get("set-cookie")!.split(";")[0]!;
+    const key = headers.get("endisk-session-key")!;
+    await accepted("/v1/session", { headers: { cookie, "endisk-session-key": key } });
+  });
+});
+
+test("a brick that cannot catch up sends an unknown token to another brick", async () => {
+  await withApi(noAccounts, async ({ ask, stub }) => {
+    const init = { headers: { authorization: "Bearer unknown" } };
+    assert.equal((await ask("/v1/volumes", init)).status, 401);
+    stub.hasQuorum = false;
+    const error = { code: "unavailable", askAnother: true };
+    assert.partialDeepStrictEqual(await (await ask("/v1/volumes", init)).json(), { error });
+  });
+});
+
 test("an account's calls wait for their share, and a revocation ends those that wait", async (t) => {
   const tokens = Object.fromEntries(
     ["a", "b"].map((name) => [
@@ -102,13 +135,14 @@ test("an account's calls wait for their share, and a revocation ends those that 
   );
   await withApi({ ...noAccounts, tokens }, async ({ ask, stub }) => {
     const { promise, resolve } = Promise.withResolvers<boolean>();
+    const queued = t.mock.method(CallShares.prototype, "run");
     const refresh = t.mock.method(stub.node.control, "refresh", () => promise);
     const statusOf = async (token: string, path: string) =>
       (await ask(path, { headers: { authorization: `Bearer ${token}` } })).status;
     const calls = Array.from({ length: runningCallsMax + 2 }, () => statusOf("a", "/v1/events"));
     while (refresh.mock.callCount() < runningCallsMax) await sleep(10);
     assert.equal(await statusOf("b", "/v1/session"), 200);
-    await sleep(200);
+    while (queued.mock.callCount() <= calls.length) await sleep(10);
     stub.cluster.ok({ type: "removeApiToken", name: "a" });
     resolve(true);
     assert.equal((await Promise.all(calls)).filter((status) => status === 401).length, 2);

@@ -16,19 +16,23 @@ export class StubNode {
   /** Runs before each command is applied. */
   beforeSubmit = async () => {};
   readonly node: BrickNode;
+  #older: ClusterState | null = null;
 
   constructor(change: Partial<ClusterState> = {}, parts: object = {}) {
     const { cluster } = this;
     cluster.state = { ...cluster.state, ...change };
     const control = {
-      state: () => cluster.state,
-      loggedState: () => cluster.state,
+      state: () => this.#older ?? cluster.state,
+      loggedState: () => this.#older ?? cluster.state,
       events: () => emptyEventLog,
       leader: () => 1,
       peers: () => new Map(),
       members: () => ({ voters: [1] }),
       leaseValid: () => this.hasQuorum,
-      refresh: async () => this.hasQuorum,
+      refresh: async () => {
+        if (this.hasQuorum) this.#older = null;
+        return this.hasQuorum;
+      },
       submit: async (command: Command, by?: string) => {
         await this.beforeSubmit();
         this.submitted.push({ command, by });
@@ -52,5 +56,10 @@ export class StubNode {
       secrets,
       ...parts,
     } as unknown as BrickNode;
+  }
+
+  /** Makes the brick show an older state, until it catches up with the leader. */
+  lagAt(older: ClusterState): void {
+    this.#older = older;
   }
 }

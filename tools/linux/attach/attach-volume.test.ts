@@ -77,6 +77,14 @@ test("a token gives one host access, and neither it nor the secret crosses the n
   await assert.rejects(getAccess(newHost(), "db"), { exit: exitCode.refused, message: /was used/ });
 });
 
+test("a brick that lags accepts the secret of a new host", async (t) => {
+  const { stub, cluster, deps } = await scene(t);
+  const older = cluster.state;
+  await getAccess(deps, "db");
+  stub.lagAt(older);
+  await getAccess({ ...deps, ...noToken, note: assert.fail }, "db");
+});
+
 test("a wrong token, or one for another volume, is refused and leaves nothing behind", async (t) => {
   const { stub, deps } = await scene(t);
   for (const secret of [Buffer.alloc(32), tokenSecret(stub.node.secrets.current, id)]) {
