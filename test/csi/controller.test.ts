@@ -107,7 +107,7 @@ describe("CreateVolume", () => {
   test("no name or parameter can steer the terminal that shows an event or the log", async () => {
     const parameters = { copies: "\u009b2J\u202e" };
     await assert.rejects(csi.create("steer\u202e", { parameters }), { message: /"\?2J\?"/ });
-    await cluster.bricks.waitFor("the log line", 10_000, async () => csi.log.includes('"steer?"'));
+    await cluster.bricks.waitFor("the log line", () => csi.log.includes('"steer?"'));
   });
 
   test("the capacity range is honoured in whole MiB, or the call is OUT_OF_RANGE", async () => {

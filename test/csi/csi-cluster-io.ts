@@ -3,7 +3,6 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { MiB } from "../../brick/sizes.ts";
 import type { Sent } from "../../tools/csi/protobuf.ts";
 import {
@@ -13,11 +12,11 @@ import {
   identityService,
 } from "../../tools/csi/specification.ts";
 import { capability, csiClient } from "../../tools/csi/testing/csi-client-io.ts";
+import { endiskPath } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
 
 /** Three real bricks with a project for Kubernetes, and controllers as real processes. */
 
-const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 export const project = "kubernetes";
 export const volumeBytes = 64 * MiB;
 /** A well-formed id of nothing. */
@@ -90,7 +89,7 @@ export class Controller {
   /** Calls wait until the process listens. */
   start(): void {
     const args = ["csi", "controller", "--endpoint", this.#endpoint, "--credentials", this.#folder];
-    this.#process = spawn(endisk, args, { stdio: ["ignore", "ignore", "pipe"] });
+    this.#process = spawn(endiskPath, args, { stdio: ["ignore", "ignore", "pipe"] });
     this.#process.stderr!.on("data", (text) => {
       this.log += text;
     });

@@ -101,9 +101,7 @@ describe("the controller's credentials", () => {
     await assertFails(list({ "ca.crt": "none" }), "FAILED_PRECONDITION", /certificate show/);
     await assertFails(list({ api: "127.0.0.1:1" }), "UNAVAILABLE", /nothing listens/);
     for (const token of [await tokenOf("all", "operator"), await tokenOf("v", "viewer", project)]) {
-      // Other bricks than the one that made the token may not know it yet.
-      const api = cluster.bricks.api(1);
-      await assertFails(list({ token, api }), "PERMISSION_DENIED", /--project PROJECT/);
+      await assertFails(list({ token }), "PERMISSION_DENIED", /--project PROJECT/);
     }
     await list({});
     assert.equal(await controller.kill("SIGTERM"), 0);
@@ -118,7 +116,7 @@ describe("with bricks down", () => {
     await nodeA.using(csi, volumeId, (disk) => disk.write("before"));
     assert.equal((await conditionNow()).abnormal, false);
     cluster.bricks.kill(3);
-    await cluster.bricks.waitFor("an abnormal volume", 60_000, () =>
+    await cluster.bricks.waitFor("an abnormal volume", () =>
       conditionNow().then(
         ({ abnormal }) => abnormal,
         () => false,

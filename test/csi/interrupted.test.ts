@@ -272,7 +272,7 @@ test("a frozen brick does not hold up the calls that other bricks can answer", a
   let answered = 0;
   const all = Array.from({ length: 30 }, () => calls.GetCapacity({}).then(() => (answered += 1)));
   const isSettled = async () => held.length > 4 || answered + held.length >= all.length;
-  await cluster.bricks.waitFor("the others are answered", 30_000, isSettled);
+  await cluster.bricks.waitFor("the others are answered", isSettled);
   assert.ok(held.length <= 4, `${held.length} of the 8 running calls wait for the frozen brick`);
   for (const request of held) request.hangUp();
   await Promise.all(all);

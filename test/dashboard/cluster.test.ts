@@ -4,16 +4,15 @@ import { mkdirSync, symlinkSync } from "node:fs";
 import { createServer, request } from "node:http";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import type { Browser, Locator, Page } from "playwright-core";
 import { mailPassword, startMailServer } from "../../control/notify/testing/receivers-io.ts";
+import { endiskPath } from "../harness/endisk-io.ts";
 import { freePort } from "../harness/free-port-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { desk, launchBrowser, movedParts, visit } from "./browser-io.ts";
 
 /** Drives the dashboard of a real cluster in a browser. Each test builds on the ones before. */
 
-const program = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 /** A separate address in 127.0.0.0/8, so that the new brick can use the default ports. */
 const newMachine = `127.${64 + (process.pid % 64)}.${(process.pid >> 6) % 256}.9`;
 
@@ -54,7 +53,7 @@ async function copied(copy: Locator): Promise<string> {
 function paste(commands: string): void {
   const folder = join(cluster.folder, "terminal");
   mkdirSync(folder, { recursive: true });
-  if (started.length === 0) symlinkSync(program, join(folder, "endisk"));
+  if (started.length === 0) symlinkSync(endiskPath, join(folder, "endisk"));
   const env = { ...process.env, PATH: `${folder}:${process.env.PATH}` };
   // A separate process group lets the test kill the shell with all its children.
   const options = { cwd: folder, env, detached: true, stdio: "ignore" } as const;

@@ -45,13 +45,17 @@ async function isFull(cluster: Stage["cluster"]): Promise<boolean> {
 }
 
 function saysItIsFull(cluster: Stage["cluster"]): Promise<void> {
-  return cluster.waitFor("the brick says that it is full", noticeMsMax, () => isFull(cluster));
+  return cluster.waitFor("the brick says that it is full", () => isFull(cluster), {
+    limitMs: noticeMsMax,
+  });
 }
 
 /** Checks that the brick uses freed space without a restart. */
 async function goesOnWithSpace(stage: Stage, pid: number): Promise<void> {
   const { cluster } = stage;
-  await cluster.waitFor("space again", noticeMsMax, async () => !(await isFull(cluster)));
+  await cluster.waitFor("space again", async () => !(await isFull(cluster)), {
+    limitMs: noticeMsMax,
+  });
   await stage.progress(3_000);
   if (cluster.pid(victim) !== pid || !cluster.isRunning(victim)) {
     throw new Error("the brick has stopped");

@@ -14,6 +14,7 @@ import { parseSiteToken } from "../../control/site/site-token.ts";
 import { endProcess } from "../harness/end-process-io.ts";
 import { Initiator } from "../harness/load/initiator-io.ts";
 import { type RealCluster, targetOf } from "../harness/real-cluster-io.ts";
+import { succeeds } from "../harness/wait-io.ts";
 import type { Target } from "./flooder-io.ts";
 import { plainly, type Scenario, unharmed } from "./scenarios.ts";
 
@@ -21,8 +22,6 @@ import { plainly, type Scenario, unharmed } from "./scenarios.ts";
 
 const flooder = fileURLToPath(new URL("flooder-io.ts", import.meta.url));
 const floodMs = 10_000;
-/** Timeout for a caller that never gets in. It is not one of the guarantees. */
-const hangMsMax = 120_000;
 const volumesAtOnce = 50;
 const admin = { name: "ada", password: "correct horse" };
 
@@ -96,12 +95,7 @@ async function siteIdentity(cluster: RealCluster): Promise<HandshakeIdentity> {
 async function letOthersIn(cluster: RealCluster, brick: number, pairing: Pairing): Promise<void> {
   // A starved brick accepts connections slowly, so an attempt may time out.
   const retried = (what: string, attempt: () => Promise<unknown>) =>
-    cluster.waitFor(what, hangMsMax, () =>
-      attempt().then(
-        () => true,
-        () => false,
-      ),
-    );
+    cluster.waitFor(what, () => succeeds(attempt()));
   const api = cluster.api(brick);
   const headers = { "content-type": "application/json" };
   const signIn = { method: "POST", headers, body: JSON.stringify(admin) };

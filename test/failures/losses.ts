@@ -1,4 +1,5 @@
 import { rmSync } from "node:fs";
+import { succeeds } from "../harness/wait-io.ts";
 import type { Promised } from "./rounds.ts";
 import { plainly, type Scenario, unharmed } from "./scenarios.ts";
 import type { Stage } from "./stage-io.ts";
@@ -63,14 +64,11 @@ async function lose(stage: Stage, brick: number): Promise<void> {
 
 /** Removes the brick as soon as the cluster allows it. */
 async function remove(stage: Stage, brick: number, isLost: boolean): Promise<void> {
-  await stage.cluster.waitFor(`brick ${brick} removed`, 60_000, async () => {
+  await stage.cluster.waitFor(`brick ${brick} removed`, () => {
     const reply = stage.cluster.callApi("POST /v1/bricks/{number}/remove", {
       number: brick,
       lost: isLost,
     });
-    return reply.then(
-      () => true,
-      () => false,
-    );
+    return succeeds(reply);
   });
 }

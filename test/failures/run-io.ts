@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { broken, isDisturbed, type Round } from "./rounds.ts";
 import { CannotRun, type Scenario } from "./scenarios.ts";
 import { Stage } from "./stage-io.ts";
@@ -19,7 +18,6 @@ export interface Ran {
 }
 
 const attemptsMax = 20;
-const restMs = 500;
 
 let stop: (() => Promise<void>) | null = null;
 
@@ -41,8 +39,6 @@ export async function runScenario(scenario: Scenario, options: RunOptions): Prom
   for (const [at, round] of rounds.entries()) {
     for (const what of broken(scenario.promised, round)) found.push(`round ${at + 1}: ${what}`);
   }
-  // Give the system time to release ports and CPU.
-  await sleep(restMs);
   return { rounds, broken: found };
 }
 
@@ -58,7 +54,10 @@ async function runRounds(scenario: Scenario, options: RunOptions, rounds: Round[
     await setting.prepare?.(stage);
     await stage.cluster.startSeparately();
     for (let number = 0; number < options.rounds; number += 1) {
-      const round = await undisturbed(() => setting.round(stage, number), options);
+      const play = () => setting.round(stage, number);
+      // Only a measured pause is spoilt by a stall of this process.
+      const isTimed = scenario.promised.pauseMsMax !== null;
+      const round = await (isTimed ? undisturbed(play, options) : play());
       rounds.push(round);
       options.say(`  round ${number + 1}: ${roundText(round)}`);
     }

@@ -4,6 +4,7 @@ import { grainBytes } from "../../brick/sizes.ts";
 import { votersWanted } from "../../control/planning/voters.ts";
 import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
 import { type Machines, RealCluster, targetOf } from "../harness/real-cluster-io.ts";
+import { hangMsMax } from "../harness/wait-io.ts";
 import type { CopiedBytes, Round } from "./rounds.ts";
 
 /** A cluster of brick processes under verified load, for one scenario. */
@@ -31,8 +32,6 @@ const commandsPerSecond = 400;
 /** Number of commands to run before, during and after the failure. */
 const commandsEachTime = 300;
 const pulseMs = 50;
-/** Timeout for a scenario that hangs. It is not one of the guarantees. */
-const hangMsMax = 120_000;
 
 export class Stage {
   readonly cluster: RealCluster;
@@ -131,7 +130,7 @@ export class Stage {
   /** Waits until the cluster has all the Raft voters it can have, and no repair is pending. */
   async waitRepaired(): Promise<void> {
     await this.cluster.waitFullyReplicated(hangMsMax);
-    await this.cluster.waitFor("repair done", hangMsMax, async () => {
+    await this.cluster.waitFor("repair done", async () => {
       const { bricks, shards } = await this.cluster.callApi("GET /v1/status");
       const voters = bricks.filter((brick) => brick.voter && brick.status === "up").length;
       if (voters < votersWanted(this.bricks.length) || shards.healthy < shards.total) return false;

@@ -2,10 +2,10 @@ import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { endProcess } from "./end-process-io.ts";
 import { freePort } from "./free-port-io.ts";
+import { succeeds, waitFor } from "./wait-io.ts";
 
 /**
  * SeaweedFS and Garage, real S3-compatible stores. `npm run test:install` gets their programs from
@@ -13,7 +13,6 @@ import { freePort } from "./free-port-io.ts";
  */
 
 const programs = fileURLToPath(new URL("../../.cache/object-stores", import.meta.url));
-const readyMsMax = 60_000;
 export const storeKey = { accessKeyId: `GK${"5e".repeat(12)}`, secretAccessKey: "7a".repeat(32) };
 
 export interface RunningStore {
@@ -38,16 +37,13 @@ function start(folder: string, name: string, args: readonly string[]): ChildProc
   return spawn(join(programs, "bin", name), args, { cwd: folder, stdio: "ignore" });
 }
 
+/** Repeats a step of a store's set-up until the store has started far enough to take it. */
 export async function untilDone<T>(action: () => Promise<T> | T): Promise<T> {
-  const endMs = performance.now() + readyMsMax;
-  for (;;) {
-    try {
-      return await action();
-    } catch (error) {
-      if (performance.now() > endMs) throw error;
-      await sleep(100);
-    }
-  }
+  let attempt!: Promise<T>;
+  const isDone = () => succeeds((attempt = Promise.resolve().then(action)));
+  // After a hang, the last attempt's error says more than the timeout.
+  await succeeds(waitFor("the store", isDone));
+  return attempt;
 }
 
 export async function startSeaweed(): Promise<RunningStore> {
@@ -69,6 +65,7 @@ export async function startSeaweed(): Promise<RunningStore> {
     "-volume.max=0",
     "-master.volumeSizeLimitMB=64",
     "-s3",
+    "-s3.port.iceberg=0",
     `-s3.port=${s3}`,
     `-s3.config=${config}`,
   ]);

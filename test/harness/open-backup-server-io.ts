@@ -2,10 +2,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { fileURLToPath } from "node:url";
+import { endiskPath } from "./endisk-io.ts";
 import { freePort } from "./free-port-io.ts";
-
-const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 
 /** Starts `endisk backup-server open` with 1 GiB of space. Resolves once it is listening. */
 export async function openBackupServerProcess(
@@ -24,7 +22,7 @@ export async function openBackupServerProcess(
     "--listen",
     listen,
   ];
-  const process = spawn(endisk, args, { stdio: ["ignore", "pipe", "inherit"] });
+  const process = spawn(endiskPath, args, { stdio: ["ignore", "pipe", "inherit"] });
   for await (const line of createInterface({ input: process.stdout })) {
     if (!line.startsWith(`backup server ${name} is open`)) continue;
     return { process, accessToken: readFileSync(join(folder, "access-token.txt"), "utf8") };

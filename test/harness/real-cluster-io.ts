@@ -1,11 +1,8 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import { writePrivateFile } from "../../control/api/api-secret-io.ts";
 import type { FieldsOf, ReplyOf, RouteName } from "../../control/api/client/api-call.ts";
 import { apiClient } from "../../control/api/client/api-client-io.ts";
@@ -13,12 +10,13 @@ import type { Status } from "../../control/api/resources/cluster-resources.ts";
 import { findCluster } from "../../tools/endisk/client/find-cluster-io.ts";
 import { pidFileHolder, readPid } from "../../tools/endisk/server/pid-file-io.ts";
 import { endProcess } from "./end-process-io.ts";
+import { endiskPath, runClient } from "./endisk-io.ts";
+import { freePortBlock, portsPerBlock } from "./free-port-io.ts";
 import { runTool, type ToolResult } from "./run-tool-io.ts";
+import { hangMsMax, type WaitOptions, waitFor } from "./wait-io.ts";
 
 /** A real cluster of real processes on free loopback ports, for tests and benchmarks. */
 
-const ownProgram = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
-const readyMsMax = 90_000;
 const linesMax = 2_000;
 const answerMsMax = 5_000;
 
@@ -30,7 +28,7 @@ interface PortPlan {
   site: number;
 }
 
-const portRange = 10;
+const portRange = portsPerBlock / 4;
 
 /** Bricks with separate addresses, as on separate machines. */
 export interface Machines {
@@ -60,7 +58,7 @@ export interface RealClusterOptions {
   machines?: Machines;
   /** Opens the site ports. Other sites are told to use the same port numbers at this host. */
   siteHost?: string;
-  /** The path of another build's `endisk`, to run instead of this one. */
+  /** The path of an `endisk`, such as another build's. Each command starts it anew. */
   program?: string;
 }
 
@@ -96,7 +94,7 @@ export class RealCluster {
   }
 
   get #program(): string {
-    return this.#options.program ?? ownProgram;
+    return this.#options.program ?? endiskPath;
   }
 
   get #machines(): Machines {
@@ -137,7 +135,7 @@ export class RealCluster {
     const up = spawn(this.#program, args, { stdio: ["ignore", "pipe", "pipe"], env: this.#env() });
     this.#up = up;
     await new Promise<void>((resolve, reject) => {
-      const timer = setTimeout(() => reject(this.#failure("not ready in time")), readyMsMax);
+      const timer = setTimeout(() => reject(this.#failure("not ready in time")), hangMsMax);
       this.#keepLines(up, (line) => {
         if (!line.startsWith("endisk ready")) return;
         clearTimeout(timer);
@@ -247,24 +245,32 @@ export class RealCluster {
   /** The arguments of a joining brick. The token of an earlier attempt is reused. */
   async #joiningArgs(number: number, through: number): Promise<string[]> {
     const tokenFile = join(this.folder, `token-${number}`);
-    if (!existsSync(tokenFile)) writePrivateFile(tokenFile, await this.endisk("join-token"));
+    if (!existsSync(tokenFile)) {
+      writePrivateFile(tokenFile, (await this.callApi("POST /v1/join-tokens")).token);
+    }
     const joining = ["--join", this.api(through), "--token-file", tokenFile];
     return [...this.#newBrickArgs(number), ...joining];
   }
 
+  /** Runs an `endisk` command on this cluster, and returns its exit code and output. */
+  tryEndisk(...args: readonly string[]): Promise<ToolResult> {
+    const all = [...args, "--data", this.data];
+    const { program, environment } = this.#options;
+    if (program === undefined && environment === undefined) return runClient(all);
+    return runTool(this.#program, all, { env: this.#env() });
+  }
+
   /** Runs an `endisk` command on this cluster; throws if it fails. */
   async endisk(...args: readonly string[]): Promise<string> {
-    const result = await runTool(this.#program, [...args, "--data", this.data], {
-      env: this.#env(),
-    });
+    const result = await this.tryEndisk(...args);
     if (result.code !== 0) {
       throw this.#failure(`endisk ${args.join(" ")}: exit ${result.code}: ${result.output}`);
     }
     return result.output;
   }
 
-  async status(): Promise<Status> {
-    return JSON.parse(await this.endisk("status", "--json"));
+  status(): Promise<Status> {
+    return this.callApi("GET /v1/status");
   }
 
   /** Calls the API from this process; throws if the reply is a fault. */
@@ -278,15 +284,19 @@ export class RealCluster {
   }
 
   /** Waits until every map shard is fully replicated. */
-  async waitFullyReplicated(waitMsMax = 60_000): Promise<void> {
-    await this.waitFor("all shards whole", waitMsMax, async () => {
-      try {
-        const { shards } = await this.callApi("GET /v1/status");
-        return shards.healthy === shards.total;
-      } catch {
-        return false;
-      }
-    });
+  async waitFullyReplicated(limitMs = hangMsMax): Promise<void> {
+    await this.waitFor(
+      "all shards whole",
+      async () => {
+        try {
+          const { shards } = await this.callApi("GET /v1/status");
+          return shards.healthy === shards.total;
+        } catch {
+          return false;
+        }
+      },
+      { limitMs },
+    );
   }
 
   /** Restarts a dead brick with `endisk brick`, as on a separate machine. */
@@ -309,8 +319,8 @@ export class RealCluster {
     return pidFileHolder(this.#pidFile(number)) !== null;
   }
 
-  async waitGone(number: number, waitMsMax = 60_000): Promise<void> {
-    await this.waitFor(`brick ${number} gone`, waitMsMax, async () => !this.isRunning(number));
+  async waitGone(number: number, limitMs = hangMsMax): Promise<void> {
+    await this.waitFor(`brick ${number} gone`, () => !this.isRunning(number), { limitMs });
   }
 
   /** Null while the brick has no process. */
@@ -354,7 +364,7 @@ export class RealCluster {
 
   /** All metrics of one brick in Prometheus' format. */
   async metricsText(number: number): Promise<string> {
-    return (await fetch(`http://${this.api(number)}/metrics`, answerInTime())).text();
+    return (await fetch(`http://${this.api(number)}/metrics`, answerWithin(hangMsMax))).text();
   }
 
   /** A metric of one brick, summed over its labels. */
@@ -367,6 +377,12 @@ export class RealCluster {
     return sum;
   }
 
+  /** A metric, summed over these bricks. */
+  async total(name: string, numbers: readonly number[]): Promise<number> {
+    const values = await Promise.all(numbers.map((number) => this.metric(number, name)));
+    return values.reduce((sum, value) => sum + value, 0);
+  }
+
   async isHealthy(number: number): Promise<boolean> {
     return (await this.healthStatus(number)) === 200;
   }
@@ -374,7 +390,7 @@ export class RealCluster {
   /** The HTTP status of /health, or null without an answer. */
   async healthStatus(number: number): Promise<number | null> {
     try {
-      const reply = await fetch(`http://${this.api(number)}/health`, answerInTime());
+      const reply = await fetch(`http://${this.api(number)}/health`, answerWithin(answerMsMax));
       await reply.body?.cancel();
       return reply.status;
     } catch {
@@ -382,11 +398,12 @@ export class RealCluster {
     }
   }
 
-  async waitHealthy(number: number, waitMsMax = 60_000): Promise<void> {
+  async waitHealthy(number: number, limitMs = hangMsMax): Promise<void> {
     const healthy = () => this.isHealthy(number);
-    await this.waitFor(`brick ${number} healthy`, waitMsMax, healthy, () =>
-      this.#stateOfProcess(number),
-    );
+    await this.waitFor(`brick ${number} healthy`, healthy, {
+      limitMs,
+      found: () => this.#stateOfProcess(number),
+    });
   }
 
   /** The kernel's state of the process; "T" means stopped. */
@@ -399,19 +416,15 @@ export class RealCluster {
     }
   }
 
-  async waitFor(
-    what: string,
-    waitMsMax: number,
-    holds: () => Promise<boolean>,
-    found: () => string = () => "",
-  ): Promise<void> {
-    const until = performance.now() + waitMsMax;
-    while (!(await holds())) {
-      if (performance.now() > until) {
-        throw this.#failure(`${what}: not within ${waitMsMax} ms ${found()}`);
-      }
-      await sleep(50);
-    }
+  /** Waits for a condition. After a hang, the error has the last lines of the bricks. */
+  async waitFor(what: string, holds: () => boolean | Promise<boolean>, options: WaitOptions = {}) {
+    const found = () => this.#failure(options.found?.() ?? "").message;
+    await waitFor(what, holds, { ...options, found });
+  }
+
+  /** Waits until a brick or the supervisor has printed such a line. */
+  async waitForLine(pattern: RegExp): Promise<void> {
+    await this.waitFor(String(pattern), () => this.lines.some((line) => pattern.test(line)));
   }
 
   /** Stops cleanly and returns the exit code of `endisk up`. */
@@ -431,8 +444,8 @@ export class RealCluster {
 }
 
 /** A request timeout, since a frozen brick accepts connections but never answers. */
-function answerInTime(): RequestInit {
-  return { signal: AbortSignal.timeout(answerMsMax) };
+function answerWithin(limitMs: number): RequestInit {
+  return { signal: AbortSignal.timeout(limitMs) };
 }
 
 export function targetOf(volume: string): string {
@@ -440,22 +453,7 @@ export function targetOf(volume: string): string {
 }
 
 async function freePorts(): Promise<PortPlan> {
-  for (let attempt = 0; attempt < 50; attempt += 1) {
-    const base = 10_000 + Math.floor(Math.random() * 550) * 4 * portRange;
-    const ports = Array.from({ length: 4 * portRange }, (_, index) => base + index);
-    const free = await Promise.all(ports.map(isFree));
-    if (free.every(Boolean)) {
-      const [api, listen, site] = [base + portRange, base + 2 * portRange, base + 3 * portRange];
-      return { portal: base, api, listen, site };
-    }
-  }
-  throw new Error("no free ports found");
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.on("error", () => resolve(false));
-    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
-  });
+  const portal = await freePortBlock();
+  const [api, listen, site] = [portal + portRange, portal + 2 * portRange, portal + 3 * portRange];
+  return { portal, api, listen, site };
 }

@@ -48,7 +48,7 @@ after(() => cluster.dispose());
 test("a killed brick causes one message by webhook and by mail, and one more when it is back", async () => {
   const expectMessages = async (count: number) => {
     const isTold = async () => messages().length >= count && mail.mails.length >= count;
-    await cluster.waitFor(`message ${count}`, waitMsMax, isTold);
+    await cluster.waitFor(`message ${count}`, isTold, { limitMs: waitMsMax });
     await sleep(1500 * afterSeconds);
     const titles = messages().map(({ title }) => title);
     assert.equal(titles.length, count, titles.join("\n"));
@@ -76,10 +76,14 @@ test("`notify test` delivers a message, or says why it cannot; status shows last
   assert.match(subjects().at(-1)!, /test: notifications reach you/);
   await notify("add", "broken", "--heartbeat-file", urlFile("broken"));
   await assert.rejects(notify("test", "broken"), /could not notify broken: it answered HTTP 500/);
-  await cluster.waitFor("a problem", waitMsMax, async () => {
-    const { problems } = (await cluster.callApi("GET /v1/overview")).health;
-    return problems.some(({ code }) => code === "receiver_failing");
-  });
+  await cluster.waitFor(
+    "a problem",
+    async () => {
+      const { problems } = (await cluster.callApi("GET /v1/overview")).health;
+      return problems.some(({ code }) => code === "receiver_failing");
+    },
+    { limitMs: waitMsMax },
+  );
   assert.match(
     await cluster.endisk("status"),
     /notifications to broken fail: it answered HTTP 500/,

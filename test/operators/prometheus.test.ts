@@ -40,8 +40,10 @@ async function query(expr: string): Promise<{ metric: Record<string, string>; va
 }
 
 function untilData(expr: string): Promise<void> {
-  return cluster.waitFor(expr, waitMsMax, async () =>
-    (await query(expr)).some(({ value }) => Number.isFinite(value)),
+  return cluster.waitFor(
+    expr,
+    async () => (await query(expr)).some(({ value }) => Number.isFinite(value)),
+    { limitMs: waitMsMax },
   );
 }
 

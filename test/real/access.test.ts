@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { chmodSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
+import { runEndisk } from "../harness/endisk-io.ts";
 import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 import { runTool } from "../harness/run-tool-io.ts";
 
@@ -11,7 +11,6 @@ import { runTool } from "../harness/run-tool-io.ts";
  * checks that no CHAP secret leaks into files, logs or output.
  */
 
-const endiskPath = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const cluster = new RealCluster({
   bricks: 2,
   portalHost: "0.0.0.0",
@@ -29,7 +28,7 @@ after(() => cluster.dispose());
 
 async function endisk(args: readonly string[], input?: string) {
   const given = [...args, "--data", cluster.data];
-  const result = await runTool(endiskPath, given, input === undefined ? {} : { input });
+  const result = await runEndisk(given, input === undefined ? {} : { input });
   printed.push(result.output);
   return result;
 }

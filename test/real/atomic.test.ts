@@ -37,7 +37,7 @@ describe("COMPARE AND WRITE through three portals", () => {
     const storm = stormOn(context, cluster, "calm");
     const startedMs = performance.now();
     storm.start();
-    const progressed = await storm.progress(4_000, 90_000);
+    const progressed = await storm.progress(4_000);
     const report = await storm.stop();
     const seconds = (performance.now() - startedMs) / 1000;
     const shown = JSON.stringify({ seed, ...report });
@@ -54,14 +54,14 @@ describe("COMPARE AND WRITE through three portals", () => {
   test("concurrent COMPARE AND WRITE loses no update when the gateway dies", async (context) => {
     const storm = stormOn(context, cluster, "killed");
     storm.start();
-    assert.ok(await storm.progress(500, 60_000), JSON.stringify(storm.report));
+    assert.ok(await storm.progress(500), JSON.stringify(storm.report));
     const { volumes: now } = await cluster.status();
     const victim = now.find((volume) => volume.name === "killed")!.servedBy!;
     cluster.kill(victim);
-    assert.ok(await storm.progress(500, 60_000), JSON.stringify(storm.report));
+    assert.ok(await storm.progress(500), JSON.stringify(storm.report));
     cluster.restartBrick(victim);
     await cluster.waitHealthy(victim);
-    assert.ok(await storm.progress(500, 60_000), JSON.stringify(storm.report));
+    assert.ok(await storm.progress(500), JSON.stringify(storm.report));
     const report = await storm.stop();
     const shown = JSON.stringify({ seed, victim, ...report });
     context.diagnostic(shown);

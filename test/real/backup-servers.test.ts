@@ -3,8 +3,8 @@ import type { ChildProcess } from "node:child_process";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { endProcess } from "../harness/end-process-io.ts";
+import { runEndisk } from "../harness/endisk-io.ts";
 import { openBackupServerProcess } from "../harness/open-backup-server-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { runTool } from "../harness/run-tool-io.ts";
@@ -14,7 +14,6 @@ import { runTool } from "../harness/run-tool-io.ts";
  */
 
 const cluster = new RealCluster({ bricks: 1, volumes: ["disk0:64MiB"] });
-const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const at = (name: string) => join(cluster.folder, name);
 const servers: ChildProcess[] = [];
 
@@ -48,7 +47,7 @@ test("a volume is restored after the cluster and two of four backup servers are 
   await Promise.all(servers.slice(0, 2).map((server) => endProcess(server, "SIGKILL")));
   const recoveryFile = ["--recovery-file", at("recovery.txt")];
   const restore = ["backup", "restore", digest, ...recoveryFile, "--to", at("disk0.img")];
-  const restored = await runTool(endisk, restore);
+  const restored = await runEndisk(restore);
   assert.equal(restored.code, 0, restored.output);
   const compared = await runTool("qemu-io", [
     ...["-f", "raw", "-c", "read -P 7 1M 3M", "-c", "read -P 9 40M 1M", "-c", "read -P 0 4M 36M"],

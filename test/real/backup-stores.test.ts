@@ -9,6 +9,7 @@ import { S3Store } from "../../brick/backup/store/s3-store.ts";
 import { Prng } from "../../brick/platform/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { endProcess } from "../harness/end-process-io.ts";
+import { endiskPath } from "../harness/endisk-io.ts";
 import {
   type RunningStore,
   startGarage,
@@ -19,7 +20,7 @@ import {
 } from "../harness/object-stores-io.ts";
 import { openBackupServerProcess } from "../harness/open-backup-server-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
+import { run } from "../harness/run-tool-io.ts";
 
 /**
  * A cluster backs a volume up to backup servers and to real object stores, and is then lost. A new
@@ -27,7 +28,6 @@ import { runTool } from "../harness/run-tool-io.ts";
  */
 
 const cluster = new RealCluster({ volumes: ["disk0:64MiB"] });
-const endisk = new URL("../../tools/bin/endisk", import.meta.url).pathname;
 const at = (name: string) => join(cluster.folder, name);
 const servers: ChildProcess[] = [];
 const stores = new Map<string, RunningStore>();
@@ -35,12 +35,6 @@ const skip = storesMissing();
 /** The options of `repository create` that locate each repository. */
 const places = new Map<string, readonly string[]>();
 const digests = new Map<string, string>();
-
-async function run(tool: string, ...args: readonly string[]): Promise<string> {
-  const { code, output } = await runTool(tool, args);
-  assert.equal(code, 0, `${tool} ${args.join(" ")}: ${output}`);
-  return output;
-}
 
 async function openBackupServer(number: number): Promise<void> {
   const { process, accessToken } = await openBackupServerProcess(
@@ -142,7 +136,7 @@ test(
     ] as const) {
       for (const name of names) await client.call({ ...hiding, key: name });
       const image = at(`after-${hiding.method}.img`);
-      await run(endisk, "backup", "restore", digest, ...recoveryFile, "--to", image);
+      await run(endiskPath, "backup", "restore", digest, ...recoveryFile, "--to", image);
       await run("cmp", at("written.img"), image);
     }
   },

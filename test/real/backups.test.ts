@@ -4,8 +4,9 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { endiskPath } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
+import { run } from "../harness/run-tool-io.ts";
 
 /**
  * A cluster backs up a volume that holds END's source tree, and is then lost completely. The tree
@@ -13,18 +14,11 @@ import { runTool } from "../harness/run-tool-io.ts";
  */
 
 const cluster = new RealCluster({ volumes: ["disk0:192MiB"] });
-const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const at = (name: string) => join(cluster.folder, name);
 /** Digests of the backups of disk0, oldest first. */
 const digests: string[] = [];
 let snapshotDigest = "";
-
-async function run(tool: string, ...args: readonly string[]): Promise<string> {
-  const { code, output } = await runTool(tool, args);
-  assert.equal(code, 0, `${tool} ${args.join(" ")}: ${output}`);
-  return output;
-}
 
 async function backup(): Promise<string> {
   const output = await cluster.endisk("backup", "create", "disk0", "--to", "away");
@@ -71,7 +65,7 @@ after(() => cluster.dispose());
 
 test("a backup is restored to a file without a cluster, and its file system is intact", async () => {
   const recoveryFile = ["--recovery-file", at("recovery.txt")];
-  await run(endisk, "backup", "restore", digests[0]!, ...recoveryFile, "--to", at("disk0.img"));
+  await run(endiskPath, "backup", "restore", digests[0]!, ...recoveryFile, "--to", at("disk0.img"));
   await run("cmp", at("written.img"), at("disk0.img"));
   await run("e2fsck", "-f", "-n", at("disk0.img"));
   mkdirSync(at("found"));
@@ -90,13 +84,13 @@ test("a backup is restored to standard output", async () => {
   const files = [at("recovery.txt"), at("written.img")];
   for (const to of ["-", "/dev/stdout"]) {
     const restore = `"$0" backup restore ${digests[0]} --recovery-file "$1" --to ${to} | cmp - "$2"`;
-    await run("bash", "-o", "pipefail", "-c", restore, endisk, ...files);
+    await run("bash", "-o", "pipefail", "-c", restore, endiskPath, ...files);
   }
 });
 
 test("without a cluster, --json lists backups with the API's fields", async () => {
   const list = ["backup", "list", "--recovery-file", at("recovery.txt"), "--json"];
-  const [newest] = JSON.parse(await run(endisk, ...list)).items;
+  const [newest] = JSON.parse(await run(endiskPath, ...list)).items;
   assert.equal(newest.digest, digests[1]);
   assert.match(newest.takenAt, /^\d{4}-.*Z$/);
 });

@@ -23,9 +23,9 @@ test("commands fail over from a frozen brick, and can delete a volume without it
 
 test("a command waits for a local brick that is still starting", async () => {
   cluster.restartBrick(1);
-  await cluster.waitFor("brick 1 holds its folder", 60_000, async () => cluster.isRunning(1));
+  await cluster.waitFor("brick 1 holds its folder", () => cluster.isRunning(1));
   // Simulate a slow start: freeze the brick as soon as its pid file names the new process.
-  await cluster.waitFor("its id", 60_000, async () => isAlive(cluster.pidOrNull(1)));
+  await cluster.waitFor("its id", () => isAlive(cluster.pidOrNull(1)));
   cluster.signal(1, "SIGSTOP");
   const token = cluster.endisk("join-token", "--api", cluster.api(1));
   await Promise.race([token, sleep(4000)]).finally(() => cluster.signal(1, "SIGCONT"));

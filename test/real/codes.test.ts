@@ -2,25 +2,18 @@ import assert from "node:assert/strict";
 import { cpSync, mkdirSync, readdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { MiB } from "../../brick/sizes.ts";
+import { endiskPath } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
+import { run } from "../harness/run-tool-io.ts";
 
 /** A file system of this machine's libraries, with a snapshot, in code 4+2 on six real bricks. */
 
 const cluster = new RealCluster({ bricks: 6, restart: false, volumes: [], capacity: "1GiB" });
-const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const bricks = [1, 2, 3, 4, 5, 6];
 const filesBytes = 32 * MiB;
 const name = "system";
 const at = (file: string) => join(cluster.folder, file);
-
-async function run(tool: string, ...args: readonly string[]): Promise<string> {
-  const { code, output } = await runTool(tool, args);
-  assert.equal(code, 0, `${tool} ${args.join(" ")}: ${output}`);
-  return output;
-}
 
 /** Copies shared libraries from the folder of the C library, and makes a file system of them. */
 async function makeImage(): Promise<void> {
@@ -48,7 +41,7 @@ async function waitForSpace(ratio: number): Promise<string> {
     found = (chunks.bytes + chunks.overheadBytes) / (usedBytes + MiB);
     return found <= ratio;
   };
-  await cluster.waitFor("less space", 90_000, isSmall).catch(() => {});
+  await cluster.waitFor("less space", isSmall).catch(() => {});
   assert.ok(found <= ratio, `the bricks store ${found} times the data`);
   return `the bricks store ${found.toFixed(2)} times the data`;
 }
@@ -110,8 +103,8 @@ test("rescue gives the volume and its snapshot back from four folders", async ()
     name,
     ...[2, 3, 4, 6].flatMap((brick) => ["--data", cluster.brickFolder(brick)]),
   ];
-  await run(endisk, ...rescue, "--to", at("rescued.img"));
+  await run(endiskPath, ...rescue, "--to", at("rescued.img"));
   await assertClean("rescued.img");
-  await run(endisk, ...rescue, "--snapshot", "noon", "--to", at("rescued-noon.img"));
+  await run(endiskPath, ...rescue, "--snapshot", "noon", "--to", at("rescued-noon.img"));
   await assertClean("rescued-noon.img", "noon.img");
 });

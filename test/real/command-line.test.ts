@@ -11,23 +11,22 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import type { RouteName } from "../../control/api/client/api-call.ts";
 import { routes } from "../../control/api/http/routes.ts";
 import type { Job } from "../../control/api/resources/cluster-resources.ts";
+import { runEndisk } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { runTool } from "../harness/run-tool-io.ts";
 
 /** Tests the `endisk` executable: its output, error messages and exit codes. */
 
-const endiskPath = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const cluster = new RealCluster({ bricks: 1 });
 
 before(() => cluster.start());
 after(() => cluster.dispose());
 
 function endisk(...args: string[]) {
-  return runTool(endiskPath, args);
+  return runEndisk(args);
 }
 
 test("every command has help", async () => {
@@ -190,11 +189,9 @@ test("a wrong secret is refused, and a secret file that others can read is not u
       "256MiB",
     );
     assert.equal(made.code, 0, made.output);
-    const refused = await runTool(
-      endiskPath,
-      ["status", "--api", cluster.api(1), "--data", stranger],
-      { env: { XDG_STATE_HOME: join(stranger, "state") } },
-    );
+    const refused = await runEndisk(["status", "--api", cluster.api(1), "--data", stranger], {
+      env: { XDG_STATE_HOME: join(stranger, "state") },
+    });
     assert.equal(refused.code, 6, refused.output);
     const said = `the brick at ${cluster.api(1)} refuses the cluster secret in ${stranger}: name`;
     assert.ok(refused.output.includes(said), refused.output);

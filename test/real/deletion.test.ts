@@ -1,14 +1,12 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import type { DeletedVolume } from "../../control/api/resources/cluster-resources.ts";
+import { runEndisk } from "../harness/endisk-io.ts";
 import { type CommandResult, Initiator, transferCdb } from "../harness/load/initiator-io.ts";
 import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
 
 /** Deletes, undeletes, destroys and renames volumes on the command line while hosts use them. */
 
-const endiskPath = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const host = "iqn.2026-11.example:host";
 const reader = "iqn.2026-11.example:reader";
 const isid = 7;
@@ -20,7 +18,7 @@ after(() => cluster.dispose());
 
 /** Runs the command, checks its exit code and returns its output. */
 async function endisk(exit: number, ...args: string[]): Promise<string> {
-  const { code, output } = await runTool(endiskPath, [...args, "--data", cluster.data]);
+  const { code, output } = await runEndisk([...args, "--data", cluster.data]);
   assert.equal(code, exit, `${args.join(" ")}: ${output}`);
   return output;
 }

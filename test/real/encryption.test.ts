@@ -24,7 +24,7 @@ async function waitEncrypted(wanted: readonly number[]): Promise<void> {
     seen = JSON.stringify(now);
     return now.every(([all, encrypted], at) => all === 2 && encrypted === wanted[at]);
   };
-  await cluster.waitFor(`encrypted ${wanted}`, 20_000, holds, () => `but ${seen}`);
+  await cluster.waitFor(`encrypted ${wanted}`, holds, { found: () => `but ${seen}` });
 }
 
 test("encryption between bricks is switched on brick by brick, under load", async () => {
@@ -39,7 +39,7 @@ test("encryption between bricks is switched on brick by brick, under load", asyn
   });
   load.start();
   const restartEncrypting = async (number: number) => {
-    assert.ok(await load.progress(200, 30_000), "the load makes progress");
+    assert.ok(await load.progress(200), "the load makes progress");
     cluster.signal(number, "SIGTERM");
     await cluster.waitGone(number);
     cluster.restartBrick(number, ["--peer-encryption", "on"]);

@@ -1,16 +1,13 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import type { Event, Problem } from "../../control/api/resources/cluster-resources.ts";
+import { endiskPath, runEndisk } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
 
 /** The events that an operator sees when a brick dies and returns. */
 
-const endiskPath = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const cluster = new RealCluster({ bricks: 3, restart: false, capacity: "512MiB" });
-const waitMsMax = 60_000;
 
 before(() => cluster.start());
 after(() => cluster.dispose());
@@ -36,11 +33,11 @@ function follow(since: number): { process: ChildProcess; kinds: () => string[] }
 }
 
 function check() {
-  return runTool(endiskPath, ["status", "--check", "--data", cluster.data]);
+  return runEndisk(["status", "--check", "--data", cluster.data]);
 }
 
 async function waitUntilHealthy(): Promise<void> {
-  await cluster.waitFor("status OK", waitMsMax, async () => (await check()).code === 0);
+  await cluster.waitFor("status OK", async () => (await check()).code === 0);
 }
 
 test("status and events report a killed brick, and its return", async (t) => {
@@ -59,7 +56,7 @@ test("status and events report a killed brick, and its return", async (t) => {
   t.after(() => followed.process.kill());
   const killedMs = Date.now();
   cluster.kill(3);
-  await cluster.waitFor("status reports brick 3", waitMsMax, async () => {
+  await cluster.waitFor("status reports brick 3", async () => {
     return (await problem("brick_down")) !== undefined;
   });
   const down = (await problem("brick_down"))!;
@@ -72,12 +69,12 @@ test("status and events report a killed brick, and its return", async (t) => {
   assert.match(output, /warning: brick 3 is down, since \d{4}-.*Z \(for \d+ s\)/);
   assert.match(output, /you: start it again/);
   // The time left is counted in cluster time, which advances in steps.
-  await cluster.waitFor("status counts down", waitMsMax, async () =>
+  await cluster.waitFor("status counts down", async () =>
     /END: .*if it stays down for another 23 h/.test((await check()).output),
   );
 
   cluster.restartBrick(3);
-  await cluster.waitFor("the follower prints the return", waitMsMax, async () =>
+  await cluster.waitFor("the follower prints the return", () =>
     followed.kinds().includes("brick_returned"),
   );
   assert.ok(followed.kinds().includes("brick_down"));

@@ -42,7 +42,7 @@ describe("exchanges with a cluster", () => {
  * replicas.
  */
 async function mayLoseABrick(cluster: RealCluster): Promise<void> {
-  await cluster.waitFor("three voters and every shard whole", 60_000, async () => {
+  await cluster.waitFor("three voters and every shard whole", async () => {
     const { bricks, shards } = await cluster.status();
     return bricks.filter((brick) => brick.voter).length === 3 && shards.healthy === shards.total;
   });

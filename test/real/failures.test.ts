@@ -65,12 +65,12 @@ describe("one brick dies under load", () => {
     test(`killing brick ${victim} causes no I/O error at portal 1 and no rebuild`, async () => {
       const load = loadOn(cluster, [1], area);
       load.start();
-      assert.ok(await load.progress(500, 30_000), "the load makes progress");
+      assert.ok(await load.progress(500), "the load makes progress");
       cluster.kill(victim);
-      assert.ok(await load.progress(2_000, 60_000), "the load goes on without the brick");
+      assert.ok(await load.progress(2_000), "the load goes on without the brick");
       cluster.restartBrick(victim);
       await cluster.waitHealthy(victim);
-      assert.ok(await load.progress(500, 30_000), "the load goes on with the brick");
+      assert.ok(await load.progress(500), "the load goes on with the brick");
       const report = await load.stop();
       assertUnbroken(report);
       assert.deepEqual(await load.verify(cluster.portal(1)), []);
@@ -82,7 +82,7 @@ describe("one brick dies under load", () => {
     const load = loadOn(cluster, [1], area);
     cluster.kill(2);
     load.start();
-    assert.ok(await load.progress(1_000, 60_000), "the load makes progress without brick 2");
+    assert.ok(await load.progress(1_000), "the load makes progress without brick 2");
     assertUnbroken(await load.stop());
     cluster.restartBrick(2);
     await cluster.waitHealthy(2);
@@ -98,10 +98,10 @@ describe("one brick dies under load", () => {
   test("after brick 1 is killed, every acknowledged write is read through another portal", async () => {
     const load = loadOn(cluster, [1, 2, 3], area);
     load.start();
-    assert.ok(await load.progress(500, 30_000), "the load makes progress");
+    assert.ok(await load.progress(500), "the load makes progress");
     load.usePortals([cluster.portal(2), cluster.portal(3)]);
     cluster.kill(1);
-    assert.ok(await load.progress(500, 60_000), "the load goes on through another portal");
+    assert.ok(await load.progress(500), "the load goes on through another portal");
     const report = await load.stop();
     assert.deepEqual(report.violations, [], JSON.stringify(report));
     assert.deepEqual(await load.verify(cluster.portal(2)), []);
@@ -114,14 +114,14 @@ describe("one brick dies under load", () => {
   test("a fourth brick joins under load and takes new chunks", async () => {
     const load = loadOn(cluster, [1], area);
     load.start();
-    assert.ok(await load.progress(200, 30_000), "the load makes progress");
+    assert.ok(await load.progress(200), "the load makes progress");
     const before = await cluster.status();
     await cluster.startBrick(4);
-    await cluster.waitFor("brick 4 up", 60_000, async () => {
+    await cluster.waitFor("brick 4 up", async () => {
       const { bricks } = await cluster.status();
       return bricks.some((brick) => brick.number === 4 && brick.status === "up");
     });
-    await cluster.waitFor("chunks on brick 4", 30_000, async () => {
+    await cluster.waitFor("chunks on brick 4", async () => {
       return (await cluster.metric(4, "endisk_chunk_written_bytes_total")) > 0;
     });
     const after = await cluster.status();
@@ -141,10 +141,10 @@ describe("the supervisor", () => {
     await cluster.start();
     const pid = cluster.pid(2);
     cluster.kill(2);
-    await cluster.waitFor("brick 2 started again", 30_000, async () => {
+    await cluster.waitFor("brick 2 started again", () => {
       return cluster.lines.some((line) => /^brick 2 died \(SIGKILL\)/.test(line));
     });
-    await cluster.waitFor("another process", 30_000, async () => cluster.pidOrNull(2) !== pid);
+    await cluster.waitFor("another process", () => cluster.pidOrNull(2) !== pid);
     await cluster.waitHealthy(2);
     assert.equal(await cluster.stop(), 0);
   });
@@ -163,7 +163,7 @@ describe("the supervisor", () => {
         () => "ready",
         (error: Error) => error.message,
       );
-      await cluster.waitFor("the bricks' turn", 30_000, async () =>
+      await cluster.waitFor("the bricks' turn", () =>
         cluster.lines.some((line) => line.startsWith("cluster in ")),
       );
       if (cut === "stopped") assert.equal(await cluster.stop(), 0);
@@ -192,7 +192,7 @@ describe("all bricks die at once under load", () => {
     for (let round = 1; round <= 2; round += 1) {
       if (round > 1) await cluster.start();
       load.start();
-      const progressed = await load.progress(1_500, 60_000);
+      const progressed = await load.progress(1_500);
       assert.ok(progressed, `round ${round}: ${JSON.stringify(load.report)}`);
       await cluster.killAll([1, 2, 3]);
       await sleep(200);
@@ -219,7 +219,7 @@ describe("the first brick after a power cut", () => {
     await cluster.killAll([1, 2, 3]);
     cluster.restartBrick(1);
     const isAnswering = async () => (await cluster.healthStatus(1)) !== null;
-    await cluster.waitFor("an answer of brick 1", 30_000, isAnswering);
+    await cluster.waitFor("an answer of brick 1", isAnswering);
     for (const target of [targetOf("disk0"), targetOf("unknown"), null]) {
       await assert.rejects(login(target), /status 0x0301/, `${target}`);
     }
@@ -232,7 +232,7 @@ describe("the first brick after a power cut", () => {
 
 /** Waits until every shard has all its replicas up and complete. */
 async function allWhole(cluster: RealCluster): Promise<void> {
-  await cluster.waitFor("all shards whole", 60_000, async () => {
+  await cluster.waitFor("all shards whole", async () => {
     const { shards } = await cluster.status();
     return shards.healthy === shards.total;
   });

@@ -54,14 +54,14 @@ test("a chain of clones is flattened, and its deleted ancestors' space comes bac
     await cluster.callApi("POST /v1/snapshots/{name}/delete", { name });
     await cluster.callApi("POST /v1/volumes/{name}/delete", { name, now: true, force: true });
   }
-  await cluster.waitFor("the chain is flat", 120_000, async () => {
+  await cluster.waitFor("the chain is flat", async () => {
     const merged = bricks.map((brick) => cluster.metric(brick, "endisk_flatten_records_total"));
     if ((await Promise.all(merged)).every((count) => count === 0)) return false;
     const { items } = await cluster.callApi("GET /v1/jobs", {});
     return items.every(({ kind }) => kind !== "flatten");
   });
   await cluster.hurryGarbageCollection();
-  await cluster.waitFor("the space is back", 120_000, async () => {
+  await cluster.waitFor("the space is back", async () => {
     const counts = await Promise.all(bricks.map((brick) => cluster.metric(brick, "endisk_chunks")));
     return counts.every((count) => count === grainCount);
   });

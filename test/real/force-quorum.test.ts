@@ -18,7 +18,7 @@ test("after force-quorum, the survivor of two bricks serves, and a new brick can
     seed: 44,
   });
   load.start();
-  assert.ok(await load.progress(500, 60_000));
+  assert.ok(await load.progress(500));
   assert.deepEqual((await load.stop()).violations, []);
   await cluster.killAll([1]);
 
@@ -27,11 +27,11 @@ test("after force-quorum, the survivor of two bricks serves, and a new brick can
 
   cluster.restartBrick(1);
   const stopped = () => cluster.lines.some((line) => /brick 1 was given up by/.test(line));
-  await cluster.waitFor("the old voter stops", 60_000, async () => stopped());
+  await cluster.waitFor("the old voter stops", () => stopped());
 
   await cluster.startBrick(3, 2);
   await cluster.waitHealthy(3);
-  await cluster.waitFor("two copies again", 120_000, async () => {
+  await cluster.waitFor("two copies again", async () => {
     const { problems } = (await cluster.callApi("GET /v1/status")).health;
     const codes = problems.filter(({ severity }) => severity !== "info").map(({ code }) => code);
     return codes.includes("split_brain") && !codes.includes("brick_removed");

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { fileURLToPath } from "node:url";
+import { runEndisk } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { runTool } from "../harness/run-tool-io.ts";
 
@@ -16,11 +16,10 @@ const cluster = new RealCluster({
 });
 after(() => cluster.dispose());
 
-const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const at = (...names: string[]) => join(cluster.folder, ...names);
 const indexOf = (brick: number) => at("flash", `brick-${brick}`, "index");
 const runBrick = (...args: string[]) =>
-  runTool(endisk, ["brick", "--data", cluster.brickFolder(1), ...args]);
+  runEndisk(["brick", "--data", cluster.brickFolder(1), ...args]);
 
 async function qemuIo(command: string, target = cluster.url(1)): Promise<void> {
   const { code, output } = await runTool("qemu-io", ["-f", "raw", "-c", command, target]);
@@ -47,7 +46,7 @@ test("indexes move to flash, survive kill -9, and no wrong one is ever used", as
   await cluster.start({ upArgs: ["--index", at("flash")] });
   await qemuIo("write -P 2 1M 1M");
   cpSync(cluster.brickFolder(1), at("clone"), { recursive: true });
-  const clone = await runTool(endisk, ["brick", "--data", at("clone")]);
+  const clone = await runEndisk(["brick", "--data", at("clone")]);
   assert.match(clone.output, /the index in .* is in use by another process/);
   await killBricks();
   cpSync(indexOf(1), at("older"), { recursive: true });
@@ -65,11 +64,11 @@ test("indexes move to flash, survive kill -9, and no wrong one is ever used", as
   renameSync(at("older"), indexOf(1));
   await assertRefused(/of different starts/);
   const rescue = ["rescue", "disk0", "--data", cluster.brickFolder(1), "--to"];
-  const blind = await runTool(endisk, [...rescue, at("blind.img")]);
+  const blind = await runEndisk([...rescue, at("blind.img")]);
   assert.match(blind.output, /is read without its index/);
   rmSync(indexOf(1), { recursive: true });
   renameSync(at("right"), indexOf(1));
-  const rescued = await runTool(endisk, [...rescue, at("rescued.img")]);
+  const rescued = await runEndisk([...rescue, at("rescued.img")]);
   assert.equal(rescued.code, 0, rescued.output);
   assert.doesNotMatch(rescued.output, /index/);
   await qemuIo("read -P 3 2M 1M", at("rescued.img"));

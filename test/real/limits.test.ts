@@ -52,15 +52,11 @@ test("a real initiator is refused at its project's quota, and can trim its way o
   await cluster.endisk("project", "create", "lab", "--quota", "8MiB");
   await cluster.endisk("volume", "move", "films", "--project", "lab");
   assert.equal((await io("write -P 7 0 4M")).code, 0);
-  await cluster.waitFor("the quota", 60_000, isAtQuota);
+  await cluster.waitFor("the quota", isAtQuota);
   assert.match(await cluster.endisk("project", "list"), /lab +8MiB of 8MiB/);
   assert.match((await io("write -P 8 0 4k")).output, /No space left on device/);
   assert.equal((await io("discard 0 2M")).code, 0);
-  await cluster.waitFor(
-    "space",
-    60_000,
-    async () => (await total("endisk_projects_at_quota")) === 0,
-  );
+  await cluster.waitFor("space", async () => (await total("endisk_projects_at_quota")) === 0);
   assert.equal((await io("write -P 8 0 4k")).code, 0);
   const earning = [
     "--brick",

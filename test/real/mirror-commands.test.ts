@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { routes } from "../../control/api/http/routes.ts";
+import { runEndisk } from "../harness/endisk-io.ts";
 import type { RealCluster } from "../harness/real-cluster-io.ts";
 import { RealSites } from "../harness/real-sites-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
 
 /** What `endisk mirror` prints and how it ends, at two real sites of one brick each. */
 
@@ -13,16 +12,10 @@ const sites = new RealSites({ bricks: 1, delayMs: 0, lossChance: 0, restart: fal
 const { bern, oslo } = sites;
 after(() => sites.dispose());
 
-const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const mirror = (site: RealCluster, line: string) => site.endisk("mirror", ...line.split(" "));
 
 async function refused(site: RealCluster, line: string, exit: number, expected: RegExp) {
-  const { code, output } = await runTool(endisk, [
-    "mirror",
-    ...line.split(" "),
-    "--data",
-    site.data,
-  ]);
+  const { code, output } = await runEndisk(["mirror", ...line.split(" "), "--data", site.data]);
   assert.match(output, expected);
   assert.equal(code, exit, line);
 }
@@ -67,7 +60,7 @@ test("the commands of mirrors wait for their result, and say what an operator mu
   assert.match(await mirror(oslo, "status"), /^db +secondary +bern +network-sync /m);
   assert.match(await oslo.endisk("volume", "list"), /^data .* db, secondary /m);
   const complete = (line: string) =>
-    runTool(endisk, ["complete", "bash", `endisk mirror ${line.replace("DIR", oslo.data)} `]);
+    runEndisk(["complete", "bash", `endisk mirror ${line.replace("DIR", oslo.data)} `]);
   assert.equal((await complete("failover --data DIR")).output, "db\n");
   assert.equal((await complete("create x --data DIR --to")).output, "bern\n");
   await refused(oslo, "delete db", 5, /at the primary site, or use --force/);

@@ -17,7 +17,6 @@ import { RealSites } from "../harness/real-sites-io.ts";
 const volumeBytes = 16 * MiB;
 const loadMs = 2500;
 const failoverMsMax = 30_000;
-const hangMsMax = 90_000;
 /** What a resync may send besides the differences: hashes, headers and keepalives. */
 const overheadBytesMax = MiB;
 /** Repair packets, and the headers of packets. */
@@ -49,7 +48,7 @@ async function waitUntil(site: RealCluster, holds: (mirror: Mirror) => boolean):
     last = await site.callApi("GET /v1/mirrors/{name}", { name: "db" });
     return holds(last);
   };
-  await site.waitFor(String(holds), hangMsMax, isSo, () => JSON.stringify(last));
+  await site.waitFor(String(holds), isSo, { found: () => JSON.stringify(last) });
   return last!;
 }
 

@@ -3,7 +3,7 @@ import { cpSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
+import { runEndisk } from "../harness/endisk-io.ts";
 import { freePort } from "../harness/free-port-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { runTool } from "../harness/run-tool-io.ts";
@@ -15,8 +15,6 @@ const cluster = new RealCluster({
   peerEncryption: "on",
 });
 after(() => cluster.dispose());
-
-const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 
 async function qemuIo(command: string): Promise<void> {
   const { code, output } = await runTool("qemu-io", ["-f", "raw", "-c", command, cluster.url(3)]);
@@ -44,17 +42,17 @@ test("a clone of a running brick is refused, and a brick restored from an old co
   const args = ["brick", "--data", clone];
   for (const option of ["--listen", "--portal", "--api"])
     args.push(option, `127.0.0.1:${await freePort()}`);
-  const refused = await runTool(endisk, args);
+  const refused = await runEndisk(args);
   assert.equal(refused.code, 6, refused.output);
   assert.match(refused.output, /brick 3 is running at .*, and this folder is a copy of it/);
-  await cluster.waitFor("an event", 30_000, async () => /a copy of brick 3\b/.test(await events()));
+  await cluster.waitFor("an event", async () => /a copy of brick 3\b/.test(await events()));
 
   cluster.kill(3);
   await cluster.waitGone(3);
   rmSync(cluster.brickFolder(3), { recursive: true });
   renameSync(older, cluster.brickFolder(3));
   cluster.restartBrick(3);
-  await cluster.waitFor("its repair", 120_000, async () => {
+  await cluster.waitFor("its repair", async () => {
     const { items } = await cluster.callApi("GET /v1/events");
     return items.some(({ kind }) => kind === "brick_refilled");
   });

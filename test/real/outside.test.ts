@@ -5,17 +5,14 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { pidFileHolder, readPid } from "../../tools/endisk/server/pid-file-io.ts";
 import { endProcess } from "../harness/end-process-io.ts";
+import { endiskPath, runEndisk } from "../harness/endisk-io.ts";
 import { freePort } from "../harness/free-port-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
 
 /**
  * Tests how `endisk up` and bricks cope with closed pipes, closed terminals and missing addresses.
  */
-
-const endiskPath = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 
 class Up {
   readonly process: ChildProcess;
@@ -121,7 +118,7 @@ test("a brick whose portal address does not exist yet keeps running, and retries
   const env = { XDG_STATE_HOME: folder };
   const data = ["--data", join(folder, "brick")];
   const addresses = ["--portal", portal!, "--api", api!, "--listen", listen!];
-  const made = await runTool(endiskPath, ["init", ...data, ...addresses, "--capacity", "512MiB"], {
+  const made = await runEndisk(["init", ...data, ...addresses, "--capacity", "512MiB"], {
     env,
   });
   assert.equal(made.code, 0, made.output);

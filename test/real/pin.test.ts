@@ -2,24 +2,17 @@ import assert from "node:assert/strict";
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { Prng } from "../../brick/platform/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
+import { endiskPath } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
+import { run } from "../harness/run-tool-io.ts";
 
 const cluster = new RealCluster({ bricks: 4, restart: false, volumes: ["disk0:64MiB"] });
 after(() => cluster.dispose());
 
-const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const at = (name: string) => join(cluster.folder, name);
 const bricks = [1, 2, 3, 4];
-
-async function run(tool: string, ...args: readonly string[]): Promise<string> {
-  const { code, output } = await runTool(tool, args);
-  assert.equal(code, 0, `${tool} ${args.join(" ")}: ${output}`);
-  return output;
-}
 
 /** Writes the same pattern to the volume and to the expected image. Offsets are in MiB. */
 async function fill(byte: number, from: number, count: number): Promise<void> {
@@ -53,14 +46,14 @@ test("a volume can be rescued from its pinned copy alone, even if that brick was
   const show = () => cluster.callApi("GET /v1/volumes/{name}", { name: "disk0" });
   assert.equal((await show()).pin?.complete, false);
   cluster.restartBrick(4);
-  await cluster.waitFor("a full copy", 120_000, async () => (await show()).pin?.complete === true);
+  await cluster.waitFor("a full copy", async () => (await show()).pin?.complete === true);
   assert.equal(await total("endisk_repair_bytes_total"), 0);
   await fill(3, 5, 4);
   await cluster.killAll(bricks);
   for (const [expected, ...snapshot] of [["expected.img"], ["noon.img", "--snapshot", "noon"]]) {
     const image = at(`rescued-${expected}`);
     const args = ["disk0", ...snapshot, "--data", cluster.brickFolder(4), "--to", image];
-    await run(endisk, "rescue", ...args);
+    await run(endiskPath, "rescue", ...args);
     await run("cmp", at(expected!), image);
   }
 });

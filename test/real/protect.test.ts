@@ -19,7 +19,7 @@ test("a volume in use gets a third copy even if its gateway is killed meanwhile"
     seed: Number(process.env.SEED ?? 1),
   });
   load.start();
-  assert.ok(await load.progress(500, 60_000));
+  assert.ok(await load.progress(500));
   await cluster.endisk("volume", "set", "disk0", "--copies", "3");
   const show = () => cluster.callApi("GET /v1/volumes/{name}", { name: "disk0" });
   const { servedBy, copies, copiesMade } = await show();
@@ -27,10 +27,10 @@ test("a volume in use gets a third copy even if its gateway is killed meanwhile"
   assert.deepEqual([copies, copiesMade], [3, 2]);
   cluster.kill(servedBy);
   await cluster.waitGone(servedBy);
-  assert.ok(await load.progress(200, 60_000));
+  assert.ok(await load.progress(200));
   cluster.restartBrick(servedBy);
   await cluster.waitHealthy(servedBy);
-  await cluster.waitFor("three copies", 120_000, async () => (await show()).copiesMade === 3);
+  await cluster.waitFor("three copies", async () => (await show()).copiesMade === 3);
   const report = await load.stop();
   assert.deepEqual(report.violations, []);
   // Any two bricks may die now.

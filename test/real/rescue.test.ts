@@ -15,17 +15,16 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { Prng } from "../../brick/platform/prng.ts";
 import { KiB, MiB } from "../../brick/sizes.ts";
 import { exitCode } from "../../tools/exit-codes.ts";
+import { endiskPath, runEndisk } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
+import { run, runTool } from "../harness/run-tool-io.ts";
 
 /** Runs `endisk rescue` on the folder of the only surviving brick of three. */
 
 const cluster = new RealCluster({ volumes: ["other:64MiB"] });
-const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const files = new Map<string, Buffer>();
 
 const at = (name: string) => join(cluster.folder, name);
@@ -47,15 +46,9 @@ async function rescue(
   ...args: readonly string[]
 ): Promise<{ code: number | null; output: string }> {
   const before = treeOf(cluster.data);
-  const result = await runTool(endisk, ["rescue", ...args, "--data", cluster.data]);
+  const result = await runEndisk(["rescue", ...args, "--data", cluster.data]);
   assert.deepEqual(treeOf(cluster.data), before);
   return result;
-}
-
-async function run(tool: string, ...args: readonly string[]): Promise<string> {
-  const { code, output } = await runTool(tool, args);
-  assert.equal(code, 0, `${tool} ${args.join(" ")}: ${output}`);
-  return output;
 }
 
 /** Copies the surviving brick's folder. */
@@ -151,16 +144,16 @@ test("rescuing an encrypted volume needs a brick's master key", async () => {
   const key = at("moved.key");
   renameSync(join(copy, "master.key"), key);
   const args = ["rescue", "secret", "--data", copy, "--to", at("locked.img")];
-  const refused = await runTool(endisk, args);
+  const refused = await runEndisk(args);
   assert.match(refused.output, /secret is encrypted: give the file .* as --master-key-file/);
   assert.equal(refused.code, 6);
   writeFileSync(at("other.key"), readFileSync(key, "utf8").replace(/[0-9a-f]/g, "7"), {
     mode: 0o600,
   });
-  const wrong = await runTool(endisk, [...args, "--master-key-file", at("other.key")]);
+  const wrong = await runEndisk([...args, "--master-key-file", at("other.key")]);
   assert.match(wrong.output, /the key in --master-key-file is not that of one of these bricks/);
   assert.equal(wrong.code, 6);
-  await run(endisk, ...args, "--master-key-file", key);
+  await run(endiskPath, ...args, "--master-key-file", key);
 });
 
 test("rescue reports a damaged cluster state, and still finds the volumes", async () => {
@@ -172,7 +165,7 @@ test("rescue reports a damaged cluster state, and still finds the volumes", asyn
   assert.ok(createdBytes > 0);
   new Prng(1).fill(bytes.subarray(createdBytes, createdBytes - (createdBytes % 4096) + 4096));
   writeFileSync(log, bytes);
-  const { code, output } = await runTool(endisk, ["rescue", "--data", copy]);
+  const { code, output } = await runEndisk(["rescue", "--data", copy]);
   assert.match(output, /its cluster state is damaged/);
   assert.match(output, /\nother .*\nbranch-2 .*\nbranch-3 .*\nbranch-4 /);
   assert.match(output, /The cluster state is incomplete: .*There may be more volumes/);
@@ -182,7 +175,7 @@ test("rescue reports a damaged cluster state, and still finds the volumes", asyn
 test("without any cluster state, rescue finds the volumes from their stored data", async () => {
   const copy = copyOfBrick("lost-state");
   rmSync(join(copy, "store/raft"), { recursive: true });
-  const list = await runTool(endisk, ["rescue", "--data", copy]);
+  const list = await runEndisk(["rescue", "--data", copy]);
   assert.match(list.output, /branch-2 .*\n.*branch-3 .* yes /);
   assert.match(list.output, /The names and sizes of volumes called branch-N are lost/);
   assert.equal(list.code, 8, list.output);
@@ -193,7 +186,7 @@ test("without any cluster state, rescue finds the volumes from their stored data
     ["branch-3", secret],
   ] as const) {
     const image = at(`${volume}.img`);
-    const { code } = await runTool(endisk, ["rescue", volume, "--to", image, "--data", copy]);
+    const { code } = await runEndisk(["rescue", volume, "--to", image, "--data", copy]);
     assert.equal(code, 8);
     const found = readFileSync(image);
     assert.ok(found.length >= MiB && expected.subarray(0, found.length).equals(found), volume);
@@ -210,7 +203,7 @@ test("rescue reports missing data if a log segment is truncated", async () => {
   const sizeOf = (name: string) => statSync(join(folder, name)).blocks;
   const [largest] = readdirSync(folder).sort((a, b) => sizeOf(b) - sizeOf(a));
   truncateSync(join(folder, largest!), 8 * KiB);
-  const { code, output } = await runTool(endisk, ["rescue", "--data", copy]);
+  const { code, output } = await runEndisk(["rescue", "--data", copy]);
   assert.match(output, /disk0 +256MiB +\S+ +\d/);
   assert.equal(code, 8, output);
 });
@@ -219,7 +212,7 @@ test("rescue --portal serves the volume as a write-protected disk", async () => 
   const before = treeOf(cluster.data);
   const listen = cluster.portal(1);
   const args = ["rescue", "disk0", "--portal", listen, "--data", cluster.data];
-  const portal = spawn(endisk, args, { stdio: ["ignore", "pipe", "inherit"] });
+  const portal = spawn(endiskPath, args, { stdio: ["ignore", "pipe", "inherit"] });
   let output = "";
   for await (const bytes of portal.stdout) {
     output += bytes;

@@ -56,7 +56,7 @@ before(async () => {
     ask("/end/health")
       .then(text)
       .then(Boolean, () => false);
-  await cluster.waitFor("nginx answers", 30_000, isUp);
+  await cluster.waitFor("nginx answers", isUp);
 });
 after(async () => {
   if (nginx !== undefined) await endProcess(nginx, "SIGTERM");

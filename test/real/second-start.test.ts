@@ -3,6 +3,7 @@ import { rmSync } from "node:fs";
 import { after, test } from "node:test";
 import { GiB, MiB } from "../../brick/sizes.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
+import { succeeds } from "../harness/wait-io.ts";
 
 /** `endisk up` applies its options at every start, or reports why it cannot. */
 
@@ -86,11 +87,8 @@ test("`endisk up` skips a removed brick, and reports that its folder can be dele
   t.after(() => cluster.dispose());
   await cluster.start();
   await cluster.endisk("brick", "drain", "3");
-  await cluster.waitFor("brick 3 removed", 60_000, () =>
-    cluster.callApi("POST /v1/bricks/{number}/remove", { number: 3 }).then(
-      () => true,
-      () => false,
-    ),
+  await cluster.waitFor("brick 3 removed", () =>
+    succeeds(cluster.callApi("POST /v1/bricks/{number}/remove", { number: 3 })),
   );
   await cluster.stop();
 

@@ -2,13 +2,12 @@ import assert from "node:assert/strict";
 import { copyFileSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { MiB } from "../../brick/sizes.ts";
+import { runEndisk } from "../harness/endisk-io.ts";
 import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
 import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 import { runTool } from "../harness/run-tool-io.ts";
 
-const endiskPath = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const cluster = new RealCluster({
   restart: false,
   peerEncryption: "on",
@@ -42,17 +41,17 @@ test("the secret is rotated under load, and an old folder opens nothing afterwar
   mkdirSync(copy);
   copyFileSync(secretPath(1), join(copy, "cluster.secret"));
   const withCopy = (...args: string[]) =>
-    runTool(endiskPath, [...args, "--data", copy, "--api", cluster.api(2)]);
+    runEndisk([...args, "--data", copy, "--api", cluster.api(2)]);
   assert.equal((await withCopy("volume", "list")).code, 0);
 
   const writes = load();
   t.after(() => writes.stop());
   writes.start();
-  assert.ok(await writes.progress(300, 60_000));
+  assert.ok(await writes.progress(300));
   const first = secretAt(1);
   await cluster.callApi("POST /v1/api-tokens", { name: "nightly" });
   assert.match(await cluster.endisk("secret", "rotate"), /has a new secret.*still work: nightly/s);
-  assert.ok(await writes.progress(300, 60_000));
+  assert.ok(await writes.progress(300));
   const report = await writes.stop();
   t.diagnostic(`the longest command took ${Math.round(report.longestCommandMs)} ms`);
   assert.deepEqual([report.violations, report.refusals, report.disconnects], [[], {}, 0]);
@@ -71,13 +70,13 @@ test("the secret is rotated under load, and an old folder opens nothing afterwar
   await cluster.waitGone(1);
   const statusOf = async () =>
     (await cluster.callApi("GET /v1/bricks/{number}", { number: 1 })).status;
-  await cluster.waitFor("brick 1 is down", 60_000, async () => (await statusOf()) === "down");
+  await cluster.waitFor("brick 1 is down", async () => (await statusOf()) === "down");
   const rotated = await cluster.endisk("secret", "rotate", "--without", "1", "--revoke-tokens");
   assert.doesNotMatch(rotated, /still work/);
   cluster.restartBrick(1);
   const isRefused = () =>
     cluster.lines.some((line) => /refused .*another cluster secret/.test(line));
-  await cluster.waitFor("brick 1 is refused", 60_000, async () => isRefused());
+  await cluster.waitFor("brick 1 is refused", () => isRefused());
   assert.equal(await statusOf(), "down");
   assert.notEqual(secretAt(1), secretAt(2));
 

@@ -35,7 +35,7 @@ test("overwrites never fill the bricks, and a destroyed volume's space is reclai
   // Without garbage collection, this much would overfill every brick.
   const wanted = 1.5 * bricks.length * capacityBytes;
   const isEnough = async () => (await sum("endisk_log_written_bytes_total")) > wanted;
-  await cluster.waitFor("more than the capacity is written", 600_000, isEnough);
+  await cluster.waitFor("more than the capacity is written", isEnough, { limitMs: 600_000 });
   const report = await load.stop();
   const shown = JSON.stringify(report, null, 2);
   assert.deepEqual(report.violations, [], shown);
@@ -56,7 +56,7 @@ test("overwrites never fill the bricks, and a destroyed volume's space is reclai
     }
     return true;
   };
-  await cluster.waitFor("the space is back", 120_000, isBack);
+  await cluster.waitFor("the space is back", isBack);
   // Reclaiming space copies nothing between bricks.
   assert.equal(await sum("endisk_repair_bytes_total"), 0);
   assert.equal(await sum("endisk_rebalance_bytes_total"), 0);

@@ -5,7 +5,6 @@ import { once } from "node:events";
 import fs from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import { Prng } from "../../brick/platform/prng.ts";
 import { MiB } from "../../brick/sizes.ts";
@@ -15,12 +14,12 @@ import { exportImage } from "../../tools/endisk/transfer/export-io.ts";
 import { type ImageFormat, imageFormats } from "../../tools/endisk/transfer/image-checks.ts";
 import { importImage } from "../../tools/endisk/transfer/import-io.ts";
 import type { TransferDeps } from "../../tools/endisk/transfer/transfer-io.ts";
+import { endiskPath } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
+import { run } from "../harness/run-tool-io.ts";
 
 /** Imports and exports with the real `qemu-img`. Most calls skip the start of a new process. */
 
-const endisk = fileURLToPath(new URL("../../tools/bin/endisk", import.meta.url));
 const cluster = new RealCluster({ bricks: 3, restart: false, volumes: ["disk0:64MiB"] });
 const at = (name: string) => join(cluster.folder, name);
 const deps: TransferDeps = {
@@ -42,11 +41,6 @@ before(async () => {
   fs.closeSync(file);
 });
 after(() => cluster.dispose());
-
-async function run(tool: string, ...args: readonly string[]): Promise<void> {
-  const { code, output } = await runTool(tool, args);
-  assert.equal(code, 0, `${tool} ${args.join(" ")}: ${output}`);
-}
 
 const importAs = (name: string, file: string, sizeBytes: number | null = null) =>
   importImage(deps, { file: at(file), format: null, sizeBytes, volume: { name } });
@@ -209,24 +203,19 @@ async function frozenImport() {
     fs.writeFileSync(at("large.raw"), Buffer.alloc(96 * MiB, "endisk"));
   }
   const args = ["volume", "import", "slow", at("large.raw"), "--data", cluster.data];
-  const child = spawn(endisk, args, { stdio: ["ignore", "ignore", "pipe"] });
+  const child = spawn(endiskPath, args, { stdio: ["ignore", "ignore", "pipe"] });
   let output = "";
   child.stderr.on("data", (text) => {
     output += text;
   });
-  await cluster.waitFor(
-    "progress",
-    60_000,
-    async () => /import: [1-9]/.test(output),
-    () => output,
-  );
+  await cluster.waitFor("progress", () => /import: [1-9]/.test(output), { found: () => output });
   const pid = Number(fs.readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8"));
   process.kill(pid, "SIGSTOP");
   const isGone = async () => !fs.existsSync(`/proc/${pid}/fd/3`);
   const end = async (signal: NodeJS.Signals) => {
     child.kill(signal);
     await once(child, "close");
-    await cluster.waitFor("the end of qemu-img", 10_000, isGone);
+    await cluster.waitFor("the end of qemu-img", isGone);
     return output;
   };
   return { pid, end };
@@ -251,14 +240,14 @@ test("after kill -9 no volume has the name, and prune removes the rest, but no r
     (await cluster.callApi("GET /v1/volumes")).items.some(({ connected }) => connected.length > 0);
   let during: string;
   try {
-    await cluster.waitFor("the session", 10_000, isLoggedIn);
+    await cluster.waitFor("the session", isLoggedIn);
     during = await cluster.endisk("volume", "prune");
   } finally {
     await end("SIGKILL");
   }
   assert.equal(during, "nothing is left behind\n");
   await assert.rejects(cluster.callApi("GET /v1/volumes/{name}", { name: "slow" }), /not_found/);
-  await cluster.waitFor("the end of the session", 10_000, async () => !(await isLoggedIn()));
+  await cluster.waitFor("the end of the session", async () => !(await isLoggedIn()));
   assert.match(
     await cluster.endisk("volume", "prune"),
     /^removed volume slow\.import-.*\nremoved host/,

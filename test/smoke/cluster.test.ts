@@ -51,7 +51,7 @@ test("other users cannot read any file of a brick", () => {
 test("every acknowledged write survives when all bricks are killed at once", async (t) => {
   const load = startLoad(0);
   t.after(() => load.stop());
-  assert.ok(await load.progress(300, 60_000), "the load starts");
+  assert.ok(await load.progress(300), "the load starts");
   await cluster.killAll(bricks);
   assert.deepEqual((await load.stop()).violations, []);
   await cluster.start();
@@ -61,9 +61,9 @@ test("every acknowledged write survives when all bricks are killed at once", asy
 test("a host fails over when its brick is killed, and loses no acknowledged write", async (t) => {
   const load = startLoad(1);
   t.after(() => load.stop());
-  assert.ok(await load.progress(300, 60_000), "the load starts");
+  assert.ok(await load.progress(300), "the load starts");
   cluster.kill(1);
-  assert.ok(await load.progress(300, 60_000), "the load continues through another portal");
+  assert.ok(await load.progress(300), "the load continues through another portal");
   const { violations, disconnects } = await load.stop();
   assert.deepEqual(violations, []);
   assert.ok(disconnects > 0, "the host was connected to the killed brick");

@@ -5,3 +5,6 @@
 export function sized<Size>(sizes: { readonly gate: Size; readonly release: Size }): Size {
   return process.env.ENDISK_TEST_SIZE === "release" ? sizes.release : sizes.gate;
 }
+
+/** For a long test that needs the fixture of a file of the gate. */
+export const isRelease = sized({ gate: false, release: true });

@@ -5,6 +5,7 @@ import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import { table } from "../../../tools/endisk/command-line/table.ts";
+import { endiskPath } from "../../harness/endisk-io.ts";
 import { RealCluster } from "../../harness/real-cluster-io.ts";
 import { runTool } from "../../harness/run-tool-io.ts";
 import { cpuSeconds } from "../jobs/process-cost.ts";
@@ -15,7 +16,6 @@ import { cpuSeconds } from "../jobs/process-cost.ts";
  * END reads it from its bricks, whose processor time counts, too.
  */
 
-const endisk = new URL("../../../tools/bin/endisk", import.meta.url).pathname;
 const bricks = [1, 2, 3];
 const toolMsMax = 3_600_000;
 /** After the volume was written, the bricks checkpoint and scrub. That is not the backup's work. */
@@ -30,6 +30,7 @@ export function addBackup(bench: Command): void {
       for (const tool of ["borg", "restic"]) await run(tool, ["help"]);
       const sizeMiB = Math.ceil((1.5 * (await usedBytes(files))) / MiB) + 64;
       const cluster = new RealCluster({
+        program: endiskPath,
         volumes: [`disk0:${sizeMiB}MiB`, "thin:1TiB"],
         capacity: `${sizeMiB + 1024}MiB`,
       });
@@ -96,11 +97,11 @@ async function measure(cluster: RealCluster): Promise<void> {
     ["disk0", "END"],
     ["thin", "END, 1 MiB in 1 TiB"],
   ] as const) {
-    const backUp = () => run(endisk, ["backup", "create", volume, "--data", cluster.data]);
+    const backUp = () => run(endiskPath, ["backup", "create", volume, "--data", cluster.data]);
     await time(`${what}: backup`, backUp, volume === "disk0" ? "end" : undefined);
     const [made] = (await cluster.callApi("GET /v1/backups", { repository: "end", volume })).items;
     const restore = ["backup", "restore", made!.id, ...recoveryFile, "--to", at(`${volume}.out`)];
-    await time(`${what}: restore`, () => run(endisk, restore));
+    await time(`${what}: restore`, () => run(endiskPath, restore));
     const asVolume = ["backup", "restore", made!.id, "--volume", `${volume}-2`];
     if (volume === "thin") {
       await time(`${what}: restore as a volume`, () => cluster.endisk(...asVolume));

@@ -172,7 +172,7 @@ async function storedBytes(cluster: RealCluster): Promise<number> {
   const sweptMin = Math.max(...(await ofAll("endisk_gc_epoch"))) + epochsToWait;
   await cluster.hurryGarbageCollection();
   const isSwept = async () => Math.min(...(await ofAll("endisk_gc_swept_epoch"))) >= sweptMin;
-  await cluster.waitFor("a garbage collection", waitMsMax, isSwept);
+  await cluster.waitFor("a garbage collection", isSwept, { limitMs: waitMsMax });
   const { chunks } = await cluster.status();
   return chunks.bytes + chunks.overheadBytes;
 }

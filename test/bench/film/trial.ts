@@ -122,7 +122,7 @@ export async function storeFilm(cluster: RealCluster, { filmBytes, code }: Trial
   // The player must not find the old copies, in a cache or as garbage on a brick.
   await cluster.hurryGarbageCollection();
   const isSwept = async () => (await cluster.status()).chunks.bytes < 2.2 * filmBytes;
-  await cluster.waitFor("the sweep of the copies", 180_000, isSwept);
+  await cluster.waitFor("the sweep of the copies", isSwept, { limitMs: 180_000 });
   await cluster.stop();
   await cluster.start();
   await cluster.waitFullyReplicated();

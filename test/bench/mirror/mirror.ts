@@ -171,14 +171,18 @@ async function measureMode(
 async function catchUp(primary: RealCluster): Promise<number> {
   const writtenMs = Date.now();
   let lossShare = 0;
-  await primary.waitFor("the secondary has caught up", catchUpMsMax, async () => {
-    const { state, settings, syncedAt, link } = await primary.callApi("GET /v1/mirrors/{name}", {
-      name: "db",
-    });
-    lossShare = link?.lossShare ?? 0;
-    if (settings.mode === "async") return Date.parse(syncedAt ?? "") >= writtenMs;
-    return state === "ok" && link?.queuedBytes === 0;
-  });
+  await primary.waitFor(
+    "the secondary has caught up",
+    async () => {
+      const { state, settings, syncedAt, link } = await primary.callApi("GET /v1/mirrors/{name}", {
+        name: "db",
+      });
+      lossShare = link?.lossShare ?? 0;
+      if (settings.mode === "async") return Date.parse(syncedAt ?? "") >= writtenMs;
+      return state === "ok" && link?.queuedBytes === 0;
+    },
+    { limitMs: catchUpMsMax },
+  );
   return lossShare;
 }
 

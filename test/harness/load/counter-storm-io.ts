@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../../brick/platform/prng.ts";
+import { hangMsMax } from "../wait-io.ts";
 import {
   type CounterContent,
   CounterHistory,
@@ -96,7 +97,7 @@ export class CounterStorm {
   }
 
   /** Resolves after this many more updates; false on timeout. */
-  async progress(updates: number, waitMsMax: number): Promise<boolean> {
+  async progress(updates: number, waitMsMax = hangMsMax): Promise<boolean> {
     const goal = this.report.written + updates;
     const until = performance.now() + waitMsMax;
     while (this.report.written < goal) {

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../../brick/platform/prng.ts";
+import { hangMsMax } from "../wait-io.ts";
 import { type CommandResult, Initiator, transferCdb } from "./initiator-io.ts";
 import { SectorHistory } from "./sector-history.ts";
 import { readTag, taggedSectorBytes, tagSectors } from "./sector-tags.ts";
@@ -140,7 +141,7 @@ export class VerifiedLoad {
   }
 
   /** Resolves after this many more commands; false on timeout. */
-  async progress(commands: number, waitMsMax: number): Promise<boolean> {
+  async progress(commands: number, waitMsMax = hangMsMax): Promise<boolean> {
     const goal = this.report.reads + this.report.writes + commands;
     const until = performance.now() + waitMsMax;
     while (this.report.reads + this.report.writes < goal) {
