@@ -1,5 +1,5 @@
 /** Thrown when an invariant is violated. The process must then stop serving requests. */
-class AssertionFailure extends Error {
+export class AssertionFailure extends Error {
   override readonly name = "AssertionFailure";
 }
 

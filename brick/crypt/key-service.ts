@@ -9,6 +9,7 @@ import {
 import { areTogether } from "../cluster/placement/failure-domain.ts";
 import { pauseFor } from "../platform/pause.ts";
 import { isNoSpace, type Platform } from "../platform/platform.ts";
+import type { Worker, Workers } from "../platform/workers.ts";
 import type { Calls } from "../rpc/calls.ts";
 import { messageType } from "../rpc/message-types.ts";
 import type { BrickNumber } from "../sizes.ts";
@@ -43,6 +44,7 @@ type Submitted =
 
 export interface KeyServiceDeps {
   readonly platform: Platform;
+  readonly workers: Workers;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly keyring: Keyring;
@@ -78,15 +80,14 @@ export class KeyService implements CipherSource {
   readonly #deps: KeyServiceDeps;
   /** Serializes changes to the keyring. */
   #turn: Promise<unknown> = Promise.resolve();
-  #isReconciling = false;
-  #runAgain = false;
+  readonly #worker: Worker;
   /** True once the leader has reported that this brick was removed. */
   #left = false;
   #lackingSinceMs: number | null = null;
-  #closed = false;
 
   constructor(deps: KeyServiceDeps) {
     this.#deps = deps;
+    this.#worker = deps.workers.add("keys", () => this.#reconcile(), null);
     const { calls } = deps;
     calls.serve(messageType.keyPut, (_from, body, reply) => {
       this.#receiveKey(body).then((kept) => reply(encodeKeyStatus(kept)));
@@ -182,7 +183,7 @@ export class KeyService implements CipherSource {
         )
       )
         return true;
-      if (clock.nowMs() >= untilMs || this.#closed) return false;
+      if (clock.nowMs() >= untilMs || this.#worker.isStopped) return false;
       await pauseFor(this.#deps.platform.clock, retryMs);
     }
   }
@@ -212,45 +213,32 @@ export class KeyService implements CipherSource {
   // Reacting to changes of the cluster state.
 
   onState(_state: ClusterState): void {
-    this.#reconcile();
+    this.#worker.wake();
   }
 
   /** This brick was removed from the cluster and must destroy its keys. */
   leave(): void {
     if (this.#hasLeft) return;
     this.#left = true;
-    this.#reconcile();
+    this.#worker.wake();
   }
 
   get #hasLeft(): boolean {
     return this.#left || isRemoved(this.#deps.state(), this.#deps.self);
   }
 
-  close(): void {
-    this.#closed = true;
-  }
-
   /** Destroys retired keys and fetches missing ones. Tries again later if some are left. */
-  async #reconcile(): Promise<void> {
-    this.#runAgain = true;
-    if (this.#isReconciling || this.#closed) return;
-    this.#isReconciling = true;
-    while (this.#runAgain && !this.#closed) {
-      this.#runAgain = false;
-      const { keyring, state } = this.#deps;
-      for (const domain of keyring.domains) {
-        if (this.#mustGo(domain)) await this.#destroyIfRetired(domain);
-      }
-      if (this.#hasLeft) break;
-      const missing = liveKeys(state()).filter(({ domain }) => keyring.keyOf(domain) === null);
-      for (const wanted of missing) await this.#fetch(wanted);
+  async #reconcile(): Promise<number | null> {
+    const { keyring, state } = this.#deps;
+    for (const domain of keyring.domains) {
+      if (this.#mustGo(domain)) await this.#destroyIfRetired(domain);
     }
-    this.#isReconciling = false;
+    const missing = liveKeys(state()).filter(({ domain }) => keyring.keyOf(domain) === null);
+    if (!this.#hasLeft) for (const wanted of missing) await this.#fetch(wanted);
     if (this.#lacking === 0) this.#lackingSinceMs = null;
     else this.#lackingSinceMs ??= this.#deps.platform.clock.nowMs();
-    const left = this.#missingKeys.length > 0 || this.#hasRetired();
-    if (left && !this.#closed)
-      this.#deps.platform.clock.after(reconcileRetryMs, () => this.#reconcile());
+    if (this.lackingLong > 0) this.#worker.noteError("a volume's key cannot be fetched or stored");
+    return this.#missingKeys.length > 0 || this.#hasRetired() ? reconcileRetryMs : null;
   }
 
   /** Whether this brick must destroy the key: it is retired, or the brick has left the cluster. */
@@ -265,7 +253,7 @@ export class KeyService implements CipherSource {
   async #fetch(wanted: WantedKey): Promise<void> {
     const { calls, self, state, clusterSecret } = this.#deps;
     for (const { number } of keepers(state()).filter((brick) => isReachable(brick))) {
-      if (number === self || this.#closed) continue;
+      if (number === self || this.#worker.isStopped) continue;
       const body = await new Promise<Buffer | null>((resolve) => {
         const asked = encodeDomain(wanted.domain);
         calls.call(number, messageType.keyGet, asked, callTimeoutMs, (reply) =>
@@ -290,10 +278,11 @@ export class KeyService implements CipherSource {
       if (keyCheckOf(key, state().clusterId, wanted.uuid) !== wanted.check) return false;
       if (keyring.keyOf(domain) === null) {
         await keyring.put(domain, Buffer.from(key));
+        this.#worker.noteProgress();
         this.#deps.changed();
       }
       // If the key was retired while it was being stored, destroy the new file.
-      if (this.#mustGo(domain)) this.#reconcile();
+      if (this.#mustGo(domain)) this.#worker.wake();
       return true;
     });
   }
@@ -314,7 +303,7 @@ export class KeyService implements CipherSource {
   /** Runs keyring changes one at a time. A full disk yields false; other errors stop the brick. */
   #inTurn(action: () => Promise<boolean>): Promise<boolean> {
     const run = async (): Promise<boolean> => {
-      if (this.#closed) return false;
+      if (this.#worker.isStopped) return false;
       try {
         return await action();
       } catch (error) {
@@ -352,7 +341,7 @@ export class KeyService implements CipherSource {
       const isApart = !areTogether(state(), [...stored], 2);
       const isLate = clock.nowMs() >= untilMs;
       if (storedCount >= needed && (allStored || (isLate && isApart))) return null;
-      if (isLate || this.#closed) {
+      if (isLate || this.#worker.isStopped) {
         return storedCount < needed
           ? `${storedCount} of ${needed} have it`
           : "only one failure domain has it";

@@ -4,3 +4,8 @@ import type { Clock } from "./platform.ts";
 export function pauseFor(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => void clock.after(delayMs, resolve));
 }
+
+/** Exponential backoff: 0 without failures, then `firstMs`, which doubles up to `msMax`. */
+export function backoffMs(failures: number, firstMs: number, msMax: number): number {
+  return failures <= 0 ? 0 : Math.min(msMax, firstMs * 2 ** (failures - 1));
+}

@@ -5,6 +5,7 @@
  */
 export const traceMeanings = {
   "repair.copying": "A primary has other bricks copy chunks that lack copies.",
+  "worker.failed": "A background worker has met an error. Repeats in a row are left out.",
 } as const satisfies Record<`${string}.${string}`, string>;
 
 export type TraceName = keyof typeof traceMeanings;

@@ -1,3 +1,4 @@
+import { backoffMs } from "../platform/pause.ts";
 import type { Platform, TimerHandle } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import type { CallReply, Calls } from "./calls.ts";
@@ -25,7 +26,7 @@ export function callWithRetries(
   done: (reply: CallReply, sendings: number) => void,
 ): { stop(): void } {
   const deadlineMs = platform.clock.nowMs() + timeoutMs;
-  let pauseMs = retryMsFirst;
+  let attempts = 0;
   let timer: TimerHandle | null = null;
   let sendings = 0;
   let ended = false;
@@ -49,8 +50,8 @@ export function callWithRetries(
       // "busy" is not final: the next retry is already scheduled.
       if (reply.ok || reply.fault.code === "timeout") finish(reply);
     });
+    const pauseMs = backoffMs(++attempts, retryMsFirst, retryMsMax);
     timer = platform.clock.after(Math.min(pauseMs, leftMs), send);
-    pauseMs = Math.min(2 * pauseMs, retryMsMax);
   };
   send();
   return { stop };

@@ -1,6 +1,7 @@
 import net from "node:net";
 import { assert } from "../assert.ts";
 import { sendQueueBytesMax } from "../memory/memory-budget.ts";
+import { backoffMs } from "../platform/pause.ts";
 import type { Inquiries, Message, Network } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { parseAddress } from "./address.ts";
@@ -26,7 +27,7 @@ import { inquiryMessage } from "./message-types.ts";
 export const strangersMax = 64;
 /** The most connections per peer. There are several only until dead ones are detected. */
 const connectionsPerPeerMax = 4;
-const redialDelayMsMin = 20;
+const redialDelayMsMin = 40;
 const redialDelayMsMax = 2000;
 /** How long the brick with the higher number waits for the other to connect. */
 const higherDialDelayMs = 100;
@@ -94,7 +95,8 @@ interface Peer {
   current: Connection | null;
   queue: Message[];
   queuedBytes: number;
-  redialDelayMs: number;
+  /** The dials since the last connection. */
+  dials: number;
   redialTimer: NodeJS.Timeout | null;
 }
 
@@ -276,7 +278,7 @@ class TcpNetwork implements RealNetwork {
         current: null,
         queue: [],
         queuedBytes: 0,
-        redialDelayMs: redialDelayMsMin,
+        dials: 0,
         redialTimer: null,
       };
       this.#peers.set(number, peer);
@@ -301,7 +303,7 @@ class TcpNetwork implements RealNetwork {
   #stopRedial(peer: Peer): void {
     if (peer.redialTimer !== null) clearTimeout(peer.redialTimer);
     peer.redialTimer = null;
-    peer.redialDelayMs = redialDelayMsMin;
+    peer.dials = 0;
   }
 
   #removePeer(peer: Peer): void {
@@ -385,7 +387,7 @@ class TcpNetwork implements RealNetwork {
     if (!this.#open || peer.address === null) return;
     if (peer.dialing !== null || peer.redialTimer !== null) return;
     const wait = this.#options.self < peer.number ? 0 : higherDialDelayMs;
-    const delayMs = peer.redialDelayMs === redialDelayMsMin ? wait : peer.redialDelayMs;
+    const delayMs = backoffMs(peer.dials, redialDelayMsMin, redialDelayMsMax) || wait;
     peer.redialTimer = setTimeout(() => {
       peer.redialTimer = null;
       this.#dial(peer);
@@ -395,7 +397,7 @@ class TcpNetwork implements RealNetwork {
   #dial(peer: Peer): void {
     if (peer.address === null || peer.current !== null || peer.dialing !== null) return;
     this.stats.dials += 1;
-    peer.redialDelayMs = Math.min(peer.redialDelayMs * 2, redialDelayMsMax);
+    peer.dials += 1;
     const end = { peer: peer.number, ...parseAddress(peer.address) };
     peer.dialing = new Connection(this.#options, this.#events, end);
   }
@@ -436,7 +438,7 @@ class TcpNetwork implements RealNetwork {
     this.#strangers.delete(connection);
     const peer = this.#findOrAddPeer(connection.peer);
     if (peer.dialing === connection) peer.dialing = null;
-    peer.redialDelayMs = redialDelayMsMin;
+    peer.dials = 0;
     peer.connections.push(connection);
     this.#countConnection(connection, 1);
     if (peer.connections.length > connectionsPerPeerMax) {

@@ -309,10 +309,8 @@ export class Store {
       startupReserve: this.#startupReserve,
       diskFloorBytes: this.#diskFloorBytes,
       gauge: this.gauge,
-      isClosed: () => this.#closed,
       changed,
     });
-    this.#spaceWatch.start();
   }
 
   /** Requests a checkpoint that covers everything so far; see Checkpoints. */
@@ -346,7 +344,7 @@ export class Store {
     });
     await this.#log.idle();
     this.#closed = true;
-    await this.#spaceWatch?.idle();
+    await this.#spaceWatch?.close();
     await this.#segments.stop();
     await this.#files.closeAll();
     await this.chunks.slices.close();

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
-import type { Platform, TimerHandle } from "../../brick/platform/platform.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
+import type { Worker, Workers } from "../../brick/platform/workers.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
@@ -36,6 +37,7 @@ const putCall = {
 
 export interface AuditCopiesDeps {
   readonly platform: Platform;
+  readonly workers: Workers;
   readonly calls: Calls;
   readonly self: BrickNumber;
 }
@@ -53,13 +55,12 @@ export class AuditCopies {
   readonly #files: AuditFiles;
   #peers = new Map<BrickNumber, Peer>();
   #bricks: ClusterState["bricks"] | null = null;
-  /** Set while a round of offers is due or runs. */
-  #timer: TimerHandle | null = null;
-  #isClosed = false;
+  readonly #worker: Worker;
 
   constructor(deps: AuditCopiesDeps, files: AuditFiles) {
     this.#deps = deps;
     this.#files = files;
+    this.#worker = deps.workers.add("audit copies", () => this.#offerToAll(), null);
     const { calls, platform } = deps;
     serveRequests(calls, offerCall, (offered, reply) => {
       Promise.all(offered.map(([name, sizeBytes]) => files.wants(name, sizeBytes)))
@@ -77,7 +78,7 @@ export class AuditCopies {
   }
 
   onState({ bricks }: ClusterState): void {
-    if (bricks === this.#bricks || this.#isClosed) return;
+    if (bricks === this.#bricks || this.#worker.isStopped) return;
     this.#bricks = bricks;
     const before = this.#peers;
     this.#peers = new Map();
@@ -106,28 +107,28 @@ export class AuditCopies {
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#timer?.cancel();
+    this.#worker.stop();
     this.#peers = new Map();
   }
 
   #scheduleOffers(): void {
-    if (this.#timer !== null || ![...this.#peers.values()].some(({ isBehind }) => isBehind)) return;
-    const { platform } = this.#deps;
-    this.#timer = platform.clock.after(retryMs, () => {
-      this.#offerToAll().catch((error) => platform.crash(error));
-    });
+    if ([...this.#peers.values()].some(({ isBehind }) => isBehind)) this.#worker.start(retryMs);
   }
 
-  async #offerToAll(): Promise<void> {
+  async #offerToAll(): Promise<null> {
     for (const [number, peer] of this.#peers) {
       if (!peer.isBehind || this.#peers.get(number) !== peer) continue;
       peer.isBehind = false;
-      if (await this.#offer(number, await this.#files.list())) peer.isSlow = false;
-      else peer.isBehind = true;
+      if (await this.#offer(number, await this.#files.list())) {
+        peer.isSlow = false;
+        this.#worker.noteProgress();
+      } else {
+        peer.isBehind = true;
+        this.#worker.noteError(`brick ${number} does not store the audit log`);
+      }
     }
-    this.#timer = null;
     this.#scheduleOffers();
+    return null;
   }
 
   /** Resolves to whether the peer now has all of the files. */

@@ -20,7 +20,6 @@ export class Backups {
   readonly work: RepositoryWork;
   readonly reads: BackupReads;
   readonly #runner: BackupRunner;
-  readonly #upkeep: RepositoryUpkeep;
   readonly #worker: BackupWorker;
   readonly #deps: BackupsDeps;
 
@@ -30,7 +29,7 @@ export class Backups {
     this.work = new RepositoryWork({ ...parts, keys: this.keys });
     this.reads = new BackupReads({ ...parts, keys: this.keys });
     this.#runner = new BackupRunner({ ...parts, keys: this.keys });
-    this.#upkeep = new RepositoryUpkeep({ ...parts, keys: this.keys });
+    new RepositoryUpkeep({ ...parts, keys: this.keys });
     this.#worker = deps.worker;
     this.#deps = deps;
   }
@@ -71,7 +70,6 @@ export class Backups {
 
   close(): Promise<void> {
     this.#runner.close();
-    this.#upkeep.close();
     return this.#worker.close();
   }
 }

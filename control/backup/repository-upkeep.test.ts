@@ -4,6 +4,7 @@ import { clockOf } from "../../brick/backup/store/testing/fake-clock.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
 import { FakeTime } from "../../brick/platform/testing/fake-time.ts";
+import { Workers } from "../../brick/platform/workers.ts";
 import { BackupScene } from "../state/testing/backup-scene.ts";
 import { RepositoryUpkeep } from "./repository-upkeep.ts";
 
@@ -16,7 +17,12 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
   let setBackMs = 0;
   const clock = { ...clockOf(time), wallMs: () => begunMs + time.nowMs - setBackMs };
   const lines: string[] = [];
-  const platform = { clock, log: (line: string) => void lines.push(line) } as Platform;
+  const platform = {
+    clock,
+    log: (line: string) => void lines.push(line),
+    trace: (_name) => {},
+  } as Platform;
+  const workers = new Workers(platform);
   const prunedHours: number[] = [];
   const serving = workerBrickOf(scene.state, scene.state.repositories.offsite!)!;
   let isDown = true;
@@ -29,6 +35,7 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
       new RepositoryUpkeep({
         self,
         platform,
+        workers,
         state: () => scene.state,
         submit: async (command) => {
           scene.wait(Math.max(0, clock.wallMs() - scene.state.wallTimeMs));
@@ -56,6 +63,7 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
     "backups: offsite cannot be pruned now: the store is down",
     "backups: offsite cannot be verified now: the store is down",
   ]);
+  assert.match(workers.reports().find((it) => it.lastError)!.lastError!.message, /store is down/);
   isDown = false;
   await sleep(50);
   assert.deepEqual(prunedHours, [24, 25, 49, 73]);
@@ -63,7 +71,7 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
   setBackMs = 1000 * hourMs;
   await sleep(1);
   assert.equal(prunedHours.at(-1), 75, "a last run in the future does not stop the upkeep");
-  for (const upkeep of upkeeps) upkeep.close();
+  workers.stop();
   await sleep(50);
   assert.equal(prunedHours.length, 5);
 });

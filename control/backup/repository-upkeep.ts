@@ -2,12 +2,14 @@ import type { RepositoryAccess } from "../../brick/backup/store/repository-acces
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import type { RepositoryRecord } from "../../brick/cluster/records/backups.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
-import type { Platform, TimerHandle } from "../../brick/platform/platform.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
+import type { Worker, Workers } from "../../brick/platform/workers.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type VerifyDeps, verifyRepository } from "./missing-backups.ts";
 
 export interface RepositoryUpkeepDeps extends VerifyDeps {
   readonly platform: Platform;
+  readonly workers: Workers;
   readonly self: BrickNumber;
   readonly worker: Pick<BackupWorker, "prune" | "verify">;
   readonly keys: { accessTo(repository: RepositoryRecord): RepositoryAccess | null };
@@ -28,32 +30,26 @@ const readShare = 1 / 100;
  */
 export class RepositoryUpkeep {
   readonly #deps: RepositoryUpkeepDeps;
-  #timer: TimerHandle;
+  readonly #loop: Worker;
   readonly #tending = new Set<string>();
-  #closed = false;
 
   constructor(deps: RepositoryUpkeepDeps) {
     this.#deps = deps;
-    this.#timer = deps.platform.clock.after(checkEveryMs, () => this.#begin());
+    this.#loop = deps.workers.add("prune and verify", () => this.#begin(), checkEveryMs);
   }
 
-  close(): void {
-    this.#closed = true;
-    this.#timer.cancel();
-  }
-
-  #begin(): void {
+  #begin(): number {
     const { platform, self, state } = this.#deps;
-    if (this.#closed) return;
-    this.#timer = platform.clock.after(checkEveryMs, () => this.#begin());
     for (const repository of Object.values(state().repositories)) {
       // A last run in the future means that the clock was ahead.
       const isDue = Math.abs(platform.clock.wallMs() - repository.tendedMs) >= everyMs;
       const isOurs = workerBrickOf(state(), repository) === self;
       if (!isDue || !isOurs || this.#tending.has(repository.id)) continue;
       this.#tending.add(repository.id);
-      void this.#tend(repository).finally(() => this.#tending.delete(repository.id));
+      const tended = this.#loop.during(this.#tend(repository));
+      void tended.finally(() => this.#tending.delete(repository.id));
     }
+    return checkEveryMs;
   }
 
   async #tend(repository: RepositoryRecord): Promise<void> {
@@ -63,11 +59,12 @@ export class RepositoryUpkeep {
     if (access === null) return;
     const logFailure = (what: string) => (error: unknown) => {
       const why = error instanceof Error ? error.message : String(error);
+      this.#loop.noteError(`${name} cannot be ${what} now: ${why}`, error);
       platform.log(`backups: ${name} cannot be ${what} now: ${why}`);
-      return null;
     };
+    const done = () => this.#loop.noteProgress();
     // Verify even if pruning fails: a repository may forbid the cluster to delete anything.
-    await worker.prune(access, false).catch(logFailure("pruned"));
-    await verifyRepository(this.#deps, id, access, readShare).catch(logFailure("verified"));
+    await worker.prune(access, false).then(done, logFailure("pruned"));
+    await verifyRepository(this.#deps, id, access, readShare).then(done, logFailure("verified"));
   }
 }

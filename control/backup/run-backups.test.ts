@@ -6,6 +6,7 @@ import { StoreTroubles } from "../../brick/backup/worker/store-troubles.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
 import { FakeTime } from "../../brick/platform/testing/fake-time.ts";
+import { Workers } from "../../brick/platform/workers.ts";
 import { SnapshotFault } from "../../brick/volume/snapshot/snapshot-fault.ts";
 import type { Command } from "../state/commands.ts";
 import { BackupScene, digest, offsite } from "../state/testing/backup-scene.ts";
@@ -22,6 +23,7 @@ class RunnerScene extends BackupScene {
   readonly submitted: Command[] = [];
   readonly lines: string[] = [];
   readonly runner: BackupRunner;
+  readonly workers: Workers;
   runs = 0;
 
   constructor(run: (run: BackupRun) => Promise<BackupRunDone>) {
@@ -30,7 +32,9 @@ class RunnerScene extends BackupScene {
     const platform = {
       clock: clockOf(this.time),
       log: (line) => void this.lines.push(line),
+      trace: (_name) => {},
     } as Platform;
+    this.workers = new Workers(platform);
     const source = {
       sizeBytes: 2 ** 30,
       look: () => Promise.reject(new SnapshotFault("lost", "no brick has byte 0")),
@@ -47,6 +51,7 @@ class RunnerScene extends BackupScene {
     };
     this.runner = new BackupRunner({
       platform,
+      workers: this.workers,
       self: workerBrickOf(this.state, this.state.repositories.offsite!)!,
       worker: worker as never,
       keys: { accessTo: () => ({}) } as never,

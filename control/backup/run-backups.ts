@@ -19,8 +19,9 @@ import {
 } from "../../brick/cluster/records/backups.ts";
 import type { SnapshotSource } from "../../brick/cluster/snapshot-source.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
-import { pauseFor } from "../../brick/platform/pause.ts";
-import type { Platform, TimerHandle } from "../../brick/platform/platform.ts";
+import { backoffMs, pauseFor } from "../../brick/platform/pause.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
+import type { Worker, Workers } from "../../brick/platform/workers.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { SnapshotFault } from "../../brick/volume/snapshot/snapshot-fault.ts";
 import { backupFaultMax } from "../state/backups/backup-schema.ts";
@@ -31,6 +32,7 @@ import { storeFaultText } from "./store-fault.ts";
 
 export interface BackupRunnerDeps {
   readonly platform: Platform;
+  readonly workers: Workers;
   readonly self: BrickNumber;
   readonly worker: BackupWorker;
   readonly keys: RepositoryKeys;
@@ -91,11 +93,11 @@ export class BackupRunner {
   readonly #pauses = new Map<string, Pause>();
   /** Bytes sent since this brick started, by volume uuid and repository id. */
   readonly sentBytes = new Map<string, number>();
-  #reviewTimer: TimerHandle | null = null;
-  #closed = false;
+  readonly #loop: Worker;
 
   constructor(deps: BackupRunnerDeps) {
     this.#deps = deps;
+    this.#loop = deps.workers.add("backups", () => this.#review(), null);
   }
 
   /** The progress of the active runs, one report per volume. */
@@ -107,7 +109,10 @@ export class BackupRunner {
 
   /** Starts and aborts runs to match the cluster state. Call it after each state change. */
   review(): void {
-    if (this.#closed) return;
+    this.#loop.wake();
+  }
+
+  #review(): number | null {
     const state = this.#deps.state();
     for (const { run, abort } of this.#active.values()) {
       if (!this.#isOurs(state, run)) abort.abort();
@@ -119,27 +124,23 @@ export class BackupRunner {
     const waiting = Object.values(state.backupRuns)
       .filter((run) => (this.#pauses.get(run.id)?.untilMs ?? 0) <= nowMs)
       .sort((a, b) => a.begunMs - b.begunMs);
+    const dueMs = [...this.#pauses.values()].map(({ untilMs }) => untilMs - nowMs);
     for (const run of waiting) {
       const isFree =
         this.#busyCount(state) < repositoriesAtOnce && !this.#active.has(run.repository);
       const snapshot = snapshotById(state, run.snapshot);
       if (snapshot === undefined || !this.#isOurs(state, run)) continue;
       if (isFree) this.#begin(run, repositoryById(state, run.repository)!, snapshot);
-      else if (!this.#active.has(run.repository)) this.#reviewLater();
+      // No state change tells that a store hangs or a turn is over, so a waiting run checks again.
+      else if (!this.#active.has(run.repository)) dueMs.push(retryMsMin);
     }
+    const pauseMs = Math.min(...dueMs.filter((ms) => ms > 0));
+    return Number.isFinite(pauseMs) ? Math.ceil(pauseMs) : null;
   }
 
   close(): void {
-    this.#closed = true;
+    this.#loop.stop();
     for (const { abort } of this.#active.values()) abort.abort();
-  }
-
-  /** No state change tells that a store hangs or a turn is over, so a waiting run checks again. */
-  #reviewLater(): void {
-    this.#reviewTimer ??= this.#deps.platform.clock.after(retryMsMin, () => {
-      this.#reviewTimer = null;
-      this.review();
-    });
   }
 
   /** Counts the runs whose turn it is. Those whose store hangs do not count. */
@@ -168,12 +169,15 @@ export class BackupRunner {
     const active: Active = { run, begunMs, abort, reports: new Map(), lost: "" };
     this.#active.set(run.repository, active);
     try {
-      const done = await this.#backup(active, repository, snapshot);
+      const done = await this.#loop.during(this.#backup(active, repository, snapshot));
+      this.#loop.noteProgress();
       if (!(await this.#end(active, done))) return;
       // This brick's copy of the state may still list the run, so keep it from starting again.
       this.#pauses.set(run.id, { failures: 0, untilMs: Number.POSITIVE_INFINITY });
       await this.#expire(run, repository);
     } catch (error) {
+      const why = storeFaultText(error, repository.address, this.#deps.self);
+      if (!abort.signal.aborted) this.#loop.noteError(`${repository.name}: ${why}`, error);
       const failures = this.#tryLater(run);
       if (active.lost !== "") await this.#giveUp(active);
       else if (!active.abort.signal.aborted) this.#noteFailure(run, error, failures);
@@ -235,6 +239,7 @@ export class BackupRunner {
 
   #report(active: Active, report: BackupReport): void {
     active.reports.set(report.uuid, report);
+    if (report.sentBytes > 0) this.#loop.noteProgress();
     const { run, begunMs } = active;
     const isLasting = this.#deps.platform.clock.nowMs() - begunMs >= clearFaultAfterMs;
     const isKnown = this.#deps.state().backupRuns[run.id] !== undefined;
@@ -292,9 +297,9 @@ export class BackupRunner {
     } catch (error) {
       // The next backup retries, and some repositories forbid deletes on purpose.
       const why = storeFaultText(error, repository.address, this.#deps.self);
-      this.#deps.platform.log(
-        `backups: old backups in ${repository.name} cannot be expired: ${why}`,
-      );
+      const text = `old backups in ${repository.name} cannot be expired: ${why}`;
+      this.#loop.noteError(text, error);
+      this.#deps.platform.log(`backups: ${text}`);
     }
   }
 
@@ -302,9 +307,8 @@ export class BackupRunner {
   #tryLater({ id }: BackupRunRecord): number {
     const { clock } = this.#deps.platform;
     const failures = (this.#pauses.get(id)?.failures ?? 0) + 1;
-    const delayMs = Math.min(retryMsMax, retryMsMin * 2 ** (failures - 1));
+    const delayMs = backoffMs(failures, retryMsMin, retryMsMax);
     this.#pauses.set(id, { failures, untilMs: clock.nowMs() + delayMs });
-    clock.after(delayMs, () => this.review());
     return failures;
   }
 

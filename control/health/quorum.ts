@@ -1,4 +1,4 @@
-import { pauseFor } from "../../brick/platform/pause.ts";
+import type { Worker } from "../../brick/platform/workers.ts";
 import type { BrickNode } from "../node/brick-node.ts";
 import { askStats } from "../node/brick-stats.ts";
 import { bricksText, capital } from "../state/counted-text.ts";
@@ -44,14 +44,17 @@ export async function noQuorumText({ control, calls, number }: BrickNode): Promi
 }
 
 /** Logs when there has been no leader for a while, and when there is one again. */
-export async function watchQuorum(node: BrickNode, isStopped: () => boolean): Promise<void> {
+export function watchQuorum(node: BrickNode): void {
   const { clock, log } = node.platform;
   let isSaid = false;
-  while (!isStopped()) {
-    await pauseFor(clock, checkEveryMs);
+  const step = async (worker: Worker) => {
     const isLed = node.control.leader() !== 0 || node.control.leaseValid(clock.nowMs());
-    if (isStopped() || isLed !== isSaid) continue;
+    if (isLed) worker.noteProgress();
+    else worker.noteError("the control plane has no quorum");
+    if (isLed !== isSaid) return checkEveryMs;
     log(isLed ? "the control plane has a quorum again" : await noQuorumText(node));
     isSaid = !isLed;
-  }
+    return checkEveryMs;
+  };
+  node.workers.add("quorum watch", step, checkEveryMs);
 }

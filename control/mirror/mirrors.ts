@@ -9,7 +9,7 @@ import {
   MirrorSession,
   sessionMessage,
 } from "../../brick/mirror/mirror-session.ts";
-import { ChangeWaits } from "../../brick/platform/change-waits.ts";
+import { backoffMs } from "../../brick/platform/pause.ts";
 import type { SiteConnection } from "../../brick/platform/site-network.ts";
 import type { MirrorGate } from "../../brick/volume/gateway/mirror-gate.ts";
 import { holderOf } from "../state/mirrors/mirror-commands.ts";
@@ -29,6 +29,13 @@ const unstreamedEveryMs = 5000;
 /** A connection that has begun no session by then is closed. */
 const greetingMsMax = 10_000;
 
+/** When a mirror's next step is due, unless its record gets another revision first. */
+interface Schedule {
+  revision: number;
+  dueMs: number;
+  failures: number;
+}
+
 /**
  * A brick's mirrors. For each one that is served here, a loop does what the record calls for:
  * sessions at a primary, and the tasks that operators have set. Everything that a step has
@@ -38,7 +45,6 @@ export class Mirrors extends MirrorAdmin {
   readonly #deps: ServingDeps;
   readonly #follower: Follower;
   readonly #served = new Map<string, ServedMirror>();
-  readonly #changes: ChangeWaits;
   #closed = false;
 
   constructor(given: MirrorDeps) {
@@ -53,7 +59,6 @@ export class Mirrors extends MirrorAdmin {
     };
     this.#deps = deps;
     this.#follower = new Follower(deps);
-    this.#changes = new ChangeWaits(deps.clock);
     deps.sites.onConnection((site, connection) => this.#accept(site, connection));
     deps.sites.network.onPacket((packet) =>
       deps.packetReceivers.get(tagOfPacket(packet) ?? "")?.(packet),
@@ -77,14 +82,12 @@ export class Mirrors extends MirrorAdmin {
         served.session?.end("");
       served.gate.review();
     }
-    for (const mirror of Object.values(state.mirrors)) this.#serve(mirror);
-    this.#changes.changed();
+    for (const mirror of Object.values(state.mirrors)) this.#serve(mirror)?.worker.wake(0);
   }
 
   close(): void {
     this.#closed = true;
     for (const served of this.#served.values()) served.close();
-    this.#changes.changed();
   }
 
   #isHolder(mirror: MirrorRecord): boolean {
@@ -97,10 +100,10 @@ export class Mirrors extends MirrorAdmin {
     const before = this.#served.get(mirror.id);
     if (before?.idAndEpoch.epoch === mirror.epoch) return before;
     if (before !== undefined) this.#stop(before);
-    const served = new ServedMirror(this.#deps, mirror);
+    const schedule = { revision: 0, dueMs: 0, failures: 0 };
+    const step = () => this.#stepIfDue(served, schedule);
+    const served: ServedMirror = new ServedMirror(this.#deps, mirror, step);
     this.#served.set(mirror.id, served);
-    // Not at once, because a gateway that asks for its gate is still being constructed.
-    this.#deps.clock.soon(() => this.#run(served));
     return served;
   }
 
@@ -126,32 +129,25 @@ export class Mirrors extends MirrorAdmin {
     session.open();
   }
 
-  async #run(served: ServedMirror): Promise<void> {
+  async #stepIfDue(served: ServedMirror, schedule: Schedule): Promise<number | null> {
     const { clock, state } = this.#deps;
-    let [againMs, dueMs, revision] = [againMsFirst, 0, 0];
-    for (;;) {
-      const mirror = served.record();
-      if (mirror === undefined || served.isClosed || this.#closed) return;
-      const isIdle = mirror.role === "secondary" && mirror.task === null;
-      const isDue = mirror.revision !== revision || clock.nowMs() >= dueMs;
-      if (isIdle || !isDue || !isHeld(state(), holderOf(state(), mirror)!)) {
-        await this.#changes.next(isDue ? againMsMax : dueMs - clock.nowMs());
-        continue;
-      }
-      const begunMs = clock.nowMs();
-      revision = mirror.revision;
-      try {
-        dueMs = begunMs + (await this.#step(served, mirror));
-        if (mirror.role !== "secondary") served.session?.end("");
-        againMs = againMsFirst;
-      } catch (error) {
-        if (clock.nowMs() - begunMs > againMsMax) againMs = againMsFirst;
-        const pauseMsMax = mirror.isProtected ? againMsMaxProtected : againMsMax;
-        dueMs = clock.nowMs() + Math.min(againMs, pauseMsMax);
-        againMs *= 2;
-        await this.#noteFailure(served, faultText(error));
-      }
+    const [mirror, begunMs] = [served.record(), clock.nowMs()];
+    if (mirror === undefined || (mirror.role === "secondary" && mirror.task === null)) return null;
+    if (!isHeld(state(), holderOf(state(), mirror)!)) return againMsMax;
+    const isDue = mirror.revision !== schedule.revision || begunMs >= schedule.dueMs;
+    if (!isDue) return schedule.dueMs - begunMs;
+    schedule.revision = mirror.revision;
+    try {
+      schedule.dueMs = begunMs + (await this.#step(served, mirror));
+      if (mirror.role !== "secondary") served.session?.end("");
+      schedule.failures = 0;
+    } catch (error) {
+      schedule.failures = clock.nowMs() - begunMs > againMsMax ? 1 : schedule.failures + 1;
+      const pauseMsMax = mirror.isProtected ? againMsMaxProtected : againMsMax;
+      schedule.dueMs = clock.nowMs() + backoffMs(schedule.failures, againMsFirst, pauseMsMax);
+      await this.#noteFailure(served, faultText(error));
     }
+    return 0;
   }
 
   /** Does what the record calls for. Returns how long after its start the next step is due. */
@@ -188,7 +184,10 @@ export class Mirrors extends MirrorAdmin {
 
   async #noteFailure(served: ServedMirror, why: string): Promise<void> {
     // A session that has ended for a new revision has no reason to report.
-    if (why !== "") served.fault = why;
+    if (why !== "") {
+      served.fault = why;
+      served.worker.noteError(why);
+    }
     const { role, snapshot: dropped = null } = served.record() ?? {};
     if (role === "secondary") return;
     served.resync = null;

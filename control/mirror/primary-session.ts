@@ -174,7 +174,10 @@ export class PrimarySession {
     const isStalled = stream.queuedBytes > 0 && acknowledgedBytes === before.acknowledgedBytes;
     if (isStalled && nowMs - before.atMs >= stallMsMax) session.end("the secondary stores nothing");
     // A resync may take hours, and the last session's fault is over once this one makes progress.
-    if (acknowledgedBytes > before.acknowledgedBytes) this.#served.fault = "";
+    if (acknowledgedBytes > before.acknowledgedBytes) {
+      this.#served.fault = "";
+      this.#served.worker.noteProgress();
+    }
     if (this.#isStreaming && stream.isInSync) {
       this.#served.noteSynced(clock.wallMs() - (nowMs - (link.oldestUnacknowledgedMs ?? nowMs)));
       if (stream.hasSpace(0)) stream.appendTime();

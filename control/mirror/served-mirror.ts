@@ -5,7 +5,9 @@ import { AnswerGate } from "../../brick/mirror/answer-gate.ts";
 import type { SharedBuffer } from "../../brick/mirror/link/shared-buffer.ts";
 import { type MirrorReport, newLinkCounts } from "../../brick/mirror/mirror-report.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
+import { backoffMs } from "../../brick/platform/pause.ts";
 import type { Clock } from "../../brick/platform/platform.ts";
+import type { Step, Worker, Workers } from "../../brick/platform/workers.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
 import type { Volumes } from "../../brick/volume/portal/volumes.ts";
@@ -19,6 +21,7 @@ export interface MirrorDeps {
   readonly self: BrickNumber;
   readonly boot: number;
   readonly clock: Clock;
+  readonly workers: Workers;
   readonly sites: Sites;
   readonly volumes: Volumes;
   readonly keys: KeyService;
@@ -68,6 +71,7 @@ export class ServedMirror {
   readonly deps: ServingDeps;
   readonly idAndEpoch: { readonly id: string; readonly epoch: number };
   readonly gate: AnswerGate;
+  readonly worker: Worker;
   readonly counts = newLinkCounts();
   session: MirrorSession | null = null;
   /** At a primary: the revision that the session, or the last complete resync, has begun with. */
@@ -87,12 +91,13 @@ export class ServedMirror {
   /** No writes are streamed before this time, or a faulty secondary could stall hosts for ever. */
   holdOffEndMs = 0;
   isClosed = false;
-  #holdOffMs = 0;
+  #timeouts = 0;
   #isUnprotecting = false;
 
-  constructor(deps: ServingDeps, { id, epoch }: MirrorRecord) {
+  constructor(deps: ServingDeps, { id, epoch, name }: MirrorRecord, step: Step) {
     this.deps = deps;
     this.idAndEpoch = { id, epoch };
+    this.worker = deps.workers.add(`mirror ${name}`, step);
     this.#notedMs = deps.clock.nowMs();
     this.gate = new AnswerGate({
       clock: deps.clock,
@@ -145,6 +150,7 @@ export class ServedMirror {
 
   noteSynced(syncedMs: number): void {
     this.#syncedMs = syncedMs;
+    this.worker.noteProgress();
     this.#notedMs = this.deps.clock.nowMs();
   }
 
@@ -168,6 +174,7 @@ export class ServedMirror {
 
   close(): void {
     this.isClosed = true;
+    this.worker.stop();
     this.session?.end("");
     void this.drain();
   }
@@ -177,9 +184,8 @@ export class ServedMirror {
     if (this.#isUnprotecting) return;
     const { revision, settings } = this.record()!;
     const nowMs = this.deps.clock.nowMs();
-    if (nowMs - this.holdOffEndMs > holdOffMsMax) this.#holdOffMs = 0;
-    this.holdOffEndMs = nowMs + this.#holdOffMs;
-    this.#holdOffMs = Math.min(holdOffMsMax, Math.max(2 * this.#holdOffMs, 2 * settings.timeoutMs));
+    if (nowMs - this.holdOffEndMs > holdOffMsMax) this.#timeouts = 0;
+    this.holdOffEndMs = nowMs + backoffMs(this.#timeouts++, 2 * settings.timeoutMs, holdOffMsMax);
     this.hasFallenBehind = true;
     this.fault ||= "the secondary has kept hosts waiting for the whole timeout";
     this.#isUnprotecting = true;

@@ -13,6 +13,7 @@ import { LoopDelay } from "../../brick/metrics/loop-delay.ts";
 import type { Inquiries, Platform } from "../../brick/platform/platform.ts";
 import type { SiteNetwork } from "../../brick/platform/site-network.ts";
 import { TimeShare } from "../../brick/platform/time-share.ts";
+import { Workers } from "../../brick/platform/workers.ts";
 import { Calls } from "../../brick/rpc/calls.ts";
 import { type FeatureLevels, ownLevels } from "../../brick/rpc/feature-level.ts";
 import { Relay } from "../../brick/rpc/relay.ts";
@@ -139,7 +140,8 @@ const unbounded: MemoryUse = {
 interface Service {
   /** Called after each change of the cluster state. */
   onState?(state: ClusterState): void;
-  close(): Promise<void> | void;
+  /** Called when the workers have been stopped. */
+  close?(): Promise<void> | void;
 }
 
 type Storage = Awaited<ReturnType<typeof openStorage>>;
@@ -155,6 +157,7 @@ export interface BrickNode
   readonly gc: Gc;
   readonly heal: Heal;
   readonly pins: PinnedCopies;
+  readonly lossCheck: LossCheck;
   /** Returns the initiator ports that use a volume at this brick's portal; null while unknown. */
   usersOf: (uuid: string) => readonly string[] | null;
   /** Returns the health of the disks under this brick; undefined if nothing checks it. */
@@ -210,7 +213,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   });
   started = startServices({ ...storage, keyring }, control, options);
 
-  const { gc, heal, pins } = started;
+  const { gc, heal, pins, lossCheck } = started;
   const closeOrder = [
     ...services().reverse(),
     control,
@@ -225,14 +228,15 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   const node: BrickNode = {
     ...storage,
     ...started.services,
-    ...{ control, loopDelay, gc, heal, pins },
+    ...{ control, loopDelay, gc, heal, pins, lossCheck },
     number: store.superblock.brick,
     secrets: options.keys.secrets,
     installation: options.installation,
     usersOf: () => null,
     disks: () => undefined,
     close: async () => {
-      for (const part of closeOrder) await part.close();
+      storage.workers.stop();
+      for (const part of closeOrder) await part.close?.();
     },
   };
   serveStats(node);
@@ -269,12 +273,26 @@ async function openStorage(machine: Platform, options: NodeOptions, control: () 
   await options.onStoreOpen(store.superblock.boot);
   // Check that this is neither an older copy of the brick nor a second instance of it.
   await guard.open(store);
-  return { platform, memory, build, levels, guard, relay, calls, map, store, keyring, cut };
+  const workers = new Workers(platform);
+  return {
+    platform,
+    workers,
+    memory,
+    build,
+    levels,
+    guard,
+    relay,
+    calls,
+    map,
+    store,
+    keyring,
+    cut,
+  };
 }
 
 /** Starts everything that needs the cluster state. */
 function startServices(storage: Omit<Storage, "cut">, control: Control, options: NodeOptions) {
-  const { platform, calls, map, store, keyring, memory } = storage;
+  const { platform, workers, calls, map, store, keyring, memory } = storage;
   const { secrets, random } = options.keys;
   const clusterSecret = () => secrets.current;
   const state = () => control.state();
@@ -285,8 +303,9 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     servedCount: () => volumes.stats.readBytes + volumes.stats.writeBytes,
   });
   map.onCommit.push((_replica, { epoch }) => epoch > 0 && share.noteBusy());
-  const walk = new MapWalk({ clock: platform.clock, share, led: () => map.led() });
-  const deps = { platform, calls, self: options.self, map, store, state, submit, share, walk };
+  const walk = new MapWalk({ clock: platform.clock, workers, share, led: () => map.led() });
+  const { self } = options;
+  const deps = { platform, workers, calls, self, map, store, state, submit, share, walk };
   const changed = (): void => volumes.onState(state());
   const keys = new KeyService({ ...deps, keyring, clusterSecret, random, changed });
   keys.onState(state());
@@ -364,6 +383,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   auditLog.onState(state());
   const rotation = new SecretRotation({ ...deps, control, secrets, random });
   rotation.onState(state());
+  new ProjectMeter({ ...deps, control });
   // Services see each new state in this order, and close in the reverse order. Garbage collection
   // and healing are not among them, because they close after the control plane.
   const services = {
@@ -375,15 +395,13 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     splitter,
     defrag,
     coder,
-    lossCheck,
     repair,
     backups,
     jobs,
     auditLog,
     rotation,
-    projectMeter: new ProjectMeter({ ...deps, control }),
   };
-  return { gc, heal, pins, services: services satisfies Record<string, Service> };
+  return { gc, heal, pins, lossCheck, services: services satisfies Record<string, Service> };
 }
 
 /**

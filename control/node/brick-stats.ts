@@ -6,6 +6,7 @@ import type { KeyService } from "../../brick/crypt/key-service.ts";
 import type { MapService } from "../../brick/map/map-service.ts";
 import type { MirrorReport } from "../../brick/mirror/mirror-report.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
+import { reportedWorkersMax, type Workers } from "../../brick/platform/workers.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import type { LevelRange } from "../../brick/rpc/feature-level.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
@@ -20,6 +21,7 @@ import type { Repair } from "../../brick/upkeep/repair/repair.ts";
 import { addCounts, type CodeCounts, sumOfCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
 import { codeGoal } from "../../brick/upkeep/rewrite/code-goal.ts";
 import type { Coder } from "../../brick/upkeep/rewrite/coder.ts";
+import { workerReport } from "../api/resources/cluster-resources.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
 import { type DiskReport, diskReports } from "./disk-report.ts";
@@ -154,6 +156,7 @@ const statsSchema = z.object({
       }),
     }),
   ),
+  workers: z.array(workerReport).max(reportedWorkersMax),
   /** The mirrors that this brick serves. */
   mirrors: z.array(mirrorReport),
   /** The UDP receive buffer of the site port, or 0 if that port is closed. */
@@ -199,6 +202,7 @@ interface StatsSources {
   readonly jobs: StartedJobs;
   readonly number: BrickNumber;
   readonly platform: Platform;
+  readonly workers: Workers;
   readonly calls: Calls;
   readonly store: Store;
   readonly map: MapService;
@@ -284,6 +288,7 @@ export function brickStats(node: StatsSources): BrickStats {
     jobs: node.jobs.list(),
     storeTroubles: node.backups.troubles,
     backups: [...node.backups.reports],
+    workers: node.workers.reports(),
     mirrors: node.mirrors.reports(),
     siteBufferBytes: node.sites.network.receiveBufferBytes,
     coding: node.coder.progress(),

@@ -5,7 +5,7 @@ import {
   reachedPercent,
 } from "../../brick/cluster/records/projects.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
-import { repeatSteps } from "../../brick/platform/repeat-steps.ts";
+import type { Worker, Workers } from "../../brick/platform/workers.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Control } from "../control.ts";
@@ -18,6 +18,7 @@ const stepShare = 1 / 64;
 
 interface ProjectMeterDeps {
   readonly platform: Platform;
+  readonly workers: Workers;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly control: Control;
@@ -28,28 +29,18 @@ export class ProjectMeter {
   readonly #deps: ProjectMeterDeps;
   #last = new Map<string, number>();
   #averagedMs = Number.NEGATIVE_INFINITY;
-  #closed = false;
 
   constructor(deps: ProjectMeterDeps) {
     this.#deps = deps;
-    const pace = { pauseMs: measureEveryMs, idleMs: measureEveryMs };
-    repeatSteps(deps.platform.clock, {
-      ...pace,
-      isClosed: () => this.#closed,
-      step: () => this.#step(),
-    });
+    const step = (worker: Worker) => this.#measure(worker).then(() => measureEveryMs);
+    deps.workers.add("project meter", step, measureEveryMs);
   }
 
-  close(): void {
-    this.#closed = true;
-  }
-
-  async #step(): Promise<boolean> {
+  async #measure(worker: Worker): Promise<void> {
     const { platform, calls, self, control } = this.#deps;
-    if (control.leader() !== self || Object.keys(control.state().projects).length === 0)
-      return false;
+    if (control.leader() !== self || Object.keys(control.state().projects).length === 0) return;
     const stats = await askAllStats(calls, () => control.state());
-    if (this.#closed) return false;
+    if (worker.isStopped) return;
     const state = control.state();
     const measured = usedSpace(state, stats);
     const used = [...measured]
@@ -57,11 +48,11 @@ export class ProjectMeter {
       .map(([name, usedBytes]) => ({ name, usedBytes }));
     this.#last = measured;
     if (used.length > 0) await control.submit({ type: "noteUsedSpace", used });
-    if (!this.#closed && platform.clock.nowMs() - this.#averagedMs >= averageEveryMs) {
+    if (!worker.isStopped && platform.clock.nowMs() - this.#averagedMs >= averageEveryMs) {
       this.#averagedMs = platform.clock.nowMs();
       await control.submit({ type: "averageContributions" });
     }
-    return true;
+    worker.noteProgress();
   }
 }
 

@@ -7,8 +7,8 @@ import {
   secretIdOf,
 } from "../../brick/crypt/cluster-secrets.ts";
 import { Handover, handoverSeedBytes } from "../../brick/crypt/secret-handover.ts";
-import { pauseFor } from "../../brick/platform/pause.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
+import type { Worker, Workers } from "../../brick/platform/workers.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageType } from "../../brick/rpc/message-types.ts";
 import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
@@ -72,6 +72,7 @@ const handoverCall = {
 
 interface RotationDeps {
   readonly platform: Platform;
+  readonly workers: Workers;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly control: Pick<Control, "state" | "isStateKnown" | "leader" | "submit">;
@@ -94,11 +95,11 @@ export class SecretRotation {
   /** Serializes changes to the secrets' files. */
   #turn: Promise<void> = Promise.resolve();
   #logged = "";
-  #isRunning = false;
-  #closed = false;
+  readonly #worker: Worker;
 
   constructor(deps: RotationDeps) {
     this.#deps = deps;
+    this.#worker = deps.workers.add("secret rotation", () => this.#step(), null);
     serveRequests(deps.calls, handoverCall, async (request, reply) => {
       await this.#inTurn(() => this.#receive(request));
       const { id, handover } = this.#receiving ?? {};
@@ -108,27 +109,26 @@ export class SecretRotation {
   }
 
   onState(_state: ClusterState): void {
-    if (!this.#isRunning) void this.#run();
+    if (this.#hasWork()) this.#worker.start();
   }
 
   close(): Promise<void> {
-    this.#closed = true;
     return this.#turn;
   }
 
-  async #run(): Promise<void> {
-    const { platform, control, self } = this.#deps;
-    this.#isRunning = true;
-    while (!this.#closed && this.#hasWork()) {
-      await this.#inTurn(() => this.#follow());
-      if (control.isStateKnown()) {
-        await this.#confirm();
-        if (control.leader() === self) await this.#lead();
-      }
-      await pauseFor(platform.clock, stepEveryMs);
+  async #step(): Promise<number | null> {
+    const { control, self } = this.#deps;
+    if (!this.#hasWork()) {
+      this.#draw = this.#receiving = null;
+      this.#worker.noteProgress();
+      return null;
     }
-    this.#draw = this.#receiving = null;
-    this.#isRunning = false;
+    await this.#inTurn(() => this.#follow());
+    if (control.isStateKnown()) {
+      await this.#confirm();
+      if (control.leader() === self) await this.#lead();
+    }
+    return stepEveryMs;
   }
 
   #hasWork(): boolean {
@@ -177,6 +177,7 @@ export class SecretRotation {
   #inTurn(action: () => Promise<void>): Promise<void> {
     this.#turn = this.#turn.then(action).catch((error: unknown) => {
       const line = `the cluster secret cannot be written: ${error}`;
+      this.#worker.noteError(line, error);
       if (line !== this.#logged) this.#deps.platform.log(line);
       this.#logged = line;
     });

@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from "node:util";
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
-import { pauseFor } from "../../brick/platform/pause.ts";
 import type {
   Pairing,
   SiteConnection,
   SiteHandlers,
   SiteNetwork,
 } from "../../brick/platform/site-network.ts";
+import type { Worker, Workers } from "../../brick/platform/workers.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { secretInForce } from "../api/secret-seal.ts";
 import type { CommandFault } from "../state/command-result.ts";
@@ -49,12 +49,12 @@ export class Sites {
     connection.handle({ message: () => connection.close(), closed: () => {} });
   };
   #pairings: { readonly state: ClusterState; readonly all: readonly Pairing[] } | null = null;
-  #isRunning = false;
-  #closed = false;
+  readonly #worker: Worker;
 
-  constructor(deps: PairingDeps & { readonly self: BrickNumber }) {
+  constructor(deps: PairingDeps & { readonly self: BrickNumber; readonly workers: Workers }) {
     this.#deps = deps;
     this.#self = deps.self;
+    this.#worker = deps.workers.add("sites", () => (this.#hasWork() ? this.#step() : null), null);
     this.network = deps.network;
     this.network.listen(
       () => this.#acceptedPairings(),
@@ -71,7 +71,7 @@ export class Sites {
     const isLast = (known: string) => Number(known === contact.address);
     const inTurn = addresses.toSorted((a, b) => isLast(b) - isLast(a));
     const dialed = await dialAny(this.#deps, address === undefined ? inTurn : [address], pairing);
-    if (this.#closed || this.#contacts.get(siteId) !== contact) {
+    if (this.#worker.isStopped || this.#contacts.get(siteId) !== contact) {
       dialed.connection.close();
       throw new Error("the site has been removed, or this brick is stopping");
     }
@@ -127,28 +127,31 @@ export class Sites {
     for (const siteId of this.#contacts.keys()) {
       if (!(siteId in state.sites)) this.#forget(siteId);
     }
-    if (!this.#isRunning) void this.#run();
+    this.#worker.start();
   }
 
   close(): void {
-    this.#closed = true;
+    this.#worker.stop();
     for (const siteId of this.#contacts.keys()) this.#forget(siteId);
   }
 
-  async #run(): Promise<void> {
-    const { clock, control } = this.#deps;
+  #isRecorded(): boolean {
+    const recorded = brickOf(this.#deps.control.state(), this.#self)?.siteAddress ?? null;
+    return recorded === this.network.address;
+  }
+
+  #hasWork(): boolean {
+    return !this.#isRecorded() || Object.keys(this.#deps.control.state().sites).length > 0;
+  }
+
+  async #step(): Promise<number> {
+    const { control } = this.#deps;
     const [number, siteAddress] = [this.#self, this.network.address];
-    const isRecorded = () =>
-      (brickOf(control.state(), number)?.siteAddress ?? null) === siteAddress;
-    this.#isRunning = true;
-    while (!this.#closed && (!isRecorded() || Object.keys(control.state().sites).length > 0)) {
-      if (!isRecorded() && control.isStateKnown()) {
-        await control.submit({ type: "setSiteAddress", number, siteAddress });
-      }
-      if (control.leader() === number) this.#greetDueSites();
-      await pauseFor(clock, control.isStateKnown() ? stepEveryMs : stepEveryMs / 10);
+    if (!this.#isRecorded() && control.isStateKnown()) {
+      await control.submit({ type: "setSiteAddress", number, siteAddress });
     }
-    this.#isRunning = false;
+    if (control.leader() === number) this.#greetDueSites();
+    return control.isStateKnown() ? stepEveryMs : stepEveryMs / 10;
   }
 
   #greetDueSites(): void {
@@ -159,7 +162,10 @@ export class Sites {
       const everyMs = isDeepStrictEqual(contact.told, told) ? greetEveryMs : learnEveryMs;
       if (nowMs - contact.greetedMs < everyMs) continue;
       Object.assign(contact, { greetedMs: nowMs, told });
-      void this.greet(siteId);
+      void this.greet(siteId).then((why) => {
+        if (why === null) this.#worker.noteProgress();
+        else this.#worker.noteError(`${state.sites[siteId]!.name}: ${why}`);
+      });
     }
   }
 
@@ -178,7 +184,7 @@ export class Sites {
   #acceptedPairings(): readonly Pairing[] {
     const { clock, control, secrets } = this.#deps;
     const state = control.state();
-    if (this.#closed || !control.isStateKnown()) return [];
+    if (this.#worker.isStopped || !control.isStateKnown()) return [];
     if (this.#pairings?.state !== state) {
       const sites = Object.keys(state.sites).flatMap((id) => pairingOf(this.#deps, id) ?? []);
       const tokens = Object.keys(state.siteTokens).map((id) =>
@@ -196,7 +202,7 @@ export class Sites {
   #takeConnection(connection: SiteConnection, { id, secret }: Pairing): void {
     // A token has the id of its pairing, and may have been used during this very handshake.
     const isPaired = pairingOf(this.#deps, id)?.secret.equals(secret) === true;
-    if (this.#closed) connection.close();
+    if (this.#worker.isStopped) connection.close();
     else if (isPaired) this.#accept(id, this.#watched(id, connection, true));
     else if (id in this.#deps.control.state().siteTokens) awaitOffer(this.#deps, id, connection);
     else connection.close();
@@ -215,7 +221,7 @@ export class Sites {
     const end = () => {
       hasEnded = true;
       close();
-      if (!this.#closed) handlers?.closed(why);
+      if (!this.#worker.isStopped) handlers?.closed(why);
     };
     ends.add(end);
     const filter: SiteHandlers = {

@@ -1,3 +1,4 @@
+import { backoffMs } from "../../brick/platform/pause.ts";
 import {
   loginPenaltiesMax,
   loginPenaltyForgottenMs,
@@ -66,6 +67,5 @@ function keyOf(address: string, name: string): string {
 
 /** No delay after the first few failures, which may be typos. Then the delay doubles. */
 function spacingMs(failures: number): number {
-  const counted = failures - loginPenaltyFreeFailures;
-  return counted <= 0 ? 0 : Math.min(loginPenaltyMs * 2 ** (counted - 1), loginPenaltyMsMax);
+  return backoffMs(failures - loginPenaltyFreeFailures, loginPenaltyMs, loginPenaltyMsMax);
 }

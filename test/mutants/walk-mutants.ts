@@ -29,8 +29,8 @@ export const walkMutants: Mutant[] = [
     {
       name: "walk: a page that a job has not finished is skipped",
       file: "brick/upkeep/walk/map-walk.ts",
-      text: "!(await lane.job.visit({ replica, walk, entries, mayGoOn }))",
-      instead: "(await lane.job.visit({ replica, walk, entries, mayGoOn })) === null",
+      text: "!(await lane.job.visit(page))",
+      instead: "(await lane.job.visit(page)) === null",
       scenario: "a page that a job has not finished is read again",
     },
   ]),

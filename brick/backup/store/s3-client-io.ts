@@ -4,6 +4,7 @@ import { Agent as HttpsAgent, request as requestHttps } from "node:https";
 import { setTimeout as pause } from "node:timers/promises";
 import { createSecureContext, getCACertificates } from "node:tls";
 import { AwsV4Signer } from "aws4fetch";
+import { backoffMs } from "../../platform/pause.ts";
 import { objectBytesMax, StoreError } from "./backup-store.ts";
 import type { S3Place } from "./s3-address.ts";
 import {
@@ -26,6 +27,7 @@ const deadlineCheckEveryMs = 5000;
 const silenceMsMax = 30_000;
 const connectionsMax = 32;
 const firstPauseMs = 200;
+const pauseMsMax = 10_000;
 
 export interface S3Credentials {
   readonly accessKeyId: string;
@@ -73,7 +75,7 @@ export class S3Client {
       if ("reply" in outcome) return outcome.reply;
       if (!outcome.mayPass || attempt >= this.#attemptsMax) throw outcome.fault;
       // Exponential backoff with jitter, so that bricks do not all retry at once.
-      await pause(firstPauseMs * 2 ** (attempt - 1) * (0.5 + Math.random()));
+      await pause(backoffMs(attempt, firstPauseMs, pauseMsMax) * (0.5 + Math.random()));
     }
   }
 

@@ -1,4 +1,5 @@
 import { crc32 } from "../../crc32.ts";
+import { backoffMs } from "../../platform/pause.ts";
 import type { Clock } from "../../platform/platform.ts";
 import {
   type BackupStore,
@@ -47,7 +48,7 @@ export class ServerLink {
   readonly #clock: Clock;
   #meanMs = 0;
   #restsUntilMs = Number.NEGATIVE_INFINITY;
-  #restMs = restMsMin;
+  #failures = 0;
   #avoidedUntilMs = Number.NEGATIVE_INFINITY;
   #damage = "";
   #turnCount = 0;
@@ -154,7 +155,7 @@ export class ServerLink {
     }
     try {
       const result = await action(this.#server);
-      this.#restMs = restMsMin;
+      this.#failures = 0;
       return result;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
@@ -165,7 +166,6 @@ export class ServerLink {
   #rest(): void {
     // Calls that were already in flight may fail later, and must not extend the backoff.
     if (this.isResting()) return;
-    this.#restsUntilMs = this.#clock.nowMs() + this.#restMs;
-    this.#restMs = Math.min(restMsMax, 2 * this.#restMs);
+    this.#restsUntilMs = this.#clock.nowMs() + backoffMs(++this.#failures, restMsMin, restMsMax);
   }
 }

@@ -1,5 +1,6 @@
 import type { Segments } from "../../log/segments.ts";
 import type { Kv, Platform } from "../../platform/platform.ts";
+import { Worker } from "../../platform/workers.ts";
 import type { IndexSpace } from "./index-space.ts";
 import type { SpaceGauge } from "./space-gauge.ts";
 import type { StartupReserve } from "./startup-reserve.ts";
@@ -19,7 +20,6 @@ interface WatchDeps {
   readonly kv: Kv;
   readonly diskFloorBytes: number;
   readonly gauge: SpaceGauge;
-  isClosed(): boolean;
   /** Called when the brick starts or stops being full or low on space, or its data has grown. */
   changed(): void;
 }
@@ -30,23 +30,17 @@ export class SpaceWatch {
   #wasFull = false;
   #wasShort = false;
   #reportedBytes = 0;
-  #checking: Promise<void> = Promise.resolve();
+  readonly #worker: Worker;
 
   constructor(deps: WatchDeps) {
     this.#deps = deps;
+    this.#worker = new Worker(deps.platform, "free space", () => this.#check());
+    this.#worker.start(checkEveryMs);
   }
 
-  start(afterMs = checkEveryMs): void {
-    const { platform, isClosed } = this.#deps;
-    platform.clock.after(afterMs, () => {
-      if (isClosed()) return;
-      this.#checking = this.#check().catch((error: unknown) => platform.crash(error));
-    });
-  }
-
-  /** Call after closing the store. Resolves when the last check has ended. */
-  idle(): Promise<void> {
-    return this.#checking;
+  /** Resolves when the last check has ended. */
+  close(): Promise<void> {
+    return this.#worker.close();
   }
 
   /** Calls `changed` if other bricks need an update on this brick's space. */
@@ -62,18 +56,18 @@ export class SpaceWatch {
     this.#wasShort = isShort;
   }
 
-  async #check(): Promise<void> {
-    const { platform, segments, indexSpace, startupReserve, isClosed } = this.#deps;
+  async #check(): Promise<number | null> {
+    const { platform, segments, indexSpace, startupReserve } = this.#deps;
     const freeBytes = await platform.disk.freeBytes();
     const { indexDisk } = platform.disk;
     const indexFreeBytes = indexDisk === undefined ? freeBytes : await indexDisk.freeBytes();
-    if (isClosed()) return;
+    if (this.#worker.isStopped) return null;
     segments.noteFreeSpace(freeBytes);
     indexSpace.noteFreeSpace(indexFreeBytes);
     this.checkGauge();
     const { kv, diskFloorBytes } = this.#deps;
     const unflushedBytes = indexDisk === undefined ? kv.unflushedBytes() : 0;
     const goesOn = await startupReserve.refill(freeBytes, unflushedBytes, diskFloorBytes);
-    if (!isClosed()) this.start(goesOn ? pieceRestMs : checkEveryMs);
+    return goesOn ? pieceRestMs : checkEveryMs;
   }
 }

@@ -116,7 +116,7 @@ export function addFlattener(deps: FlattenerDeps): void {
     return commitsInView(deps.platform.clock, replica, promise);
   };
 
-  deps.walk.add({
+  deps.walk.add("flatten", {
     pageRecords,
     newWalk: (replica) => {
       const flattening = () => flatteningIn(replica)!;

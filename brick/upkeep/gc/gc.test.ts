@@ -7,6 +7,7 @@ import { cut } from "../../../test/testing/map/map-snapshots.ts";
 import { walkOn } from "../../../test/testing/map/walk-on.ts";
 import type { VolumeRecord } from "../../cluster/cluster-state.ts";
 import { TimeShare } from "../../platform/time-share.ts";
+import { Workers } from "../../platform/workers.ts";
 import { KiB } from "../../sizes.ts";
 import { Gc } from "./gc.ts";
 
@@ -17,6 +18,7 @@ function gcOn(cluster: MapCluster) {
   const gc = new Gc({
     ...node,
     self: 1,
+    workers: new Workers(node.platform),
     walk: walkOn(node),
     share: new TimeShare({ clock: node.platform.clock, share: () => 0.1, servedCount: () => 0 }),
     state: () => state,

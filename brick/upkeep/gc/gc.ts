@@ -7,8 +7,9 @@ import { slackOf, splitSlackMax } from "../../cluster/placement/slack.ts";
 import { type GarbageBytes, garbageShares } from "../../cluster/space-pressure.ts";
 import type { MapService } from "../../map/map-service.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
-import type { Platform, TimerHandle } from "../../platform/platform.ts";
+import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
+import type { Worker, Workers } from "../../platform/workers.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -41,6 +42,7 @@ const reclaimingMsMax = 60_000;
 
 interface GcDeps {
   readonly platform: Platform;
+  readonly workers: Workers;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly map: MapService;
@@ -81,11 +83,10 @@ export class Gc {
   /** A full brick delays refusing writes until this GC epoch is swept or this deadline passes. */
   #reclaiming = { epoch: 0, untilMs: 0 };
   #closed = false;
-  /** The background steps in progress. The store must stay open until they finish. */
+  /** The marks in progress. The store must stay open until they finish. */
   readonly #running = new Set<Promise<unknown>>();
-  /** The timer for the next step of each background loop. */
-  readonly #timers = new Map<() => Promise<number>, TimerHandle>();
-  readonly #sweepStep = () => this.#sweep();
+  readonly #sweeping: Worker;
+  readonly #cleaning: Worker;
 
   constructor(deps: GcDeps) {
     this.#deps = deps;
@@ -106,9 +107,9 @@ export class Gc {
     deps.map.markedIn = (replica) => this.#marks.markedIn(replica);
     deps.store.gauge.garbage = () => this.#recentEstimate();
     this.#serve();
+    this.#sweeping = deps.workers.add("sweep", () => this.#sweep());
+    this.#cleaning = deps.workers.add("cleaner", (worker) => this.#sweeper.cleanSegments(worker));
     this.onState(deps.state());
-    this.#repeat(this.#sweepStep);
-    this.#repeat(() => this.#sweeper.cleanSegments());
   }
 
   get counters(): MarkCounters {
@@ -154,7 +155,8 @@ export class Gc {
     const isNewPass = this.#seen === null || markPassOf(this.#seen) !== markPassOf(state);
     if (isNewPass) this.#deps.walk.wake();
     const { marked, isChecking } = this.#seen?.gc ?? state.gc;
-    if (marked !== state.gc.marked || isChecking !== state.gc.isChecking) this.#wakeSweep();
+    // Hosts may be waiting for the space.
+    if (marked !== state.gc.marked || isChecking !== state.gc.isChecking) this.#sweeping.wake(0);
     this.#seen = state;
     if (release === "deleted") this.#pastSpace.noteChange();
     if (release === "expired") this.#noteExpiry(state.gcEpoch);
@@ -202,8 +204,7 @@ export class Gc {
   /** Resolves once no background step uses the store any more. */
   async close(): Promise<void> {
     this.#closed = true;
-    for (const timer of this.#timers.values()) timer.cancel();
-    await Promise.all(this.#running);
+    await Promise.all([this.#sweeping.close(), this.#cleaning.close(), ...this.#running]);
   }
 
   #nowMs(): number {
@@ -296,6 +297,7 @@ export class Gc {
     const isDue = this.#demand.isSweepDue(marked, this.#urgency() >= shortUrgency);
     const begunMs = this.#nowMs();
     if (isDue && (await this.#sweeper.sweep())) {
+      this.#sweeping.noteProgress();
       this.#demand.noteSwept(this.sweptEpoch);
       this.#ledger.noteSwept(this.sweptEpoch, this.#totals(), this.#nowMs() - begunMs);
     }
@@ -303,13 +305,6 @@ export class Gc {
     this.#watchForStall();
     const { gc, gcEpoch } = this.#deps.state();
     return gc.marked < gcEpoch ? urgentIdleMs : this.#pollMs();
-  }
-
-  /** Ends the pause before the next check or sweep: hosts may be waiting for the space. */
-  #wakeSweep(): void {
-    const timer = this.#timers.get(this.#sweepStep);
-    timer?.cancel();
-    if (timer !== undefined) this.#repeatAfter(0, this.#sweepStep);
   }
 
   #watchForStall(): void {
@@ -327,19 +322,6 @@ export class Gc {
 
   #pollMs(): number {
     return this.#urgency() >= shortUrgency ? urgentIdleMs : idleMs;
-  }
-
-  /** Runs the action in a loop until closed, pausing for the time that each run returns. */
-  async #repeat(action: () => Promise<number>): Promise<void> {
-    if (this.#closed) return;
-    this.#timers.delete(action);
-    this.#repeatAfter(await this.#untilDone(action()), action);
-  }
-
-  #repeatAfter(delayMs: number, action: () => Promise<number>): void {
-    if (this.#closed) return;
-    const timer = this.#deps.platform.clock.after(delayMs, () => this.#repeat(action));
-    this.#timers.set(action, timer);
   }
 
   /** Makes `close` wait for this promise, which keeps the store open. */

@@ -133,7 +133,7 @@ export class MarkWalk {
       this.counters.walks += 1;
       deps.nudge();
     };
-    this.#walkOf = deps.walk.add({
+    this.#walkOf = deps.walk.add("marks", {
       pageRecords: deps.options.markPageRecords,
       newWalk: (replica) => new ShardMarks({ begin: () => this.#pendingIn(replica), finish }),
       goalOf: () => {
@@ -327,6 +327,7 @@ export class MarkWalk {
         note(has);
         return true;
       }
+      walk.noteError(`brick ${brick} does not answer`);
       await pauseFor(this.#deps.platform.clock, retryMs);
     }
   }

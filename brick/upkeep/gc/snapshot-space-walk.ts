@@ -26,7 +26,10 @@ export class SnapshotSpaceWalk {
 
   constructor(deps: CountDeps) {
     this.#deps = deps;
-    deps.walk.add(GrainWalk.job((replica) => this.#countShard(replica)));
+    deps.walk.add(
+      "snapshot space",
+      GrainWalk.job((replica) => this.#countShard(replica)),
+    );
   }
 
   /** Schedules a recount now: an operator has deleted something and will check the figures soon. */

@@ -5,6 +5,7 @@ import type { Replica } from "../../map/replica/replica-state.ts";
 import { Throughput } from "../../metrics/throughput.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
+import type { Worker } from "../../platform/workers.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import type { Store } from "../../store/store.ts";
@@ -138,7 +139,7 @@ export class Sweeper {
   }
 
   /** One step of cleaning segments. Returns how long to wait after it. */
-  async cleanSegments(): Promise<number> {
+  async cleanSegments(worker: Worker): Promise<number> {
     const { store, options } = this.#deps;
     const { gauge, upkeep } = store;
     const unwrittenBytes = gauge.unwrittenBytes();
@@ -165,6 +166,7 @@ export class Sweeper {
     if (step.isSegmentEmpty) store.checkpoint();
     if (!this.#isCleaning) await upkeep.recycle();
     if (step.isIdle) return urgency === 1 && writtenPerSecond > 0 ? urgentIdleMs : idleMs;
+    worker.noteProgress();
     if (isAwaited) return 0;
     const { cleaningBytesPerSecond: atEase, cleaningUrgentBytesPerSecond: short } = options;
     const bytesPerSecond = cleaningBytesPerSecond({ atEase, short }, urgency, writtenPerSecond);

@@ -35,7 +35,10 @@ export class VisibleSpace {
 
   constructor(deps: CountDeps) {
     this.#deps = deps;
-    this.#walkOf = deps.walk.add(GrainWalk.job((replica) => this.#countShard(replica)));
+    this.#walkOf = deps.walk.add(
+      "clone space",
+      GrainWalk.job((replica) => this.#countShard(replica)),
+    );
   }
 
   /**

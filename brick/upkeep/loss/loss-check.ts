@@ -11,7 +11,7 @@ import { hasChunk } from "../../map/table/grain.ts";
 import { formKeyOf, type HeldChunk } from "../../map/table/stored-parts.ts";
 import { pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
-import { repeatSteps } from "../../platform/repeat-steps.ts";
+import type { Worker, Workers } from "../../platform/workers.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
@@ -58,6 +58,7 @@ export type LossCheckCommand =
 
 interface LossCheckDeps {
   readonly platform: Platform;
+  readonly workers: Workers;
   readonly calls: Calls;
   readonly map: MapService;
   readonly walk: MapWalk;
@@ -98,19 +99,18 @@ export class LossCheck {
   /** Counts the chunks reported as missing, and how many of them a round has covered. */
   #suspicions = 0;
   #suspicionsTold = 0;
-  #closed = false;
+  readonly #reporting: Worker;
 
   constructor(deps: LossCheckDeps) {
     this.#deps = deps;
-    this.#walkOf = deps.walk.add({
+    this.#walkOf = deps.walk.add("loss check", {
       newWalk: () => new LossCheckWalk(),
       goalOf: () => "",
       mayRun: (replica) => this.#dueIn(replica)?.stage === "scanning",
       visit: (page) => this.#visit(page),
     });
-    const work = { idleMs, isClosed: () => this.#closed };
-    repeatSteps(deps.platform.clock, { ...work, pauseMs, step: () => this.#reportNext() });
-    repeatSteps(deps.platform.clock, { ...work, pauseMs: idleMs, step: () => this.#askForRound() });
+    this.#reporting = deps.workers.add("loss reports", () => this.#reportNext(), idleMs);
+    deps.workers.add("loss requests", (worker) => this.#askForRound(worker), idleMs);
   }
 
   /**
@@ -137,26 +137,27 @@ export class LossCheck {
     return unread !== undefined && unread.size > 0 && unread.has(keyName(key));
   }
 
-  close(): void {
-    this.#closed = true;
-  }
-
-  async #askForRound(): Promise<boolean> {
-    if (!this.isSuspicious) return false;
+  async #askForRound(worker: Worker): Promise<number> {
+    if (!this.isSuspicious) return idleMs;
     const suspicions = this.#suspicions;
-    if ((await this.#deps.submit({ type: "beginLossCheck" })).ok) this.#suspicionsTold = suspicions;
-    return true;
+    if (!(await this.#deps.submit({ type: "beginLossCheck" })).ok) {
+      return worker.backOff("the cluster does not begin a loss check", idleMs, recheckMs);
+    }
+    this.#suspicionsTold = suspicions;
+    worker.noteProgress();
+    return idleMs;
   }
 
-  /** Reports one shard's losses, or rechecks them. False if nothing is due. */
-  async #reportNext(): Promise<boolean> {
+  /** Reports one shard's losses, or rechecks them. */
+  async #reportNext(): Promise<number> {
     for (const replica of this.#deps.map.led()) {
       const found = this.#dueIn(replica);
       if (found === null || found.stage === "scanning") continue;
       await this.#report(replica, found);
-      return true;
+      this.#reporting.noteProgress();
+      return pauseMs;
     }
-    return false;
+    return idleMs;
   }
 
   #dueIn(replica: Replica): Findings | null {
@@ -243,7 +244,7 @@ export class LossCheck {
   }
 
   #leads(replica: Replica): boolean {
-    return !this.#closed && isLeadConfirmed(replica);
+    return !this.#reporting.isStopped && isLeadConfirmed(replica);
   }
 }
 

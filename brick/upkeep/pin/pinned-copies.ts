@@ -54,7 +54,7 @@ export class PinnedCopies {
   constructor(deps: PinDeps) {
     this.#deps = deps;
     deps.map.onCommit.push((replica, entry) => this.#committed(replica, entry));
-    this.#walkOf = deps.walk.add({
+    this.#walkOf = deps.walk.add("pinned copies", {
       newWalk: () => new PinWalk(),
       goalOf: (replica) => goalOf(deps.state(), replica) || null,
       visit: (page) => this.#visit(page),

@@ -28,7 +28,7 @@ interface BalanceDeps {
 
 /** Rebalancing: moves chunks of this primary's shards to newly added bricks. */
 export function addBalance(deps: BalanceDeps): void {
-  deps.walk.add({
+  deps.walk.add("rebalance", {
     newWalk: () => new ShardWalk(),
     goalOf: () => rebalancingBricks(deps.state()) || null,
     mayRun: (_replica, walk) => walk.isDue(deps.platform.clock.nowMs()) && mayMove(deps),

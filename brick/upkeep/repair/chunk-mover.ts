@@ -91,14 +91,14 @@ export class ChunkMover {
   ): Promise<boolean> {
     let isPutOff = false;
     const areStarted = await runTasks(page, inBatches(moves), batchesInFlightMax, async (batch) => {
-      if (!(await this.#moveBatch(page.replica, batch, work))) isPutOff = true;
+      if (!(await this.#moveBatch(page, batch, work))) isPutOff = true;
     });
     return areStarted && !isPutOff;
   }
 
   /** False if a target has put some moves off. They are planned anew, as the map may change. */
   async #moveBatch<Planned extends Move>(
-    replica: Replica,
+    { replica, noteError }: Page,
     moves: readonly Planned[],
     work: MoveWork<Planned>,
   ): Promise<boolean> {
@@ -126,6 +126,8 @@ export class ChunkMover {
       const bytes = targetsWith(move, "copied").length * move.to.chunkBytes;
       work.moved(move, { bytes, done: done.has(move) });
     }
+    const [failed] = moves.flatMap((move) => targetsWith(move, "failed"));
+    if (failed !== undefined) noteError(`a chunk could not be copied to brick ${failed}`);
     return !moves.some(isPutOff);
   }
 

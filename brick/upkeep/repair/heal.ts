@@ -4,6 +4,7 @@ import { brickOf, isReachable } from "../../cluster/cluster-state.ts";
 import { readPlacement } from "../../cluster/placement/placement.ts";
 import { DiskError, type Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
+import type { Worker, Workers } from "../../platform/workers.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
@@ -20,6 +21,7 @@ export interface HealCounters {
 
 interface HealDeps {
   readonly platform: Platform;
+  readonly workers: Workers;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly store: Store;
@@ -32,6 +34,7 @@ interface HealDeps {
 
 /** A step of the scrub reads what is due in a second, but no more than this. */
 const scrubStepBytesMax = 1 * MiB;
+const scrubRetryMsMax = 60_000;
 
 /**
  * Repairs damage on this brick's medium. The scrub reads and verifies the whole store again and
@@ -48,23 +51,24 @@ export class Heal {
   readonly #options: HealOptions;
   /** Chunks to fetch, by `keyName`, with the time of the next attempt. */
   readonly #queue = new Map<string, { key: Buffer; atMs: number }>();
-  /** The scrub and repair steps in flight, which may still use the store. */
-  readonly #running = new Set<Promise<number | null>>();
+  readonly #scrubbing: Worker;
+  readonly #healing: Worker;
+  /** Healing's last use of the store. Closing waits for this, and not for fetches from peers. */
+  #storing = Promise.resolve(true);
   #scrubSavedMs: number;
-  #isHealing = false;
-  #closed = false;
 
   constructor(deps: HealDeps) {
     this.#deps = deps;
     this.#options = { ...healOptionsDefault, ...deps.options };
     this.#scrubSavedMs = deps.platform.clock.nowMs();
-    const { store, calls } = deps;
+    const { store, calls, workers } = deps;
+    this.#scrubbing = workers.add("scrub", () => this.#scrub());
+    this.#healing = workers.add("heal", () => this.#healNext(), null);
     store.chunks.onDamaged = (key) => this.noteDamaged(key);
     for (const key of store.damagedAtOpen) this.noteDamaged(key);
     calls.serve(messageType.chunkHeal, (_from, body) => {
       for (const key of decodeChunkHeal(body) ?? []) this.noteDamaged(key);
     });
-    this.#repeat(() => this.#scrub());
   }
 
   get queuedCount(): number {
@@ -77,26 +81,13 @@ export class Heal {
     const name = keyName(key);
     if (this.#queue.has(name) || this.#queue.size >= this.#options.queueKeysMax) return;
     this.#queue.set(name, { key: Buffer.from(key), atMs: 0 });
-    if (this.#isHealing) return;
-    this.#isHealing = true;
-    this.#repeat(() => this.#healNext());
+    this.#healing.start();
   }
 
+  /** Resolves once neither the scrub nor healing uses the store any more. */
   async close(): Promise<void> {
-    this.#closed = true;
-    await Promise.all(this.#running);
-  }
-
-  /** Runs the action in a loop, pausing for the time that each run returns. Null ends the loop. */
-  #repeat(action: () => Promise<number | null>): void {
-    if (this.#closed) return;
-    const running = action();
-    this.#running.add(running);
-    running.then((delayMs) => {
-      this.#running.delete(running);
-      if (delayMs === null) return;
-      this.#deps.platform.clock.after(delayMs, () => this.#repeat(action));
-    });
+    this.#healing.stop();
+    await Promise.all([this.#scrubbing.close(), this.#storing]);
   }
 
   async #healNext(): Promise<number | null> {
@@ -110,12 +101,12 @@ export class Heal {
       this.#queue.delete(name);
       if (healed === "later") {
         this.#queue.set(name, { key, atMs: nowMs + this.#options.healRetryMs });
+        this.#healing.noteError("a damaged chunk waits for a brick that is down, or for space");
       }
       const bytes = typeof healed === "number" ? healed : 0;
       return Math.max(1, (bytes / this.#options.healBytesPerSecond) * 1000);
     }
-    this.#isHealing = this.#queue.size > 0;
-    return this.#isHealing ? nextMs - nowMs : null;
+    return this.#queue.size > 0 ? nextMs - nowMs : null;
   }
 
   /** Resolves to the bytes fetched, or "later" if the chunk has to be retried. */
@@ -128,35 +119,36 @@ export class Heal {
       if (brick === self) continue;
       const record = state().bricks[String(brick)];
       const bytes = isReachable(record) ? await fetchChunk(calls, key, brick) : "away";
-      if (this.#closed) return 0;
+      if (this.#healing.isStopped) return 0;
       if (bytes === "away") isAnyBrickDown = true;
       else if (bytes !== "without") return this.#replace(key, bytes);
     }
     const up = order.filter((brick) => isReachable(brickOf(state(), brick)));
     const rebuilt = await fetchFragment(calls, key, up);
-    if (this.#closed) return 0;
+    if (this.#healing.isStopped) return 0;
     if (rebuilt !== null) return this.#replace(key, rebuilt);
     if (isAnyBrickDown) return "later";
     // The read error may have been transient, so try the local copy once more.
-    if (!(await store.chunks.recheck(key))) this.#deps.suspect(key);
+    this.#storing = store.chunks.recheck(key);
+    if (!(await this.#storing)) this.#deps.suspect(key);
     return 0;
   }
 
   async #replace(key: Buffer, bytes: Buffer): Promise<number | "later"> {
     const { store } = this.#deps;
     const origin = { branch: 0, grain: 0, firstSector: 0, sequence: 0 };
-    const kept = await new Promise<boolean>((resolve) => {
+    this.#storing = new Promise<boolean>((resolve) => {
       store.chunks.put(key, bytes, origin, (result) => resolve(result.ok), { purpose: "upkeep" });
     });
-    if (!kept) return "later";
+    if (!(await this.#storing)) return "later";
+    this.#healing.noteProgress();
     this.counters.healBytes += bytes.length;
     this.counters.healedChunks += 1;
     return bytes.length;
   }
 
   async #scrub(): Promise<number> {
-    const { store, share } = this.#deps;
-    const platform: Platform = this.#deps.platform;
+    const { platform, store, share } = this.#deps;
     const bytesPerSecond = scrubBytesPerSecond(store.gauge.logBytes(), this.#options);
     const stepBytes = Math.min(bytesPerSecond, scrubStepBytesMax);
     const begunMs = platform.clock.nowMs();
@@ -164,9 +156,11 @@ export class Heal {
     try {
       const { finished } = await store.upkeep.scrubStep(stepBytes);
       if (!finished) stepMs *= stepBytes / bytesPerSecond;
+      this.#scrubbing.noteProgress();
     } catch (error) {
-      if (!(error instanceof DiskError)) platform.crash(error);
+      if (!(error instanceof DiskError)) throw error;
       platform.log(`scrub: ${error.message}`);
+      stepMs = this.#scrubbing.backOff(error.message, stepMs, scrubRetryMsMax);
     }
     // Save the scrub's position periodically, since a brick without writes never checkpoints.
     if (platform.clock.nowMs() - this.#scrubSavedMs >= this.#options.scrubSaveEveryMs) {

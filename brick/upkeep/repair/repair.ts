@@ -98,7 +98,7 @@ export class Repair {
   constructor(deps: RepairDeps) {
     this.#deps = deps;
     this.mover = new ChunkMover(deps);
-    this.#walkOf = deps.walk.add({
+    this.#walkOf = deps.walk.add("repair", {
       newWalk: () => new RepairWalk(),
       goalOf: () => this.#cause(),
       mayRun: (replica, walk) => {

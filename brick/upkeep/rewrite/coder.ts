@@ -65,7 +65,7 @@ export class Coder {
     this.#rewriter = new GrainRewriter(deps, "new");
     const { clock } = deps.platform;
     const requests = () => codeGoal(deps.state()).coldAtMs;
-    this.#walkOf = deps.walk.add({
+    this.#walkOf = deps.walk.add("erasure coding", {
       newWalk: ({ metadata }) =>
         new CodeWalk(clock.nowMs(), metadata.lastOp, this.#options.coldAfterMs, requests),
       goalOf: () => this.#scanGoal(),

@@ -43,7 +43,7 @@ export class Defrag {
     this.#deps = deps;
     this.#options = { ...defragOptionsDefault, ...deps.options };
     this.#rewriter = new GrainRewriter(deps, "new");
-    const walkOf = deps.walk.add({
+    const walkOf = deps.walk.add("defragment", {
       newWalk: () => new DefragWalk(this.#nowMs(), this.#options),
       goalOf: () => "",
       mayRun: (replica, walk) => this.#mayRun(replica, walk),

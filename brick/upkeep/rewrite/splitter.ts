@@ -72,7 +72,7 @@ export class Splitter {
     this.#deps = deps;
     this.#rewriter = new GrainRewriter(deps, "upkeep");
     const isShort = () => slackOf(deps.state()) < splitSlackMax;
-    this.#walkOf = deps.walk.add({
+    this.#walkOf = deps.walk.add("split", {
       get pageRecords() {
         return isShort() ? pageRecordsShort : pageRecordsDefault;
       },

@@ -14,7 +14,7 @@ async function scene() {
   /** Adds a job, and returns the grains that it has seen. */
   const add = ({ visit = () => true, ...job }: Partial<WalkJob<ShardWalk>> = {}) => {
     const seen: number[] = [];
-    walk.add({
+    walk.add("job", {
       pageRecords: 3,
       newWalk: () => new ShardWalk(),
       goalOf: () => "",
@@ -40,7 +40,7 @@ test("jobs that want the same records share one reading", async () => {
 test("a job that names the default page size shares pages with one that names none", async () => {
   const { walk, add, run } = await scene();
   add({ pageRecords: pageRecordsDefault });
-  walk.add({ newWalk: () => new ShardWalk(), goalOf: () => "", visit: () => true });
+  walk.add("job", { newWalk: () => new ShardWalk(), goalOf: () => "", visit: () => true });
   await run();
   assert.equal(walk.recordCount, recordCount);
 });

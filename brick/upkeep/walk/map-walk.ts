@@ -1,8 +1,9 @@
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import type { GrainKey } from "../../map/table/map-table-keys.ts";
-import type { Clock, TimerHandle } from "../../platform/platform.ts";
+import type { Clock } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
+import type { Worker, Workers } from "../../platform/workers.ts";
 import { readPage } from "./read-page.ts";
 import type { ShardWalk } from "./shard-walk.ts";
 
@@ -46,12 +47,16 @@ export interface Page<Walk extends ShardWalk = ShardWalk> {
   readonly entries: readonly TableEntry[];
   /** False once the walk is obsolete, or the job must wait. */
   mayGoOn(): boolean;
+  /** Shows an error in the status. The page then does not count as progress. */
+  noteError(text: string): void;
 }
 
 /** A job's walk of a shard, unless it has none for the present goal and primary. */
 export type WalkOf<Walk> = (replica: Replica) => Walk | undefined;
 
 interface Lane {
+  /** Only reports. The walk runs the steps, because jobs share pages. */
+  readonly worker: Worker;
   readonly job: WalkJob<ShardWalk>;
   readonly walks: Map<Replica, { readonly sinceView: number; readonly walk: ShardWalk }>;
 }
@@ -64,6 +69,7 @@ interface Step {
 
 interface WalkDeps {
   readonly clock: Clock;
+  readonly workers: Workers;
   readonly share: TimeShare;
   /** The replicas on this brick that are their shards' primaries. */
   led(): Replica[];
@@ -75,43 +81,44 @@ export class MapWalk {
   readonly #deps: WalkDeps;
   readonly #idle: Lane[] = [];
   readonly #reads = new Set<Promise<unknown>>();
-  #timer: TimerHandle;
-  #closed = false;
+  readonly #polling: Worker;
 
   constructor(deps: WalkDeps) {
     this.#deps = deps;
-    this.#timer = deps.clock.after(pauseMs, () => this.#poll());
+    this.#polling = deps.workers.add("map walk", () => this.#poll(), pauseMs);
   }
 
-  add<Walk extends ShardWalk>(job: WalkJob<Walk>): WalkOf<Walk> {
-    const lane: Lane = { job, walks: new Map() };
+  add<Walk extends ShardWalk>(name: string, job: WalkJob<Walk>): WalkOf<Walk> {
+    const lane: Lane = {
+      worker: this.#deps.workers.add(name, () => null, null),
+      job,
+      walks: new Map(),
+    };
     this.#idle.push(lane);
     return (replica) => walkIn(lane, replica) as Walk | undefined;
   }
 
   /** Lets idle jobs look for work soon. */
   wake(): void {
-    this.#timer.cancel();
-    if (!this.#closed) this.#timer = this.#deps.clock.after(wakeMs, () => this.#poll());
+    this.#polling.wake(wakeMs);
   }
 
   /** Resolves once the walk no longer reads the store. */
   async close(): Promise<void> {
-    this.#closed = true;
-    this.#timer.cancel();
+    this.#polling.stop();
     await Promise.all(this.#reads);
   }
 
-  #poll(): void {
-    this.#timer = this.#deps.clock.after(idleMs, () => this.#poll());
+  #poll(): number {
     // Poll for hosts' commands, so that old ones are not mistaken for new.
     this.#deps.share.quietMs();
     this.#run(this.#idle.splice(0));
+    return idleMs;
   }
 
   /** Starts the next page of each of these jobs. */
   #run(lanes: readonly Lane[]): void {
-    if (this.#closed || lanes.length === 0) return;
+    if (this.#polling.isStopped || lanes.length === 0) return;
     const led = this.#deps.led();
     const steps = lanes.flatMap((lane) => this.#nextStep(lane, led) ?? []);
     const placeOf = ({ lane, replica, walk }: Step) =>
@@ -146,13 +153,14 @@ export class MapWalk {
     const limit = pageRecordsOf(lane);
     const read = readPage(table, { ...walk, shard, incarnation: metadata.incarnation, limit });
     this.#reads.add(read);
-    const page = await read;
+    const page = await this.#polling.during(read);
     this.#reads.delete(read);
-    if (this.#closed) return;
+    if (this.#polling.isStopped) return;
+    this.#polling.noteProgress();
     this.recordCount += page.entries.length;
     let ready: Lane[] | null = [];
     for (const step of steps) {
-      this.#visit(step, page).then(() => {
+      step.lane.worker.during(this.#visit(step, page)).then(() => {
         if (ready === null) this.#run([step.lane]);
         else ready.push(step.lane);
       });
@@ -169,9 +177,17 @@ export class MapWalk {
     { lane, replica, walk }: Step,
     { entries, next }: { entries: readonly TableEntry[]; next: GrainKey | null },
   ): Promise<void> {
-    const isCurrent = () => !this.#closed && walkIn(lane, replica) === walk && walk.isRunning;
+    const isCurrent = () =>
+      !this.#polling.isStopped && walkIn(lane, replica) === walk && walk.isRunning;
     const mayGoOn = () => isCurrent() && lane.job.mayRun?.(replica, walk) !== false;
-    if (!mayGoOn() || !(await lane.job.visit({ replica, walk, entries, mayGoOn }))) return;
+    let hasFailed = false;
+    const noteError = (text: string) => {
+      hasFailed = true;
+      lane.worker.noteError(text);
+    };
+    const page = { replica, walk, entries, mayGoOn, noteError };
+    if (!mayGoOn() || !(await lane.job.visit(page))) return;
+    if (!hasFailed) lane.worker.noteProgress();
     if (!isCurrent()) return;
     if (next === null) walk.finish(this.#deps.clock.nowMs());
     else walk.after = next;

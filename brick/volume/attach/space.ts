@@ -3,8 +3,8 @@ import { writableBytesOn } from "../../cluster/placement/fill-weights.ts";
 import { projectOf, quotaOf } from "../../cluster/records/projects.ts";
 import { freeBytesOf } from "../../cluster/space-pressure.ts";
 import { costOf } from "../../cluster/volume-codes.ts";
-import { pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
+import { Worker } from "../../platform/workers.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { VolumeSpace } from "../volume.ts";
 
@@ -63,8 +63,7 @@ export class MappedBytes {
   readonly #reports = new Map<BrickNumber, ReadonlyMap<number, number>>();
   /** By shard: when a caller last asked about one of its volumes. */
   readonly #askedMs = new Map<number, number>();
-  #refreshing = false;
-  #closed = false;
+  readonly #worker: Worker;
 
   constructor(deps: {
     platform: Platform;
@@ -75,40 +74,36 @@ export class MappedBytes {
     this.#platform = deps.platform;
     this.#state = deps.state;
     this.#ask = deps.ask;
+    this.#worker = new Worker(deps.platform, "mapped bytes", () => this.#refresh());
   }
 
   of({ branch, shards }: VolumeRecord): number {
     for (const shard of shards) this.#askedMs.set(shard, this.#platform.clock.nowMs());
-    if (!this.#refreshing && !this.#closed) this.#refresh();
+    this.#worker.start();
     let bytes = 0;
     for (const mapped of this.#reports.values()) bytes += mapped.get(branch) ?? 0;
     return bytes;
   }
 
   close(): void {
-    this.#closed = true;
+    this.#worker.stop();
   }
 
-  async #refresh(): Promise<void> {
-    this.#refreshing = true;
+  async #refresh(): Promise<number | null> {
     const { clock } = this.#platform;
-    while (!this.#closed) {
-      const leaders = new Set<BrickNumber>();
-      for (const [shard, askedMs] of this.#askedMs) {
-        if (clock.nowMs() - askedMs < askedForMs) leaders.add(this.#state().shards[shard]!.primary);
-        else this.#askedMs.delete(shard);
-      }
-      if (leaders.size === 0) break;
-      for (const brick of this.#reports.keys())
-        if (!leaders.has(brick)) this.#reports.delete(brick);
-      await Promise.all(
-        [...leaders].map(async (brick) => {
-          const mapped = await this.#ask(brick);
-          if (mapped !== null) this.#reports.set(brick, mapped);
-        }),
-      );
-      await pauseFor(clock, refreshEveryMs);
+    const leaders = new Set<BrickNumber>();
+    for (const [shard, askedMs] of this.#askedMs) {
+      if (clock.nowMs() - askedMs < askedForMs) leaders.add(this.#state().shards[shard]!.primary);
+      else this.#askedMs.delete(shard);
     }
-    this.#refreshing = false;
+    if (leaders.size === 0) return null;
+    for (const brick of this.#reports.keys()) if (!leaders.has(brick)) this.#reports.delete(brick);
+    await Promise.all(
+      [...leaders].map(async (brick) => {
+        const mapped = await this.#ask(brick);
+        if (mapped !== null) this.#reports.set(brick, mapped);
+      }),
+    );
+    return refreshEveryMs;
   }
 }

@@ -2,7 +2,7 @@ import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-s
 import type { UnitChange } from "../../logical-unit/unit-changes.ts";
 import type { UnitOutcome } from "../../logical-unit/unit-record.ts";
 import { newUnit, type UnitRecord } from "../../logical-unit/unit-record.ts";
-import { pauseFor } from "../../platform/pause.ts";
+import { backoffMs, pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
@@ -160,7 +160,7 @@ export class UnitCoordinator {
       if (isReachable(brick)) waiting.set(brick.number, brick.boot);
     }
     const body = encodeUnitSettle({ uuid, unitVersion });
-    for (let pauseMs = askAgainMsFirst; ; pauseMs = Math.min(askAgainMsMax, 2 * pauseMs)) {
+    for (let attempt = 1; ; attempt += 1) {
       const asked = [...waiting.keys()].map(async (brick) => {
         if (await this.#ask(brick, body)) waiting.delete(brick);
       });
@@ -172,7 +172,7 @@ export class UnitCoordinator {
       }
       if (waiting.size === 0) return true;
       if (clock.nowMs() >= deadlineMs) return false;
-      await pauseFor(clock, pauseMs);
+      await pauseFor(clock, backoffMs(attempt, askAgainMsFirst, askAgainMsMax));
     }
   }
 

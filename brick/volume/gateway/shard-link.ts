@@ -20,6 +20,7 @@ import {
 } from "../../map/messages/map-messages.ts";
 import { windowSpanMax } from "../../map/replica/windows.ts";
 import { LocalMessage } from "../../platform/codec.ts";
+import { backoffMs } from "../../platform/pause.ts";
 import type { Platform, TimerHandle } from "../../platform/platform.ts";
 import type { CallReply, Calls } from "../../rpc/calls.ts";
 import { messageType } from "../../rpc/message-types.ts";
@@ -149,7 +150,7 @@ export class ShardLink {
   readonly #lookups = new Set<Lookup>();
   #retries: (() => void)[] = [];
   #retryTimer: TimerHandle | null = null;
-  #retryMs = retryMsFirst;
+  #attempt = 1;
 
   constructor(deps: ShardLinkDeps, shard: number) {
     this.#deps = deps;
@@ -213,7 +214,7 @@ export class ShardLink {
     const { view } = this.#record();
     if (view <= this.#viewNewest) return;
     this.#viewNewest = view;
-    this.#retryMs = retryMsFirst;
+    this.#attempt = 1;
     // Resend now, instead of waiting for the requests to the old primary to time out.
     for (let sequence = this.#lowWater; sequence < this.#sequenceNext; sequence += 1) {
       const operation = this.#window[sequence % this.#window.length];
@@ -485,16 +486,17 @@ export class ShardLink {
       this.#later(again);
       return false;
     }
-    this.#retryMs = retryMsFirst;
+    this.#attempt = 1;
     return true;
   }
 
   #later(again: () => void): void {
     if (this.#ended) return;
     this.#retries.push(again);
-    this.#retryTimer ??= this.#deps.platform.clock.after(this.#retryMs, () => {
+    const pauseMs = backoffMs(this.#attempt, retryMsFirst, retryMsMax);
+    this.#retryTimer ??= this.#deps.platform.clock.after(pauseMs, () => {
       this.#retryTimer = null;
-      this.#retryMs = Math.min(retryMsMax, this.#retryMs * 2);
+      this.#attempt += 1;
       this.#retryNow();
     });
   }

@@ -12,7 +12,7 @@ import {
 } from "../../map/messages/map-messages.ts";
 import { decodeChangesReply, encodeMapPast } from "../../map/messages/past-messages.ts";
 import type { Extent } from "../../map/table/grain.ts";
-import { pauseFor } from "../../platform/pause.ts";
+import { backoffMs, pauseFor } from "../../platform/pause.ts";
 import { messageType } from "../../rpc/message-types.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
 import { SnapshotFault } from "./snapshot-fault.ts";
@@ -106,7 +106,7 @@ export class SnapshotMap {
   ): Promise<Reply> {
     const { platform, options } = this.#context;
     const deadlineMs = platform.clock.nowMs() + options.operationDeadlineMs;
-    for (let againMs = againMsFirst; ; againMs = Math.min(againMsMax, 2 * againMs)) {
+    for (let attempt = 1; ; attempt += 1) {
       this.#checkIsThere();
       const body = await this.#askOnce(type, range, since);
       const reply = body === null ? null : decode(body);
@@ -116,7 +116,7 @@ export class SnapshotMap {
         const message = `no brick answers for part ${run} of the volume's address map`;
         throw new SnapshotFault("unavailable", message);
       }
-      await pauseFor(platform.clock, againMs);
+      await pauseFor(platform.clock, backoffMs(attempt, againMsFirst, againMsMax));
     }
   }
 

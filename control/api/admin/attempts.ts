@@ -1,3 +1,4 @@
+import { backoffMs } from "../../../brick/platform/pause.ts";
 import { networkOf, siteOf } from "../../../brick/rpc/ip-address.ts";
 import { Refusal } from "./refusal.ts";
 
@@ -41,7 +42,7 @@ export class Attempts {
     const waits = keysOf(user, address).map(([key, free]) => {
       const { count, lastMs } = this.#recent(key, nowMs);
       if (count < free) return 0;
-      return lastMs + Math.min(waitMsMax, waitMsMin * 2 ** (count - free)) - nowMs;
+      return lastMs + backoffMs(count - free + 1, waitMsMin, waitMsMax) - nowMs;
     });
     return Math.max(0, ...waits);
   }

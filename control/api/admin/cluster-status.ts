@@ -74,6 +74,9 @@ export function clusterStatus(reports: Reports, noLeader?: Problem): Status {
     bricks,
     volumes,
     deletedVolumes: deletedVolumeViews(reports),
+    workers: [...reports.stats].flatMap(([brick, { workers }]) =>
+      workers.map((worker) => ({ brick, ...worker })),
+    ),
   };
 }
 

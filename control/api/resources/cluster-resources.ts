@@ -3,6 +3,7 @@ import { roles } from "../../../brick/cluster/records/accounts.ts";
 import { chapAlgorithms } from "../../../brick/cluster/records/initiator-records.ts";
 import { rebalanceModes } from "../../../brick/cluster/records/settings.ts";
 import { codeNames } from "../../../brick/cluster/volume-codes.ts";
+import { errorCharactersMax, workerStates } from "../../../brick/platform/workers.ts";
 import { severities } from "../../state/events.ts";
 import { type AdminFaultCode, statusOfFault } from "../api.ts";
 import { backup } from "./backup-resources.ts";
@@ -355,6 +356,17 @@ export const host = z
   .meta({ id: "Host" });
 export type Host = z.infer<typeof host>;
 
+/** One background worker of a brick. It knows nothing from before the brick's last start. */
+export const workerReport = z.object({
+  name: z.string(),
+  state: about(z.enum(workerStates), "failing: no progress since an error in the last 10 minutes"),
+  busySeconds: about(count.optional(), "how long it has worked without a pause"),
+  progressAgeSeconds: about(count.optional(), "the time since it last got something done"),
+  lastError: z
+    .object({ message: z.string().max(errorCharactersMax), ageSeconds: count })
+    .optional(),
+});
+
 export const status = overview
   .extend({
     version: about(count, "the version of the cluster state"),
@@ -373,6 +385,10 @@ export const status = overview
     bricks: z.array(brick),
     volumes: z.array(volume),
     deletedVolumes: z.array(deletedVolume),
+    workers: about(
+      z.array(workerReport.extend({ brick: brickNumber })),
+      "the background workers of the bricks that answer",
+    ),
   })
   .meta({ id: "Status" });
 export type Status = z.infer<typeof status>;

@@ -30,6 +30,7 @@ export const stats: BrickStats = {
   dedupBytes: 0,
   memoryBytes: 0,
   residentBytes: 0,
+  workers: [],
   shardsLed: 2,
   shardsMember: 3,
   shardsCandidate: 0,

@@ -1,6 +1,7 @@
 import { type ClusterState, isRemoved } from "../../../brick/cluster/cluster-state.ts";
 import type { Announcement, ReceiverRecord } from "../../../brick/cluster/records/receivers.ts";
-import { pauseFor } from "../../../brick/platform/pause.ts";
+import { backoffMs } from "../../../brick/platform/pause.ts";
+import type { Worker } from "../../../brick/platform/workers.ts";
 import { healthInput } from "../../api/admin/cluster-status.ts";
 import { noLeaderProblem } from "../../api/admin/cluster-watch.ts";
 import { openReceiverSecret, secretFor } from "../../api/secret-seal.ts";
@@ -47,21 +48,6 @@ class Channel {
   nextMs = Number.NEGATIVE_INFINITY;
 }
 
-/** Runs until `isStopped`. Without receivers, it sends nothing to anybody. */
-export async function runNotifier(node: BrickNode, deliver: Deliver, isStopped: () => boolean) {
-  const notifier = new Notifier(node, deliver, isStopped);
-  for (;;) {
-    await pauseFor(node.platform.clock, notifier.pauseMs);
-    if (isStopped()) return;
-    await notifier.look().catch((error) => logBug(node, error));
-  }
-}
-
-/** A bug in a report must not stop one leader after the other. */
-function logBug({ platform }: BrickNode, error: unknown): void {
-  platform.log(`notifications failed: ${error instanceof Error ? error.stack : error}`);
-}
-
 /** Delivers a message with the receiver's secret. Resolves to null, or to why that failed. */
 export async function deliverSealed(
   { secrets }: BrickNode,
@@ -74,26 +60,38 @@ export async function deliverSealed(
   return deliver(receiver, secret, message);
 }
 
-class Notifier {
-  pauseMs = lookEveryMsMax;
+/** Runs until the brick stops. Without receivers, it sends nothing to anybody. */
+export class Notifier {
+  #pauseMs = lookEveryMsMax;
   readonly #node: BrickNode;
   readonly #deliver: Deliver;
-  readonly #isStopped: () => boolean;
+  readonly #worker: Worker;
   #channels = new Map<string, Channel>();
 
-  constructor(node: BrickNode, deliver: Deliver, isStopped: () => boolean) {
+  constructor(node: BrickNode, deliver: Deliver) {
     this.#node = node;
     this.#deliver = deliver;
-    this.#isStopped = isStopped;
+    const step = async () => {
+      await this.#look().catch((error) => this.#noteBug(error));
+      return this.#pauseMs;
+    };
+    this.#worker = node.workers.add("notifications", step, lookEveryMsMax);
   }
 
-  async look(): Promise<void> {
+  /** A bug in a report must not stop one leader after the other. Its text may quote a secret. */
+  #noteBug(error: unknown): void {
+    const { platform } = this.#node;
+    this.#worker.noteError("an internal error; see the brick's log", error);
+    platform.log(`notifications failed: ${error instanceof Error ? error.stack : error}`);
+  }
+
+  async #look(): Promise<void> {
     const node = this.#node;
     const { receivers = [] } = this.#state();
     const known = this.#channels;
     this.#channels = new Map(receivers.map(({ id }) => [id, known.get(id) ?? new Channel()]));
     const pauses = receivers.map(({ afterMs }) => afterMs / looksPerDelay);
-    this.pauseMs = Math.min(lookEveryMsMax, ...pauses);
+    this.#pauseMs = Math.min(lookEveryMsMax, ...pauses);
     if (receivers.length === 0 || isRemoved(this.#state(), node.number)) return;
     const needsProblems = receivers.some(({ kind }) => kind !== "heartbeat");
     const cluster = needsProblems && this.#leads() ? await observeCluster(node) : null;
@@ -101,12 +99,13 @@ class Notifier {
     // The state and the leader may have changed meanwhile.
     for (const receiver of this.#state().receivers ?? []) {
       const channel = this.#channels.get(receiver.id);
-      if (channel === undefined || this.#isStopped()) continue;
+      if (channel === undefined || this.#worker.isStopped) continue;
       const work = this.#plan(receiver, channel, this.#leads() ? cluster : null, own);
       if (work === null || channel.isBusy || node.platform.clock.nowMs() < channel.nextMs) continue;
       channel.isBusy = true;
-      void work()
-        .catch((error) => logBug(node, error))
+      void this.#worker
+        .during<unknown>(work())
+        .catch((error) => this.#noteBug(error))
         .finally(() => {
           channel.isBusy = false;
         });
@@ -160,7 +159,7 @@ class Notifier {
 
   async #beat(receiver: ReceiverRecord, channel: Channel): Promise<void> {
     // The next look is up to one pause late.
-    const nextMs = this.#node.platform.clock.nowMs() + heartbeatEveryMs - this.pauseMs / 2;
+    const nextMs = this.#node.platform.clock.nowMs() + heartbeatEveryMs - this.#pauseMs / 2;
     const isSent = await this.#send(receiver, channel, "heartbeat");
     channel.nextMs = isSent ? nextMs : Math.min(nextMs, channel.nextMs);
   }
@@ -174,10 +173,12 @@ class Notifier {
     const origin = { id: `${id}-${label}`, cluster: state.clusterId, brick, wallMs };
     const message = messageOf(origin, news);
     const why = await deliverSealed(this.#node, this.#deliver, { state, receiver, message });
-    if (this.#isStopped()) return false;
+    if (this.#worker.isStopped) return false;
     channel.failures = why === null ? 0 : channel.failures + 1;
-    if (why !== null) {
-      const pauseMs = Math.min(retryMsMax, this.pauseMs * 2 ** (channel.failures - 1));
+    if (why === null) this.#worker.noteProgress();
+    else {
+      this.#worker.noteError(`${name}: ${why}`);
+      const pauseMs = backoffMs(channel.failures, this.#pauseMs, retryMsMax);
       channel.nextMs = platform.clock.nowMs() + pauseMs;
       if (channel.failures <= failuresMax) platform.log(`a notification to ${name} failed: ${why}`);
     }

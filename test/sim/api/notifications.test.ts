@@ -5,7 +5,7 @@ import type { BrickNumber } from "../../../brick/sizes.ts";
 import type { InputOf } from "../../../control/api/client/api-call.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import type { Deliver, Message } from "../../../control/notify/message.ts";
-import { runNotifier } from "../../../control/notify/sending/notifier.ts";
+import { Notifier } from "../../../control/notify/sending/notifier.ts";
 import { VerbScene } from "../verbs/verb-scene.ts";
 
 /** Which notifications a simulated cluster sends while bricks and leaders come and go. */
@@ -28,10 +28,10 @@ async function begin(bricks: number) {
   const notifying = new WeakSet<BrickNode>();
   const run = async (seconds: number) => {
     for (let second = 0; second < seconds; second += 1) {
-      for (const [brick, node] of cluster.nodes) {
+      for (const node of cluster.nodes.values()) {
         if (notifying.has(node)) continue;
         notifying.add(node);
-        void runNotifier(node, deliver, () => cluster.nodes.get(brick) !== node);
+        new Notifier(node, deliver);
       }
       await cluster.world.runFor(1000);
     }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { DiskError } from "../../../brick/platform/platform.ts";
 import { statusText } from "../../../tools/endisk/commands/status.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { statusAt } from "../testing/status-scene.ts";
@@ -27,4 +28,16 @@ test("with a thousand volumes, status lists only the 20 with the most data", asy
   assert.deepEqual(names(true), every);
   assert.deepEqual(names(false), every.slice(-20));
   assert.match(statusText({ ...status, volumes }, 0, false), /and 980 more volumes, see /);
+});
+
+test("status --all shows the workers of every brick, and the error that stops a scrub", async () => {
+  const scene = await ClusterScene.begin({ copies: 2 });
+  scene.node(2).store.upkeep.scrubStep = () => Promise.reject(new DiskError("EIO", "bad cable"));
+  await scene.run(5000);
+  const status = await statusAt(scene, scene.raftLeader);
+  const text = statusText(status, 0, true);
+  assert.match(text, /^worker .*\nscrub +2 +failing +\d s ago +\d s ago: bad cable$/m);
+  assert.match(text, /^scrub +1, 3.* working .* -$/m);
+  assert.match(text, /^backups +1, 2, 3.* idle +- +-$/m);
+  assert.doesNotMatch(statusText(status, 0, false), /scrub/);
 });

@@ -6,6 +6,7 @@ import { isTooOld } from "../../../brick/cluster/epochs.ts";
 import { decodeMapGroup } from "../../../brick/map/messages/group-messages.ts";
 import { proposeHints } from "../../../brick/map/replica/upkeep-changes.ts";
 import { TimeShare } from "../../../brick/platform/time-share.ts";
+import { Workers } from "../../../brick/platform/workers.ts";
 import { messageType } from "../../../brick/rpc/message-types.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { gcOptionsDefault } from "../../../brick/upkeep/gc/gc-options.ts";
@@ -184,7 +185,7 @@ async function slowMarks() {
   const state = { gcEpoch: 1, gc: { marked: 0, begunMs: 0, steady: {} }, bricks: {}, volumes: {} };
   const share = new TimeShare({ clock, share: () => 1, servedCount: () => 0 });
   share.book = () => 400;
-  const walk = new MapWalk({ clock, share, led: () => map.led() });
+  const walk = new MapWalk({ clock, workers: new Workers(platform), share, led: () => map.led() });
   // The state has no bricks, so every chunk that is marked is also reported as missing.
   const marked: Buffer[] = [];
   const marks = new MarkWalk({

@@ -17,6 +17,7 @@ import { healthText, timeText } from "../command-line/health-text.ts";
 import { UsageError } from "../command-line/options.ts";
 import { showAgain } from "../command-line/screen-io.ts";
 import { table } from "../command-line/table.ts";
+import { workersText } from "../command-line/workers-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 
 type StatusOptions = AdminOptions & { check?: boolean; watch?: boolean; all?: boolean };
@@ -75,6 +76,7 @@ export function statusText(status: Status, wallMs: number, all: boolean): string
     ...(all ? internalLines(status) : []),
     "",
     bricksText(status.bricks, all),
+    ...(all ? ["", workersText(status.workers)] : []),
     "",
     all ? volumesText(status.volumes) : largestVolumesText(status.volumes),
   ].join("\n");

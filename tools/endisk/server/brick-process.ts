@@ -28,7 +28,7 @@ import {
 import { TrafficMeter, tickMs } from "../../../control/node/traffic.ts";
 import { hostsReturnMs } from "../../../control/node/volume-users.ts";
 import { deliver } from "../../../control/notify/sending/deliver-io.ts";
-import { runNotifier } from "../../../control/notify/sending/notifier.ts";
+import { Notifier } from "../../../control/notify/sending/notifier.ts";
 import { isLoopback } from "../../../control/state/hosts/access.ts";
 import { type Portal, startPortal } from "../../../iscsi/portal.ts";
 import { connectionLimitsFor } from "../../../iscsi/session/connection-limits.ts";
@@ -103,9 +103,8 @@ export async function startBrick(
   });
   const { identity } = folder;
   const search = peers.search(node);
-  let isStopped = false;
-  void watchQuorum(node, () => isStopped);
-  void runNotifier(node, deliver, () => isStopped);
+  watchQuorum(node);
+  new Notifier(node, deliver);
   const commands = new CommandCounters(node.store.stages);
   authority = authorityOf(node, identity, options);
   const portal = identity.witness
@@ -129,7 +128,6 @@ export async function startBrick(
     leaderState: () =>
       node.control.leader() === node.number && hasLease(node) ? node.control.state() : null,
     stop: async () => {
-      isStopped = true;
       clearInterval(ticking);
       search.stop();
       await portal?.close();

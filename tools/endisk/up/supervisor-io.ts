@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { MemoryRuntime } from "../../../brick/memory/memory-budget.ts";
+import { backoffMs } from "../../../brick/platform/pause.ts";
 import { exitCode } from "../../exit-codes.ts";
 
 /** Runs each brick of `endisk up` as a process, and restarts it when it dies. */
@@ -50,7 +51,7 @@ export class Supervisor {
       brick,
       process: null,
       startedMs: 0,
-      pauseMs: 0,
+      failures: 0,
       timer: null,
       isDropped: false,
     };
@@ -107,13 +108,13 @@ export class Supervisor {
       return;
     }
     const ranMs = performance.now() - child.startedMs;
-    const longer = Math.max(restartPauseMsMin, Math.min(child.pauseMs * 2, restartPauseMsMax));
-    child.pauseMs = ranMs >= startedWellMs ? restartPauseMsMin : longer;
-    this.#log(`brick ${number} died (${how}); restarting it in ${child.pauseMs / 1000} s`);
+    child.failures = ranMs >= startedWellMs ? 1 : child.failures + 1;
+    const pauseMs = backoffMs(child.failures, restartPauseMsMin, restartPauseMsMax);
+    this.#log(`brick ${number} died (${how}); restarting it in ${pauseMs / 1000} s`);
     child.timer = setTimeout(() => {
       child.timer = null;
       this.#spawn(child);
-    }, child.pauseMs);
+    }, pauseMs);
   }
 
   /** Stops one brick for good. */
@@ -158,7 +159,7 @@ interface BrickChild {
   readonly brick: SupervisedBrick;
   process: ChildProcess | null;
   startedMs: number;
-  pauseMs: number;
+  failures: number;
   timer: NodeJS.Timeout | null;
   /** True if the brick was stopped for good and must not be restarted. */
   isDropped: boolean;

@@ -1,6 +1,7 @@
 import { closeSync, constants, openSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { backoffMs } from "../../../brick/platform/pause.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { exitNotInstalled } from "../run-program-io.ts";
 import { type HostMachine, sizeBytesOf, textAt } from "./host-machine-io.ts";
@@ -79,11 +80,11 @@ export function liveSessions(host: HostMachine, disk: Disk): Session[] {
 
 async function awaitSessions(host: HostMachine, disk: Disk): Promise<void> {
   let why: string | null = null;
-  let waitMs = loginWaitMs;
+  let attempt = 1;
   const count = await awaitPaths(loginMsMax, async () => {
-    why = await logIn(host, disk, waitMs);
+    why = await logIn(host, disk, backoffMs(attempt, loginWaitMs, loginMsMax));
     // On an overloaded host, iscsiadm may need longer to pass the login to iscsid.
-    if (liveSessions(host, disk).length === 0) waitMs = Math.min(2 * waitMs, loginMsMax);
+    if (liveSessions(host, disk).length === 0) attempt += 1;
     return [liveSessions(host, disk).length, disk.portals.length];
   });
   if (count > 0) return;
