@@ -5,17 +5,11 @@ import { ChangeWaits } from "../brick/platform/change-waits.ts";
 import type { Platform } from "../brick/platform/platform.ts";
 import type { Calls } from "../brick/rpc/calls.ts";
 import { type FeatureLevels, levelRefusal, ownLevels } from "../brick/rpc/feature-level.ts";
-import { messageType } from "../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../brick/sizes.ts";
 import type { Lineage } from "../brick/store/lineage.ts";
 import { Leadership } from "./leader.ts";
 import { Expulsion } from "./membership/expulsion.ts";
-import {
-  decodeKeepalive,
-  encodeAnswer,
-  type Keepalive,
-  type KeepaliveAnswer,
-} from "./membership/keepalive.ts";
+import { type Keepalive, type KeepaliveAnswer, keepaliveMessage } from "./membership/keepalive.ts";
 import { KeepaliveSender } from "./membership/keepalive-sender.ts";
 import { isLeaseValid, noLease, reachVersion, takeGrant } from "./membership/lease.ts";
 import type { MapControl } from "./membership/map-control.ts";
@@ -27,6 +21,7 @@ import { Recoveries, serveRecovery } from "./membership/recovery.ts";
 import { Submitter } from "./membership/submitter.ts";
 import type { GarbageReport } from "./planning/gc-planner.ts";
 import { forcedConfiguration } from "./raft/configuration.ts";
+import { raftMessage } from "./raft/raft-messages.ts";
 import type { LogEnd, OpenRaft, RaftPort } from "./raft/raft-port.ts";
 import type { Configuration } from "./raft/raft-types.ts";
 import { snapshotNotTaken, type TakeSnapshot } from "./snapshots.ts";
@@ -344,14 +339,11 @@ export class Control {
       onRoleChange: (leads, term) => this.#changeRole(leads, term),
     });
     this.#expulsion.follow(this.#expelled());
-    calls.serve(messageType.raft, (from, body) => {
+    calls.serve(raftMessage, (from, body) => {
       this.#raft.receive(from, body);
       this.#expulsion.follow(this.#expelled());
     });
-    calls.serve(messageType.keepalive, (from, body, reply) => {
-      const answer = (value: KeepaliveAnswer) => reply([encodeAnswer(value)]);
-      const keepalive = decodeKeepalive(body);
-      if (keepalive === null) return;
+    calls.handle(keepaliveMessage, (keepalive, answer, from) => {
       if (this.#leadership === null) {
         const leader = this.#raft.leader();
         answer({ type: "elsewhere", leader, at: this.#peers.get(leader) ?? null });

@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { endiskCommands } from "../tools/endisk/command-tree.ts";
 import { scrapedMetrics } from "./docs/interfaces.ts";
-import { generatedNote, referencePages } from "./docs/reference.ts";
+import { generatedNote } from "./docs/markdown.ts";
+import { referencePages } from "./docs/reference.ts";
 import { documentFiles } from "./testing/source-files.ts";
 
 /** Checks the documents against the product's commands, routes, metrics and health problems. */

@@ -36,7 +36,8 @@ const exceptions = {
 };
 
 const exceptionsByPage: Readonly<Record<string, RegExp>> = {
-  // The format reference may quote on-disk names, which keep the old terms, in code spans.
+  // The stored record of a mirror has a field `task`, which is no job.
+  "docs/reference/state-commands.md": /`(?:setMirrorTask|task)`/g,
   "docs/formats.md": /```.*?```|`[^`]+`/g,
 };
 

@@ -2,6 +2,7 @@ import { assert } from "../assert.ts";
 import { PartsCursor } from "../memory/parts.ts";
 import { pooledZeros } from "../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
+import { message } from "../rpc/message.ts";
 import { MiB } from "../sizes.ts";
 import {
   type ChunkOrigin,
@@ -223,3 +224,42 @@ function countHeader(count: number): Buffer {
   header.writeUInt16BE(count, 2);
   return header;
 }
+
+/** How long to wait for a brick that stores, reads or looks up chunks. */
+export const chunkTimeoutMs = 3000;
+
+/** Stores one chunk durably. */
+export const chunkPutMessage = message({
+  type: 32,
+  level: 1,
+  timeoutMs: chunkTimeoutMs,
+  request: { encode: encodeChunkPut, decode: (body: Buffer) => decodeChunkPut([body]) },
+  reply: { encode: encodeChunkPutReply, decode: decodeChunkPutReply },
+});
+
+/** Reads whole chunks. */
+export const chunkGetMessage = message({
+  type: 33,
+  level: 1,
+  timeoutMs: chunkTimeoutMs,
+  request: { encode: encodeChunkGet, decode: decodeChunkGet },
+  reply: { encode: encodeChunkGetReply, decode: (body: Buffer) => decodeChunkGetReply([body]) },
+});
+
+/** Asks which of these chunks a brick holds. */
+export const chunkHasMessage = message({
+  type: 34,
+  level: 1,
+  timeoutMs: chunkTimeoutMs,
+  request: { encode: encodeChunkHas, decode: decodeChunkHas },
+  reply: { encode: encodeChunkHasReply, decode: decodeChunkHasReply },
+});
+
+/** Asks, for each chunk, whether more than one grain references it. */
+export const chunkSharedMessage = message({
+  type: 47,
+  level: 1,
+  timeoutMs: 2000,
+  request: { encode: encodeChunkHas, decode: decodeChunkHas },
+  reply: { encode: encodeChunkHasReply, decode: decodeChunkHasReply },
+});

@@ -1,4 +1,5 @@
 import { assert } from "../assert.ts";
+import { message } from "../rpc/message.ts";
 import { chunkKeyBytes } from "./key.ts";
 
 /**
@@ -29,3 +30,10 @@ export function decodeChunkHeal(body: Buffer): Buffer[] | null {
     return Buffer.from(body.subarray(at, at + chunkKeyBytes));
   });
 }
+
+/** Tells a brick to fetch chunks that it should hold, but lacks. */
+export const chunkHealMessage = message({
+  type: 38,
+  level: 1,
+  request: { encode: encodeChunkHeal, decode: decodeChunkHeal },
+});

@@ -1,4 +1,6 @@
 import { assert } from "../assert.ts";
+import { message } from "../rpc/message.ts";
+import { chunkHasMessage, chunkTimeoutMs } from "./chunk-messages.ts";
 import { chunkKeyBytes } from "./key.ts";
 
 /**
@@ -57,3 +59,12 @@ export function decodeChunkMark(body: Buffer): ChunkMarks | null {
   if (source !== "walk") return marks;
   return { ...marks, tags: keys.map((_, at) => body.readUInt16BE(tagsAt + at * tagBytes)) };
 }
+
+/** Marks chunks as live in a GC epoch, and asks which of them are present. */
+export const chunkMarkMessage = message({
+  type: 36,
+  level: 1,
+  timeoutMs: chunkTimeoutMs,
+  request: { encode: encodeChunkMark, decode: decodeChunkMark },
+  reply: chunkHasMessage.reply,
+});

@@ -2,8 +2,9 @@ import { assert } from "../assert.ts";
 import { PartsCursor } from "../memory/parts.ts";
 import { pooledZeros } from "../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
+import { message } from "../rpc/message.ts";
 import { MiB } from "../sizes.ts";
-import { type ChunkPut, type PutStatus, putStatus } from "./chunk-messages.ts";
+import { type ChunkPut, chunkTimeoutMs, type PutStatus, putStatus } from "./chunk-messages.ts";
 import { chunkBytesMax, chunkBytesMin, chunkKeyBytes, putPurposes } from "./key.ts";
 
 /**
@@ -94,3 +95,12 @@ export function decodeChunkPutsReply(body: Buffer): PutStatus[] | null {
   const statuses = [...body.subarray(replyHeaderBytes)];
   return statuses.every((status) => status <= putStatus.busy) ? (statuses as PutStatus[]) : null;
 }
+
+/** Stores several chunks durably. */
+export const chunkPutsMessage = message({
+  type: 39,
+  level: 1,
+  timeoutMs: chunkTimeoutMs,
+  request: { encode: encodeChunkPuts, decode: (body: Buffer) => decodeChunkPuts([body]) },
+  reply: { encode: encodeChunkPutsReply, decode: decodeChunkPutsReply },
+});

@@ -1,6 +1,7 @@
 import { assert } from "../assert.ts";
 import { pooledZeros } from "../memory/pooled-zeros.ts";
-import { type GetStatus, getStatus } from "./chunk-messages.ts";
+import { message } from "../rpc/message.ts";
+import { chunkTimeoutMs, type GetStatus, getStatus } from "./chunk-messages.ts";
 import { chunkBytesMax, chunkKeyBytes } from "./key.ts";
 import { hashSliceBytes, outboardBytes } from "./outboard.ts";
 
@@ -122,3 +123,12 @@ export function decodeSliceReply(body: Buffer): SliceResult[] | null {
   }
   return at === body.length ? results : null;
 }
+
+/** Reads parts of chunks. */
+export const chunkSlicesMessage = message({
+  type: 37,
+  level: 1,
+  timeoutMs: chunkTimeoutMs,
+  request: { encode: encodeSliceRequest, decode: decodeSliceRequest },
+  reply: { encode: encodeSliceReply, decode: decodeSliceReply },
+});

@@ -8,7 +8,7 @@ import {
   keyFileBytes,
   keyFileName,
 } from "./key-file.ts";
-import { decodeKey, encodeKey } from "./key-messages.ts";
+import { openKey, sealKey } from "./key-messages.ts";
 import { keyCheckOf } from "./master-key.ts";
 
 const masterKey = Buffer.alloc(32, 1);
@@ -75,12 +75,12 @@ test("a key file's name gives its key number, and other file names are rejected"
 test("a key sent in a message is encrypted, and only its receiver can decrypt it", () => {
   const secret = Buffer.alloc(32, 7);
   const address = { ...owner, to: 3 };
-  const body = Buffer.concat(encodeKey(secret, address, key, nonce));
-  assert.deepEqual(decodeKey(secret, address, body), key);
-  assert.equal(body.includes(key.subarray(0, 8)), false);
-  assert.equal(decodeKey(secret, { ...address, to: 4 }, body), null);
-  assert.equal(decodeKey(Buffer.alloc(32, 8), address, body), null);
-  assert.equal(decodeKey(secret, address, body.subarray(0, body.length - 1)), null);
+  const body = sealKey(secret, address, key, nonce);
+  assert.deepEqual(openKey(secret, address, body), key);
+  assert.equal(body.includes(key.toString("hex", 0, 8)), false);
+  assert.equal(openKey(secret, { ...address, to: 4 }, body), null);
+  assert.equal(openKey(Buffer.alloc(32, 8), address, body), null);
+  assert.equal(openKey(secret, address, body.slice(0, -2)), null);
   const check = keyCheckOf(key, clusterId, "a".repeat(32));
   assert.match(check, /^[0-9a-f]{32}$/);
   assert.notEqual(check, keyCheckOf(key, clusterId, "b".repeat(32)));

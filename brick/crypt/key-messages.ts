@@ -1,20 +1,45 @@
+import { z } from "zod";
+import { json, message } from "../rpc/message.ts";
 import type { BrickNumber } from "../sizes.ts";
+import { keyDomainMax } from "./key-file.ts";
 import { nonceBytes, open, seal, sealingKey, tagBytes } from "./master-key.ts";
 import { dataKeyBytes, isDataKey } from "./xts.ts";
 
 /**
- * Messages between bricks about keys, big-endian. A key is sealed for the brick that it is sent to,
+ * Messages between bricks about keys. A key is sealed for the brick that it is sent to,
  * because the links are authenticated, but not always encrypted.
- *
- *     keyPut: version[1] = 1, zero[1], domain[2], nonce[12], sealed key[64], tag[16]
- *     its answer: version[1] = 1, status[1]: 0 not now, 1 the key is durable
- *     keyGet, keyGone: version[1] = 1, zero[1], domain[2]
- *     the answer to keyGet: as keyPut, or its first 4 bytes alone when the key is missing
- *     the answer to keyGone: version[1] = 1, status[1]: 1 no key of that domain is left there
  */
-const version = 1;
-const headBytes = 4;
-const keyBytes = headBytes + nonceBytes + dataKeyBytes + tagBytes;
+
+const domain = z.int().min(1).max(keyDomainMax);
+/** Hex digits of nonce[12], encrypted key[64] and tag[16]. */
+const sealed = z.hex().length(2 * (nonceBytes + dataKeyBytes + tagBytes));
+
+/** Stores a new data key at a brick. True once it is durable there. */
+export const keyPutMessage = message({
+  type: 40,
+  level: 1,
+  timeoutMs: 1000,
+  request: json(z.object({ domain, sealed })),
+  reply: json(z.boolean()),
+});
+
+/** Fetches a data key that this brick lacks. Null if the peer does not give it. */
+export const keyGetMessage = message({
+  type: 41,
+  level: 1,
+  timeoutMs: 1000,
+  request: json(z.object({ domain })),
+  reply: json(z.object({ sealed: sealed.nullable() })),
+});
+
+/** Asks a brick to destroy a retired data key. True if no copy is left there. */
+export const keyGoneMessage = message({
+  type: 42,
+  level: 1,
+  timeoutMs: 1000,
+  request: json(z.object({ domain })),
+  reply: json(z.boolean()),
+});
 
 /** Binds an encrypted key in a message to its cluster, its key number and the receiving brick. */
 export interface KeyAddress {
@@ -23,44 +48,22 @@ export interface KeyAddress {
   readonly to: BrickNumber;
 }
 
-export function encodeKey(
+export function sealKey(
   clusterSecret: Buffer,
   address: KeyAddress,
   key: Buffer,
   nonce: Buffer,
-): Buffer[] {
+): string {
   const sealed = seal(sealingKey(clusterSecret, "key wire"), nonce, addressBytes(address), key);
-  return [...encodeDomain(address.domain), nonce, sealed];
+  return Buffer.concat([nonce, sealed]).toString("hex");
 }
 
-/** Decrypts the key in a message. Null if there is none, or it is meant for another `address`. */
-export function decodeKey(clusterSecret: Buffer, address: KeyAddress, body: Buffer): Buffer | null {
-  if (body.length !== keyBytes || domainIn(body) !== address.domain) return null;
-  const nonce = body.subarray(headBytes, headBytes + nonceBytes);
-  const sealed = body.subarray(headBytes + nonceBytes);
+/** Decrypts the key in a message. Null if it is damaged, or is meant for another `address`. */
+export function openKey(clusterSecret: Buffer, address: KeyAddress, text: string): Buffer | null {
+  const bytes = Buffer.from(text, "hex");
+  const [nonce, sealed] = [bytes.subarray(0, nonceBytes), bytes.subarray(nonceBytes)];
   const key = open(sealingKey(clusterSecret, "key wire"), nonce, addressBytes(address), sealed);
   return key !== null && isDataKey(key) ? key : null;
-}
-
-export function encodeDomain(domain: number): Buffer[] {
-  const out = Buffer.alloc(headBytes);
-  out[0] = version;
-  out.writeUInt16BE(domain, 2);
-  return [out];
-}
-
-/** The key number (domain) in a keyPut, keyGet or keyGone message, or null if it is malformed. */
-export function domainIn(body: Buffer): number | null {
-  if (body.length < headBytes || body[0] !== version || body[1] !== 0) return null;
-  return body.readUInt16BE(2);
-}
-
-export function encodeKeyStatus(done: boolean): Buffer[] {
-  return [Buffer.from([version, done ? 1 : 0])];
-}
-
-export function decodeKeyStatus(body: Buffer): boolean {
-  return body.length === 2 && body[0] === version && body[1] === 1;
 }
 
 function addressBytes({ clusterId, domain, to }: KeyAddress): Buffer {

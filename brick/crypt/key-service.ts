@@ -11,7 +11,6 @@ import { pauseFor } from "../platform/pause.ts";
 import { isNoSpace, type Platform } from "../platform/platform.ts";
 import type { Worker, Workers } from "../platform/workers.ts";
 import type { Calls } from "../rpc/calls.ts";
-import { messageType } from "../rpc/message-types.ts";
 import type { BrickNumber } from "../sizes.ts";
 import {
   isRetired,
@@ -21,14 +20,7 @@ import {
   type WantedKey,
   wantedKey,
 } from "./key-domains.ts";
-import {
-  decodeKey,
-  decodeKeyStatus,
-  domainIn,
-  encodeDomain,
-  encodeKey,
-  encodeKeyStatus,
-} from "./key-messages.ts";
+import { keyGetMessage, keyGoneMessage, keyPutMessage, openKey, sealKey } from "./key-messages.ts";
 import type { Keyring } from "./keyring.ts";
 import { keyCheckOf, nonceBytes } from "./master-key.ts";
 import { type CipherSource, VolumeCipher } from "./volume-cipher.ts";
@@ -61,7 +53,6 @@ export type NewKey =
   | { readonly ok: true; readonly domain: number }
   | { readonly ok: false; readonly reason: string };
 
-const callTimeoutMs = 1000;
 const retryMs = 100;
 /** Pause before the next try to fetch a missing key or to destroy a retired one. */
 const reconcileRetryMs = 500;
@@ -89,18 +80,13 @@ export class KeyService implements CipherSource {
     this.#deps = deps;
     this.#worker = deps.workers.add("keys", () => this.#reconcile(), null);
     const { calls } = deps;
-    calls.serve(messageType.keyPut, (_from, body, reply) => {
-      this.#receiveKey(body).then((kept) => reply(encodeKeyStatus(kept)));
-    });
-    calls.serve(messageType.keyGet, (from, body, reply) => {
-      const domain = domainIn(body);
-      if (domain !== null) reply(this.#answerGet(from, domain));
-    });
-    calls.serve(messageType.keyGone, (_from, body, reply) => {
-      const domain = domainIn(body);
-      if (domain !== null)
-        this.#destroyIfRetired(domain).then((gone) => reply(encodeKeyStatus(gone)));
-    });
+    calls.handle(keyPutMessage, ({ domain, sealed }, reply) =>
+      this.#receiveKey(domain, sealed).then(reply),
+    );
+    calls.handle(keyGetMessage, ({ domain }, reply, from) =>
+      reply({ sealed: this.#answerGet(from, domain) }),
+    );
+    calls.handle(keyGoneMessage, ({ domain }, reply) => this.#destroyIfRetired(domain).then(reply));
   }
 
   /** Volumes whose keys this brick lacks, while it is a member of the cluster. */
@@ -254,15 +240,10 @@ export class KeyService implements CipherSource {
     const { calls, self, state, clusterSecret } = this.#deps;
     for (const { number } of keepers(state()).filter((brick) => isReachable(brick))) {
       if (number === self || this.#worker.isStopped) continue;
-      const body = await new Promise<Buffer | null>((resolve) => {
-        const asked = encodeDomain(wanted.domain);
-        calls.call(number, messageType.keyGet, asked, callTimeoutMs, (reply) =>
-          resolve(reply.ok ? reply.body : null),
-        );
-      });
-      if (body === null) continue;
+      const reply = await calls.request(number, keyGetMessage, { domain: wanted.domain });
+      if (!reply?.sealed) continue;
       const address = { clusterId: state().clusterId, domain: wanted.domain, to: self };
-      const key = decodeKey(clusterSecret(), address, body);
+      const key = openKey(clusterSecret(), address, reply.sealed);
       if (key !== null && (await this.#keep(wanted.domain, key))) return;
     }
   }
@@ -354,43 +335,34 @@ export class KeyService implements CipherSource {
     const { self, state, clusterSecret, random } = this.#deps;
     if (to === self) return this.#keep(domain, key);
     const address = { clusterId: state().clusterId, domain, to };
-    const body = encodeKey(clusterSecret(), address, key, random(nonceBytes));
-    return this.#ask(to, messageType.keyPut, body);
+    const sealed = sealKey(clusterSecret(), address, key, random(nonceBytes));
+    return this.#deps.calls.request(to, keyPutMessage, { domain, sealed }).then(Boolean);
   }
 
   async #isGoneAt(domain: number, bricks: readonly BrickNumber[]): Promise<boolean> {
     const answers = bricks.map((number) => {
       if (number === this.#deps.self) return this.#destroyIfRetired(domain);
-      return this.#ask(number, messageType.keyGone, encodeDomain(domain));
+      return this.#deps.calls.request(number, keyGoneMessage, { domain });
     });
     return (await Promise.all(answers)).every((gone) => gone);
   }
 
-  #ask(to: BrickNumber, type: number, body: readonly Buffer[]): Promise<boolean> {
-    return new Promise((resolve) => {
-      this.#deps.calls.call(to, type, body, callTimeoutMs, (reply) => {
-        resolve(reply.ok && decodeKeyStatus(reply.body));
-      });
-    });
-  }
-
-  async #receiveKey(body: Buffer): Promise<boolean> {
+  async #receiveKey(domain: number, sealed: string): Promise<boolean> {
     const { self, state, clusterSecret } = this.#deps;
-    const domain = domainIn(body);
     // This brick's cluster state does not have the key's number yet. The sender will retry.
-    if (domain === null || domain >= state().keyDomainNext) return false;
+    if (domain >= state().keyDomainNext) return false;
     const address = { clusterId: state().clusterId, domain, to: self };
-    const key = decodeKey(clusterSecret(), address, body);
+    const key = openKey(clusterSecret(), address, sealed);
     return key !== null && this.#keep(domain, key);
   }
 
-  #answerGet(to: BrickNumber, domain: number): Buffer[] {
+  #answerGet(to: BrickNumber, domain: number): string | null {
     const { keyring, state, clusterSecret, random } = this.#deps;
     const key = keyring.keyOf(domain);
     const keeps = keepers(state()).some(({ number }) => number === to);
-    if (key === null || !keeps || wantedKey(state(), domain) === null) return encodeDomain(domain);
+    if (key === null || !keeps || wantedKey(state(), domain) === null) return null;
     const address = { clusterId: state().clusterId, domain, to };
-    return encodeKey(clusterSecret(), address, key, random(nonceBytes));
+    return sealKey(clusterSecret(), address, key, random(nonceBytes));
   }
 
   #newKey(): Buffer {

@@ -14,7 +14,6 @@ import { type MemoryParts, memoryPartsDefault } from "../memory/memory-budget.ts
 import { NumberMap } from "../memory/number-map.ts";
 import type { Platform } from "../platform/platform.ts";
 import type { Calls } from "../rpc/calls.ts";
-import { messageType } from "../rpc/message-types.ts";
 import { type BrickNumber, sectorBytes } from "../sizes.ts";
 import { MapLog } from "./map-log.ts";
 import { MessageDispatch } from "./message-dispatch.ts";
@@ -23,13 +22,12 @@ import { becomeBackupReplica, startAfresh, wakeBackup } from "./replica/backup-r
 import { LogMerges } from "./replica/log-merges.ts";
 import { type MergePlan, planMerge, type ReplicaReport } from "./replica/merge-plan.ts";
 import { becomePrimary, wakePrimary } from "./replica/primary.ts";
-import { encodeFetch, type Fetch, mergeLogs, reportOf } from "./replica/recovery.ts";
+import { type Fetch, mapFetchMessage, mergeLogs, reportOf } from "./replica/recovery.ts";
 import { abandonQueuedRecords, journalMetadata, leads } from "./replica/replica.ts";
+import { mapReplicaMessage } from "./replica/replica-messages.ts";
 import type { MapCounters, Replica } from "./replica/replica-state.ts";
 import { type ShardStatus, statusOf } from "./replica/shard-status.ts";
 import type { MapTable } from "./table/map-table.ts";
-
-const fetchTimeoutMs = 5000;
 
 /**
  * The address map records which chunks hold each grain of each volume, and must survive the loss of
@@ -204,7 +202,7 @@ export class MapService {
     await this.log.checkpoint();
   }
 
-  async report(shard: number, view: number): Promise<Buffer | null> {
+  async report(shard: number, view: number): Promise<ReplicaReport | null> {
     const replica = this.log.getOrMake(shard);
     const { metadata } = replica;
     const known = this.#state?.shards[shard]?.view ?? 0;
@@ -219,45 +217,38 @@ export class MapService {
       await new Promise<void>((resolve) => journalMetadata(replica, 0, resolve));
     }
     if (replica.metadata.promised !== view) return null;
-    return Buffer.from(JSON.stringify(reportOf(replica)));
+    return reportOf(replica);
   }
 
   planMerge(request: {
     chain: readonly ShardView[];
-    reports: ReadonlyMap<BrickNumber, Buffer>;
+    reports: ReadonlyMap<BrickNumber, ReplicaReport>;
     everyoneReported: boolean;
     /** Bricks known to have lost records. A brick that lost a whole shard cannot report that. */
     damaged: readonly BrickNumber[];
-  }): { ok: true; brick: BrickNumber; plan: Buffer } | { ok: false; reason: string } {
+  }): { ok: true; brick: BrickNumber; plan: MergePlan } | { ok: false; reason: string } {
     const reports: ReplicaReport[] = [];
-    for (const [brick, bytes] of request.reports) {
-      const report = JSON.parse(bytes.toString("utf8")) as ReplicaReport;
+    for (const [brick, report] of request.reports) {
       const damaged = report.damaged || request.damaged.includes(brick);
       reports.push({ ...report, damaged });
     }
     const decision = planMerge(request.chain, reports, request.everyoneReported);
     if (!decision.ok) return decision;
     const { plan } = decision;
-    return { ok: true, brick: plan.leader, plan: Buffer.from(JSON.stringify(plan)) };
+    return { ok: true, brick: plan.leader, plan };
   }
 
-  mergeLogs(shard: number, view: number, plan: Buffer): Promise<boolean> {
+  mergeLogs(shard: number, view: number, plan: MergePlan): Promise<boolean> {
     return this.#logMerges.merge(shard, view, plan, () => this.#mergeLogs(shard, view, plan));
   }
 
-  async #mergeLogs(shard: number, view: number, plan: Buffer): Promise<boolean> {
-    const fetch: Fetch = (from, request) =>
-      new Promise((resolve) => {
-        const body = [encodeFetch(request)];
-        this.#calls.call(from, messageType.mapFetch, body, fetchTimeoutMs, (reply) =>
-          resolve(reply.ok ? reply.body : null),
-        );
-      });
+  async #mergeLogs(shard: number, view: number, plan: MergePlan): Promise<boolean> {
+    const fetch: Fetch = (from, request) => this.#calls.request(from, mapFetchMessage, request);
     const replica = this.log.getOrMake(shard);
     const isMerged = await mergeLogs(
       replica,
       view,
-      JSON.parse(plan.toString("utf8")) as MergePlan,
+      plan,
       fetch,
       (entry) => this.log.storeChunk(entry),
       () => this.log.checkpoint(),
@@ -295,7 +286,7 @@ export class MapService {
         if (this.#state === null) return out.length === 0 ? "space" : "soon";
         return spaceInView(this.#state, bricks, out);
       },
-      send: (to, parts) => this.#calls.tell(to, messageType.mapReplica, parts),
+      send: (to, parts) => this.#calls.tell(to, mapReplicaMessage, parts),
       soon: (action) => clock.soon(action),
       wakeAfter: (shard, delayMs) => this.#wakeAfter(shard, delayMs),
     };

@@ -1,10 +1,10 @@
 import { LocalMessage } from "../platform/codec.ts";
 import type { Calls, Received } from "../rpc/calls.ts";
-import { messageType } from "../rpc/message-types.ts";
+import type { MessageKind } from "../rpc/message.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { ColdReads } from "./cold-reads.ts";
 import type { MapLog } from "./map-log.ts";
-import { decodeMapGroup } from "./messages/group-messages.ts";
+import { decodeMapGroup, mapGroupMessage } from "./messages/group-messages.ts";
 import {
   decodeMapCancel,
   decodeMapFence,
@@ -12,19 +12,29 @@ import {
   encodeLookupReply,
   type MapReply,
   type MapStatus,
+  mapCancelMessage,
+  mapFenceMessage,
+  mapLookupMessage,
   mapReplyWire,
+  mapWriteMessage,
   mapWriteWire,
 } from "./messages/map-messages.ts";
 import {
   decodeMapPast,
   encodeChangesReply,
   type MapPastRequest,
+  mapChangesMessage,
+  mapPastMessage,
 } from "./messages/past-messages.ts";
 import { learnCommit, onOverlay, onPrepare, onRecords, onStart } from "./replica/backup-replica.ts";
 import { lookUp } from "./replica/look-up.ts";
 import { onAck, onHello, onNeed } from "./replica/primary.ts";
-import { answerFetch, decodeFetch } from "./replica/recovery.ts";
-import { decodeReplicaHead, type ReplicaHead } from "./replica/replica-messages.ts";
+import { answerFetch, decodeFetch, mapFetchMessage } from "./replica/recovery.ts";
+import {
+  decodeReplicaHead,
+  mapReplicaMessage,
+  type ReplicaHead,
+} from "./replica/replica-messages.ts";
 import type { Replica } from "./replica/replica-state.ts";
 import { onCancel, onFence, onGroup, onWrite } from "./replica/requests.ts";
 import { findChanges, lookUpSnapshot } from "./replica/snapshot-lookup.ts";
@@ -45,18 +55,18 @@ export class MessageDispatch {
     this.#log = log;
     const cold = new ColdReads(log);
     this.#cold = cold;
-    calls.serve(messageType.mapReplica, (from, body) => this.#onReplicaMessage(from, body));
+    calls.serve(mapReplicaMessage, (from, body) => this.#onReplicaMessage(from, body));
     const readWrite = (received: Received) => received.read(mapWriteWire);
-    this.#serveChange(messageType.mapWrite, readWrite, (replica, request, answer) =>
+    this.#serveChange(mapWriteMessage, readWrite, (replica, request, answer) =>
       cold.beforeChange(replica, request, () => onWrite(replica, request, answer)),
     );
     const readGroup = ({ body }: Received) => decodeMapGroup(body);
-    this.#serveChange(messageType.mapGroup, readGroup, (replica, request, answer) =>
+    this.#serveChange(mapGroupMessage, readGroup, (replica, request, answer) =>
       cold.beforeChange(replica, request, () => onGroup(replica, request, answer)),
     );
-    this.#serveChange(messageType.mapFence, ({ body }) => decodeMapFence(body), onFence);
-    this.#serveChange(messageType.mapCancel, ({ body }) => decodeMapCancel(body), onCancel);
-    calls.serve(messageType.mapLookup, (_from, body, reply) => {
+    this.#serveChange(mapFenceMessage, ({ body }) => decodeMapFence(body), onFence);
+    this.#serveChange(mapCancelMessage, ({ body }) => decodeMapCancel(body), onCancel);
+    calls.serve(mapLookupMessage, (_from, body, reply) => {
       const request = decodeMapLookup(body);
       const replica = request === null ? undefined : log.get(request.shard);
       if (request !== null && replica !== undefined) {
@@ -69,10 +79,10 @@ export class MessageDispatch {
       const status = statusWithoutReplica(request);
       reply(encodeLookupReply({ status, ...nothingFound }));
     });
-    this.#servePast(messageType.mapPast, lookUpSnapshot, encodeLookupReply, nothingFound);
+    this.#servePast(mapPastMessage, lookUpSnapshot, encodeLookupReply, nothingFound);
     const noStates = { view: 0, states: new Uint8Array(), repeatsToGrain: 0 };
-    this.#servePast(messageType.mapChanges, findChanges, encodeChangesReply, noStates);
-    calls.serve(messageType.mapFetch, (_from, body, reply) => {
+    this.#servePast(mapChangesMessage, findChanges, encodeChangesReply, noStates);
+    calls.serve(mapFetchMessage, (_from, body, reply) => {
       const request = decodeFetch(body);
       if (request === null) return;
       const page = answerFetch(log.getOrMake(request.shard), request);
@@ -88,7 +98,7 @@ export class MessageDispatch {
   }
 
   #serveChange<T extends { shard: number }>(
-    type: number,
+    type: MessageKind,
     read: (received: Received) => T | null,
     handle: (replica: Replica, request: T, answer: (reply: MapReply) => void) => void,
   ): void {
@@ -102,7 +112,7 @@ export class MessageDispatch {
   }
 
   #servePast<Answer extends { readonly status: MapStatus }>(
-    type: number,
+    type: MessageKind,
     find: (replica: Replica, request: MapPastRequest) => Answer,
     encode: (answer: Answer) => readonly Buffer[],
     nothing: Omit<Answer, "status">,

@@ -210,7 +210,7 @@ export interface Inquiries {
 }
 
 export interface Message {
-  /** One of messageType in rpc/message-types.ts. */
+  /** The number in the message's row (rpc/message.ts). */
   type: number;
   /** Pairs a reply with its request; 0 in a one-way message. */
   request: number;

@@ -2,6 +2,7 @@ import { backoffMs } from "../platform/pause.ts";
 import type { Platform, TimerHandle } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import type { CallReply, Calls } from "./calls.ts";
+import type { MessageKind } from "./message.ts";
 
 /** The first retry follows after this time; the delay doubles each time. */
 const retryMsFirst = 1000;
@@ -9,7 +10,7 @@ const retryMsMax = 8000;
 
 export interface Request {
   readonly to: BrickNumber;
-  readonly type: number;
+  readonly type: MessageKind;
   readonly body: readonly Buffer[];
   readonly timeoutMs: number;
 }

@@ -5,7 +5,7 @@ import type { Message, Platform } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { type CallReply, Calls, type Reply } from "./calls.ts";
 
-const type = 40;
+const kind = { type: 40, level: 1 };
 
 /** One run of a brick's process. The test delivers its messages by hand. */
 class Start {
@@ -40,7 +40,7 @@ class Start {
 
   ask(text: string): { reply: CallReply | null } {
     const asked: { reply: CallReply | null } = { reply: null };
-    this.calls.call(2, type, [Buffer.from(text)], 1000, (reply) => {
+    this.calls.call(2, kind, [Buffer.from(text)], 1000, (reply) => {
       asked.reply = reply;
     });
     return asked;
@@ -51,7 +51,7 @@ class Start {
 function server(): { start: Start; answers: (() => void)[] } {
   const start = new Start(2, 1);
   const answers: (() => void)[] = [];
-  start.calls.serve(type, (_from, body, reply) => {
+  start.calls.serve(kind, (_from, body, reply) => {
     answers.push(() => reply([Buffer.from(`done: ${body}`)]));
   });
   return { start, answers };
@@ -109,7 +109,7 @@ function listener(brick: BrickNumber): { start: Start; heard: unknown[]; reply: 
   const start = new Start(brick, 1);
   const heard: unknown[] = [];
   let answer: Reply | null = null;
-  start.calls.serveData(type, (_from, received, reply) => {
+  start.calls.serveData(kind, (_from, received, reply) => {
     heard.push(received.read(texts), received.body.toString());
     answer = reply;
   });
@@ -123,7 +123,7 @@ test("a brick's message to itself is passed by reference; one to another brick i
     const said = { text: "write" };
     const answered = { text: "done" };
     let answer: { text: string } | null = null;
-    asker.calls.call(brick, type, new LocalMessage(texts, said), 1000, (received) => {
+    asker.calls.call(brick, kind, new LocalMessage(texts, said), 1000, (received) => {
       answer = received.ok ? received.read(texts) : null;
     });
     start.take(asker);
@@ -140,10 +140,16 @@ test("a brick's message to itself is encoded if the receiver uses a different co
   const { start } = listener(2);
   const lengths: Codec<number> = { encode: () => [], decode: (body) => body.length };
   let length: number | null = null;
-  start.calls.serveData(type + 1, (_from, received) => {
+  start.calls.serveData({ ...kind, type: 41 }, (_from, received) => {
     length = received.read(lengths);
   });
-  start.calls.call(2, type + 1, new LocalMessage(texts, { text: "write" }), 1000, () => {});
+  start.calls.call(
+    2,
+    { ...kind, type: 41 },
+    new LocalMessage(texts, { text: "write" }),
+    1000,
+    () => {},
+  );
   start.take(start);
   assert.equal(length, 5);
 });

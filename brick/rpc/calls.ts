@@ -4,6 +4,7 @@ import { type Codec, LocalMessage } from "../platform/codec.ts";
 import type { Message, Platform, TimerHandle } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { type FeatureLevels, ownLevels } from "./feature-level.ts";
+import type { MessageKind, RequestRow } from "./message.ts";
 
 export type CallFault =
   /** No answer in time. The request may or may not have been carried out. */
@@ -82,8 +83,9 @@ interface Outstanding {
 
 /**
  * The network delivers one-way messages and may lose them. This class adds requests and replies,
- * with request numbers and timeouts, and uses callbacks to avoid a promise per call. A reply is
- * accepted only from the brick that was called, and only by the boot that sent the request.
+ * with request numbers and timeouts. The data path uses `call` and `serve`, whose callbacks avoid a
+ * promise per call; all else uses `request` and `handle`. A reply is accepted only from the brick
+ * that was called, and only by the boot that sent the request.
  */
 export class Calls {
   /**
@@ -115,26 +117,51 @@ export class Calls {
     platform.network.onMessage((from, message) => this.#receive(from, message));
   }
 
-  /** Registers the handler of a message type, for requests and one-way messages alike. */
-  serve(type: number, handler: CallHandler): void {
-    this.serveData(type, (from, { body }, reply, boot) => handler(from, body, reply, boot));
+  /** Resolves to the reply, or to null if the call fails or the reply is malformed. */
+  request<Request, Answer>(
+    to: BrickNumber,
+    row: RequestRow<Request, Answer>,
+    request: NoInfer<Request>,
+    timeoutMs = row.timeoutMs,
+  ): Promise<Answer | null> {
+    return new Promise((resolve) => {
+      this.call(to, row, row.request.encode(request), timeoutMs, (reply) => {
+        resolve(reply.ok ? row.reply.decode(reply.body) : null);
+      });
+    });
   }
 
-  serveData(type: number, handler: DataHandler): void {
+  /** Serves decoded messages, and ignores malformed ones. The handler may reply later, or never. */
+  handle<Request, Answer = never>(
+    row: MessageKind & { readonly request: Codec<Request>; readonly reply?: Codec<Answer> },
+    handler: (request: Request, reply: (value: Answer) => void, from: BrickNumber) => unknown,
+  ): void {
+    this.serveData(row, (from, received, reply) => {
+      const request = received.read(row.request);
+      if (request !== null) handler(request, (value) => reply(row.reply!.encode(value)), from);
+    });
+  }
+
+  /** Registers the handler of a message's bytes, for requests and one-way messages alike. */
+  serve(kind: MessageKind, handler: CallHandler): void {
+    this.serveData(kind, (from, { body }, reply, boot) => handler(from, body, reply, boot));
+  }
+
+  serveData({ type }: MessageKind, handler: DataHandler): void {
     assert(!this.#handlers.has(type), `message type ${type} has a handler already`);
     this.#handlers.set(type, handler);
   }
 
   call(
     to: BrickNumber,
-    type: number,
+    kind: MessageKind,
     body: readonly Buffer[] | LocalMessage,
     timeoutMs: number,
     done: (reply: CallReply) => void,
     release?: () => void,
     sealedParts?: number,
   ): void {
-    if (this.#isTooNew(type)) {
+    if (this.#isTooNew(kind)) {
       this.#refuse("level", done, release);
       return;
     }
@@ -146,7 +173,7 @@ export class Calls {
     const deadlineMs = this.#platform.clock.nowMs() + timeoutMs;
     this.#outstanding.set(request, { to, deadlineMs, done });
     this.#deadlineTimer ??= this.#platform.clock.after(sweepEveryMs, () => this.#expireCalls());
-    this.#send(to, { type, request, reply: false }, body, release, sealedParts);
+    this.#send(to, { type: kind.type, request, reply: false }, body, release, sealedParts);
   }
 
   #send(
@@ -175,13 +202,13 @@ export class Calls {
   }
 
   /** Sends a one-way message, which gets no reply. */
-  tell(to: BrickNumber, type: number, body: readonly Buffer[]): void {
-    if (this.#isTooNew(type)) return;
-    this.#platform.network.send(to, { type, request: 0, reply: false, boot: 0, body });
+  tell(to: BrickNumber, kind: MessageKind, body: readonly Buffer[]): void {
+    if (this.#isTooNew(kind)) return;
+    this.#platform.network.send(to, { type: kind.type, request: 0, reply: false, boot: 0, body });
   }
 
-  #isTooNew(type: number): boolean {
-    return (this.#levels.messages.get(type) ?? 1) > this.level;
+  #isTooNew({ type, level }: MessageKind): boolean {
+    return (this.#levels.messages.get(type) ?? level) > this.level;
   }
 
   #requestNumber(): number {

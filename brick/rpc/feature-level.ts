@@ -10,7 +10,9 @@
  * gets a new level. It is not used before `state.level` has reached that level.
  */
 export interface FeatureLevels extends LevelRange {
-  /** The levels of messages introduced after level 1. */
+  /**
+   * Overrides the levels in the rows of messages, by type, so that tests can play a later build.
+   */
   readonly messages: ReadonlyMap<number, number>;
   /** The levels of commands introduced after level 1, by type. */
   readonly commands: ReadonlyMap<string, number>;

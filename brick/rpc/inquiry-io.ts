@@ -2,7 +2,7 @@ import type { BrickNumber } from "../sizes.ts";
 import { parseAddress } from "./address.ts";
 import { Connection } from "./connection-io.ts";
 import type { HandshakeIdentity } from "./handshake.ts";
-import { inquiryMessage } from "./message-types.ts";
+import { inquiryMessage } from "./message.ts";
 
 /** The client side of `Inquiries` (host.ts): connects, sends one question, and disconnects. */
 export function inquire(

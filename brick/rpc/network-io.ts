@@ -10,7 +10,7 @@ import { oldestOfBusiest } from "./eviction.ts";
 import { frameBodyBytesMax, frameHeaderBytes, messageBodyBytes, messageTypeMax } from "./frame.ts";
 import { type HandshakeIdentity, refusalTexts } from "./handshake.ts";
 import { inquire } from "./inquiry-io.ts";
-import { inquiryMessage } from "./message-types.ts";
+import { inquiryMessage } from "./message.ts";
 
 /**
  * The network between bricks: one TCP connection for each pair, used in both directions.

@@ -2,7 +2,7 @@ import { readUint64, writeUint64 } from "../memory/uint64.ts";
 import type { Message } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { relayHeaderBytes } from "./frame.ts";
-import { messageType } from "./message-types.ts";
+import { message } from "./message.ts";
 
 const version = 1;
 
@@ -57,12 +57,15 @@ export function wrap(message: Message, { from, to }: Ends): Message {
   header.writeUInt16BE(to, 10);
   writeUint64(header, message.boot, 16);
   const { release } = message;
-  const outer = { type: messageType.relayed, request: 0, reply: false, boot: 0 };
+  const outer = { type: relayedMessage.type, request: 0, reply: false, boot: 0 };
   return { ...outer, body: [header, ...message.body], ...(release !== undefined && { release }) };
 }
 
 /** Unwraps a received message, whose body is a single part. Null if it is malformed. */
-export function unwrap({ body: [body], release }: Message): (Ends & { message: Message }) | null {
+export function unwrap({
+  body: [body],
+  release,
+}: Pick<Message, "body" | "release">): (Ends & { message: Message }) | null {
   if (body === undefined || body.length < relayHeaderBytes) return null;
   const boot = readUint64(body, 16);
   if (body[0] !== version || body[1]! > 1 || body.readUInt32BE(12) !== 0) return null;
@@ -77,3 +80,17 @@ export function unwrap({ body: [body], release }: Message): (Ends & { message: M
   };
   return { from: body.readUInt16BE(8), to: body.readUInt16BE(10), message };
 }
+
+/** Shows a peer that the direct link works, and names the broken links. */
+export const heartbeatMessage = message({
+  type: 11,
+  level: 1,
+  request: { encode: encodeHeartbeat, decode: decodeHeartbeat },
+});
+
+/** Carries another message through a third brick, around a broken link. */
+export const relayedMessage = message({
+  type: 12,
+  level: 1,
+  request: { encode: wrap, decode: (body: Buffer) => unwrap({ body: [body] }) },
+});

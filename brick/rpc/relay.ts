@@ -1,8 +1,14 @@
 import { NumberMap } from "../memory/number-map.ts";
 import type { Clock, Message, Network, TimerHandle } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
-import { messageType } from "./message-types.ts";
-import { decodeHeartbeat, encodeHeartbeat, unwrap, wrap } from "./relay-messages.ts";
+import {
+  decodeHeartbeat,
+  encodeHeartbeat,
+  heartbeatMessage,
+  relayedMessage,
+  unwrap,
+  wrap,
+} from "./relay-messages.ts";
 
 /**
  * A firewall rule or a bad switch port can partition two bricks that both still reach the leader.
@@ -95,9 +101,9 @@ export class Relay implements Network {
     this.#deps.network.onMessage((from, message) => {
       const link = this.#byPeer.get(from);
       if (link !== undefined) link.silentBeats = 0;
-      if (message.type !== messageType.heartbeat) this.#noteUse(link);
-      if (message.type === messageType.relayed) this.#receiveRelayed(from, message, receiver);
-      else if (message.type !== messageType.heartbeat) receiver(from, message);
+      if (message.type !== heartbeatMessage.type) this.#noteUse(link);
+      if (message.type === relayedMessage.type) this.#receiveRelayed(from, message, receiver);
+      else if (message.type !== heartbeatMessage.type) receiver(from, message);
       else if (link !== undefined) this.#receiveHeartbeat(link, message);
     });
   }
@@ -204,7 +210,7 @@ export class Relay implements Network {
 
   #sendHeartbeat(link: Link, reply: boolean): void {
     const body = encodeHeartbeat({ hearsUs: isHeard(link), unreached: this.#unreached });
-    const { heartbeat: type } = messageType;
+    const { type } = heartbeatMessage;
     this.#deps.network.send(link.peer, { type, request: 0, reply, boot: 0, body });
   }
 }

@@ -3,6 +3,10 @@ import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { SimWorld } from "../../test/sim/platform/sim-platform.ts";
 import {
+  chunkGetMessage,
+  chunkHasMessage,
+  chunkPutMessage,
+  chunkSharedMessage,
   decodeChunkGetReply,
   decodeChunkHasReply,
   decodeChunkPutReply,
@@ -14,14 +18,15 @@ import {
 } from "../chunk/chunk-messages.ts";
 import { chunkKey } from "../chunk/key.ts";
 import { hashSliceBytes, outboardOf } from "../chunk/outboard.ts";
-import { decodeChunkPutsReply, encodeChunkPuts } from "../chunk/puts-messages.ts";
+import { chunkPutsMessage, decodeChunkPutsReply, encodeChunkPuts } from "../chunk/puts-messages.ts";
 import {
+  chunkSlicesMessage,
   decodeSliceReply,
   encodeSliceRequest,
   type SliceRequest,
 } from "../chunk/slice-messages.ts";
 import { Calls } from "../rpc/calls.ts";
-import { type MessageType, messageType } from "../rpc/message-types.ts";
+import type { MessageKind } from "../rpc/message.ts";
 import { KiB, MiB } from "../sizes.ts";
 import { serveChunks } from "./chunk-service.ts";
 import { Store } from "./store.ts";
@@ -46,7 +51,7 @@ async function serviceOf(world: SimWorld) {
   platform.network.setPeers(addresses);
   client.network.setPeers(addresses);
   const calls = new Calls(client);
-  const ask = (type: MessageType, body: readonly Buffer[]): Promise<Buffer> => {
+  const ask = (type: MessageKind, body: readonly Buffer[]): Promise<Buffer> => {
     const answered = new Promise<Buffer>((resolve, reject) => {
       calls.call(1, type, body, 1000, (reply) => {
         if (reply.ok) resolve(reply.body);
@@ -64,11 +69,11 @@ test("other bricks can put, look up and get chunks", async () => {
   const key = chunkKey(bytes);
   const other = chunkKey(Buffer.alloc(4096, 6));
   const put = encodeChunkPut(key, origin, bytes, 0);
-  assert.equal(decodeChunkPutReply(await ask(messageType.chunkPut, put)), putStatus.stored);
-  assert.equal(decodeChunkPutReply(await ask(messageType.chunkPut, put)), putStatus.deduplicated);
-  const has = await ask(messageType.chunkHas, encodeChunkHas([other, key]));
+  assert.equal(decodeChunkPutReply(await ask(chunkPutMessage, put)), putStatus.stored);
+  assert.equal(decodeChunkPutReply(await ask(chunkPutMessage, put)), putStatus.deduplicated);
+  const has = await ask(chunkHasMessage, encodeChunkHas([other, key]));
   assert.deepEqual(decodeChunkHasReply(has), [false, true]);
-  const got = await ask(messageType.chunkGet, encodeChunkGet([key, other]));
+  const got = await ask(chunkGetMessage, encodeChunkGet([key, other]));
   assert.deepEqual(decodeChunkGetReply([got]), [
     { status: getStatus.found, bytes },
     { status: getStatus.absent },
@@ -81,7 +86,7 @@ test("a chunk counts as shared if two grains reference it in one GC epoch", asyn
   const chunks = [1, 2, 3, 4].map((fill) => Buffer.alloc(64 * KiB, fill));
   const keys = chunks.map((bytes) => chunkKey(bytes));
   const put = (at: number) =>
-    ask(messageType.chunkPut, encodeChunkPut(keys[at]!, origin, chunks[at]!, 0));
+    ask(chunkPutMessage, encodeChunkPut(keys[at]!, origin, chunks[at]!, 0));
   const mark = (gcEpoch: number, tag: number, ...which: number[]) => {
     const tags = which.map(() => tag);
     return world.complete(
@@ -94,7 +99,7 @@ test("a chunk counts as shared if two grains reference it in one GC epoch", asyn
   };
   const pace = { stepChunks: 2, rest: async () => {}, mayGoOn: () => true };
   const shared = async () =>
-    decodeChunkHasReply(await ask(messageType.chunkShared, encodeChunkHas(keys)));
+    decodeChunkHasReply(await ask(chunkSharedMessage, encodeChunkHas(keys)));
   for (const at of [0, 1, 2, 3, 1]) await put(at);
   await world.complete(store.chunks.protectMany({ gcEpoch: 0, source: "copy", keys: [keys[2]!] }));
   assert.deepEqual(await shared(), [false, true, true, false], "written twice; copied");
@@ -115,7 +120,7 @@ test("bytes that do not match their key are not stored", async () => {
   const bytes = Buffer.alloc(4096, 5);
   const key = chunkKey(bytes);
   bytes[9] = 0;
-  const reply = await ask(messageType.chunkPut, encodeChunkPut(key, origin, bytes, 0));
+  const reply = await ask(chunkPutMessage, encodeChunkPut(key, origin, bytes, 0));
   assert.equal(decodeChunkPutReply(reply), putStatus.bad);
   assert.equal(store.chunks.has(key), false);
 });
@@ -131,7 +136,7 @@ test("each put in a batched message gets its own status", async () => {
   const puts = encodeChunkPuts([toPut(first), damaged, toPut(second), toPut(first)], 0);
   const { stored, deduplicated, bad, noSpace } = putStatus;
   const statuses = async (body: readonly Buffer[]) =>
-    decodeChunkPutsReply(await ask(messageType.chunkPuts, body));
+    decodeChunkPutsReply(await ask(chunkPutsMessage, body));
   assert.deepEqual(await statuses(puts), [stored, bad, stored, deduplicated]);
   // Messages may arrive twice.
   assert.deepEqual(await statuses(puts), [deduplicated, bad, deduplicated, deduplicated]);
@@ -161,7 +166,7 @@ test("the first read of a slice reads the whole chunk, later ones only slices", 
   const key = chunkKey(bytes);
   const small = Buffer.alloc(4096, 3);
   for (const chunk of [bytes, small]) {
-    await ask(messageType.chunkPut, encodeChunkPut(chunkKey(chunk), origin, chunk, 0));
+    await ask(chunkPutMessage, encodeChunkPut(chunkKey(chunk), origin, chunk, 0));
   }
   const wishes: SliceRequest[] = [
     { key, first: 2, count: 1, withOutboard: true },
@@ -172,9 +177,7 @@ test("the first read of a slice reads the whole chunk, later ones only slices", 
     { key: chunkKey(Buffer.alloc(4096, 4)), first: 0, count: 1, withOutboard: true },
   ];
   for (let round = 0; round < 2; round += 1) {
-    const results = decodeSliceReply(
-      await ask(messageType.chunkSlices, encodeSliceRequest(wishes)),
-    );
+    const results = decodeSliceReply(await ask(chunkSlicesMessage, encodeSliceRequest(wishes)));
     const absent = { status: getStatus.absent };
     const found = { status: getStatus.found };
     const slices = (first: number, count: number) =>

@@ -1,6 +1,10 @@
 import { assert } from "../assert.ts";
 import {
   type ChunkPut,
+  chunkGetMessage,
+  chunkHasMessage,
+  chunkPutMessage,
+  chunkSharedMessage,
   decodeChunkGet,
   decodeChunkHas,
   decodeChunkPut,
@@ -14,8 +18,9 @@ import {
   putStatus,
 } from "../chunk/chunk-messages.ts";
 import { isIntact } from "../chunk/fragment.ts";
-import { decodeChunkPuts, encodeChunkPutsReply } from "../chunk/puts-messages.ts";
+import { chunkPutsMessage, decodeChunkPuts, encodeChunkPutsReply } from "../chunk/puts-messages.ts";
 import {
+  chunkSlicesMessage,
   decodeSliceRequest,
   encodeSliceReply,
   type SliceRequest,
@@ -23,7 +28,6 @@ import {
 } from "../chunk/slice-messages.ts";
 import { giveBack, isLent } from "../memory/lent-memory.ts";
 import type { Calls } from "../rpc/calls.ts";
-import { messageType } from "../rpc/message-types.ts";
 import type { BrickNumber } from "../sizes.ts";
 import type { ChunkRead } from "./reads/chunk-reads.ts";
 import type { SliceRead } from "./reads/slice-reads.ts";
@@ -36,7 +40,7 @@ import type { PutResult } from "./store-options.ts";
  * times out. A put's memory is released with the answer.
  */
 export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void {
-  calls.serveData(messageType.chunkPut, (from, received, reply) => {
+  calls.serveData(chunkPutMessage, (from, received, reply) => {
     const put = decodeChunkPut(received.parts);
     const answer = (status: PutStatus) => {
       received.release?.();
@@ -45,7 +49,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
     if (put === null) answer(putStatus.bad);
     else putChecked(store, put, from === self, answer);
   });
-  calls.serveData(messageType.chunkPuts, (from, received, reply) => {
+  calls.serveData(chunkPutsMessage, (from, received, reply) => {
     const puts = decodeChunkPuts(received.parts);
     if (puts === null) return;
     store.chunks.loadNow(puts.map(({ key }) => key));
@@ -63,7 +67,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
       });
     }
   });
-  calls.serve(messageType.chunkGet, (_from, body, reply) => {
+  calls.serve(chunkGetMessage, (_from, body, reply) => {
     const keys = decodeChunkGet(body);
     if (keys === null) return;
     if (keys.length === 1) {
@@ -77,7 +81,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
       reply(encodeChunkGetReply(getResults(reads)), giveBack, 1);
     });
   });
-  calls.serve(messageType.chunkSlices, (_from, body, reply) => {
+  calls.serve(chunkSlicesMessage, (_from, body, reply) => {
     const wishes = decodeSliceRequest(body);
     if (wishes === null) return;
     const reads = wishes.map(({ key, first, count }) =>
@@ -87,7 +91,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
       reply(encodeSliceReply(read.map((slices, at) => sliceResult(slices, wishes[at]!))));
     });
   });
-  calls.serve(messageType.chunkHas, (_from, body, reply) => {
+  calls.serve(chunkHasMessage, (_from, body, reply) => {
     const keys = decodeChunkHas(body);
     if (keys === null) return;
     const answer = () => reply(encodeChunkHasReply(keys.map((key) => store.chunks.has(key))));
@@ -95,7 +99,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
     if (loading === null) answer();
     else void loading.then(answer);
   });
-  calls.serve(messageType.chunkShared, (_from, body, reply) => {
+  calls.serve(chunkSharedMessage, (_from, body, reply) => {
     const keys = decodeChunkHas(body);
     if (keys === null) return;
     store.chunks.areShared(keys).then((areShared) => reply(encodeChunkHasReply(areShared)));

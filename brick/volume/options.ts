@@ -1,3 +1,5 @@
+import { chunkTimeoutMs } from "../chunk/chunk-messages.ts";
+import { mapTimeoutMs } from "../map/messages/map-messages.ts";
 import { KiB, MiB } from "../sizes.ts";
 
 export interface VolumeOptions {
@@ -29,8 +31,8 @@ export const volumeOptionsDefault: VolumeOptions = {
   operationDeadlineMs: 20_000,
   shardWindowMax: 512,
   piecesInFlightMax: 64,
-  mapTimeoutMs: 1000,
-  chunkTimeoutMs: 3000,
+  mapTimeoutMs,
+  chunkTimeoutMs,
   hedgeMs: 50,
   lookupAheadGrains: 64,
   mapCacheGrainsMax: 1 << 18,

@@ -3,8 +3,7 @@ import { type ClusterState, isReachable } from "../../brick/cluster/cluster-stat
 import type { Platform } from "../../brick/platform/platform.ts";
 import type { Worker, Workers } from "../../brick/platform/workers.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
-import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
+import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { type AuditFile, type AuditFiles, fileBytesMax } from "./audit-files.ts";
 import { fileNameForm, isIntact } from "./audit-format.ts";
@@ -21,19 +20,24 @@ export const copyMsMax = 1000;
 const retryMs = 2000;
 
 const fileName = z.string().regex(fileNameForm);
-const offerCall = {
-  type: messageType.auditOffer,
-  request: jsonCodec(z.array(z.tuple([fileName, z.int()])).max(offeredFilesMax)),
+/** Lists the files of the audit log that a brick has, with their sizes. */
+export const auditOfferMessage = message({
+  type: 30,
+  level: 1,
+  request: json(z.array(z.tuple([fileName, z.int()])).max(offeredFilesMax)),
   /** The names of the files that the peer wants. */
-  reply: jsonCodec(z.array(fileName).max(offeredFilesMax)),
+  reply: json(z.array(fileName).max(offeredFilesMax)),
   timeoutMs: 5000,
-};
-const putCall = {
-  type: messageType.auditPut,
-  request: jsonCodec(z.object({ name: fileName, text: z.string().max(fileBytesMax) })),
-  reply: jsonCodec(z.object({ isDurable: z.boolean() })),
+});
+
+/** Copies one file of the audit log to a peer. */
+export const auditPutMessage = message({
+  type: 31,
+  level: 1,
+  request: json(z.object({ name: fileName, text: z.string().max(fileBytesMax) })),
+  reply: json(z.object({ isDurable: z.boolean() })),
   timeoutMs: copyMsMax,
-};
+});
 
 export interface AuditCopiesDeps {
   readonly platform: Platform;
@@ -62,12 +66,12 @@ export class AuditCopies {
     this.#files = files;
     this.#worker = deps.workers.add("audit copies", () => this.#offerToAll(), null);
     const { calls, platform } = deps;
-    serveRequests(calls, offerCall, (offered, reply) => {
+    calls.handle(auditOfferMessage, (offered, reply) => {
       Promise.all(offered.map(([name, sizeBytes]) => files.wants(name, sizeBytes)))
         .then((wants) => reply(offered.filter((_, at) => wants[at]).map(([name]) => name)))
         .catch((error) => platform.crash(error));
     });
-    serveRequests(calls, putCall, ({ name, text }, reply) => {
+    calls.handle(auditPutMessage, ({ name, text }, reply) => {
       const bytes = Buffer.from(text);
       if (bytes.length > fileBytesMax || !isIntact(bytes)) return;
       files
@@ -137,7 +141,7 @@ export class AuditCopies {
       const offered = files
         .slice(at, at + offeredFilesMax)
         .map(({ name, sizeBytes }): [string, number] => [name, sizeBytes]);
-      const wanted = await sendRequest(this.#deps.calls, offerCall, to, offered);
+      const wanted = await this.#deps.calls.request(to, auditOfferMessage, offered);
       if (wanted === null) return false;
       for (const name of wanted) {
         const bytes = await this.#files.read(name);
@@ -148,7 +152,10 @@ export class AuditCopies {
   }
 
   async #put(to: BrickNumber, name: string, bytes: Buffer): Promise<boolean> {
-    const reply = await sendRequest(this.#deps.calls, putCall, to, { name, text: String(bytes) });
+    const reply = await this.#deps.calls.request(to, auditPutMessage, {
+      name,
+      text: String(bytes),
+    });
     return reply?.isDurable === true;
   }
 }

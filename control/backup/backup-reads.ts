@@ -1,3 +1,4 @@
+import { z } from "zod";
 import { assert } from "../../brick/assert.ts";
 import { StoreError } from "../../brick/backup/store/backup-store.ts";
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
@@ -7,18 +8,17 @@ import { repositoryById } from "../../brick/cluster/records/backups.ts";
 import type { VolumeBackup } from "../../brick/cluster/snapshot-source.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
+import { json, message, rawBytes } from "../../brick/rpc/message.ts";
 import { grainBytes } from "../../brick/sizes.ts";
 import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts";
 import type { RepositoryKeys } from "./repository-keys.ts";
 
 /**
  * Reads backup data for volumes that are being restored. A gateway on any brick sends its reads to
- * the one brick that serves the repository. Messages, big-endian:
+ * the one brick that serves the repository. The reply is big-endian:
  *
- *     backupRead: repository[16], first grain[8], count[4], name of the backup in UTF-8
- *     its reply:  status[1] = 0, has data[count] (1 or 0 per grain), the data of those grains
- *                 status[1] = 1, the reason in UTF-8
+ *     status[1] = 0, has data[count] (1 or 0 per grain), the data of those grains
+ *     status[1] = 1, the reason in UTF-8
  *
  * A count of 0 asks for the next grain that may have data. The reply is status[1] = 0, grain[6].
  */
@@ -32,12 +32,28 @@ export interface BackupReadsDeps {
 
 /** Limits a reply to 1 MiB of data. */
 const grainsPerMessage = 16;
-const readTimeoutMs = 30_000;
 /** A brick keeps at most this many backups open. */
 const openMax = 8;
-const headBytes = 28;
-const idBytes = 16;
 const grainNumberBytes = 6;
+
+const readRequest = z.object({
+  /** The repository's id. */
+  repository: z.string(),
+  /** The backup's name in the repository. */
+  backup: z.string(),
+  firstGrain: z.int().min(0),
+  count: z.int().min(0).max(grainsPerMessage),
+});
+type ReadRequest = z.infer<typeof readRequest>;
+
+/** Reads grains of the backup from which a volume is being restored. */
+export const backupReadMessage = message({
+  type: 10,
+  level: 1,
+  timeoutMs: 30_000,
+  request: json(readRequest),
+  reply: rawBytes,
+});
 
 export class BackupReads implements BackupSource {
   readonly #deps: BackupReadsDeps;
@@ -46,8 +62,8 @@ export class BackupReads implements BackupSource {
 
   constructor(deps: BackupReadsDeps) {
     this.#deps = deps;
-    deps.calls.serve(messageType.backupRead, (_from, body, reply) => {
-      const request = decodeRead(body);
+    deps.calls.serve(backupReadMessage, (_from, body, reply) => {
+      const request = backupReadMessage.request.decode(body);
       if (request === null) return;
       this.#answer(request).then(
         (answer) => reply([Buffer.from([0]), ...answer]),
@@ -80,21 +96,21 @@ export class BackupReads implements BackupSource {
   }
 
   /** `decode` returns null if the answer is malformed. */
-  #ask<Value>(request: ReadRequest, decode: (answer: Buffer) => Value | null): Promise<Value> {
+  async #ask<Value>(
+    request: ReadRequest,
+    decode: (answer: Buffer) => Value | null,
+  ): Promise<Value> {
     const { calls, state } = this.#deps;
     const repository = repositoryById(state(), request.repository);
     const brick = repository === undefined ? null : workerBrickOf(state(), repository);
-    if (brick === null) return Promise.reject(unreachable("no brick serves the repository now"));
-    return new Promise((resolve, reject) => {
-      calls.call(brick, messageType.backupRead, encodeRead(request), readTimeoutMs, (reply) => {
-        const fail = (why: string) =>
-          reject(unreachable(`brick ${brick} cannot read the backup: ${why}`));
-        if (!reply.ok) return fail("no answer in time");
-        if (reply.body[0] !== 0) return fail(reply.body.toString("utf8", 1) || "it gave no reason");
-        const answer = decode(reply.body.subarray(1));
-        return answer === null ? fail("its answer is malformed") : resolve(answer);
-      });
-    });
+    if (brick === null) throw unreachable("no brick serves the repository now");
+    const failure = (why: string) => unreachable(`brick ${brick} cannot read the backup: ${why}`);
+    const reply = await calls.request(brick, backupReadMessage, request);
+    if (reply === null) throw failure("no answer in time");
+    if (reply[0] !== 0) throw failure(reply.toString("utf8", 1) || "it gave no reason");
+    const answer = decode(reply.subarray(1));
+    if (answer === null) throw failure("its answer is malformed");
+    return answer;
   }
 
   async #answer({ repository, backup, firstGrain, count }: ReadRequest): Promise<Buffer[]> {
@@ -126,37 +142,8 @@ export class BackupReads implements BackupSource {
   }
 }
 
-interface ReadRequest {
-  /** The repository's id. */
-  readonly repository: string;
-  /** The backup's name in the repository. */
-  readonly backup: string;
-  readonly firstGrain: number;
-  readonly count: number;
-}
-
 function unreachable(message: string): StoreError {
   return new StoreError("unreachable", message);
-}
-
-function encodeRead({ repository, backup, firstGrain, count }: ReadRequest): Buffer[] {
-  const head = Buffer.alloc(headBytes);
-  head.write(repository, "hex");
-  head.writeBigUInt64BE(BigInt(firstGrain), idBytes);
-  head.writeUInt32BE(count, idBytes + 8);
-  return [head, Buffer.from(backup)];
-}
-
-function decodeRead(body: Buffer): ReadRequest | null {
-  if (body.length < headBytes) return null;
-  const count = body.readUInt32BE(idBytes + 8);
-  if (count > grainsPerMessage) return null;
-  return {
-    repository: body.toString("hex", 0, idBytes),
-    backup: body.toString("utf8", headBytes),
-    firstGrain: Number(body.readBigUInt64BE(idBytes)),
-    count,
-  };
 }
 
 function encodeGrains(grains: readonly (Buffer | null)[]): Buffer[] {

@@ -6,13 +6,14 @@ import { crc32 } from "../../brick/crc32.ts";
 import { pauseFor } from "../../brick/platform/pause.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
-import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
+import { json } from "../../brick/rpc/message.ts";
 import { type BrickNumber, MiB } from "../../brick/sizes.ts";
 import type { AdminFaultCode, AdminReply } from "../api/api.ts";
 import { type VerifyDeps, verifyRepository } from "./missing-backups.ts";
 import type { RepositoryKeys, SealedRepository } from "./repository-keys.ts";
 import { faultCodeOf, storeFaultText } from "./store-fault.ts";
 import {
+  backupWorkMessage,
   type ResultPart,
   type Work,
   type WorkAnswer,
@@ -20,7 +21,6 @@ import {
   type WorkOutcome,
   type WorkRequest,
   workAnswers,
-  workCall,
   workOutcome,
 } from "./work-messages.ts";
 
@@ -71,7 +71,7 @@ export class RepositoryWork {
 
   constructor(deps: RepositoryWorkDeps) {
     this.#deps = deps;
-    serveRequests(deps.calls, workCall, (request, reply) => this.#serve(request).then(reply));
+    deps.calls.handle(backupWorkMessage, (request, reply) => this.#serve(request).then(reply));
   }
 
   /**
@@ -91,7 +91,7 @@ export class RepositoryWork {
       const brick = workerBrickOf(state(), repository);
       if (brick === null && repository.brick !== 0) return nobodyServes(repository, "is down");
       const request = { id, repository: sealedOf(repository), work, fromBytes: fetched.length };
-      const part = brick === null ? null : await sendRequest(calls, workCall, brick, request);
+      const part = brick === null ? null : await calls.request(brick, backupWorkMessage, request);
       if (part !== null) heardMs = platform.clock.nowMs();
       else if (platform.clock.nowMs() - heardMs >= silentMsMax)
         return nobodyServes(repository, "does not answer");
@@ -253,7 +253,7 @@ function decodeOutcome<Name extends WorkName>(
   name: Name,
   bytes: Buffer,
 ): AdminReply<WorkAnswer<Name>> {
-  const outcome = jsonCodec(workOutcome).decode(bytes);
+  const outcome = json(workOutcome).decode(bytes);
   if (outcome?.ok === false) return outcome;
   const answer = workAnswers[name].safeParse(outcome?.value);
   if (answer.success) return { ok: true, value: answer.data as WorkAnswer<Name> };

@@ -1,6 +1,5 @@
 import { z } from "zod";
-import { messageType } from "../../brick/rpc/message-types.ts";
-import { jsonCodec } from "../../brick/rpc/typed-call.ts";
+import { json, message } from "../../brick/rpc/message.ts";
 import { type AdminFaultCode, statusOfFault } from "../api/api.ts";
 import { clientId } from "../state/values.ts";
 import type { SealedRepository } from "./repository-keys.ts";
@@ -98,12 +97,14 @@ function decodePart(body: Buffer): ResultPart | null {
   return { wholeBytes: body.readUInt32BE(0), crc: body.readUInt32BE(4), bytes };
 }
 
-export const workCall = {
-  type: messageType.backupWork,
-  request: jsonCodec(workRequest),
+/** Runs a job at the brick that serves a repository, and polls for its result. */
+export const backupWorkMessage = message({
+  type: 9,
+  level: 1,
+  request: json(workRequest),
   reply: { encode: encodePart, decode: decodePart },
   timeoutMs: 5000,
-};
+});
 
 const faultCodes = Object.keys(statusOfFault) as AdminFaultCode[];
 

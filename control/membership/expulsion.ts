@@ -2,9 +2,8 @@ import { z } from "zod";
 import { pauseFor } from "../../brick/platform/pause.ts";
 import type { Platform, TimerHandle } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
+import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { decodeJson } from "./keepalive.ts";
 
 /**
  * Bricks that a forced quorum expelled may come back. They do not know of their expulsion and may
@@ -24,8 +23,12 @@ const sendMs = 50;
 /** An expelled brick that keeps running is reported at this interval. */
 const reportEveryMs = 10 * 60_000;
 
-/** The JSON body of the message that tells bricks of their expulsion: their numbers. No reply. */
-const notice = z.array(z.int().min(1));
+/** Names the bricks that a forced quorum has expelled, so that they stop. */
+export const expelledMessage = message({
+  type: 14,
+  level: 1,
+  request: json(z.array(z.int().min(1)).readonly()),
+});
 
 /** Thrown when this brick was expelled by `endisk force-quorum`, and must never rejoin. */
 export class ExpelledError extends Error {
@@ -64,9 +67,8 @@ export class Expulsion {
 
   constructor(deps: ExpulsionDeps) {
     this.#deps = deps;
-    deps.calls.serve(messageType.expelled, (from, body) => {
-      const bricks = decodeJson(body, notice) ?? [];
-      if (bricks.includes(deps.self) && !this.#isStopping) void this.#stop(from, body);
+    deps.calls.handle(expelledMessage, (bricks, _reply, from) => {
+      if (bricks.includes(deps.self) && !this.#isStopping) void this.#stop(from, bricks);
     });
   }
 
@@ -89,10 +91,10 @@ export class Expulsion {
   #sendNotices(): void {
     const { platform, calls, peers, report } = this.#deps;
     this.#timer = platform.clock.after(noticeEveryMs, () => this.#sendNotices());
-    const body = [Buffer.from(JSON.stringify(this.#expelled))];
+    const body = expelledMessage.request.encode(this.#expelled);
     // Also notify recent senders: a brick whose address has changed is missing from `peers()`.
     for (const brick of new Set([...peers(), ...this.#heard])) {
-      if (this.#expelled.includes(brick)) calls.tell(brick, messageType.expelled, body);
+      if (this.#expelled.includes(brick)) calls.tell(brick, expelledMessage, body);
     }
     const nowMs = platform.clock.nowMs();
     for (const brick of this.#heard) {
@@ -108,12 +110,12 @@ export class Expulsion {
     }
   }
 
-  async #stop(sender: BrickNumber, body: Buffer): Promise<void> {
+  async #stop(sender: BrickNumber, expelled: readonly BrickNumber[]): Promise<void> {
     const { platform, calls, self, peers } = this.#deps;
     this.#isStopping = true;
     // Forward the notice: other expelled bricks then stop, and the rest learn that this one ran.
     for (const peer of new Set([sender, ...peers()])) {
-      calls.tell(peer, messageType.expelled, [Buffer.from(body)]);
+      calls.tell(peer, expelledMessage, expelledMessage.request.encode(expelled));
     }
     const sent = pauseFor(platform.clock, sendMs);
     try {

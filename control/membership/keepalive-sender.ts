@@ -1,13 +1,7 @@
 import type { Platform, TimerHandle } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import {
-  decodeAnswer,
-  encodeKeepalive,
-  type Keepalive,
-  type KeepaliveAnswer,
-} from "./keepalive.ts";
+import { type Keepalive, type KeepaliveAnswer, keepaliveMessage } from "./keepalive.ts";
 import type { MembershipTiming } from "./membership.ts";
 import type { PeerAddress } from "./peers.ts";
 
@@ -75,10 +69,10 @@ export class KeepaliveSender {
     const to = this.#target();
     if (to === 0) return;
     this.#sentAtMs = platform.clock.nowMs();
-    const body = [encodeKeepalive({ ...compose(), sentMs: this.#sentAtMs })];
-    calls.call(to, messageType.keepalive, body, timing.leaseMs, (reply) => {
+    const body = keepaliveMessage.request.encode({ ...compose(), sentMs: this.#sentAtMs });
+    calls.call(to, keepaliveMessage, body, timing.leaseMs, (reply) => {
       if (this.#closed) return;
-      const answer = reply.ok ? decodeAnswer(reply.body) : null;
+      const answer = reply.ok ? reply.read(keepaliveMessage.reply) : null;
       if (answer === null) {
         if (this.#hint === to) this.#hint = 0;
       } else if (answer.type === "elsewhere") {

@@ -1,15 +1,13 @@
 import { z } from "zod";
 import { shardsMax } from "../../brick/cluster/cluster-state.ts";
+import { json, message } from "../../brick/rpc/message.ts";
 import { brickHealth, spacePressure } from "../state/bricks/brick-commands.ts";
 import { journalsMax } from "../state/snapshots/snapshot-schema.ts";
-import type { PeerAddress } from "./peers.ts";
 
 /**
  * What a brick sends to the Raft leader every `keepaliveEveryMs`. The answer is the brick's lease.
- * Both are JSON with a version: fields may be added, and unknown ones are ignored.
+ * Both are JSON: fields may be added, and unknown ones are ignored.
  */
-const keepaliveVersion = 1;
-const keepaliveBytesMax = 1024 * 1024;
 
 const counter = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER);
 const text = z.string().max(255);
@@ -32,7 +30,6 @@ const shardStatus = z.object({
 export type ShardStatus = z.infer<typeof shardStatus>;
 
 const keepalive = z.object({
-  version: z.literal(keepaliveVersion),
   clusterId: text,
   uuid: text,
   boot: counter,
@@ -72,13 +69,12 @@ const keepalive = z.object({
   /** Uuids of volumes written since their last recovery point, in shards where it is primary. */
   changed: z.array(text).max(journalsMax).optional(),
 });
-export type Keepalive = Omit<z.infer<typeof keepalive>, "version">;
+export type Keepalive = z.infer<typeof keepalive>;
 
 const answer = z.discriminatedUnion("type", [
   /** Grants a lease starting at `sentMs`, usable once the brick has applied `stateVersion`. */
   z.object({
     type: z.literal("lease"),
-    version: z.literal(keepaliveVersion),
     sentMs: z.number(),
     boot: counter,
     leaseMs: z.number().min(0).max(60_000),
@@ -89,7 +85,6 @@ const answer = z.discriminatedUnion("type", [
   /** A redirect: the answering brick is not the Raft leader. `leader` is 0 if unknown. */
   z.object({
     type: z.literal("elsewhere"),
-    version: z.literal(keepaliveVersion),
     leader: z.number().int().min(0).max(65_535),
     /** The leader's address; null if the answering brick does not know it. */
     at: z.object({ address: text, boot: counter }).nullable(),
@@ -97,47 +92,18 @@ const answer = z.discriminatedUnion("type", [
   /** No lease is granted: the brick is not marked up yet, or is not allowed in the cluster. */
   z.object({
     type: z.literal("refused"),
-    version: z.literal(keepaliveVersion),
     code: text,
     message: z.string().max(1024),
   }),
 ]);
-export type KeepaliveAnswer =
-  | {
-      type: "lease";
-      sentMs: number;
-      boot: number;
-      leaseMs: number;
-      stateVersion: number;
-      release: { shard: number; view: number }[];
-    }
-  | { type: "elsewhere"; leader: number; at: PeerAddress | null }
-  | { type: "refused"; code: string; message: string };
+export type KeepaliveAnswer = z.infer<typeof answer>;
 
-export function encodeKeepalive(value: Keepalive): Buffer {
-  return Buffer.from(JSON.stringify({ version: keepaliveVersion, ...value }));
-}
-
-/** Null if the bytes are not a keepalive of this version. */
-export function decodeKeepalive(bytes: Buffer): Keepalive | null {
-  return decodeJson(bytes, keepalive);
-}
-
-export function encodeAnswer(value: KeepaliveAnswer): Buffer {
-  return Buffer.from(JSON.stringify({ version: keepaliveVersion, ...value }));
-}
-
-export function decodeAnswer(bytes: Buffer): KeepaliveAnswer | null {
-  return decodeJson(bytes, answer);
-}
-
-/** Null if the bytes are too long, are not JSON, or do not match the schema. */
-export function decodeJson<Value>(bytes: Buffer, schema: z.ZodType<Value>): Value | null {
-  if (bytes.length > keepaliveBytesMax) return null;
-  try {
-    const checked = schema.safeParse(JSON.parse(bytes.toString("utf8")));
-    return checked.success ? checked.data : null;
-  } catch {
-    return null;
-  }
-}
+/**
+ * Reports a brick's state to the Raft leader, and renews its lease. It times out with the lease.
+ */
+export const keepaliveMessage = message({
+  type: 2,
+  level: 1,
+  request: json(keepalive),
+  reply: json(answer),
+});

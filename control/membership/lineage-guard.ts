@@ -9,8 +9,9 @@ import {
   type Platform,
   type TimerHandle,
 } from "../../brick/platform/platform.ts";
-import { inquiryMessage, messageType } from "../../brick/rpc/message-types.ts";
+import { inquiryMessage } from "../../brick/rpc/message.ts";
 import { smallClusterBricksMax } from "../../brick/rpc/relay.ts";
+import { heartbeatMessage } from "../../brick/rpc/relay-messages.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { afterForcedQuorum, afterRevert } from "../../brick/store/lineage.ts";
 import type { Store } from "../../brick/store/store.ts";
@@ -23,6 +24,7 @@ import {
   isNewer,
   judge,
   type LineageReport,
+  lineageMessage,
   type Sighting,
   sighting,
 } from "./sighting.ts";
@@ -172,10 +174,10 @@ export class LineageGuard implements Network {
   onMessage(receiver: (from: BrickNumber, message: Message) => void): void {
     this.#deps.platform.network.onMessage((from, message) => {
       if (this.#store === null) return;
-      if (message.type === messageType.lineage) this.#takeReport(from, Buffer.concat(message.body));
+      if (message.type === lineageMessage.type) this.#takeReport(from, Buffer.concat(message.body));
       if (!this.#isOpenTo(from)) return;
       if (this.#isSmall() || !isPeriodic(message)) this.#noteHeard(from);
-      if (message.type !== messageType.lineage) receiver(from, message);
+      if (message.type !== lineageMessage.type) receiver(from, message);
     });
   }
 
@@ -429,5 +431,5 @@ export class LineageGuard implements Network {
 }
 
 function isPeriodic({ type }: Message): boolean {
-  return type === messageType.lineage || type === messageType.heartbeat;
+  return type === lineageMessage.type || type === heartbeatMessage.type;
 }

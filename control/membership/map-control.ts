@@ -1,10 +1,11 @@
 import type { ShardView } from "../../brick/cluster/cluster-state.ts";
+import type { MergePlan, ReplicaReport } from "../../brick/map/replica/merge-plan.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { ShardStatus } from "./keepalive.ts";
 
 /**
- * The control plane's interface to a brick's map replicas. Recovery reports and merge plans are
- * opaque to the control plane. In the other direction, the map follows the cluster state.
+ * The control plane's interface to a brick's map replicas. In the other direction, the map follows
+ * the cluster state.
  */
 export interface MapControl {
   /** The replicas' reports on their current views; see ShardStatus. */
@@ -17,11 +18,11 @@ export interface MapControl {
   /** Durably drops all replicas, because the brick was declared lost and they are stale. */
   discardReplicas(): Promise<void>;
   /** Durably promises to reject views before `view`, then reports the log. Null if it cannot. */
-  report(shard: number, view: number): Promise<Buffer | null>;
+  report(shard: number, view: number): Promise<ReplicaReport | null>;
   /** Plans the merge of logs, if the reports suffice (docs/internals/replication.md). */
-  planMerge(request: MergeRequest): MergePlan;
+  planMerge(request: MergeRequest): PlannedMerge;
   /** Durably merges the replicas' logs, so that this replica can be primary of `view`. */
-  mergeLogs(shard: number, view: number, plan: Buffer): Promise<boolean>;
+  mergeLogs(shard: number, view: number, plan: MergePlan): Promise<boolean>;
 }
 
 interface MergeRequest {
@@ -32,11 +33,11 @@ interface MergeRequest {
   readonly view: number;
   /** The shard's earlier views whose replicas may hold needed log entries, then the current one. */
   readonly chain: readonly ShardView[];
-  readonly reports: ReadonlyMap<BrickNumber, Buffer>;
+  readonly reports: ReadonlyMap<BrickNumber, ReplicaReport>;
   /** True if every brick in `chain` has reported or is lost, so that waiting cannot help. */
   readonly everyoneReported: boolean;
 }
 
-export type MergePlan =
-  | { ok: true; brick: BrickNumber; plan: Buffer }
+type PlannedMerge =
+  | { ok: true; brick: BrickNumber; plan: MergePlan }
   | { ok: false; reason: string };

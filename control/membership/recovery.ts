@@ -1,22 +1,19 @@
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
+import type { MergePlan, ReplicaReport } from "../../brick/map/replica/merge-plan.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
-import type { CallReply, Calls } from "../../brick/rpc/calls.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
+import type { Calls } from "../../brick/rpc/calls.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { replicasAfterRecovery } from "../planning/view-planner.ts";
 import type { CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
 import { chainBricks, liveMembers } from "../state/shards/shard-commands.ts";
 import type { MapControl } from "./map-control.ts";
+import { shardMergeMessage, shardReportMessage } from "./recovery-messages.ts";
 
 /** The most shards recovered concurrently. The others wait for the next planning round. */
 const recoveriesMax = 8;
-const reportTimeoutMs = 3000;
 const mergeMsMax = 120_000;
-/** A request to merge logs is retried after this time. A retry does not restart the merge. */
-const mergeRetryMs = 3000;
 const retryAfterMs = 300;
-const reportHeaderBytes = 16;
 
 interface RecoveryDeps {
   platform: Platform;
@@ -28,44 +25,13 @@ interface RecoveryDeps {
   wake(): void;
 }
 
-/**
- * Encodes a shard recovery request. Field sizes in bytes, big-endian:
- *   version[1]=1 zero[3] shard[4] view[8]
- * A shardMerge request appends the merge plan. The reply is one byte (1 = done, 0 = failed), to
- * which shardReport appends the replica's report.
- */
-function encodeRecoveryRequest(shard: number, view: number): Buffer {
-  const header = Buffer.alloc(reportHeaderBytes);
-  header.writeUInt8(1, 0);
-  header.writeUInt32BE(shard, 4);
-  header.writeBigUInt64BE(BigInt(view), 8);
-  return header;
-}
-
-function decodeRecoveryRequest(body: Buffer): { shard: number; view: number; plan: Buffer } | null {
-  if (body.length < reportHeaderBytes || body.readUInt8(0) !== 1) return null;
-  const view = Number(body.readBigUInt64BE(8));
-  if (!Number.isSafeInteger(view)) return null;
-  return { shard: body.readUInt32BE(4), view, plan: body.subarray(reportHeaderBytes) };
-}
-
 /** Serves the leader's recovery requests from this brick's replicas. */
 export function serveRecovery(calls: Calls, map: MapControl): void {
-  calls.serve(messageType.shardReport, (_from, body, reply) => {
-    const request = decodeRecoveryRequest(body);
-    if (request === null) return;
-    map.report(request.shard, request.view).then(
-      (report) => reply(report === null ? [Buffer.of(0)] : [Buffer.of(1), report]),
-      () => reply([Buffer.of(0)]),
-    );
+  calls.handle(shardReportMessage, async ({ shard, view }, reply) => {
+    reply({ report: await map.report(shard, view).catch(() => null) });
   });
-  calls.serve(messageType.shardMerge, (_from, body, reply) => {
-    const request = decodeRecoveryRequest(body);
-    if (request === null) return;
-    map.mergeLogs(request.shard, request.view, request.plan).then(
-      (done) => reply([Buffer.of(done ? 1 : 0)]),
-      () => reply([Buffer.of(0)]),
-    );
+  calls.handle(shardMergeMessage, async ({ shard, view, plan }, reply) => {
+    reply(await map.mergeLogs(shard, view, plan).catch(() => false));
   });
 }
 
@@ -111,12 +77,12 @@ export class Recoveries {
     bricks: readonly BrickNumber[],
   ): Promise<string | null> {
     const { map, decide } = this.#deps;
-    const request = encodeRecoveryRequest(number, view + 1);
-    const reports = new Map<BrickNumber, Buffer>();
+    const request = { shard: number, view: view + 1 };
+    const reports = new Map<BrickNumber, ReplicaReport>();
     await Promise.all(
       bricks.map(async (brick) => {
-        const report = await this.#report(brick, request);
-        if (report !== null) reports.set(brick, report);
+        const reply = await this.#deps.calls.request(brick, shardReportMessage, request);
+        if (reply?.report) reports.set(brick, reply.report);
       }),
     );
     // Another view may have begun while the reports were gathered.
@@ -132,7 +98,7 @@ export class Recoveries {
     const plan = map.planMerge({ ...about, reports, everyoneReported });
     if (!plan.ok) return plan.reason;
     const primary = plan.brick;
-    const merged = await this.#mergeLogs(primary, [request, plan.plan]);
+    const merged = await this.#mergeLogs(primary, { ...request, plan: plan.plan });
     if (!merged) return `brick ${primary} could not merge the logs`;
     const result = await decide({
       type: "changeView",
@@ -148,31 +114,18 @@ export class Recoveries {
     return result.ok ? null : result.fault.message;
   }
 
-  async #report(brick: BrickNumber, request: Buffer): Promise<Buffer | null> {
-    const reply = await this.#call(brick, messageType.shardReport, [request], reportTimeoutMs);
-    return reply.ok && reply.body[0] === 1 ? reply.body.subarray(1) : null;
-  }
-
-  async #mergeLogs(primary: BrickNumber, parts: readonly Buffer[]): Promise<boolean> {
+  async #mergeLogs(
+    primary: BrickNumber,
+    request: { shard: number; view: number; plan: MergePlan },
+  ): Promise<boolean> {
     const { clock } = this.#deps.platform;
     const endMs = clock.nowMs() + mergeMsMax;
     for (;;) {
-      const reply = await this.#call(primary, messageType.shardMerge, parts, mergeRetryMs);
-      if (reply.ok) return reply.body[0] === 1;
+      const isMerged = await this.#deps.calls.request(primary, shardMergeMessage, request);
+      if (isMerged !== null) return isMerged;
       if (clock.nowMs() >= endMs || !isReachable(brickOf(this.#deps.state(), primary)))
         return false;
     }
-  }
-
-  #call(
-    to: BrickNumber,
-    type: number,
-    body: readonly Buffer[],
-    timeoutMs: number,
-  ): Promise<CallReply> {
-    const { promise, resolve } = Promise.withResolvers<CallReply>();
-    this.#deps.calls.call(to, type, body, timeoutMs, resolve);
-    return promise;
   }
 }
 

@@ -1,6 +1,6 @@
 import { z } from "zod";
+import { inquiryType, json, message } from "../../brick/rpc/message.ts";
 import { descendsFrom, type Lineage } from "../../brick/store/lineage.ts";
-import { decodeJson } from "./keepalive.ts";
 
 /** The reports by which bricks detect a stale or duplicate copy of a brick (lineage-guard.ts). */
 
@@ -35,12 +35,19 @@ const report = z.object({
 });
 export type LineageReport = z.infer<typeof report>;
 
+/** Exchanges progress counters, to detect a brick that was rolled back or cloned. */
+export const lineageMessage = message({
+  type: inquiryType,
+  level: 1,
+  request: json(report),
+});
+
 export function encodeReport(value: LineageReport): Buffer {
-  return Buffer.from(JSON.stringify(value));
+  return Buffer.concat(lineageMessage.request.encode(value));
 }
 
 export function decodeReport(bytes: Buffer): LineageReport | null {
-  return decodeJson(bytes, report);
+  return lineageMessage.request.decode(bytes);
 }
 
 /** A brick that was seen this recently may still run and hold its lease. */

@@ -1,8 +1,10 @@
+import { z } from "zod";
+import type { UnitOutcome } from "../../brick/logical-unit/unit-record.ts";
 import { durationText } from "../../brick/metrics/duration-text.ts";
 import { pauseFor } from "../../brick/platform/pause.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
-import type { CallReply, Calls } from "../../brick/rpc/calls.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
+import type { Calls } from "../../brick/rpc/calls.ts";
+import { json, message, rawBytes } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { RaftPort } from "../raft/raft-port.ts";
 import { commandTable } from "../state/cluster-machine.ts";
@@ -20,13 +22,30 @@ import type { Proposals } from "./proposals.ts";
 /** A command times out after this long without an answer from a leader, its outcome unknown. */
 const submitTimeoutMs = 10_000;
 const submitsInFlightMax = 128;
-const answerTimeoutMs = 2000;
 const retryAfterMs = 50;
 
-type Answer =
-  | { type: "result"; result: CommandResult }
+/** The state machine makes outcomes and codes, and a newer build may know more of them. */
+const outcome = z.string() as z.ZodType<UnitOutcome>;
+const code = z.string() as z.ZodType<CommandFault["code"]>;
+const result: z.ZodType<CommandResult> = z.discriminatedUnion("ok", [
+  z.object({ ok: z.literal(true), value: z.number(), outcome: outcome.exactOptional() }),
+  z.object({ ok: z.literal(false), fault: z.object({ code, message: z.string() }) }),
+]);
+const answer = z.discriminatedUnion("type", [
+  z.object({ type: z.literal("result"), result }),
   /** A redirect: retry at the brick `leader`, or wait and retry if that is 0 (unknown). */
-  | { type: "elsewhere"; leader: BrickNumber };
+  z.object({ type: z.literal("elsewhere"), leader: z.int().min(0).max(65_535) }),
+]);
+type Answer = z.infer<typeof answer>;
+
+/** Submits a command of the cluster state, in its envelope, to the Raft leader. */
+export const proposeMessage = message({
+  type: 3,
+  level: 1,
+  timeoutMs: 2000,
+  request: rawBytes,
+  reply: json(answer),
+});
 
 interface SubmitterDeps {
   readonly platform: Platform;
@@ -55,9 +74,9 @@ export class Submitter {
 
   /** Accepts submissions of other bricks. Call it once Raft is open. */
   serve(): void {
-    this.#deps.calls.serve(messageType.propose, (from, body, reply) => {
+    this.#deps.calls.handle(proposeMessage, (body, reply, from) => {
       this.#answer(from, body).then((answer) => {
-        if (answer !== null) reply([Buffer.from(JSON.stringify(answer))]);
+        if (answer !== null) reply(answer);
       });
     });
   }
@@ -121,10 +140,8 @@ export class Submitter {
       return answer ?? { type: "elsewhere", leader: 0 };
     }
     if (leader === 0) return { type: "elsewhere", leader: 0 };
-    const { promise, resolve } = Promise.withResolvers<CallReply>();
-    this.#deps.calls.call(leader, messageType.propose, [body], answerTimeoutMs, resolve);
-    const reply = await promise;
-    return (reply.ok ? decodeAnswer(reply.body) : null) ?? { type: "elsewhere", leader: 0 };
+    const answer = await this.#deps.calls.request(leader, proposeMessage, body);
+    return answer ?? { type: "elsewhere", leader: 0 };
   }
 
   async #answer(from: BrickNumber, body: Buffer): Promise<Answer | null> {
@@ -179,17 +196,6 @@ export class Submitter {
     this.#inFlight.add(sequence);
     return { ...this.#deps.self, sequence, settled };
   }
-}
-
-function decodeAnswer(body: Buffer): Answer | null {
-  try {
-    const answer = JSON.parse(body.toString("utf8"));
-    if (answer?.type === "elsewhere" && Number.isInteger(answer.leader)) return answer;
-    if (answer?.type === "result" && typeof answer.result?.ok === "boolean") return answer;
-  } catch {
-    // Treat a malformed reply as if no reply had arrived.
-  }
-  return null;
 }
 
 function fault(code: CommandFault["code"], message: string): CommandResult {

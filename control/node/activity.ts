@@ -1,7 +1,6 @@
 import { z } from "zod";
 import type { Calls } from "../../brick/rpc/calls.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
-import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
+import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { slotCount, type TrafficMeter } from "./traffic.ts";
 
@@ -45,19 +44,23 @@ const historySchema = z.object({
 });
 export type BrickHistory = z.infer<typeof historySchema>;
 
-const activityCall = {
-  type: messageType.brickActivity,
-  request: jsonCodec(z.object({})),
-  reply: jsonCodec(activitySchema),
+/** Asks for a brick's current traffic and hosts. */
+export const brickActivityMessage = message({
+  type: 7,
+  level: 1,
+  request: json(z.object({})),
+  reply: json(activitySchema),
   timeoutMs,
-};
+});
 
-const historyCall = {
-  type: messageType.trafficHistory,
-  request: jsonCodec(z.object({ volume: z.string().max(32).nullable() })),
-  reply: jsonCodec(historySchema),
+/** Asks for a brick's recent traffic. */
+export const trafficHistoryMessage = message({
+  type: 8,
+  level: 1,
+  request: json(z.object({ volume: z.string().max(32).nullable() })),
+  reply: json(historySchema),
   timeoutMs,
-};
+});
 
 export interface ActivitySources {
   readonly meter: TrafficMeter;
@@ -66,7 +69,7 @@ export interface ActivitySources {
 }
 
 export function serveActivity(calls: Calls, { meter, hosts }: ActivitySources): void {
-  serveRequests(calls, activityCall, (_request, reply) => {
+  calls.handle(brickActivityMessage, (_request, reply) => {
     let left = connectedMax;
     const connected = hosts().flatMap(({ name, alias, volumes }) => {
       const some = volumes.slice(0, left);
@@ -75,12 +78,12 @@ export function serveActivity(calls: Calls, { meter, hosts }: ActivitySources): 
     });
     reply({ traffic: [...meter.now()], hosts: connected });
   });
-  serveRequests(calls, historyCall, ({ volume }, reply) => reply(meter.history(volume)));
+  calls.handle(trafficHistoryMessage, ({ volume }, reply) => reply(meter.history(volume)));
 }
 
 /** Resolves to null if the brick does not answer. */
 export function askActivity(calls: Calls, brick: BrickNumber): Promise<BrickActivity | null> {
-  return sendRequest(calls, activityCall, brick, {});
+  return calls.request(brick, brickActivityMessage, {});
 }
 
 /** Fetches a brick's traffic history for one volume uuid, or all if null. Null if no reply. */
@@ -89,5 +92,5 @@ export function askHistory(
   brick: BrickNumber,
   volume: string | null,
 ): Promise<BrickHistory | null> {
-  return sendRequest(calls, historyCall, brick, { volume });
+  return calls.request(brick, trafficHistoryMessage, { volume });
 }

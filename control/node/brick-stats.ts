@@ -9,8 +9,7 @@ import type { Platform } from "../../brick/platform/platform.ts";
 import { reportedWorkersMax, type Workers } from "../../brick/platform/workers.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import type { LevelRange } from "../../brick/rpc/feature-level.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
-import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
+import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Store } from "../../brick/store/store.ts";
 import type { Gc } from "../../brick/upkeep/gc/gc.ts";
@@ -48,7 +47,6 @@ const mirrorReport: z.ZodType<MirrorReport> = z.object({
 
 /** What a brick reports about itself for `endisk status`. */
 const statsSchema = z.object({
-  version: z.literal(1),
   capacityBytes: count,
   usedBytes: count,
   freeBytes: count,
@@ -188,14 +186,16 @@ const statsSchema = z.object({
     ),
   }),
 });
-export type BrickStats = Omit<z.infer<typeof statsSchema>, "version">;
+export type BrickStats = z.infer<typeof statsSchema>;
 
-const statsCall = {
-  type: messageType.brickStats,
-  request: { encode: () => [], decode: () => ({}) },
-  reply: jsonCodec(statsSchema),
+/** Asks for a brick's statistics, for `endisk status`. */
+export const brickStatsMessage = message({
+  type: 6,
+  level: 1,
+  request: json(z.object({})),
+  reply: json(statsSchema),
   timeoutMs: 1500,
-};
+});
 
 /** The parts of a brick that supply its statistics. */
 interface StatsSources {
@@ -304,14 +304,14 @@ function pastStats({ shards, branches }: PastCount): BrickStats["past"] {
 }
 
 export function serveStats(node: StatsSources): void {
-  serveRequests(node.calls, statsCall, (_request, reply) => {
-    reply({ version: 1, ...brickStats(node) });
+  node.calls.handle(brickStatsMessage, (_request, reply) => {
+    reply(brickStats(node));
   });
 }
 
 /** Resolves to null if the brick does not answer. */
 export function askStats(calls: Calls, brick: BrickNumber): Promise<BrickStats | null> {
-  return sendRequest(calls, statsCall, brick, {});
+  return calls.request(brick, brickStatsMessage, {});
 }
 
 /**

@@ -3,8 +3,7 @@ import { type ClusterState, isRemoved, keptVolumes } from "../../brick/cluster/c
 import { copiesLeft, volumesIn } from "../../brick/cluster/losses.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
-import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
+import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { AdminReply } from "../api/api.ts";
 import { timeOf } from "../api/resources/fields.ts";
@@ -34,10 +33,12 @@ const faultSchema = z.object({
   message: z.string(),
 });
 
-const forceCall = {
-  type: messageType.forceQuorum,
-  request: jsonCodec(forceRequest),
-  reply: jsonCodec<AdminReply<null>>(
+/** Tells the survivor with the newest Raft log to force a quorum. */
+export const forceQuorumMessage = message({
+  type: 13,
+  level: 1,
+  request: json(forceRequest),
+  reply: json<AdminReply<null>>(
     z.discriminatedUnion("ok", [
       z.object({ ok: z.literal(true), value: z.null() }),
       z.object({ ok: z.literal(false), fault: faultSchema }),
@@ -45,7 +46,7 @@ const forceCall = {
   ),
   // Long enough for the other brick to wait twice for a leader and to query all bricks.
   timeoutMs: 30_000,
-};
+});
 
 interface ForceParts {
   readonly number: BrickNumber;
@@ -56,7 +57,7 @@ interface ForceParts {
 
 /** Serves the requests that other survivors forward to this brick. */
 export function serveForceQuorum(node: ForceParts): void {
-  serveRequests(node.calls, forceCall, async (request, reply) => {
+  node.calls.handle(forceQuorumMessage, async (request, reply) => {
     reply(await forceQuorum(node, request, false));
   });
 }
@@ -79,7 +80,7 @@ export async function forceQuorum(
   if (!found.ok) return found;
   const { best, survivors } = found.value;
   if (best !== self && !mayForward) return notYet;
-  if (best !== self) return (await sendRequest(node.calls, forceCall, best, request)) ?? notYet;
+  if (best !== self) return (await node.calls.request(best, forceQuorumMessage, request)) ?? notYet;
   // A concurrent request may have forced the quorum meanwhile.
   if (isDone(control, lost)) return notYet;
   const state = control.loggedState();

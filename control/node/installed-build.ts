@@ -1,8 +1,7 @@
 import { z } from "zod";
 import type { Clock } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
-import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
+import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 
 /**
@@ -28,15 +27,17 @@ export interface Installation {
 /** The time for replies to leave: to the asking brick, and from this one to the API's caller. */
 const restartAfterMs = 500;
 
-const restartCall = {
-  type: messageType.brickRestart,
-  request: jsonCodec(z.object({})),
-  reply: jsonCodec(z.object({})),
+/** Asks a brick to restart into the build that is installed on its machine. */
+export const brickRestartMessage = message({
+  type: 64,
+  level: 1,
+  request: json(z.object({})),
+  reply: json(z.object({})),
   timeoutMs: 1500,
-};
+});
 
 export function serveRestart(calls: Calls, clock: Clock, installation: Installation): void {
-  serveRequests(calls, restartCall, (_request, reply) => {
+  calls.handle(brickRestartMessage, (_request, reply) => {
     reply({});
     clock.after(restartAfterMs, () => installation.restart());
   });
@@ -44,5 +45,5 @@ export function serveRestart(calls: Calls, clock: Clock, installation: Installat
 
 /** Resolves to false if the brick does not answer. It may restart all the same. */
 export async function askRestart(calls: Calls, brick: BrickNumber): Promise<boolean> {
-  return (await sendRequest(calls, restartCall, brick, {})) !== null;
+  return (await calls.request(brick, brickRestartMessage, {})) !== null;
 }

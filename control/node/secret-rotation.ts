@@ -10,8 +10,7 @@ import { Handover, handoverSeedBytes } from "../../brick/crypt/secret-handover.t
 import type { Platform } from "../../brick/platform/platform.ts";
 import type { Worker, Workers } from "../../brick/platform/workers.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
-import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
+import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import {
   grantOwner,
@@ -63,12 +62,14 @@ const handoverRequest = z.object({
 });
 type HandoverRequest = z.infer<typeof handoverRequest>;
 
-const handoverCall = {
-  type: messageType.secretHandover,
-  request: jsonCodec(handoverRequest),
-  reply: jsonCodec(z.object({ publicKey: hex.nullable(), isStored: z.boolean() })),
+/** Hands a new cluster secret from the leader to a brick. */
+export const secretHandoverMessage = message({
+  type: 43,
+  level: 1,
+  request: json(handoverRequest),
+  reply: json(z.object({ publicKey: hex.nullable(), isStored: z.boolean() })),
   timeoutMs: 2000,
-};
+});
 
 interface RotationDeps {
   readonly platform: Platform;
@@ -100,7 +101,7 @@ export class SecretRotation {
   constructor(deps: RotationDeps) {
     this.#deps = deps;
     this.#worker = deps.workers.add("secret rotation", () => this.#step(), null);
-    serveRequests(deps.calls, handoverCall, async (request, reply) => {
+    deps.calls.handle(secretHandoverMessage, async (request, reply) => {
       await this.#inTurn(() => this.#receive(request));
       const { id, handover } = this.#receiving ?? {};
       const publicKey = id === request.id ? handover!.publicKey : null;
@@ -214,13 +215,13 @@ export class SecretRotation {
 
   async #handOver({ id, secret, storedAt }: Draw, brick: BrickNumber): Promise<void> {
     const { calls, random } = this.#deps;
-    const peerKey = (await sendRequest(calls, handoverCall, brick, { id }))?.publicKey;
+    const peerKey = (await calls.request(brick, secretHandoverMessage, { id }))?.publicKey;
     if (!peerKey) return;
     const handover = new Handover(random(handoverSeedBytes));
     const sealed = handover.seal(peerKey, secret);
     if (sealed === null) return;
     const given = { publicKey: handover.publicKey, sealed };
-    const reply = await sendRequest(calls, handoverCall, brick, { id, given });
+    const reply = await calls.request(brick, secretHandoverMessage, { id, given });
     if (reply?.isStored) storedAt.add(brick);
   }
 

@@ -1,17 +1,17 @@
 import { z } from "zod";
 import type { Calls } from "../../brick/rpc/calls.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
-import { jsonCodec, sendRequest, serveRequests } from "../../brick/rpc/typed-call.ts";
+import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { orphansPerVolumeMax } from "../state/volumes/deletion-commands.ts";
 
 /** Asks a brick's portal which initiator ports use a volume. */
-const usersCall = {
-  type: messageType.volumeUsers,
-  request: jsonCodec(z.object({ uuid: z.string().max(32) })),
-  reply: jsonCodec(z.object({ ports: z.array(z.string().max(255)).max(orphansPerVolumeMax) })),
+export const volumeUsersMessage = message({
+  type: 60,
+  level: 1,
+  request: json(z.object({ uuid: z.string().max(32) })),
+  reply: json(z.object({ ports: z.array(z.string().max(255)).max(orphansPerVolumeMax) })),
   timeoutMs: 1500,
-};
+});
 
 /** After a portal stops, its hosts log in again within this time, there or at another portal. */
 export const hostsReturnMs = 10_000;
@@ -21,7 +21,7 @@ export function serveVolumeUsers(
   calls: Calls,
   usersOf: (uuid: string) => readonly string[] | null,
 ): void {
-  serveRequests(calls, usersCall, ({ uuid }, reply) => {
+  calls.handle(volumeUsersMessage, ({ uuid }, reply) => {
     const ports = usersOf(uuid)?.slice(0, orphansPerVolumeMax);
     if (ports !== undefined) reply({ ports });
   });
@@ -33,5 +33,5 @@ export async function askVolumeUsers(
   brick: BrickNumber,
   uuid: string,
 ): Promise<readonly string[] | null> {
-  return (await sendRequest(calls, usersCall, brick, { uuid }))?.ports ?? null;
+  return (await calls.request(brick, volumeUsersMessage, { uuid }))?.ports ?? null;
 }

@@ -1,13 +1,12 @@
 import { assertNever } from "../../brick/assert.ts";
 import { pauseFor } from "../../brick/platform/pause.ts";
 import type { Platform, TimerHandle } from "../../brick/platform/platform.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { encodeConfiguration } from "./configuration.ts";
 import { step } from "./raft.ts";
 import { raftFolderDefault } from "./raft-folder.ts";
 import { defaultRaftTiming, type RaftTiming, raftLimits } from "./raft-limits.ts";
-import { decodeRaftMessage, encodeRaftMessage } from "./raft-messages.ts";
+import { decodeRaftMessage, encodeRaftMessage, raftMessage } from "./raft-messages.ts";
 import type { OpenRaft } from "./raft-port.ts";
 import { configurationOf, createRaft, type Raft } from "./raft-state.ts";
 import { RaftStore, type StoreReport } from "./raft-store.ts";
@@ -491,7 +490,7 @@ export function openRaft({
       platform,
       self,
       termFloor,
-      messageType: messageType.raft,
+      messageType: raftMessage.type,
       ...(bootstrap && { bootstrap: { voters: [self] } }),
       apply: (entries) => callbacks.apply(entries.map((entry) => entry.payload)),
       snapshot: () => callbacks.snapshot(),

@@ -1,5 +1,6 @@
 import { assert } from "../../brick/assert.ts";
 import { readUint64, writeUint64 } from "../../brick/memory/uint64.ts";
+import { message } from "../../brick/rpc/message.ts";
 import { decodeConfiguration, encodeConfiguration } from "./configuration.ts";
 import { raftLimits } from "./raft-limits.ts";
 import type { Configuration, Entry, EntryKind, RaftMessage } from "./raft-types.ts";
@@ -296,3 +297,16 @@ class Reader {
     return entries;
   }
 }
+
+/** Carries one message of Raft, whose replies are messages of their own. */
+export const raftMessage = message({
+  type: 1,
+  level: 1,
+  request: {
+    encode: encodeRaftMessage,
+    decode: (body: Buffer) => {
+      const decoded = decodeRaftMessage(body);
+      return decoded.ok ? decoded.message : null;
+    },
+  },
+});

@@ -16,7 +16,7 @@ import type { CommandFault } from "../state/command-result.ts";
 import { credentialIdOf } from "../state/hosts/credential-commands.ts";
 import { pairingRefusal } from "../state/mirrors/site-commands.ts";
 import { dialAny } from "./dial-any.ts";
-import { answerMsMax, askOnce, offer } from "./site-messages.ts";
+import { answerMsMax, askOnce, siteOfferMessage } from "./site-messages.ts";
 import type { SiteToken } from "./site-token.ts";
 
 /**
@@ -92,7 +92,7 @@ export async function pairWith(
   }
 
   const offered = { clusterId: state.clusterId, addresses, secret };
-  const reply = await askOnce(clock, connection, offer, offered);
+  const reply = await askOnce(clock, connection, siteOfferMessage, offered);
   if (reply?.outcome === "paired") return null;
   if (reply?.outcome !== "refused") return unfinished;
   await control.submit({ type: "removeSite", id }, by);
@@ -126,10 +126,13 @@ export function awaitOffer(deps: PairingDeps, id: string, connection: SiteConnec
   let hasOffered = false;
   connection.handle({
     message: async (type, body) => {
-      const offered = type === offer.type && !hasOffered ? offer.request.decode(body) : null;
+      const offered =
+        type === siteOfferMessage.type && !hasOffered
+          ? siteOfferMessage.request.decode(body)
+          : null;
       hasOffered = true;
       if (offered !== null)
-        connection.send(type, offer.reply.encode(await takeOffer(deps, id, offered)));
+        connection.send(type, siteOfferMessage.reply.encode(await takeOffer(deps, id, offered)));
       timer.cancel();
       connection.close();
     },
@@ -137,7 +140,7 @@ export function awaitOffer(deps: PairingDeps, id: string, connection: SiteConnec
   });
 }
 
-type Offer = NonNullable<ReturnType<typeof offer.request.decode>>;
+type Offer = NonNullable<ReturnType<typeof siteOfferMessage.request.decode>>;
 
 async function takeOffer(deps: PairingDeps, id: string, { secret, ...other }: Offer) {
   const name = deps.control.state().siteTokens[id]?.name ?? `site-${other.clusterId.slice(0, 6)}`;

@@ -1,42 +1,44 @@
 import { z } from "zod";
-import type { Codec } from "../../brick/platform/codec.ts";
 import type { Clock } from "../../brick/platform/platform.ts";
 import type { SiteConnection } from "../../brick/platform/site-network.ts";
-import { jsonCodec } from "../../brick/rpc/typed-call.ts";
+import { json, message, type RequestRow } from "../../brick/rpc/message.ts";
 import { id128 } from "../state/command-row.ts";
 import { siteAddresses } from "../state/mirrors/site-commands.ts";
 import { pairingSecretHex } from "./site-token.ts";
 
 /** The questions that sites ask about their pairing. An answer has the type of its question. */
-interface Question<Request, Reply> {
-  readonly type: number;
-  readonly request: Codec<Request>;
-  readonly reply: Codec<Reply>;
-}
 
 /** Longer than a command may wait for a leader, since the answer to an offer needs a commit. */
 export const answerMsMax = 15_000;
 
 /** Asks the token's site to pair. It is all that a connection which proved a token can do. */
-export const offer = {
+export const siteOfferMessage = message({
   type: 200,
-  request: jsonCodec(
-    z.object({ clusterId: id128, addresses: siteAddresses, secret: pairingSecretHex }),
-  ),
-  reply: jsonCodec(
+  level: 1,
+  timeoutMs: answerMsMax,
+  request: json(z.object({ clusterId: id128, addresses: siteAddresses, secret: pairingSecretHex })),
+  reply: json(
     z.object({ outcome: z.enum(["paired", "refused", "unknown"]), why: z.string().max(300) }),
   ),
-};
+});
 
-/** Paired sites tell each other their site ports. Null: no brick has one open. */
-const ports = jsonCodec(z.object({ addresses: siteAddresses.nullable() }));
-export const greeting = { type: 201, request: ports, reply: ports };
+/** Null: no brick has a site port open. */
+const ports = json(z.object({ addresses: siteAddresses.nullable() }));
+
+/** Exchanges the site ports of two paired sites. */
+export const siteGreetingMessage = message({
+  type: 201,
+  level: 1,
+  timeoutMs: answerMsMax,
+  request: ports,
+  reply: ports,
+});
 
 /** Asks one question, and closes the connection. Null if no valid answer has come in time. */
 export function askOnce<Request, Reply>(
   clock: Clock,
   connection: SiteConnection,
-  question: Question<Request, Reply>,
+  question: RequestRow<Request, Reply>,
   request: Request,
 ): Promise<Reply | null> {
   return new Promise((resolve) => {
@@ -45,7 +47,7 @@ export function askOnce<Request, Reply>(
       connection.close();
       resolve(reply);
     };
-    const timer = clock.after(answerMsMax, () => end(null));
+    const timer = clock.after(question.timeoutMs, () => end(null));
     connection.handle({
       message: (type, body) => end(type === question.type ? question.reply.decode(body) : null),
       closed: () => end(null),

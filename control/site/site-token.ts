@@ -1,7 +1,7 @@
 import { createHash, createHmac } from "node:crypto";
 import { z } from "zod";
 import type { Pairing } from "../../brick/platform/site-network.ts";
-import { jsonCodec } from "../../brick/rpc/typed-call.ts";
+import { json } from "../../brick/rpc/message.ts";
 import { counter, id128 } from "../state/command-row.ts";
 import { siteAddresses } from "../state/mirrors/site-commands.ts";
 
@@ -18,7 +18,7 @@ const fields = z.object({
   expiresMs: counter.max(8e15),
 });
 export type SiteToken = z.infer<typeof fields>;
-const codec = jsonCodec(fields);
+const codec = json(fields);
 
 /** The cluster state holds no secret of a token: each brick derives it. */
 export function tokenPairing(clusterSecret: Buffer, id: string): Pairing {

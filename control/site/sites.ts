@@ -12,7 +12,7 @@ import { secretInForce } from "../api/secret-seal.ts";
 import type { CommandFault } from "../state/command-result.ts";
 import { type Dialed, dialAny } from "./dial-any.ts";
 import { awaitOffer, ownAddresses, type PairingDeps, pairingOf, pairWith } from "./pairing.ts";
-import { askOnce, greeting } from "./site-messages.ts";
+import { askOnce, siteGreetingMessage } from "./site-messages.ts";
 import { type SiteToken, tokenPairing } from "./site-token.ts";
 
 /**
@@ -117,7 +117,7 @@ export class Sites {
     const dialed = await this.connect(siteId).catch((error: Error) => error.message);
     if (typeof dialed === "string") return dialed;
     const addresses = ownAddresses(control.state());
-    const reply = await askOnce(clock, dialed.connection, greeting, { addresses });
+    const reply = await askOnce(clock, dialed.connection, siteGreetingMessage, { addresses });
     if (reply === null) return `${dialed.address} accepts connections, but does not answer`;
     this.#learn(siteId, reply.addresses);
     return null;
@@ -226,7 +226,7 @@ export class Sites {
     ends.add(end);
     const filter: SiteHandlers = {
       message: (type, body) => {
-        if (!isAccepted || type !== greeting.type) return handlers?.message(type, body);
+        if (!isAccepted || type !== siteGreetingMessage.type) return handlers?.message(type, body);
         this.#answerGreeting(siteId, connection, body);
         why = "the other site has only greeted";
         end();
@@ -245,9 +245,9 @@ export class Sites {
   }
 
   #answerGreeting(siteId: string, connection: SiteConnection, body: Buffer): void {
-    this.#learn(siteId, greeting.request.decode(body)?.addresses ?? null);
+    this.#learn(siteId, siteGreetingMessage.request.decode(body)?.addresses ?? null);
     const addresses = ownAddresses(this.#deps.control.state());
-    connection.send(greeting.type, greeting.reply.encode({ addresses }));
+    connection.send(siteGreetingMessage.type, siteGreetingMessage.reply.encode({ addresses }));
   }
 
   #contactOf(siteId: string): Contact {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import type { ReplicaReport } from "../../brick/map/replica/merge-plan.ts";
 import { Calls } from "../../brick/rpc/calls.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { noLineage, withStart } from "../../brick/store/lineage.ts";
@@ -205,8 +206,9 @@ class EmptyMap implements MapControl {
 
   async discardReplicas(): Promise<void> {}
 
-  async report(_shard: number, view: number): Promise<Buffer> {
-    return Buffer.from(`${view}`);
+  async report(_shard: number, view: number): Promise<ReplicaReport> {
+    const ops = { baseOp: 0, commitOp: 0, lastOp: 0, pendingFrom: 1 };
+    return { ...emptyLog, ...ops, brick: 1, promised: view, overlays: [], damaged: false };
   }
 
   planMerge({ chain, reports }: Parameters<MapControl["planMerge"]>[0]) {
@@ -216,7 +218,8 @@ class EmptyMap implements MapControl {
     const [brick] = reports.keys();
     if (!covered || brick === undefined)
       return { ok: false as const, reason: "a view without a reporter" };
-    return { ok: true as const, brick, plan: Buffer.from("plan") };
+    const plan = { ...emptyLog, leader: brick, endOp: 0, steps: [], windowsOp: 0 };
+    return { ok: true as const, brick, plan };
   }
 
   async mergeLogs(): Promise<boolean> {
@@ -224,6 +227,8 @@ class EmptyMap implements MapControl {
     return true;
   }
 }
+
+const emptyLog = { accepted: 0, windows: "", starts: [] };
 
 interface Brick {
   control: Control;

@@ -13,7 +13,7 @@ export const cutMutants: readonly Mutant[] = [
   ...inFile("brick/volume/attach/snapshot-taker.slow.test.ts", [
     {
       name: "shards are cut before all gateways hold their answers",
-      file: "brick/volume/attach/cut-messages.ts",
+      file: "brick/volume/attach/attach-messages.ts",
       text: 'export const cutSteps = ["hold", "cut", "confirm"] as const;',
       instead: 'export const cutSteps = ["cut", "hold", "confirm"] as const;',
       scenario: taker,

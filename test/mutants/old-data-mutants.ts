@@ -44,8 +44,8 @@ const abandoned = [
     {
       name: "a forwarded write waits for its confirmation without a limit",
       file: "brick/volume/forward/forward-service.ts",
-      text: "const confirmTimeoutMs = 2500;",
-      instead: "const confirmTimeoutMs = 1e9;",
+      text: "volumeConfirmMessage.timeoutMs",
+      instead: "1e9",
       scenario: "a portal that fails to confirm a write delays other commands only for seconds",
     },
     {

@@ -174,8 +174,8 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
   {
     name: "a recovery requests the log merge only once",
     file: "control/membership/recovery.ts",
-    text: "const mergeRetryMs = 3000;",
-    instead: "const mergeRetryMs = mergeMsMax;",
+    text: "shardMergeMessage, request)",
+    instead: "shardMergeMessage, request, mergeMsMax)",
     scenario: "a recovery continues when the request to merge logs is lost",
   },
   {
@@ -410,7 +410,7 @@ const levelling = [
     {
       name: "a brick is sent messages of a level that it does not know",
       file: "brick/rpc/calls.ts",
-      text: "    if (this.#isTooNew(type)) return;\n",
+      text: "    if (this.#isTooNew(kind)) return;\n",
       instead: "",
       scenario: "a rolling upgrade under load enables new features once all bricks have them",
     },

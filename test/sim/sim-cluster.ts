@@ -1,11 +1,15 @@
 import assert from "node:assert/strict";
 import { isReachable, type ShardRecord } from "../../brick/cluster/cluster-state.ts";
-import { messageType } from "../../brick/rpc/message-types.ts";
 import { type BrickNumber, KiB } from "../../brick/sizes.ts";
 import type { InputOf } from "../../control/api/client/api-call.ts";
 import { defaultTiming } from "../../control/membership/membership.ts";
 import type { BrickNode } from "../../control/node/brick-node.ts";
-import { decodeRaftMessage, encodeRaftMessage } from "../../control/raft/raft-messages.ts";
+import {
+  decodeRaftMessage,
+  encodeRaftMessage,
+  raftMessage,
+} from "../../control/raft/raft-messages.ts";
+import { messageType } from "../formats/message-table.ts";
 import { type Asked, KnownDisk } from "./engine/known-disk.ts";
 import { SimBricks, type SimClusterOptions, volumeName } from "./engine/sim-bricks.ts";
 import { simClient } from "./engine/sim-client.ts";
@@ -220,7 +224,7 @@ export class SimCluster extends SimBricks {
     await this.until(() => term > 0);
     network.filter = null;
     const body = encodeRaftMessage({ type: "timeoutNow", term });
-    this.node(from).calls.tell(to, messageType.raft, body);
+    this.node(from).calls.tell(to, raftMessage, body);
     await this.until(() => this.node(to).control.leader() === to);
   }
 }

@@ -1,3 +1,5 @@
+import { message } from "../../rpc/message.ts";
+
 /**
  * A shard's primary tells a volume's gateway to invalidate a cached grain, because the cached
  * record may reference chunks that garbage collection will delete. Version 1, big-endian:
@@ -29,3 +31,10 @@ export function decodeMapForget(body: Buffer): MapForget | null {
   if (body.readUInt16BE(4) !== 0 || body.readUInt16BE(12) !== 0) return null;
   return { branch: body.readUIntBE(6, 6), grain: body.readUIntBE(14, 6) };
 }
+
+/** Invalidates a grain in the gateway's map cache. */
+export const mapForgetMessage = message({
+  type: 24,
+  level: 1,
+  request: { encode: encodeMapForget, decode: decodeMapForget },
+});

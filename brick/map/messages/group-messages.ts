@@ -1,6 +1,7 @@
 import { assert } from "../../assert.ts";
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
+import { message } from "../../rpc/message.ts";
 import {
   type GroupPart,
   groupPartBytes,
@@ -8,6 +9,7 @@ import {
   readGroupParts,
   writeGroupParts,
 } from "./group.ts";
+import { mapReplyWire, mapTimeoutMs } from "./map-messages.ts";
 
 /** A gateway's request to change several grains atomically. */
 export interface MapGroupRequest {
@@ -70,3 +72,12 @@ export function decodeMapGroup(body: Buffer): MapGroupRequest | null {
   const { view, epoch, sequence, lowWater } = request;
   return [view, epoch, sequence, lowWater].every(Number.isSafeInteger) ? request : null;
 }
+
+/** Asks a shard's primary to change several grains atomically. */
+export const mapGroupMessage = message({
+  type: 23,
+  level: 1,
+  timeoutMs: mapTimeoutMs,
+  request: { encode: encodeMapGroup, decode: decodeMapGroup },
+  reply: mapReplyWire,
+});

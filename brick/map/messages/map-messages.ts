@@ -3,6 +3,7 @@ import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import type { Codec } from "../../platform/codec.ts";
+import { message } from "../../rpc/message.ts";
 import { type BrickNumber, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import {
   type ChunkPart,
@@ -499,3 +500,42 @@ function isZeroAt(body: Buffer, from: number, count: number): boolean {
   for (let at = from; at < from + count; at += 1) if (body[at] !== 0) return false;
   return true;
 }
+
+/** How long to wait for a shard's primary before a request is sent again. */
+export const mapTimeoutMs = 1000;
+
+/** Asks a shard's primary to record a write or an unmap. */
+export const mapWriteMessage = message({
+  type: 16,
+  level: 1,
+  timeoutMs: mapTimeoutMs,
+  request: mapWriteWire,
+  reply: mapReplyWire,
+});
+
+/** Asks a shard's primary which chunks hold a range of grains. */
+export const mapLookupMessage = message({
+  type: 17,
+  level: 1,
+  timeoutMs: mapTimeoutMs,
+  request: { encode: encodeMapLookup, decode: decodeMapLookup },
+  reply: { encode: encodeLookupReply, decode: decodeLookupReply },
+});
+
+/** Makes a shard refuse older attachments, or begin a snapshot's generation. */
+export const mapFenceMessage = message({
+  type: 18,
+  level: 1,
+  timeoutMs: mapTimeoutMs,
+  request: { encode: encodeMapFence, decode: decodeMapFence },
+  reply: mapReplyWire,
+});
+
+/** Ensures that a change has committed, or that it never will. */
+export const mapCancelMessage = message({
+  type: 19,
+  level: 1,
+  timeoutMs: mapTimeoutMs,
+  request: { encode: encodeMapCancel, decode: decodeMapCancel },
+  reply: mapReplyWire,
+});

@@ -1,8 +1,15 @@
 import { assert } from "../../assert.ts";
 import { grainsPerShardRun, type Point } from "../../cluster/cluster-state.ts";
 import { grainState } from "../../cluster/snapshot-source.ts";
+import { message } from "../../rpc/message.ts";
 import { isScannable } from "../table/map-table-keys.ts";
-import { type MapStatus, readReplyStart, writeReplyStart } from "./map-messages.ts";
+import {
+  type MapStatus,
+  mapLookupMessage,
+  mapTimeoutMs,
+  readReplyStart,
+  writeReplyStart,
+} from "./map-messages.ts";
 
 /**
  * A request to a shard's primary about a snapshot. `mapPast` fetches the snapshot's extents and
@@ -103,3 +110,21 @@ export function decodeChangesReply(body: Buffer): MapChangesReply | null {
   if (states.some((state) => state > stateMax)) return null;
   return { ...start, states, repeatsToGrain: body.readUIntBE(replyBytes - 6, 6) };
 }
+
+/** Asks a shard's primary which chunks hold the grains of a snapshot. */
+export const mapPastMessage = message({
+  type: 25,
+  level: 1,
+  timeoutMs: mapTimeoutMs,
+  request: { encode: encodeMapPast, decode: decodeMapPast },
+  reply: mapLookupMessage.reply,
+});
+
+/** Asks a shard's primary which grains differ between two snapshots. */
+export const mapChangesMessage = message({
+  type: 26,
+  level: 1,
+  timeoutMs: mapTimeoutMs,
+  request: { encode: encodeMapPast, decode: decodeMapPast },
+  reply: { encode: encodeChangesReply, decode: decodeChangesReply },
+});

@@ -1,6 +1,8 @@
+import { isDeepStrictEqual } from "node:util";
+
 interface LogMerge {
   readonly view: number;
-  readonly plan: Buffer;
+  readonly plan: object;
   readonly made: Promise<boolean>;
   isInFlight: boolean;
 }
@@ -13,9 +15,9 @@ export class LogMerges {
   readonly #byShard = new Map<number, LogMerge>();
 
   /** Resolves to whether the merge succeeded. Fails at once if a different merge is in flight. */
-  merge(shard: number, view: number, plan: Buffer, make: () => Promise<boolean>): Promise<boolean> {
+  merge(shard: number, view: number, plan: object, make: () => Promise<boolean>): Promise<boolean> {
     const known = this.#byShard.get(shard);
-    if (known?.view === view && known.plan.equals(plan)) return known.made;
+    if (known?.view === view && isDeepStrictEqual(known.plan, plan)) return known.made;
     if (known?.isInFlight === true) return Promise.resolve(false);
     const made = make();
     const logMerge = { view, plan, made, isInFlight: true };

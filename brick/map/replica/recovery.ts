@@ -2,6 +2,7 @@ import { assert } from "../../assert.ts";
 import { chunkBytesMax } from "../../chunk/key.ts";
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { messageBodyBytesMax } from "../../rpc/frame.ts";
+import { message, rawBytes } from "../../rpc/message.ts";
 import { KiB } from "../../sizes.ts";
 import {
   decodeEntry,
@@ -74,7 +75,16 @@ assert(fetchEntriesBytesMax + entryBytesMax + chunkBytesMax < messageBodyBytesMa
 const fetchRecordsMax = 64;
 assert(fetchRecordsMax * (grainRecordBytesMax + 32) < messageBodyBytesMax);
 
-export function encodeFetch(request: FetchRequest): Buffer {
+/** Fetches one page of what a replica has reported for a recovery. */
+export const mapFetchMessage = message({
+  type: 22,
+  level: 1,
+  timeoutMs: 5000,
+  request: { encode: (request: FetchRequest) => [encodeFetch(request)], decode: decodeFetch },
+  reply: rawBytes,
+});
+
+function encodeFetch(request: FetchRequest): Buffer {
   const bytes = pooledZeros(fetchBytes);
   bytes.writeUInt16BE(request.shard, 0);
   bytes.writeUInt32BE(request.view, 4);

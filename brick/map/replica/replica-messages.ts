@@ -1,4 +1,5 @@
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
+import { message } from "../../rpc/message.ts";
 import { type DecodedEntry, decodeEntry } from "../messages/entry.ts";
 import { type ViewStart, viewStartsMax } from "./replica-metadata.ts";
 import { type DedupWindows, type WindowsImage, windowsFrom } from "./windows.ts";
@@ -19,7 +20,7 @@ import { type DedupWindows, type WindowsImage, windowsFrom } from "./windows.ts"
  *     records       number of this part                 transfer[4] end[1] zero[3], map records
  *     recordsTaken  number of that part                 transfer[4] zero[4]
  */
-export const replicaKinds = {
+const replicaKinds = {
   start: 1,
   hello: 2,
   overlay: 3,
@@ -181,3 +182,10 @@ export function decodeRecords(body: Buffer, from: number): RecordPart[] | null {
   }
   return records;
 }
+
+/** Replicates a shard between its primary and its other replicas. */
+export const mapReplicaMessage = message({
+  type: 20,
+  level: 1,
+  request: { encode: encodeReplicaHead, decode: decodeReplicaHead },
+});

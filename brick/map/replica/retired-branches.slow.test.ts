@@ -7,9 +7,13 @@ import {
   volumesOf,
 } from "../../../test/testing/map/map-cluster.ts";
 import { begin, verify, writeAll } from "../../../test/testing/map/map-cluster-writes.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import { KiB } from "../../sizes.ts";
-import { decodeMapReply, encodeMapFence, type MapStatus } from "../messages/map-messages.ts";
+import {
+  decodeMapReply,
+  encodeMapFence,
+  type MapStatus,
+  mapFenceMessage,
+} from "../messages/map-messages.ts";
 import { windowsMax } from "./windows.ts";
 
 const epoch = 9;
@@ -21,7 +25,7 @@ async function fenceAll(cluster: MapCluster, branches: readonly number[]): Promi
     (branch) =>
       new Promise<MapStatus>((resolve) => {
         const body = encodeMapFence({ shard: 0, view, branch, epoch, generation: 0 });
-        cluster.gateway.call(primary, messageType.mapFence, body, 5000, (reply) =>
+        cluster.gateway.call(primary, mapFenceMessage, body, 5000, (reply) =>
           resolve(reply.ok ? decodeMapReply(reply.body)!.status : "not_now"),
         );
       }),

@@ -1,5 +1,5 @@
 import { encodeChunkHasReply } from "../../chunk/chunk-messages.ts";
-import { decodeChunkMark } from "../../chunk/mark-messages.ts";
+import { chunkMarkMessage, decodeChunkMark } from "../../chunk/mark-messages.ts";
 import type { SpacePressure } from "../../cluster/brick-reports.ts";
 import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { markPassOf, mayKeepMarks } from "../../cluster/epochs.ts";
@@ -11,7 +11,6 @@ import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Worker, Workers } from "../../platform/workers.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { GarbageEstimate } from "../../store/space/space-gauge.ts";
 import type { Store } from "../../store/store.ts";
@@ -284,7 +283,7 @@ export class Gc {
 
   #serve(): void {
     const { calls, store } = this.#deps;
-    calls.serve(messageType.chunkMark, async (_from, body, reply) => {
+    calls.serve(chunkMarkMessage, async (_from, body, reply) => {
       const marks = decodeChunkMark(body);
       if (marks === null || this.#closed) return;
       reply(encodeChunkHasReply(await this.#untilDone(store.chunks.protectMany(marks))));

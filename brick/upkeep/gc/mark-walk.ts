@@ -1,6 +1,5 @@
-import { decodeChunkHasReply } from "../../chunk/chunk-messages.ts";
-import { encodeChunkHeal, healKeysMax } from "../../chunk/heal-messages.ts";
-import { type ChunkMarks, encodeChunkMark, markKeysMax } from "../../chunk/mark-messages.ts";
+import { chunkHealMessage, encodeChunkHeal, healKeysMax } from "../../chunk/heal-messages.ts";
+import { type ChunkMarks, chunkMarkMessage, markKeysMax } from "../../chunk/mark-messages.ts";
 import { ownBranch } from "../../cluster/branch-numbers.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isDoubted, isSteady, markPassOf, markSourceOf } from "../../cluster/epochs.ts";
@@ -14,7 +13,6 @@ import { pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { fittingHints } from "../walk/fitting-hints.ts";
@@ -306,7 +304,7 @@ export class MarkWalk {
     for (const [brick, keys] of page.shortfalls(this.#deps.state())) {
       for (let from = 0; from < keys.length; from += healKeysMax) {
         const part = keys.slice(from, from + healKeysMax).map((key) => Buffer.from(key));
-        this.#deps.calls.tell(brick, messageType.chunkHeal, encodeChunkHeal(part));
+        this.#deps.calls.tell(brick, chunkHealMessage, encodeChunkHeal(part));
         this.counters.shortfalls += part.length;
       }
     }
@@ -336,13 +334,9 @@ export class MarkWalk {
   #sendMarks(brick: BrickNumber, marks: ChunkMarks): Promise<boolean[] | null> {
     const { calls, self, store } = this.#deps;
     if (brick === self) return store.chunks.protectMany(marks);
-    const body = encodeChunkMark(marks);
-    return new Promise((resolve) => {
-      calls.call(brick, messageType.chunkMark, body, markTimeoutMs, (reply) => {
-        const has = reply.ok ? decodeChunkHasReply(reply.body) : null;
-        resolve(has !== null && has.length === marks.keys.length ? has : null);
-      });
-    });
+    return calls
+      .request(brick, chunkMarkMessage, marks, markTimeoutMs)
+      .then((has) => (has?.length === marks.keys.length ? has : null));
   }
 }
 

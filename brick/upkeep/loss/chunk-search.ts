@@ -1,14 +1,11 @@
-import { decodeChunkHasReply, encodeChunkHas, hasKeysMax } from "../../chunk/chunk-messages.ts";
+import { chunkHasMessage, hasKeysMax } from "../../chunk/chunk-messages.ts";
 import { fragmentNames } from "../../chunk/fragment.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { mayHoldChunks } from "../../cluster/placement/placement.ts";
 import { type HeldChunk, partsOf } from "../../map/table/stored-parts.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
-
-const askTimeoutMs = 3000;
 
 /**
  * Finds the chunks that the responding bricks have no copy of, or fewer than k fragments. It first
@@ -57,11 +54,7 @@ function askHas(
   brick: BrickNumber,
   names: readonly Buffer[],
 ): Promise<boolean[] | null> {
-  const body = encodeChunkHas(names);
-  return new Promise((resolve) => {
-    calls.call(brick, messageType.chunkHas, body, askTimeoutMs, (reply) => {
-      const has = reply.ok ? decodeChunkHasReply(reply.body) : null;
-      resolve(has?.length === names.length ? has : null);
-    });
-  });
+  return calls
+    .request(brick, chunkHasMessage, names)
+    .then((has) => (has?.length === names.length ? has : null));
 }

@@ -1,6 +1,5 @@
 import { assert } from "../../assert.ts";
-import { decodeChunkHasReply } from "../../chunk/chunk-messages.ts";
-import { encodeChunkMark } from "../../chunk/mark-messages.ts";
+import { chunkMarkMessage } from "../../chunk/mark-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { hintsMax } from "../../map/messages/entry-tail.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
@@ -10,7 +9,6 @@ import { holdersMax } from "../../map/table/grain.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
 import { commitsInView } from "../walk/commit-wait.ts";
 import { fittingHints } from "../walk/fitting-hints.ts";
@@ -18,14 +16,11 @@ import { type Page, runTasks } from "../walk/map-walk.ts";
 import {
   type CopyOutcome,
   type CopyUrgency,
+  chunkCopyMessage,
   copyChunksMax,
-  copyOutcomeAt,
-  encodeChunkCopy,
   type WantedChunk,
 } from "./copy-messages.ts";
 
-const copyTimeoutMs = 20_000;
-const askTimeoutMs = 3000;
 /** Chunks move in batches of at most `copyChunksMax` and this size, several at a time. */
 const batchBytesMax = 2 * MiB;
 const batchesInFlightMax = 4;
@@ -173,9 +168,8 @@ export class ChunkMover {
     gcEpoch: number,
   ): Promise<(boolean | null)[]> {
     if (!isReachable(brickOf(this.#deps.state(), brick))) return moves.map(() => true);
-    const body = encodeChunkMark({ gcEpoch, source: "other", keys: moves.map(({ to }) => to.key) });
-    const reply = await this.#call(brick, messageType.chunkMark, body, askTimeoutMs);
-    const has = reply && decodeChunkHasReply(reply);
+    const marks = { gcEpoch, source: "other", keys: moves.map(({ to }) => to.key) } as const;
+    const has = await this.#deps.calls.request(brick, chunkMarkMessage, marks);
     return moves.map((_, at) => has?.[at] ?? null);
   }
 
@@ -186,27 +180,13 @@ export class ChunkMover {
     gcEpoch: number,
   ): Promise<CopyOutcome[]> {
     const chunks = moves.map(({ to }) => to);
-    const body = encodeChunkCopy({
+    const outcomes = await this.#deps.calls.request(target, chunkCopyMessage, {
       chunks,
       gcEpoch,
       urgency,
       areHostsBusy: this.#deps.share.areHostsBusy,
     });
-    const reply = await this.#call(target, messageType.chunkCopy, body, copyTimeoutMs);
-    return moves.map((_, at) => (reply === null ? "failed" : copyOutcomeAt(reply, at)));
-  }
-
-  #call(
-    brick: BrickNumber,
-    type: number,
-    body: Parameters<Calls["call"]>[2],
-    timeoutMs: number,
-  ): Promise<Buffer | null> {
-    return new Promise((resolve) => {
-      this.#deps.calls.call(brick, type, body, timeoutMs, (reply) =>
-        resolve(reply.ok ? reply.body : null),
-      );
-    });
+    return moves.map((_, at) => outcomes?.[at] ?? "failed");
   }
 }
 

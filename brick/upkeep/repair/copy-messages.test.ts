@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
   type CopyRequest,
-  copyOutcomeAt,
+  chunkCopyMessage,
   decodeChunkCopy,
   encodeChunkCopy,
   encodeChunkCopyReply,
@@ -42,9 +42,9 @@ test("a request that is cut short, too long or has an unknown value is malformed
   }
 });
 
-test("a reply names each chunk's outcome, and what it does not name has failed", () => {
+test("a reply names each chunk's outcome, and an unknown one has failed", () => {
   const outcomes = ["copied", "later", "present", "failed"] as const;
   const reply = Buffer.concat([...encodeChunkCopyReply(outcomes), Buffer.from([9])]);
-  const read = [0, 1, 2, 3, 4, 5].map((at) => copyOutcomeAt(reply, at));
-  assert.deepEqual(read, [...outcomes, "failed", "failed"]);
+  const read = chunkCopyMessage.reply.decode(reply);
+  assert.deepEqual(read, [...outcomes, "failed"]);
 });

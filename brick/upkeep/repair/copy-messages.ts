@@ -1,6 +1,7 @@
 import { assert } from "../../assert.ts";
 import { chunkBytesMax, chunkKeyBytes } from "../../chunk/key.ts";
 import { holdersMax } from "../../map/table/grain.ts";
+import { message } from "../../rpc/message.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 
 /**
@@ -81,7 +82,16 @@ export function encodeChunkCopyReply(outcomes: readonly CopyOutcome[]): Buffer[]
   return [Buffer.from(outcomes.map((outcome) => copyOutcomes.indexOf(outcome)))];
 }
 
-/** The outcome for the chunk at this index of the request. What is malformed counts as failed. */
-export function copyOutcomeAt(reply: Buffer, index: number): CopyOutcome {
-  return copyOutcomes[reply[index] ?? 0] ?? "failed";
+/** An unknown outcome counts as failed. */
+function decodeChunkCopyReply(body: Buffer): CopyOutcome[] {
+  return Array.from(body, (outcome) => copyOutcomes[outcome] ?? "failed");
 }
+
+/** Asks a brick to fetch chunks from other bricks, and to keep them. */
+export const chunkCopyMessage = message({
+  type: 35,
+  level: 1,
+  timeoutMs: 20_000,
+  request: { encode: encodeChunkCopy, decode: decodeChunkCopy },
+  reply: { encode: encodeChunkCopyReply, decode: decodeChunkCopyReply },
+});

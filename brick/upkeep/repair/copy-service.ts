@@ -2,15 +2,13 @@ import { getKeysMax } from "../../chunk/chunk-messages.ts";
 import type { Platform, TimerHandle } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import { KiB, MiB } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import {
   type CopyOutcome,
   type CopyRequest,
+  chunkCopyMessage,
   copyUrgencies,
-  decodeChunkCopy,
-  encodeChunkCopyReply,
   type WantedChunk,
 } from "./copy-messages.ts";
 import { fetchChunk, fetchChunks, fetchFragment } from "./fetch-chunk.ts";
@@ -64,11 +62,7 @@ export class CopyService {
 
   constructor(deps: ServiceDeps) {
     this.#deps = deps;
-    deps.calls.serve(messageType.chunkCopy, (_from, body, reply) => {
-      const request = decodeChunkCopy(body);
-      if (request !== null)
-        this.#accept(request, (outcomes) => reply(encodeChunkCopyReply(outcomes)));
-    });
+    deps.calls.handle(chunkCopyMessage, (request, reply) => this.#accept(request, reply));
   }
 
   close(): void {

@@ -1,10 +1,12 @@
-import { decodeChunkGetReply, encodeChunkGet, getStatus } from "../../chunk/chunk-messages.ts";
+import {
+  chunkGetMessage,
+  decodeChunkGetReply,
+  encodeChunkGet,
+  getStatus,
+} from "../../chunk/chunk-messages.ts";
 import { isIntact, placeOfName, rebuildFragment, siblingNames } from "../../chunk/fragment.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
-
-const getTimeoutMs = 3000;
 
 /** "without" means that the brick has sent no good copy; "away" means that it has not replied. */
 type Fetched = Buffer | "without" | "away";
@@ -16,7 +18,7 @@ export function fetchChunks(
   from: BrickNumber,
 ): Promise<{ chunks: Fetched[]; release(): void }> {
   return new Promise((resolve) => {
-    calls.call(from, messageType.chunkGet, encodeChunkGet(keys), getTimeoutMs, (reply) => {
+    calls.call(from, chunkGetMessage, encodeChunkGet(keys), chunkGetMessage.timeoutMs, (reply) => {
       const results = reply.ok ? decodeChunkGetReply(reply.parts) : null;
       const chunks = keys.map((key, at): Fetched => {
         const result = results?.[at];

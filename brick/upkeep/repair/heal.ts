@@ -1,4 +1,4 @@
-import { decodeChunkHeal } from "../../chunk/heal-messages.ts";
+import { chunkHealMessage, decodeChunkHeal } from "../../chunk/heal-messages.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { brickOf, isReachable } from "../../cluster/cluster-state.ts";
 import { readPlacement } from "../../cluster/placement/placement.ts";
@@ -6,7 +6,6 @@ import { DiskError, type Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Worker, Workers } from "../../platform/workers.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import type { Store } from "../../store/store.ts";
@@ -66,7 +65,7 @@ export class Heal {
     this.#healing = workers.add("heal", () => this.#healNext(), null);
     store.chunks.onDamaged = (key) => this.noteDamaged(key);
     for (const key of store.damagedAtOpen) this.noteDamaged(key);
-    calls.serve(messageType.chunkHeal, (_from, body) => {
+    calls.serve(chunkHealMessage, (_from, body) => {
       for (const key of decodeChunkHeal(body) ?? []) this.noteDamaged(key);
     });
   }

@@ -9,7 +9,7 @@ import {
   strictestOf,
 } from "../../cluster/placement/redundancy.ts";
 import type { MapService } from "../../map/map-service.ts";
-import { encodeMapForget } from "../../map/messages/forget-messages.ts";
+import { encodeMapForget, mapForgetMessage } from "../../map/messages/forget-messages.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeRewrite } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
@@ -20,7 +20,6 @@ import { StageTimes } from "../../metrics/stage-times.ts";
 import { pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import { BrickLatency } from "../../volume/chunks/brick-latency.ts";
@@ -276,7 +275,7 @@ export class GrainRewriter {
     const attachment = state.attachments[this.#branches.writerOf(state, branch) ?? ""];
     if (attachment === undefined) return;
     const body = encodeMapForget({ branch, grain });
-    this.#deps.calls.tell(attachment.brick, messageType.mapForget, body);
+    this.#deps.calls.tell(attachment.brick, mapForgetMessage, body);
   }
 }
 

@@ -1,4 +1,9 @@
-import { decodeChunkHasReply, encodeChunkHas, hasKeysMax } from "../../chunk/chunk-messages.ts";
+import {
+  chunkSharedMessage,
+  decodeChunkHasReply,
+  encodeChunkHas,
+  hasKeysMax,
+} from "../../chunk/chunk-messages.ts";
 import { isPastBranch, ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
 import { brickOf, isReachable } from "../../cluster/cluster-state.ts";
 import { isSteady, sweepBefore } from "../../cluster/epochs.ts";
@@ -9,7 +14,6 @@ import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { partsOf } from "../../map/table/stored-parts.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, grainBytes, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { mayBeShared } from "../../store/upkeep/protection.ts";
@@ -36,7 +40,6 @@ const urgencyShort = 3 / 4;
 /** Splits in flight are capped at this count, and at the bytes the throttle admits in this time. */
 const splitsInFlightMax = 16;
 const inFlightSeconds = 0.5;
-const sharedTimeoutMs = 2000;
 /** How long the `hiddenBytes` total is cached, because the store reads it for every chunk. */
 const countLastsMs = 100;
 /** Until its first scan, a new primary assumes that splits can free at most this share of data. */
@@ -237,13 +240,19 @@ export class Splitter {
       partsOf(source).find(({ holders }) => holders.includes(brick))!;
     const body = encodeChunkHas(splits.map((split) => partThere(split).key));
     return new Promise((resolve) => {
-      this.#deps.calls.call(brick, messageType.chunkShared, body, sharedTimeoutMs, (reply) => {
-        const areShared = reply.ok ? decodeChunkHasReply(reply.body) : null;
-        for (const [at, split] of splits.entries()) {
-          if (areShared?.length === splits.length) sharing.set(split, areShared[at]!);
-        }
-        resolve();
-      });
+      this.#deps.calls.call(
+        brick,
+        chunkSharedMessage,
+        body,
+        chunkSharedMessage.timeoutMs,
+        (reply) => {
+          const areShared = reply.ok ? decodeChunkHasReply(reply.body) : null;
+          for (const [at, split] of splits.entries()) {
+            if (areShared?.length === splits.length) sharing.set(split, areShared[at]!);
+          }
+          resolve();
+        },
+      );
     });
   }
 }

@@ -1,10 +1,14 @@
-import { decodeChunkPutReply, encodeChunkPut, putStatus } from "../../chunk/chunk-messages.ts";
+import {
+  chunkPutMessage,
+  decodeChunkPutReply,
+  encodeChunkPut,
+  putStatus,
+} from "../../chunk/chunk-messages.ts";
 import { cutChunk, fragmentName } from "../../chunk/fragment.ts";
 import type { ChunkOrigin } from "../../chunk/key.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { type Code, fragmentBricks } from "../../cluster/volume-codes.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 
 /** If the new chunks are not stored after this time, the rewrite ends and GC frees them. */
@@ -29,7 +33,7 @@ export async function storeFragments(
     const name = fragmentName(key, dataFragments, index);
     const body = encodeChunkPut(name, origin, bytes, state.gcEpoch);
     return new Promise<boolean>((resolve) => {
-      calls.call(holders[index]!, messageType.chunkPut, body, storeTimeoutMs, (reply) => {
+      calls.call(holders[index]!, chunkPutMessage, body, storeTimeoutMs, (reply) => {
         const status = reply.ok ? decodeChunkPutReply(reply.body) : null;
         resolve(status === putStatus.stored || status === putStatus.deduplicated);
       });

@@ -11,12 +11,11 @@ import { mirrorOf, uuidsOf } from "../../cluster/records/mirrors.ts";
 import { pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Gateway } from "../gateway/gateway.ts";
 import type { EndReason } from "../gateway/operation.ts";
 import type { VolumePort } from "../volume.ts";
-import { decodeMove, encodeMove } from "./move-messages.ts";
+import { volumeMoveMessage } from "./attach-messages.ts";
 import type { Submitted } from "./unit-coordinator.ts";
 
 /** The control-plane command that creates or moves an attachment. */
@@ -72,10 +71,9 @@ export class Attachments {
 
   constructor(deps: AttachmentsDeps) {
     this.#deps = deps;
-    deps.calls.serve(messageType.volumeMove, (_from, body) => {
-      const request = decodeMove(body);
-      const held = request === null ? undefined : deps.state().attachments[request.uuid];
-      if (request === null || held?.epoch !== request.epoch) return;
+    deps.calls.handle(volumeMoveMessage, (request) => {
+      const held = deps.state().attachments[request.uuid];
+      if (held?.epoch !== request.epoch) return;
       // The portal repeats its request until the volume has moved.
       if (this.#gateways.get(request.uuid)?.attached.throttle.delaysMove) return;
       if (this.#isMine(held, held.epoch)) this.#handOver(request.uuid, request.to);
@@ -175,7 +173,8 @@ export class Attachments {
     if (successor === undefined || !isReachable(successor)) return false;
     if (held?.brick === to && held.boot === successor.boot) return true;
     if (held !== undefined && this.answers(held)) {
-      calls.tell(held.brick, messageType.volumeMove, encodeMove({ uuid, epoch: held.epoch, to }));
+      const body = volumeMoveMessage.request.encode({ uuid, epoch: held.epoch, to });
+      calls.tell(held.brick, volumeMoveMessage, body);
     } else {
       const by = { brick: self, boot: boot() };
       this.#requestAttach(uuid, {

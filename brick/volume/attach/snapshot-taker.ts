@@ -12,20 +12,17 @@ import type { Labels } from "../../cluster/records/labels.ts";
 import { pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { HoldRequest } from "../gateway/answer-hold.ts";
 import type { Gateway } from "../gateway/gateway.ts";
-import type { Attachments } from "./attachments.ts";
 import {
   type CutStep,
   cutSteps,
-  decodeCut,
-  decodeCutReply,
-  encodeCut,
-  encodeCutReply,
   holdMsMax,
-} from "./cut-messages.ts";
+  stepMarginMs,
+  volumeCutMessage,
+} from "./attach-messages.ts";
+import type { Attachments } from "./attachments.ts";
 import type { Submitted } from "./unit-coordinator.ts";
 
 /** The control-plane commands that begin a snapshot and then commit or abort it. */
@@ -87,8 +84,6 @@ const againMs = 50;
  * succeeds.
  */
 const holdMsFirst = 500;
-/** Each snapshot step times out this long after the gateways' limit for delaying replies. */
-const stepMarginMs = 100;
 
 /**
  * Takes crash-consistent snapshots of one or several volumes while initiators keep writing:
@@ -109,12 +104,10 @@ export class SnapshotTaker {
 
   constructor(deps: SnapshotTakerDeps) {
     this.#deps = deps;
-    deps.calls.serve(messageType.volumeCut, (_from, body, reply) => {
-      const request = decodeCut(body);
-      if (request === null) return;
+    deps.calls.handle(volumeCutMessage, (request, reply) => {
       const gateway = deps.attachments.serving(request.uuid, request.epoch);
-      if (gateway === undefined) reply(encodeCutReply(false));
-      else this.#step(gateway, request).then((isDone) => reply(encodeCutReply(isDone)));
+      if (gateway === undefined) reply(false);
+      else this.#step(gateway, request).then(reply);
     });
   }
 
@@ -256,14 +249,15 @@ export class SnapshotTaker {
     return null;
   }
 
-  #ask({ brick, epoch }: AttachmentRecord, request: CutOf & { uuid: string }): Promise<boolean> {
+  async #ask(
+    { brick, epoch }: AttachmentRecord,
+    request: CutOf & { uuid: string },
+  ): Promise<boolean> {
     const { calls } = this.#deps;
-    const body = encodeCut({ ...request, epoch });
-    return new Promise((resolve) => {
-      calls.call(brick, messageType.volumeCut, body, request.holdMs + stepMarginMs, (reply) => {
-        resolve(reply.ok && decodeCutReply(reply.body) === true);
-      });
-    });
+    const timeoutMs = request.holdMs + stepMarginMs;
+    return (
+      (await calls.request(brick, volumeCutMessage, { ...request, epoch }, timeoutMs)) === true
+    );
   }
 }
 

@@ -5,22 +5,15 @@ import { newUnit, type UnitRecord } from "../../logical-unit/unit-record.ts";
 import { backoffMs, pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Gateway } from "../gateway/gateway.ts";
 import { unavailable } from "../gateway/operation.ts";
 import type { UnitChanged, UnitWatcher } from "../volume.ts";
-import {
-  decodeUnitSettle,
-  decodeUnitSettleReply,
-  encodeUnitSettle,
-  encodeUnitSettleReply,
-} from "./unit-settle-messages.ts";
+import { unitSettleMessage } from "./attach-messages.ts";
 
 /** The polling interval for bricks that have not applied a change. It doubles each time. */
 const askAgainMsFirst = 2;
 const askAgainMsMax = 50;
-const askTimeoutMs = 500;
 
 /** `value` is the new version of the volume's SCSI state. `outcome` is the SCSI result, if any. */
 export type Submitted =
@@ -61,10 +54,8 @@ export class UnitCoordinator {
 
   constructor(deps: UnitCoordinatorDeps) {
     this.#deps = deps;
-    deps.calls.serve(messageType.unitSettle, (_from, body, reply) => {
-      const request = decodeUnitSettle(body);
-      if (request === null) return;
-      reply(encodeUnitSettleReply(this.#hasSettled(request.uuid, request.unitVersion)));
+    deps.calls.handle(unitSettleMessage, (request, reply) => {
+      reply(this.#hasSettled(request.uuid, request.unitVersion));
     });
   }
 
@@ -159,10 +150,11 @@ export class UnitCoordinator {
     for (const brick of Object.values(this.#deps.state().bricks)) {
       if (isReachable(brick)) waiting.set(brick.number, brick.boot);
     }
-    const body = encodeUnitSettle({ uuid, unitVersion });
+    const request = { uuid, unitVersion };
     for (let attempt = 1; ; attempt += 1) {
       const asked = [...waiting.keys()].map(async (brick) => {
-        if (await this.#ask(brick, body)) waiting.delete(brick);
+        if (await this.#deps.calls.request(brick, unitSettleMessage, request))
+          waiting.delete(brick);
       });
       await Promise.all(asked);
       for (const [number, boot] of waiting) {
@@ -174,13 +166,5 @@ export class UnitCoordinator {
       if (clock.nowMs() >= deadlineMs) return false;
       await pauseFor(clock, backoffMs(attempt, askAgainMsFirst, askAgainMsMax));
     }
-  }
-
-  #ask(brick: BrickNumber, body: readonly Buffer[]): Promise<boolean> {
-    return new Promise((resolve) => {
-      this.#deps.calls.call(brick, messageType.unitSettle, body, askTimeoutMs, (reply) => {
-        resolve(reply.ok && decodeUnitSettleReply(reply.body) === true);
-      });
-    });
   }
 }

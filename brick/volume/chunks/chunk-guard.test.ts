@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SimWorld } from "../../../test/sim/platform/sim-platform.ts";
 import { encodeChunkHasReply } from "../../chunk/chunk-messages.ts";
+import { chunkMarkMessage } from "../../chunk/mark-messages.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { ChunkContext } from "./chunk-context.ts";
 import { guardChunk } from "./chunk-guard.ts";
 
@@ -37,7 +37,7 @@ function begin({ seed, answerMs }: { seed: number; answerMs: number }) {
   for (const brick of [1, 2]) {
     const other = world.platform(brick);
     other.network.setPeers(new Map([[9, "sim:9"]]));
-    new Calls(other).serve(messageType.chunkMark, (_from, _body, reply) =>
+    new Calls(other).serve(chunkMarkMessage, (_from, _body, reply) =>
       other.clock.after(answerMs, () => reply(encodeChunkHasReply([true]))),
     );
   }

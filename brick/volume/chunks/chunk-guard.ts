@@ -1,8 +1,7 @@
 import { decodeChunkHasReply } from "../../chunk/chunk-messages.ts";
-import { encodeChunkMark } from "../../chunk/mark-messages.ts";
+import { chunkMarkMessage, encodeChunkMark } from "../../chunk/mark-messages.ts";
 import { isReachable } from "../../cluster/cluster-state.ts";
 import { holdersMax } from "../../map/table/grain.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { ChunkContext } from "./chunk-context.ts";
 
@@ -77,7 +76,7 @@ export function guardChunk(
     }
     inFlight.add(brick);
     const { chunkTimeoutMs } = context.options;
-    context.calls.call(brick, messageType.chunkMark, body, chunkTimeoutMs, (reply) => {
+    context.calls.call(brick, chunkMarkMessage, body, chunkTimeoutMs, (reply) => {
       const has = reply.ok ? decodeChunkHasReply(reply.body)?.[0] : undefined;
       if (ended) return;
       if (has === undefined) {

@@ -1,4 +1,5 @@
 import {
+  chunkGetMessage,
   decodeChunkGetReply,
   encodeChunkGet,
   type GetResult,
@@ -15,7 +16,6 @@ import { LentMemory } from "../../memory/lent-memory.ts";
 import { stage } from "../../metrics/stage-times.ts";
 import type { TimerHandle } from "../../platform/platform.ts";
 import type { CallReply } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import { ByBrick } from "./by-brick.ts";
 import type { ChunkContext } from "./chunk-context.ts";
@@ -203,7 +203,7 @@ export class ChunkReader {
     this.#startSweep();
     const body = encodeChunkGet(searches.map((search) => search.key));
     this.#context.health.readBegun(brick);
-    calls.call(brick, messageType.chunkGet, body, options.chunkTimeoutMs, (reply) => {
+    calls.call(brick, chunkGetMessage, body, options.chunkTimeoutMs, (reply) => {
       this.#handleReply(frame, reply);
     });
   }

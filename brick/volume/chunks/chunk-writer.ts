@@ -1,4 +1,5 @@
 import {
+  chunkPutMessage,
   decodeChunkPutReply,
   encodeChunkPut,
   type PutStatus,
@@ -6,6 +7,7 @@ import {
 } from "../../chunk/chunk-messages.ts";
 import type { ChunkOrigin, PutPurpose } from "../../chunk/key.ts";
 import {
+  chunkPutsMessage,
   decodeChunkPutsReply,
   encodeChunkPuts,
   putsBytesMax,
@@ -23,7 +25,6 @@ import { copiesNeeded, missingPin, writingCount } from "../../cluster/placement/
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { TimerHandle } from "../../platform/platform.ts";
 import type { CallReply } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { ByBrick } from "./by-brick.ts";
 import type { ChunkContext } from "./chunk-context.ts";
@@ -371,7 +372,7 @@ export class ChunkWriter {
     // Send the batch's newest GC epoch, so that every chunk is protected for long enough.
     const gcEpoch = Math.max(...chunks.map((storing) => storing.gcEpoch));
     const alone = chunks.length === 1 ? chunks[0]! : null;
-    const type = alone === null ? messageType.chunkPuts : messageType.chunkPut;
+    const type = alone === null ? chunkPutsMessage : chunkPutMessage;
     const body =
       alone === null
         ? encodeChunkPuts(chunks, gcEpoch)

@@ -12,6 +12,7 @@ import {
   outboardOf,
 } from "../../chunk/outboard.ts";
 import {
+  chunkSlicesMessage,
   decodeSliceReply,
   encodeSliceRequest,
   type SliceResult,
@@ -20,7 +21,6 @@ import {
 import { stage } from "../../metrics/stage-times.ts";
 import type { TimerHandle } from "../../platform/platform.ts";
 import type { CallReply } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { SliceRead } from "../../store/reads/slice-reads.ts";
 import { ByBrick } from "./by-brick.ts";
@@ -166,7 +166,7 @@ export class SliceReader {
         return { key, first, count: wish.count, withOutboard: wish.outboard === null };
       }),
     );
-    calls.call(brick, messageType.chunkSlices, body, options.chunkTimeoutMs, (reply) => {
+    calls.call(brick, chunkSlicesMessage, body, options.chunkTimeoutMs, (reply) => {
       if (this.#endFrame(frame, reply.ok)) this.#handleReply(wishes, reply);
     });
   }

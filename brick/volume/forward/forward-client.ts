@@ -2,7 +2,7 @@ import type { AttachmentRecord } from "../../cluster/cluster-state.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { callWithRetries } from "../../rpc/call-with-retries.ts";
 import type { CallReply, Calls, Reply } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
+import type { MessageKind } from "../../rpc/message.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import { type PortalStamp, unavailable } from "../gateway/operation.ts";
 import { readBytesMax } from "../limits.ts";
@@ -38,6 +38,11 @@ import {
   forwardBytesMax,
   forwardRunsMax,
   noPart,
+  volumeAllocationMessage,
+  volumeCancelMessage,
+  volumeConfirmMessage,
+  volumeReadMessage,
+  volumeReadPartMessage,
 } from "./forward-messages.ts";
 import {
   type ChangePiece,
@@ -51,8 +56,6 @@ import {
 const piecesMax = 8;
 /** The most attempts at a multi-message read, if the gateway keeps evicting its buffered data. */
 const attemptsMax = 4;
-/** How long to wait for the answer to a cancel request before resending it. */
-const cancelTimeoutMs = 1000;
 
 /** `elsewhere` means that the command was not executed, and its gateway must be located again. */
 export type Forwarded<T> = T | "elsewhere";
@@ -105,7 +108,7 @@ export class ForwardClient {
     this.#calls = deps.calls;
     this.#timeoutMs = deps.timeoutMs;
     this.#stands = deps.stands;
-    deps.calls.serve(messageType.volumeConfirm, (from, body, reply, boot) =>
+    deps.calls.serve(volumeConfirmMessage, (from, body, reply, boot) =>
       this.#confirm({ from, boot }, body, reply),
     );
   }
@@ -154,7 +157,7 @@ export class ForwardClient {
   }
 
   async #readShort(target: ForwardTarget, range: Range): Promise<Forwarded<VolumeRead>> {
-    const reply = await this.#ask(target, messageType.volumeRead, this.#readRequest(target, range));
+    const reply = await this.#ask(target, volumeReadMessage, this.#readRequest(target, range));
     if (reply === null) return "elsewhere";
     if (!reply.ok) return faultOf(reply);
     const isWhole = reply.data.length === range.lengthBytes;
@@ -180,7 +183,7 @@ export class ForwardClient {
     await runBounded(parts, async ({ offsetBytes, lengthBytes }) => {
       if (end !== null) return;
       const part = offsetBytes / forwardBytesMax;
-      const type = messageType.volumeReadPart;
+      const type = volumeReadPartMessage;
       const reply = await this.#ask(target, type, request, [encodePart(part)]);
       const taken = reply?.ok ? decodePartReply(reply.data) : null;
       if (reply !== null && !reply.ok) end ??= faultOf(reply);
@@ -189,7 +192,7 @@ export class ForwardClient {
       else buffers[part] = taken.data;
     });
     const over = [encodeForward(request), encodePart(noPart)];
-    this.#calls.tell(target.at.brick, messageType.volumeReadPart, over);
+    this.#calls.tell(target.at.brick, volumeReadPartMessage, over);
     return end ?? { ok: true, buffers };
   }
 
@@ -202,7 +205,7 @@ export class ForwardClient {
     const runsMax = Math.min(command.runsMax, forwardRunsMax);
     const range = { offsetBytes, lengthBytes: sectors };
     const request = { ...this.#readRequest(target, range), runsMax };
-    const reply = await this.#ask(target, messageType.volumeAllocation, request);
+    const reply = await this.#ask(target, volumeAllocationMessage, request);
     if (reply === null) return "elsewhere";
     if (!reply.ok) return faultOf(reply);
     const runs = decodeRuns(reply.data);
@@ -235,7 +238,7 @@ export class ForwardClient {
     target: ForwardTarget,
     { range, data }: ChangePiece,
     index: number,
-    type: number,
+    type: MessageKind,
     cancels: Set<() => void>,
   ): Promise<ForwardReply> {
     const sequence = this.#sequenceNext;
@@ -280,7 +283,7 @@ export class ForwardClient {
       return;
     }
     const body = [encodeForward(request)];
-    this.#calls.call(brick, messageType.volumeCancel, body, cancelTimeoutMs, (answer) => {
+    this.#calls.call(brick, volumeCancelMessage, body, volumeCancelMessage.timeoutMs, (answer) => {
       const decoded = answer.ok ? decodeForwardReply(answer.body) : null;
       if (decoded !== null) resolve(decoded);
       else this.#platform.clock.after(100, () => this.#cancel(brick, request, resolve));
@@ -289,7 +292,7 @@ export class ForwardClient {
 
   #ask(
     { at, task }: ForwardTarget,
-    type: number,
+    type: MessageKind,
     request: ForwardRequest,
     data: readonly Buffer[] = [],
   ): Promise<ForwardReply | null> {
@@ -312,7 +315,7 @@ export class ForwardClient {
 
   #send(
     to: BrickNumber,
-    type: number,
+    type: MessageKind,
     body: readonly Buffer[],
     done: (reply: CallReply, sendings: number) => void,
   ) {

@@ -2,6 +2,7 @@ import { assert } from "../../assert.ts";
 import type { NexusId } from "../../logical-unit/unit-record.ts";
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
+import { message } from "../../rpc/message.ts";
 import { type BrickNumber, MiB, TiB } from "../../sizes.ts";
 import { initiatorPortBytesMax } from "../limits.ts";
 import {
@@ -247,3 +248,40 @@ export function decodeRuns(bytes: Buffer): AllocationRun[] | null {
   }
   return runs;
 }
+
+/** A forwarded command has no timeout of its own: it is resent until the command's deadline. */
+const forwarded = {
+  level: 1,
+  request: { encode: encodeForward, decode: decodeForward },
+  reply: { encode: encodeForwardReply, decode: decodeForwardReply },
+};
+
+/** Forwards a read to the volume's gateway. */
+export const volumeReadMessage = message({ type: 48, ...forwarded });
+/** Forwards a write to the volume's gateway. */
+export const volumeWriteMessage = message({ type: 49, ...forwarded });
+/** Forwards an unmap to the volume's gateway. */
+export const volumeUnmapMessage = message({ type: 50, ...forwarded });
+/** Forwards GET LBA STATUS to the volume's gateway. */
+export const volumeAllocationMessage = message({ type: 51, ...forwarded });
+/** Forwards COMPARE AND WRITE to the volume's gateway. */
+export const volumeCompareAndWriteMessage = message({ type: 53, ...forwarded });
+/** Forwards ORWRITE to the volume's gateway. */
+export const volumeOrWriteMessage = message({ type: 54, ...forwarded });
+/** Forwards a copy between volumes to the volume's gateway. */
+export const volumeCopyMessage = message({ type: 55, ...forwarded });
+/** Forwards an atomic write to the volume's gateway. */
+export const volumeWriteAtomicMessage = message({ type: 58, ...forwarded });
+/** Forwards one part of a long read to the volume's gateway. */
+export const volumeReadPartMessage = message({ type: 59, ...forwarded });
+/** Ends a forwarded change, or ensures that it never begins. */
+export const volumeCancelMessage = message({ type: 52, timeoutMs: 1000, ...forwarded });
+
+/** Asks a portal whether its host still waits for a change. Overlapping commands wait too. */
+export const volumeConfirmMessage = message({
+  type: 62,
+  level: 1,
+  timeoutMs: 2500,
+  request: { encode: encodeConfirm, decode: decodeConfirm },
+  reply: forwarded.reply,
+});

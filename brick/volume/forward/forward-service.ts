@@ -2,7 +2,6 @@ import { type ClusterState, keptVolume } from "../../cluster/cluster-state.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { callWithRetries } from "../../rpc/call-with-retries.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import type { Gateway } from "../gateway/gateway.ts";
 import { type Origin, unavailable } from "../gateway/operation.ts";
@@ -19,6 +18,11 @@ import {
   encodeRuns,
   type ForwardFault,
   type ForwardRequest,
+  volumeAllocationMessage,
+  volumeCancelMessage,
+  volumeConfirmMessage,
+  volumeReadMessage,
+  volumeReadPartMessage,
 } from "./forward-messages.ts";
 import { changeMessages, decodeChange } from "./forwarded-changes.ts";
 import { ForwardedReads, readName } from "./forwarded-reads.ts";
@@ -31,8 +35,6 @@ const rememberedMax = 65_536;
  * The host may have timed it out meanwhile and written the same sectors through another portal.
  */
 export const unconfirmedMsMax = 100;
-/** How long to wait for the portal to confirm a write. Overlapping commands wait meanwhile. */
-const confirmTimeoutMs = 2500;
 
 type Reply = (parts: readonly Buffer[]) => void;
 
@@ -72,13 +74,13 @@ export class ForwardService {
     this.#platform = platform;
     this.#calls = calls;
     this.longReads = new ForwardedReads(platform, gateway);
-    calls.serve(messageType.volumeRead, (from, body, reply, boot) =>
+    calls.serve(volumeReadMessage, (from, body, reply, boot) =>
       this.#read({ from, boot }, body, reply),
     );
-    calls.serve(messageType.volumeReadPart, (from, body, reply, boot) =>
+    calls.serve(volumeReadPartMessage, (from, body, reply, boot) =>
       this.#readPart({ from, boot }, body, reply),
     );
-    calls.serve(messageType.volumeAllocation, (from, body, reply, boot) =>
+    calls.serve(volumeAllocationMessage, (from, body, reply, boot) =>
       this.#allocation({ from, boot }, body, reply),
     );
     for (const type of Object.keys(changeMessages) as VolumeChange["type"][]) {
@@ -86,7 +88,7 @@ export class ForwardService {
         this.#change({ from, boot }, body, reply, type),
       );
     }
-    calls.serve(messageType.volumeCancel, (from, body, reply, boot) =>
+    calls.serve(volumeCancelMessage, (from, body, reply, boot) =>
       this.#cancel({ from, boot }, body, reply),
     );
   }
@@ -197,9 +199,9 @@ export class ForwardService {
     const body = [encodeConfirm({ boot, sequence: request.sequence, gatewayMs })];
     const question = {
       to: from,
-      type: messageType.volumeConfirm,
+      type: volumeConfirmMessage,
       body,
-      timeoutMs: confirmTimeoutMs,
+      timeoutMs: volumeConfirmMessage.timeoutMs,
     };
     return (done) => {
       callWithRetries(this.#platform, this.#calls, question, (answer) => {

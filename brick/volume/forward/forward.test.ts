@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { SimWorld } from "../../../test/sim/platform/sim-platform.ts";
 import { FakeGateway } from "../../../test/testing/volume/fake-gateway.ts";
 import { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
+import type { MessageKind } from "../../rpc/message.ts";
 import { KiB } from "../../sizes.ts";
 import type { Gateway } from "../gateway/gateway.ts";
 import type { Origin, PortalStamp } from "../gateway/operation.ts";
@@ -27,6 +27,10 @@ import {
   forwardAllocationBytesMax,
   forwardBytesMax,
   noPart,
+  volumeCancelMessage,
+  volumeReadMessage,
+  volumeReadPartMessage,
+  volumeWriteMessage,
 } from "./forward-messages.ts";
 import { ForwardService } from "./forward-service.ts";
 
@@ -113,7 +117,7 @@ class Pair {
   }
 
   /** Sends one raw message and returns its answer, or null on a timeout. */
-  ask(type: number, request: ForwardRequest, data: readonly Buffer[] = []) {
+  ask(type: MessageKind, request: ForwardRequest, data: readonly Buffer[] = []) {
     const body = [encodeForward(request), ...data];
     const answer = new Promise<ForwardReply | null>((resolve) => {
       this.calls.call(server, type, body, timeoutMs, (reply) => {
@@ -181,34 +185,34 @@ test("a GET LBA STATUS range is shortened to what one message can describe", asy
 test("a write that arrives twice is executed once and answered twice", async () => {
   const pair = new Pair();
   pair.prompt = false;
-  const first = pair.ask(messageType.volumeWrite, requestOf(1), data);
-  const second = pair.ask(messageType.volumeWrite, requestOf(1), data);
+  const first = pair.ask(volumeWriteMessage, requestOf(1), data);
+  const second = pair.ask(volumeWriteMessage, requestOf(1), data);
   await pair.world.runFor(50);
   assert.equal(pair.arrived.length, 1);
   pair.arrived[0]!.finish({ ok: true });
   for (const answer of [first, second]) {
     assert.equal((await pair.world.complete(answer))?.ok, true);
   }
-  const third = pair.ask(messageType.volumeWrite, requestOf(1), data);
+  const third = pair.ask(volumeWriteMessage, requestOf(1), data);
   assert.equal((await pair.world.complete(third))?.ok, true);
   assert.equal(pair.arrived.length, 1);
 });
 
 test("a late duplicate of a write that was already answered is not executed again", async () => {
   const pair = new Pair();
-  await pair.world.complete(pair.ask(messageType.volumeWrite, requestOf(1), data));
+  await pair.world.complete(pair.ask(volumeWriteMessage, requestOf(1), data));
   const next = requestOf(2, { lowWater: 2 });
-  await pair.world.complete(pair.ask(messageType.volumeWrite, next, data));
-  const again = pair.ask(messageType.volumeWrite, requestOf(1), data);
+  await pair.world.complete(pair.ask(volumeWriteMessage, next, data));
+  const again = pair.ask(volumeWriteMessage, requestOf(1), data);
   assert.equal(await pair.world.complete(again), null);
   assert.equal(pair.arrived.length, 2);
 });
 
 test("a write that arrives after its cancel is never executed", async () => {
   const pair = new Pair();
-  const cancel = await pair.world.complete(pair.ask(messageType.volumeCancel, requestOf(1)));
+  const cancel = await pair.world.complete(pair.ask(volumeCancelMessage, requestOf(1)));
   assert.deepEqual(cancel, { ok: false, fault: { code: "cancelled" } });
-  const write = await pair.world.complete(pair.ask(messageType.volumeWrite, requestOf(1), data));
+  const write = await pair.world.complete(pair.ask(volumeWriteMessage, requestOf(1), data));
   assert.deepEqual(write, { ok: false, fault: { code: "cancelled" } });
   assert.equal(pair.arrived.length, 0);
 });
@@ -273,15 +277,12 @@ test("a long read that the gateway drops midway restarts and returns consistent 
   const { network } = pair.world;
   let parts = 0;
   network.filter = (from, _to, { type, reply }) => {
-    if (from !== server || type !== messageType.volumeReadPart || !reply) return true;
+    if (from !== server || type !== volumeReadPartMessage.type || !reply) return true;
     parts += 1;
     // When the third part is requested, send a stray message that frees the gateway's buffer.
     if (parts !== 3) return true;
     const request = requestOf(1, { lengthBytes: 10 * forwardBytesMax });
-    pair.calls.tell(server, messageType.volumeReadPart, [
-      encodeForward(request),
-      encodePart(noPart),
-    ]);
+    pair.calls.tell(server, volumeReadPartMessage, [encodeForward(request), encodePart(noPart)]);
     return true;
   };
   const found = await readLong(pair, 0, 10 * forwardBytesMax);
@@ -295,7 +296,7 @@ test("long reads wait while the gateway's buffer is full, and unfetched ones exp
   const pair = new Pair();
   const lengthBytes = readBytesMax;
   const askPart = (sequence: number) =>
-    pair.ask(messageType.volumeReadPart, requestOf(sequence, { lengthBytes }), [encodePart(0)]);
+    pair.ask(volumeReadPartMessage, requestOf(sequence, { lengthBytes }), [encodePart(0)]);
   const fit = heldReadsBytesMax / readBytesMax;
   for (let sequence = 1; sequence <= fit; sequence += 1) {
     assert.equal((await pair.world.complete(askPart(sequence)))?.ok, true);
@@ -305,7 +306,7 @@ test("long reads wait while the gateway's buffer is full, and unfetched ones exp
   await pair.world.runFor(timeoutMs / 2);
   assert.equal(pair.reads, fit, "a read began without space");
   const over = encodePart(noPart);
-  pair.calls.tell(server, messageType.volumeReadPart, [
+  pair.calls.tell(server, volumeReadPartMessage, [
     encodeForward(requestOf(1, { lengthBytes })),
     over,
   ]);
@@ -320,7 +321,7 @@ test("a request for an invalid or mismatched part of a long read gets no answer"
   const lengthBytes = 2 * forwardBytesMax;
   const ask = (more: Partial<ForwardRequest>, part: Buffer) =>
     pair.world.complete(
-      pair.ask(messageType.volumeReadPart, requestOf(1, { lengthBytes, ...more }), [part]),
+      pair.ask(volumeReadPartMessage, requestOf(1, { lengthBytes, ...more }), [part]),
     );
   assert.equal((await ask({}, encodePart(1)))?.ok, true);
   assert.equal(await ask({}, encodePart(2)), null);
@@ -365,7 +366,7 @@ test("an unanswered command is resent a few times, and not after it has ended", 
   const { network } = pair.world;
   let sent = 0;
   network.filter = (_from, _to, { type }) => {
-    if (type !== messageType.volumeRead && type !== messageType.volumeWrite) return true;
+    if (type !== volumeReadMessage.type && type !== volumeWriteMessage.type) return true;
     sent += 1;
     return false;
   };
@@ -418,7 +419,7 @@ test("a lost write fails only once the gateway has confirmed its cancellation", 
   const result = await pair.world.complete(write);
   assert.ok(result !== "elsewhere" && !result.ok);
   assert.equal(result.fault.code, "unavailable");
-  const late = await pair.world.complete(pair.ask(messageType.volumeWrite, requestOf(1), data));
+  const late = await pair.world.complete(pair.ask(volumeWriteMessage, requestOf(1), data));
   assert.deepEqual(late, { ok: false, fault: { code: "cancelled" } });
   assert.equal(pair.arrived.length, 0);
 });

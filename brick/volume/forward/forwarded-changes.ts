@@ -1,4 +1,4 @@
-import { messageType } from "../../rpc/message-types.ts";
+import type { MessageKind } from "../../rpc/message.ts";
 import { GiB } from "../../sizes.ts";
 import { sliceOf } from "../gateway/split.ts";
 import { commandBytes, type VolumeChange } from "../volume-command.ts";
@@ -7,17 +7,23 @@ import {
   encodeCopySource,
   type ForwardRequest,
   forwardBytesMax,
+  volumeCompareAndWriteMessage,
+  volumeCopyMessage,
+  volumeOrWriteMessage,
+  volumeUnmapMessage,
+  volumeWriteAtomicMessage,
+  volumeWriteMessage,
 } from "./forward-messages.ts";
 
 /** The message type for each kind of command that changes a volume. */
 export const changeMessages = {
-  write: messageType.volumeWrite,
-  writeAtomic: messageType.volumeWriteAtomic,
-  orWrite: messageType.volumeOrWrite,
-  compareAndWrite: messageType.volumeCompareAndWrite,
-  unmap: messageType.volumeUnmap,
-  copy: messageType.volumeCopy,
-} as const satisfies Record<VolumeChange["type"], number>;
+  write: volumeWriteMessage,
+  writeAtomic: volumeWriteAtomicMessage,
+  orWrite: volumeOrWriteMessage,
+  compareAndWrite: volumeCompareAndWriteMessage,
+  unmap: volumeUnmapMessage,
+  copy: volumeCopyMessage,
+} as const satisfies Record<VolumeChange["type"], MessageKind>;
 
 /** The most bytes that one unmap message covers, so that its length field does not overflow. */
 const unmapBytesMax = 1 * GiB;

@@ -7,7 +7,7 @@ import {
 } from "../../cluster/cluster-state.ts";
 import { spaceInView } from "../../cluster/placement/full-bricks.ts";
 import type { GroupPart } from "../../map/messages/group.ts";
-import { encodeMapGroup } from "../../map/messages/group-messages.ts";
+import { encodeMapGroup, mapGroupMessage } from "../../map/messages/group-messages.ts";
 import {
   decodeLookupReply,
   encodeMapCancel,
@@ -15,7 +15,11 @@ import {
   encodeMapLookup,
   type MapLookupReply,
   type MapReply,
+  mapCancelMessage,
+  mapFenceMessage,
+  mapLookupMessage,
   mapReplyWire,
+  mapWriteMessage,
   mapWriteWire,
 } from "../../map/messages/map-messages.ts";
 import { windowSpanMax } from "../../map/replica/windows.ts";
@@ -23,7 +27,7 @@ import { LocalMessage } from "../../platform/codec.ts";
 import { backoffMs } from "../../platform/pause.ts";
 import type { Platform, TimerHandle } from "../../platform/platform.ts";
 import type { CallReply, Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
+import type { MessageKind } from "../../rpc/message.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { VolumeOptions } from "../options.ts";
 import type { Piece } from "../piece.ts";
@@ -204,7 +208,7 @@ export class ShardLink {
     const view = this.#viewNewest;
     const body = encodeMapFence({ shard: this.#shard, view, branch, epoch, generation });
     const again = () => this.cut(generation, wanted, done);
-    this.#send(messageType.mapFence, body, again, (reply) => {
+    this.#send(mapFenceMessage, body, again, (reply) => {
       if (this.#answer(reply, again)?.status === "ok" && wanted()) done();
     });
   }
@@ -304,7 +308,7 @@ export class ShardLink {
     const again = () => {
       if (this.#fenceAttempt === attempt) this.#sendFence();
     };
-    this.#send(messageType.mapFence, body, again, (reply) => {
+    this.#send(mapFenceMessage, body, again, (reply) => {
       if (this.#fence === "fenced") return;
       const answer = this.#answer(reply, again);
       if (answer === null || answer.status !== "ok") return;
@@ -330,7 +334,7 @@ export class ShardLink {
     const lowWater = this.#lowWater;
     if (parts.length > 0) {
       const named = { shard, view, branch, epoch, sequence, lowWater, gcEpoch };
-      this.#sendChange(operation, messageType.mapGroup, encodeMapGroup({ ...named, parts }));
+      this.#sendChange(operation, mapGroupMessage, encodeMapGroup({ ...named, parts }));
       return;
     }
     const body = new LocalMessage(mapWriteWire, {
@@ -351,10 +355,14 @@ export class ShardLink {
       keyDomain: piece.keyDomain,
       inline,
     });
-    this.#sendChange(operation, messageType.mapWrite, body);
+    this.#sendChange(operation, mapWriteMessage, body);
   }
 
-  #sendChange(operation: MapOperation, type: number, body: readonly Buffer[] | LocalMessage): void {
+  #sendChange(
+    operation: MapOperation,
+    type: MessageKind,
+    body: readonly Buffer[] | LocalMessage,
+  ): void {
     const { holders, inline } = operation;
     const attempt = (operation.attempt += 1);
     const again = () => {
@@ -387,7 +395,7 @@ export class ShardLink {
     const again = () => {
       if (operation.attempt === attempt) this.#again(operation);
     };
-    this.#send(messageType.mapCancel, body, again, (reply) => {
+    this.#send(mapCancelMessage, body, again, (reply) => {
       if (operation.state !== "cancelling") return;
       const answer = this.#answer(reply, again);
       if (answer === null) return;
@@ -423,7 +431,7 @@ export class ShardLink {
     const again = () => {
       if (lookup.attempt === attempt && !lookup.finished) this.#sendLookup(lookup);
     };
-    this.#send(messageType.mapLookup, body, again, (reply) => {
+    this.#send(mapLookupMessage, body, again, (reply) => {
       if (lookup.finished) return;
       const answer = reply.ok ? decodeLookupReply(reply.body) : null;
       if (!this.#accept(answer, again, reply)) return;
@@ -441,7 +449,7 @@ export class ShardLink {
   }
 
   #send(
-    type: number,
+    type: MessageKind,
     body: readonly Buffer[] | LocalMessage,
     again: () => void,
     done: (reply: CallReply) => void,

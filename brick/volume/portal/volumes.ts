@@ -12,13 +12,12 @@ import { portalAddressOf } from "../../cluster/portal-address.ts";
 import { isClosedToHosts } from "../../cluster/records/mirrors.ts";
 import { type CipherSource, noKeys } from "../../crypt/volume-cipher.ts";
 import type { UnitChange } from "../../logical-unit/unit-changes.ts";
-import { decodeMapForget } from "../../map/messages/forget-messages.ts";
+import { decodeMapForget, mapForgetMessage } from "../../map/messages/forget-messages.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
 import { ChangeWaits } from "../../platform/change-waits.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { messageType } from "../../rpc/message-types.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { type AttachCommand, Attachments, attachAgainMs } from "../attach/attachments.ts";
 import { Sanitizer } from "../attach/sanitizer.ts";
@@ -173,7 +172,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       changed: (deadlineMs) => this.changed(deadlineMs),
     });
     const { attachments } = this;
-    calls.serve(messageType.mapForget, (_from, body) => {
+    calls.serve(mapForgetMessage, (_from, body) => {
       const forget = decodeMapForget(body);
       if (forget !== null) attachments.ofBranch(forget.branch)?.attached.map.forget(forget.grain);
     });

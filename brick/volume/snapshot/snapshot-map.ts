@@ -10,10 +10,15 @@ import {
   type MapLookupReply,
   type MapStatus,
 } from "../../map/messages/map-messages.ts";
-import { decodeChangesReply, encodeMapPast } from "../../map/messages/past-messages.ts";
+import {
+  decodeChangesReply,
+  encodeMapPast,
+  mapChangesMessage,
+  mapPastMessage,
+} from "../../map/messages/past-messages.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { backoffMs, pauseFor } from "../../platform/pause.ts";
-import { messageType } from "../../rpc/message-types.ts";
+import type { MessageKind } from "../../rpc/message.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
 import { SnapshotFault } from "./snapshot-fault.ts";
 
@@ -75,7 +80,7 @@ export class SnapshotMap {
         done = end;
         continue;
       }
-      const reply = await this.#ask(messageType.mapChanges, left, since, decodeChangesReply);
+      const reply = await this.#ask(mapChangesMessage, left, since, decodeChangesReply);
       const count = Math.min(reply.states.length, left.grainCount);
       states.set(reply.states.subarray(0, count), done);
       done += count;
@@ -91,7 +96,7 @@ export class SnapshotMap {
     const found = new Map<number, readonly Extent[]>();
     for (let done = 0; done < grainCount; ) {
       const left = { firstGrain: firstGrain + done, grainCount: grainCount - done };
-      const reply = await this.#ask(messageType.mapPast, left, 0, decodeExtents);
+      const reply = await this.#ask(mapPastMessage, left, 0, decodeExtents);
       for (const [grain, extents] of reply.grains) found.set(grain, extents);
       done += reply.coveredCount;
     }
@@ -99,7 +104,7 @@ export class SnapshotMap {
   }
 
   async #ask<Reply extends { readonly status: MapStatus }>(
-    type: number,
+    type: MessageKind,
     range: GrainRange,
     since: number,
     decode: (body: Buffer) => Reply | null,
@@ -121,7 +126,7 @@ export class SnapshotMap {
   }
 
   /** Sends one request. Returns null if the primary is unreachable or times out. */
-  #askOnce(type: number, range: GrainRange, since: number): Promise<Buffer | null> {
+  #askOnce(type: MessageKind, range: GrainRange, since: number): Promise<Buffer | null> {
     const { calls, options } = this.#context;
     const state = this.#context.state();
     const shard = shardOf(this.#volume, range.firstGrain);

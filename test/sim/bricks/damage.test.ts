@@ -237,7 +237,7 @@ test("a brick that lost a shard's records reports it, also after another restart
     const { map } = scene.cluster.nodes.get(2)!;
     for (const shard of held) {
       const report = await scene.cluster.world.complete(map.report(shard, view), 10_000);
-      assert.equal(JSON.parse(report!.toString("utf8")).damaged, true, `shard ${shard}`);
+      assert.equal(report!.damaged, true, `shard ${shard}`);
     }
     scene.stop(2);
   }

@@ -1,5 +1,5 @@
 import { type FeatureLevels, ownLevels } from "../../../brick/rpc/feature-level.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
+import { messageType } from "../../formats/message-table.ts";
 
 /**
  * A fictional build with one more feature level, to test upgrades. It pretends that an existing

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { RaftNode } from "../../../control/raft/raft-driver.ts";
 import { type Command, encodeEnvelope } from "../../../control/state/commands.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { apiAt } from "../testing/sim-api.ts";
 

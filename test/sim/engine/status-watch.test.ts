@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../../brick/platform/prng.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { problemsAt, untilProblems } from "../testing/status-scene.ts";

@@ -14,7 +14,7 @@ import {
   type Follow,
   type Greeting,
 } from "../../../control/mirror/greeting.ts";
-import { offer } from "../../../control/site/site-messages.ts";
+import { siteOfferMessage } from "../../../control/site/site-messages.ts";
 import { eventsMax } from "../../../control/state/events.ts";
 import { identityFault } from "../../../control/state/mirrors/mirror-commands.ts";
 import { mirrorsMax } from "../../../control/state/mirrors/mirror-schema.ts";
@@ -213,7 +213,7 @@ test("odd names and a mirror without volumes leave status working", async () => 
 
 test("the refusal of a pairing cannot steer the operator's terminal", async () => {
   const sites = await TwoSites.begin();
-  const [lie] = offer.reply.encode({ outcome: "refused", why: "\u001b[2Jpaired" });
+  const [lie] = siteOfferMessage.reply.encode({ outcome: "refused", why: "\u001b[2Jpaired" });
   sites.link.tamper = ({ isDialer }, message) => [isDialer ? message : { ...message, body: lie! }];
   await assert.rejects(sites.pair(), /has refused: \?\[2Jpaired/);
 });

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isSynchronous } from "../../../brick/cluster/records/mirrors.ts";
 import { sessionMessage } from "../../../brick/mirror/mirror-session.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { KiB, MiB } from "../../../brick/sizes.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { allModes, logSector, MirrorScene, name, small } from "./testing/mirror-scene.ts";
 
 /** What each mode promises about answered writes. `failOver` holds the result to that promise. */

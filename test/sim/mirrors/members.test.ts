@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { apply } from "../../../control/state/cluster-machine.ts";
 import { holderOf } from "../../../control/state/mirrors/mirror-commands.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { MirrorScene } from "./testing/mirror-scene.ts";
 
 /** What it takes to keep the volumes of a mirror together. */

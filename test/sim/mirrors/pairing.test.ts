@@ -3,7 +3,11 @@ import { test } from "node:test";
 import { isRotating, secretOf } from "../../../brick/cluster/records/secret-record.ts";
 import { siteAddressesMax } from "../../../brick/cluster/records/sites.ts";
 import type { SiteConnection } from "../../../brick/platform/site-network.ts";
-import { askOnce, greeting, offer } from "../../../control/site/site-messages.ts";
+import {
+  askOnce,
+  siteGreetingMessage,
+  siteOfferMessage,
+} from "../../../control/site/site-messages.ts";
 import { parseSiteToken, siteTokenText } from "../../../control/site/site-token.ts";
 import { apiAt } from "../testing/sim-api.ts";
 import { beginOperating } from "../verbs/operator.ts";
@@ -113,7 +117,9 @@ test("a token pairs only once, even for connections that were open before its us
   const early = await sites.complete(dialWith(bern, token));
   assert.equal(await add(bern, "oslo", token), "ok");
   const before = oslo.state.sites;
-  const reply = await sites.complete(askOnce(bern.node.platform.clock, early, offer, thief));
+  const reply = await sites.complete(
+    askOnce(bern.node.platform.clock, early, siteOfferMessage, thief),
+  );
   assert.equal(reply?.outcome, "refused");
   assert.deepEqual(oslo.state.sites, before);
 });
@@ -124,7 +130,9 @@ test("a token that is revoked while its holder is connected does not pair", asyn
   const early = await sites.complete(dialWith(bern, token));
   const id = parseSiteToken(token)!.id.slice(0, 16);
   await oslo.order((api) => api("POST /v1/credentials/{id}/revoke", { id }));
-  const reply = await sites.complete(askOnce(bern.node.platform.clock, early, offer, thief));
+  const reply = await sites.complete(
+    askOnce(bern.node.platform.clock, early, siteOfferMessage, thief),
+  );
   assert.deepEqual([reply?.outcome, oslo.state.sites], ["refused", {}]);
 });
 
@@ -137,7 +145,9 @@ test("a handshake that began with a token is not taken for the site that has use
   assert.equal(await add(bern, "oslo", token), "ok");
   // The handshake ends only now, with the pairing that it chose at its start.
   far.port.listener!.accept(far, { id, secret: Buffer.from(secret, "hex"), side: 1 });
-  const asked = askOnce(bern.node.platform.clock, early, greeting, { addresses: thief.addresses });
+  const asked = askOnce(bern.node.platform.clock, early, siteGreetingMessage, {
+    addresses: thief.addresses,
+  });
   assert.equal(await sites.complete(asked), null);
 });
 
@@ -223,7 +233,7 @@ test("a site that keeps sending addresses causes few commits, and only of valid 
   await sites.run(6000);
   const send = async (addresses: string[]) => {
     const { connection } = await sites.complete(bern.node.sites.connect(id));
-    connection.send(greeting.type, greeting.request.encode({ addresses }));
+    connection.send(siteGreetingMessage.type, siteGreetingMessage.request.encode({ addresses }));
     await sites.run(50);
     return oslo.state.sites[id]!.addresses.join();
   };

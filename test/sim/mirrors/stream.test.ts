@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sessionMessage } from "../../../brick/mirror/mirror-session.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { VolumeTask } from "../../../brick/volume/volume.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { logSector, MirrorScene, shardEndSector, small } from "./testing/mirror-scene.ts";
 
 /** The stream of the hosts' writes: its order, its sessions and its bookmarks. */

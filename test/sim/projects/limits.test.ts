@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { KiB, MiB } from "../../../brick/sizes.ts";
 import { decodeForward } from "../../../brick/volume/forward/forward-messages.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { LimitScene } from "../testing/limit-scene.ts";
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { unconfirmedMsMax } from "../../../brick/volume/forward/forward-service.ts";
 import { VolumeTask } from "../../../brick/volume/volume.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 
 /** A host resets its connection to one portal, and writes the same sector through another one. */

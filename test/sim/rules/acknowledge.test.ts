@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { encodeReplicaHead } from "../../../brick/map/replica/replica-messages.ts";
+import {
+  encodeReplicaHead,
+  mapReplicaMessage,
+} from "../../../brick/map/replica/replica-messages.ts";
 import { windowSpanMax } from "../../../brick/map/replica/windows.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { gatewayBrick } from "../../testing/map/map-cluster.ts";
 import { MapScene } from "../../testing/map/map-scene.ts";
 
@@ -54,10 +56,10 @@ test("acknowledgements from an older view are ignored", async () => {
   const { shard, metadata } = scene.replica(1);
   const ackOf = (of: number) =>
     encodeReplicaHead({ kind: "ack", shard, view: of, op: metadata.lastOp });
-  scene.node(2).calls.tell(1, messageType.mapReplica, [ackOf(view)]);
+  scene.node(2).calls.tell(1, mapReplicaMessage, [ackOf(view)]);
   await scene.run(50);
   assert.deepEqual(write.statuses, []);
-  scene.node(2).calls.tell(1, messageType.mapReplica, [ackOf(scene.shard.view)]);
+  scene.node(2).calls.tell(1, mapReplicaMessage, [ackOf(scene.shard.view)]);
   await scene.run(50);
   assert.deepEqual(write.statuses, ["ok"]);
 });

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../../brick/platform/prng.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import { blockCommand } from "../../../iscsi/testing/initiator.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { GrantScene, nextHost, oldHost, textWrite } from "./testing/grant-scene.ts";
 

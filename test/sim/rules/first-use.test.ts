@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { StoppedBricks } from "../../../tools/endisk/rescue/stopped-bricks.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { stoppedFiles } from "../testing/stopped-files.ts";
 import { content, name, useFirst, uuid, withUnusedVolume } from "./testing/unused-volume.ts";
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { linkReportMsMax } from "../../../brick/rpc/relay.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { noLineage } from "../../../brick/store/lineage.ts";
 import { decodeReport, encodeReport, judge } from "../../../control/membership/sighting.ts";
 import { askStats } from "../../../control/node/brick-stats.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { cloneMachine, copyDisk, startClone } from "../engine/older-copies.ts";
 import { eventTexts } from "../testing/status-scene.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";

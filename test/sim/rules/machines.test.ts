@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { replicasOf } from "../../../brick/cluster/cluster-state.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { clusterStatus } from "../../../control/api/admin/cluster-status.ts";
 import { askStats } from "../../../control/node/brick-stats.ts";
 import { bricksText } from "../../../tools/endisk/commands/status.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { shortOfCopies } from "../engine/copies.ts";
 import type { SimClusterOptions } from "../sim-cluster.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { inquiryMessage } from "../../../brick/rpc/message-types.ts";
+import { inquiryMessage } from "../../../brick/rpc/message.ts";
 import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { noQuorumText } from "../../../control/health/quorum.ts";
 import { encodeReport } from "../../../control/membership/sighting.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isOutOfSpace } from "../../../brick/cluster/placement/full-bricks.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { MapScene } from "../../testing/map/map-scene.ts";
 import { shortOfCopies } from "../engine/copies.ts";
 import { volumeName } from "../sim-cluster.ts";

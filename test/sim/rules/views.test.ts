@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { defaultTiming } from "../../../control/membership/membership.ts";
 import { TestCluster } from "../../../control/state/testing/test-cluster.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { shortOfCopies } from "../engine/copies.ts";
 import { ClusterScene } from "./testing/cluster-scene.ts";
 

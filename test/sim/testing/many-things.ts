@@ -1,6 +1,5 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { encodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import type { RouteName } from "../../../control/api/client/api-call.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import { stats, wallMs, wellState } from "../../../control/health/testing/healthy-input.ts";
@@ -9,6 +8,7 @@ import type { BrickNode } from "../../../control/node/brick-node.ts";
 import type { BrickStats } from "../../../control/node/brick-stats.ts";
 import { emptyEventLog } from "../../../control/state/events.ts";
 import { uuid } from "../../../control/state/testing/test-cluster.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { apiAt } from "./sim-api.ts";
 
 /** A large cluster state and the routes that list it, without running bricks. */

@@ -3,9 +3,9 @@ import { test } from "node:test";
 import { brickOf, isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { domainCount } from "../../../brick/cluster/placement/failure-domain.ts";
 import type { RebalanceMode } from "../../../brick/cluster/records/settings.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import { decodeChunkCopy } from "../../../brick/upkeep/repair/copy-messages.ts";
+import { messageType } from "../../formats/message-table.ts";
 import type { SimClusterOptions } from "../sim-cluster.ts";
 import { RepairScene } from "../testing/repair-scene.ts";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { ExpelledError } from "../../../control/membership/expulsion.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { copyDisk, isKnownToBeOld } from "../engine/older-copies.ts";
 import { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { volumeName } from "../sim-cluster.ts";

@@ -3,9 +3,10 @@ import { test } from "node:test";
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { isRotating, secretOf } from "../../../brick/cluster/records/secret-record.ts";
 import { secretIdOf } from "../../../brick/crypt/cluster-secrets.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
+import { secretHandoverMessage } from "../../../control/node/secret-rotation.ts";
 import { resealedMax } from "../../../control/state/bricks/secret-commands.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { firstSecret } from "../engine/secret-files.ts";
 import { addSealedSecrets, countOpened, rotationEffect } from "./rotation-verb.ts";
 import { VerbScene } from "./verb-scene.ts";
@@ -182,7 +183,7 @@ test("a late handover of an earlier draw does not replace the secret that comes 
   const answers: string[] = [];
   for (const body of again) {
     const { calls } = cluster.nodes.get(scene.leader)!;
-    calls.call(target, messageType.secretHandover, [body], 1000, (reply) => {
+    calls.call(target, secretHandoverMessage, [body], 1000, (reply) => {
       answers.push(reply.ok ? String(reply.body) : "");
     });
   }

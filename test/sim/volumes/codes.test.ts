@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeChunkPut } from "../../../brick/chunk/chunk-messages.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { rewriteChunksMax } from "../../../brick/upkeep/rewrite/code-plan.ts";
 import type { Command } from "../../../control/state/commands.ts";
 import { StoppedBricks } from "../../../tools/endisk/rescue/stopped-bricks.ts";
+import { messageType } from "../../formats/message-table.ts";
 import {
   isCodingDone,
   misplacedFragment,

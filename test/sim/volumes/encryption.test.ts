@@ -2,11 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
-import { decodeKeyStatus, encodeKey } from "../../../brick/crypt/key-messages.ts";
-import type { CallReply } from "../../../brick/rpc/calls.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
+import { keyPutMessage, sealKey } from "../../../brick/crypt/key-messages.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 
 /** Keys of encrypted volumes while bricks crash, stay down and lose files. */
@@ -314,13 +313,11 @@ test("a brick rejects a received key that does not match its recorded check valu
   const { clusterId } = cluster.anyNode()!.control.state();
   const address = { clusterId, domain, to: 2 };
   const secret = Buffer.alloc(32, 7);
-  const body = encodeKey(secret, address, Buffer.from(canary.subarray(0, 64)), Buffer.alloc(12));
+  const sealed = sealKey(secret, address, Buffer.from(canary.subarray(0, 64)), Buffer.alloc(12));
   const { calls } = cluster.nodes.get(1)!;
-  const reply = new Promise<CallReply>((resolve) => {
-    calls.call(2, messageType.keyPut, body, minuteMs, resolve);
-  });
+  const reply = calls.request(2, keyPutMessage, { domain, sealed });
   const answered = await cluster.world.complete(reply, 2 * minuteMs);
-  assert.ok(answered.ok && !decodeKeyStatus(answered.body));
+  assert.equal(answered, false);
   assert.ok(!keyFiles(cluster, 2).includes(nameOf(domain)));
 });
 

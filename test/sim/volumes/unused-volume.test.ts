@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
+import { messageType } from "../../formats/message-table.ts";
 import type { ClusterScene } from "../rules/testing/cluster-scene.ts";
 import { content, name, useFirst, uuid, withUnusedVolume } from "../rules/testing/unused-volume.ts";
 import { must } from "../testing/status-scene.ts";

@@ -8,7 +8,7 @@ import type {
 import { MapService } from "../../../brick/map/map-service.ts";
 import type { Hint } from "../../../brick/map/messages/entry-tail.ts";
 import type { GroupPart } from "../../../brick/map/messages/group.ts";
-import { encodeMapGroup } from "../../../brick/map/messages/group-messages.ts";
+import { encodeMapGroup, mapGroupMessage } from "../../../brick/map/messages/group-messages.ts";
 import {
   decodeLookupReply,
   decodeMapReply,
@@ -18,13 +18,21 @@ import {
   encodeMapWrite,
   type MapLookupReply,
   type MapReply,
+  mapCancelMessage,
+  mapFenceMessage,
+  mapLookupMessage,
+  mapWriteMessage,
 } from "../../../brick/map/messages/map-messages.ts";
-import { decodeReplicaHead } from "../../../brick/map/replica/replica-messages.ts";
+import type { ReplicaReport } from "../../../brick/map/replica/merge-plan.ts";
+import {
+  decodeReplicaHead,
+  mapReplicaMessage,
+} from "../../../brick/map/replica/replica-messages.ts";
 import type { Replica } from "../../../brick/map/replica/replica-state.ts";
 import { proposeHints } from "../../../brick/map/replica/upkeep-changes.ts";
 import type { Message, Platform } from "../../../brick/platform/platform.ts";
 import { Calls } from "../../../brick/rpc/calls.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
+import type { MessageKind } from "../../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { MiB, sectorBytes } from "../../../brick/sizes.ts";
 import { Store } from "../../../brick/store/store.ts";
@@ -134,7 +142,7 @@ export class MapCluster {
     } as unknown as ClusterState;
   }
 
-  async #ask(type: number, body: Buffer[]): Promise<Buffer | null> {
+  async #ask(type: MessageKind, body: Buffer[]): Promise<Buffer | null> {
     const reply = await this.world.complete(
       new Promise<Buffer | null>((resolve) => {
         this.gateway.call(this.shard.primary, type, body, 400, (answer) =>
@@ -145,7 +153,7 @@ export class MapCluster {
     return reply;
   }
 
-  async #until(type: number, body: () => Buffer[], limit = 40): Promise<MapReply> {
+  async #until(type: MessageKind, body: () => Buffer[], limit = 40): Promise<MapReply> {
     for (let attempt = 0; attempt < limit; attempt += 1) {
       const bytes = await this.#ask(type, body());
       const reply = bytes === null ? null : decodeMapReply(bytes);
@@ -161,7 +169,7 @@ export class MapCluster {
     this.epoch = epoch;
     const { branch } = this;
     const { view } = this.shard;
-    return this.#until(messageType.mapFence, () =>
+    return this.#until(mapFenceMessage, () =>
       encodeMapFence({ shard: 0, view, branch, epoch, generation }),
     );
   }
@@ -210,14 +218,14 @@ export class MapCluster {
       inline: bytes === null ? null : [bytes],
       gcEpoch: 0,
     };
-    return this.#until(messageType.mapWrite, () => encodeMapWrite(request));
+    return this.#until(mapWriteMessage, () => encodeMapWrite(request));
   }
 
   group(parts: readonly GroupPart[]): Promise<MapReply> {
     this.sequence += 1;
     const { branch, sequence, epoch } = this;
     const numbers = { sequence, lowWater: sequence, epoch, branch, gcEpoch: 0 };
-    return this.#until(messageType.mapGroup, () =>
+    return this.#until(mapGroupMessage, () =>
       encodeMapGroup({ shard: 0, view: this.shard.view, ...numbers, parts }),
     );
   }
@@ -236,7 +244,7 @@ export class MapCluster {
     const { view } = this.shard;
     const { branch, epoch } = this;
     const request = { shard: 0, view, branch, epoch, sequence, lowWater: sequence };
-    return this.#until(messageType.mapCancel, () => encodeMapCancel(request));
+    return this.#until(mapCancelMessage, () => encodeMapCancel(request));
   }
 
   async lookup(firstGrain: number, grainCount: number, isHandoff = false): Promise<MapLookupReply> {
@@ -252,7 +260,7 @@ export class MapCluster {
       isHandoff,
     });
     for (let attempt = 0; attempt < 40; attempt += 1) {
-      const bytes = await this.#ask(messageType.mapLookup, body);
+      const bytes = await this.#ask(mapLookupMessage, body);
       const reply = bytes === null ? null : decodeLookupReply(bytes);
       if (reply?.status === "ok") return reply;
       await this.world.runFor(50);
@@ -287,7 +295,7 @@ export class MapCluster {
   /** Runs a recovery as the control plane would, and returns the new primary. */
   async recover(bricks: BrickNumber[], everyoneReported: boolean): Promise<BrickNumber> {
     const view = this.shard.view + 1;
-    const reports = new Map<BrickNumber, Buffer>();
+    const reports = new Map<BrickNumber, ReplicaReport>();
     for (const brick of bricks) {
       const report = await this.world.complete(this.nodes.get(brick)!.map.report(0, view));
       if (report !== null) reports.set(brick, report);
@@ -340,7 +348,7 @@ export function replicaOf(cluster: MapCluster, brick: number): Replica {
 
 /** The kind of a message between replicas, or undefined for any other message. */
 export function kindOf({ type, body }: Message) {
-  return type === messageType.mapReplica ? decodeReplicaHead(Buffer.concat(body))?.kind : undefined;
+  return type === mapReplicaMessage.type ? decodeReplicaHead(Buffer.concat(body))?.kind : undefined;
 }
 
 /** The addresses of the machines numbered 1 to `last`. */

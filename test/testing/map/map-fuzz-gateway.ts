@@ -2,7 +2,7 @@ import { strict as check } from "node:assert";
 import { chunkKey } from "../../../brick/chunk/key.ts";
 import { grainsPerShardRun, type Point } from "../../../brick/cluster/cluster-state.ts";
 import type { GroupPart } from "../../../brick/map/messages/group.ts";
-import { encodeMapGroup } from "../../../brick/map/messages/group-messages.ts";
+import { encodeMapGroup, mapGroupMessage } from "../../../brick/map/messages/group-messages.ts";
 import {
   decodeLookupReply,
   decodeMapReply,
@@ -11,11 +11,15 @@ import {
   encodeMapLookup,
   encodeMapWrite,
   type MapReply,
+  mapCancelMessage,
+  mapFenceMessage,
+  mapLookupMessage,
+  mapWriteMessage,
 } from "../../../brick/map/messages/map-messages.ts";
 import type { Platform } from "../../../brick/platform/platform.ts";
 import type { Prng } from "../../../brick/platform/prng.ts";
 import type { Calls } from "../../../brick/rpc/calls.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
+import type { MessageKind } from "../../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { sectorBytes, sectorsPerGrain } from "../../../brick/sizes.ts";
 import type { Dials } from "./map-fuzz-dials.ts";
@@ -42,7 +46,7 @@ interface Operation {
   readonly shard: number;
   readonly sequence: number;
   readonly grains: readonly number[];
-  readonly type: number;
+  readonly type: MessageKind;
   readonly body: (view: number, lowWater: number) => Buffer[];
   cancelling: boolean;
 }
@@ -97,7 +101,7 @@ export class FuzzGateway {
 
   #ask(
     shard: number,
-    type: number,
+    type: MessageKind,
     body: (view: number) => Buffer[],
     take: (bytes: Buffer | null) => void,
   ) {
@@ -115,7 +119,7 @@ export class FuzzGateway {
   #fence(shard: number): void {
     const { branch, epoch } = this;
     const body = (view: number) => encodeMapFence({ shard, view, branch, epoch, generation: 0 });
-    this.#ask(shard, messageType.mapFence, body, (bytes) => {
+    this.#ask(shard, mapFenceMessage, body, (bytes) => {
       const reply = bytes === null ? null : decodeMapReply(bytes);
       if (reply?.status === "ok") {
         this.#fenced.add(shard);
@@ -129,7 +133,7 @@ export class FuzzGateway {
   #cut(shard: number, generation: number): void {
     const { branch, epoch } = this;
     const body = (view: number) => encodeMapFence({ shard, view, branch, epoch, generation });
-    this.#ask(shard, messageType.mapFence, body, (bytes) => {
+    this.#ask(shard, mapFenceMessage, body, (bytes) => {
       const reply = bytes === null ? null : decodeMapReply(bytes);
       if (reply?.status === "fenced") this.#refused();
       if (reply?.status !== "ok") return;
@@ -219,7 +223,7 @@ export class FuzzGateway {
       shard,
       sequence,
       grains,
-      type: messageType.mapWrite,
+      type: mapWriteMessage,
       body: (view, lowWater) => encodeMapWrite({ ...request, view, lowWater }),
       cancelling: false,
     });
@@ -260,7 +264,7 @@ export class FuzzGateway {
       shard,
       sequence,
       grains,
-      type: messageType.mapGroup,
+      type: mapGroupMessage,
       body: (view, lowWater) => encodeMapGroup({ ...numbers, view, lowWater, parts }),
       cancelling: false,
     });
@@ -294,7 +298,7 @@ export class FuzzGateway {
     const { shard, sequence } = operation;
     const lowWater = this.#lowWater(shard);
     const cancel = operation.cancelling;
-    const type = cancel ? messageType.mapCancel : operation.type;
+    const type = cancel ? mapCancelMessage : operation.type;
     const body = (view: number) =>
       cancel
         ? encodeMapCancel({
@@ -353,7 +357,7 @@ export class FuzzGateway {
         isHandoff: false,
         grainCount: fuzzGrains,
       });
-    this.#ask(shard, messageType.mapLookup, body, (bytes) => {
+    this.#ask(shard, mapLookupMessage, body, (bytes) => {
       const reply = bytes === null ? null : decodeLookupReply(bytes);
       if (reply?.status !== "ok") return;
       check.equal(reply.coveredCount, fuzzGrains);

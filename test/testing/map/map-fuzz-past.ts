@@ -1,11 +1,16 @@
 import { strict as check } from "node:assert";
 import { grainsPerShardRun, type Point } from "../../../brick/cluster/cluster-state.ts";
 import { decodeLookupReply } from "../../../brick/map/messages/map-messages.ts";
-import { decodeChangesReply, encodeMapPast } from "../../../brick/map/messages/past-messages.ts";
+import {
+  decodeChangesReply,
+  encodeMapPast,
+  mapChangesMessage,
+  mapPastMessage,
+} from "../../../brick/map/messages/past-messages.ts";
 import type { Platform } from "../../../brick/platform/platform.ts";
 import type { Prng } from "../../../brick/platform/prng.ts";
 import type { Calls } from "../../../brick/rpc/calls.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
+import type { MessageKind } from "../../../brick/rpc/message.ts";
 import { type FuzzWorld, fuzzGrains } from "./map-fuzz-gateway.ts";
 
 /** Reads snapshots from the shards, and checks every answer against the reference model. */
@@ -42,7 +47,7 @@ export class FuzzPastReader {
   }
 
   #askPast(shard: number, points: readonly Point[]): void {
-    this.#ask(messageType.mapPast, shard, points, 0, (body, grains, history) => {
+    this.#ask(mapPastMessage, shard, points, 0, (body, grains, history) => {
       const reply = decodeLookupReply(body);
       if (reply?.status !== "ok") return;
       check.equal(reply.coveredCount, fuzzGrains);
@@ -51,7 +56,7 @@ export class FuzzPastReader {
   }
 
   #askChanges(shard: number, points: readonly Point[], since: number): void {
-    this.#ask(messageType.mapChanges, shard, points, since, (body, grains, history) => {
+    this.#ask(mapChangesMessage, shard, points, since, (body, grains, history) => {
       const reply = decodeChangesReply(body);
       if (reply?.status !== "ok") return;
       check.equal(reply.states.length, fuzzGrains);
@@ -60,7 +65,7 @@ export class FuzzPastReader {
   }
 
   #ask(
-    type: number,
+    type: MessageKind,
     shard: number,
     points: readonly Point[],
     since: number,

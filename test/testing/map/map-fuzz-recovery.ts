@@ -1,6 +1,7 @@
 import { strict as check } from "node:assert";
 import { brickOf, type ClusterState, isReachable } from "../../../brick/cluster/cluster-state.ts";
 import type { MapService } from "../../../brick/map/map-service.ts";
+import type { ReplicaReport } from "../../../brick/map/replica/merge-plan.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import type { Command } from "../../../control/state/commands.ts";
 import { chainBricks } from "../../../control/state/shards/shard-commands.ts";
@@ -26,7 +27,7 @@ export async function tryRecovery(
   view: number,
   bricks: readonly BrickNumber[],
 ): Promise<boolean> {
-  const reports = new Map<BrickNumber, Buffer>();
+  const reports = new Map<BrickNumber, ReplicaReport>();
   await Promise.all(
     bricks.map(async (brick) => {
       const report = await deps.ask(brick, 300, (map) => map.report(shard, view + 1));

@@ -8,9 +8,14 @@ import {
   encodeMapLookup,
   encodeMapWrite,
   type MapStatus,
+  mapCancelMessage,
+  mapFenceMessage,
+  mapLookupMessage,
+  mapWriteMessage,
 } from "../../../brick/map/messages/map-messages.ts";
+import type { ReplicaReport } from "../../../brick/map/replica/merge-plan.ts";
 import type { Replica } from "../../../brick/map/replica/replica-state.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
+import type { MessageKind } from "../../../brick/rpc/message.ts";
 import { type BrickNumber, sectorBytes } from "../../../brick/sizes.ts";
 import { branch, MapCluster, type TestNode } from "./map-cluster.ts";
 
@@ -70,17 +75,17 @@ export class MapScene extends MapCluster {
       inline: bytes === null ? null : [bytes],
       gcEpoch: 0,
     };
-    return this.#post(messageType.mapWrite, encodeMapWrite(request));
+    return this.#post(mapWriteMessage, encodeMapWrite(request));
   }
 
   postCancel(sequence: number): Post {
-    return this.#post(messageType.mapCancel, encodeMapCancel(this.#named({ sequence })));
+    return this.#post(mapCancelMessage, encodeMapCancel(this.#named({ sequence })));
   }
 
   postFence(epoch: number, generation = 0): Post {
     const { view } = this.shard;
     const body = encodeMapFence({ shard: 0, view, branch, epoch, generation });
-    return this.#post(messageType.mapFence, body);
+    return this.#post(mapFenceMessage, body);
   }
 
   /** Repeats a write until it is applied. */
@@ -107,7 +112,7 @@ export class MapScene extends MapCluster {
     const place = { firstGrain: grain, grainCount: 1, isHandoff: false };
     const body = encodeMapLookup({ shard: 0, view, branch, epoch: this.epoch, ...place });
     let status: MapStatus | null = null;
-    this.gateway.call(this.shard.primary, messageType.mapLookup, body, answerMsMax, (answer) => {
+    this.gateway.call(this.shard.primary, mapLookupMessage, body, answerMsMax, (answer) => {
       status = answer.ok ? (decodeLookupReply(answer.body)?.status ?? null) : null;
     });
     await this.run();
@@ -162,7 +167,7 @@ export class MapScene extends MapCluster {
     everyoneReported = false,
     damaged: readonly BrickNumber[] = [],
   ): Promise<boolean> {
-    const reports = new Map<BrickNumber, Buffer>();
+    const reports = new Map<BrickNumber, ReplicaReport>();
     for (const brick of bricks) {
       const { map } = this.node(brick);
       const report = await this.world.complete(map.report(0, this.shard.view + 1), answerMsMax);
@@ -179,7 +184,7 @@ export class MapScene extends MapCluster {
     return { shard: 0, view, branch, epoch, sequence: sequence ?? this.sequence, lowWater };
   }
 
-  #post(type: number, body: Buffer[]): Post {
+  #post(type: MessageKind, body: Buffer[]): Post {
     const post: Post = { statuses: [], holders: [] };
     this.gateway.call(this.shard.primary, type, body, answerMsMax, (answer) => {
       const reply = answer.ok ? decodeMapReply(answer.body) : null;

@@ -1,5 +1,7 @@
 import {
   type ChunkPut,
+  chunkGetMessage,
+  chunkPutMessage,
   decodeChunkGet,
   decodeChunkPut,
   encodeChunkGetReply,
@@ -10,13 +12,20 @@ import {
   putStatus,
 } from "../../../brick/chunk/chunk-messages.ts";
 import { isIntact, slicesInFragment } from "../../../brick/chunk/fragment.ts";
-import { decodeChunkMark } from "../../../brick/chunk/mark-messages.ts";
+import { chunkMarkMessage, decodeChunkMark } from "../../../brick/chunk/mark-messages.ts";
 import { hashSliceBytes, isSliced, outboardOf } from "../../../brick/chunk/outboard.ts";
-import { decodeChunkPuts, encodeChunkPutsReply } from "../../../brick/chunk/puts-messages.ts";
-import { decodeSliceRequest, encodeSliceReply } from "../../../brick/chunk/slice-messages.ts";
+import {
+  chunkPutsMessage,
+  decodeChunkPuts,
+  encodeChunkPutsReply,
+} from "../../../brick/chunk/puts-messages.ts";
+import {
+  chunkSlicesMessage,
+  decodeSliceRequest,
+  encodeSliceReply,
+} from "../../../brick/chunk/slice-messages.ts";
 import type { Message, Platform } from "../../../brick/platform/platform.ts";
 import { Calls } from "../../../brick/rpc/calls.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import type { SliceRead } from "../../../brick/store/reads/slice-reads.ts";
 
@@ -82,15 +91,15 @@ export class FakeBrick {
 
   #serve(): void {
     const { calls } = this;
-    calls.serveData(messageType.chunkPut, (_from, { parts }, reply) => {
+    calls.serveData(chunkPutMessage, (_from, { parts }, reply) => {
       this.puts += 1;
       reply(encodeChunkPutReply(this.#put(decodeChunkPut(parts)!)));
     });
-    calls.serveData(messageType.chunkPuts, (_from, { parts }, reply) => {
+    calls.serveData(chunkPutsMessage, (_from, { parts }, reply) => {
       this.puts += 1;
       reply(encodeChunkPutsReply(decodeChunkPuts(parts)!.map((put) => this.#put(put))));
     });
-    calls.serve(messageType.chunkGet, (_from, body, reply) => {
+    calls.serve(chunkGetMessage, (_from, body, reply) => {
       this.gets += 1;
       const results = decodeChunkGet(body)!.map((key) => {
         const bytes = this.chunks.get(key.toString("hex"));
@@ -99,7 +108,7 @@ export class FakeBrick {
       });
       reply(encodeChunkGetReply(results));
     });
-    calls.serve(messageType.chunkSlices, (_from, body, reply) => {
+    calls.serve(chunkSlicesMessage, (_from, body, reply) => {
       this.sliceGets += 1;
       const results = decodeSliceRequest(body)!.map(({ key, first, count, withOutboard }) => {
         const bytes = this.chunks.get(key.toString("hex"));
@@ -116,7 +125,7 @@ export class FakeBrick {
       });
       reply(encodeSliceReply(results));
     });
-    calls.serve(messageType.chunkMark, (_from, body, reply) => {
+    calls.serve(chunkMarkMessage, (_from, body, reply) => {
       const { keys } = decodeChunkMark(body)!;
       reply(encodeChunkHasReply(keys.map((key) => this.chunks.has(key.toString("hex")))));
     });

@@ -14,6 +14,7 @@ import type { MapChange } from "../../../brick/map/messages/group.ts";
 import {
   decodeMapGroup,
   type MapGroupRequest,
+  mapGroupMessage,
 } from "../../../brick/map/messages/group-messages.ts";
 import {
   decodeMapCancel,
@@ -24,12 +25,15 @@ import {
   encodeMapReply,
   type MapReply,
   type MapStatus,
+  mapCancelMessage,
+  mapFenceMessage,
+  mapLookupMessage,
+  mapWriteMessage,
 } from "../../../brick/map/messages/map-messages.ts";
 import { type Extent, withKeyDomain } from "../../../brick/map/table/grain.ts";
 import type { Message, Platform } from "../../../brick/platform/platform.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { FakeTime } from "../../../brick/platform/testing/fake-time.ts";
-import { messageType } from "../../../brick/rpc/message-types.ts";
 import { type BrickNumber, GiB, grainBytes, sectorsPerGrain } from "../../../brick/sizes.ts";
 import { newBrick } from "../../../control/state/bricks/brick-commands.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
@@ -240,7 +244,7 @@ export class FakeCluster {
 
   #serve(brick: FakeBrick): void {
     const { calls } = brick;
-    calls.serve(messageType.mapFence, (_from, body, reply) => {
+    calls.serve(mapFenceMessage, (_from, body, reply) => {
       const request = decodeMapFence(body)!;
       this.#asPrimary(brick, { ...request, sequence: 0 }, reply, (shard) => {
         if (request.epoch < shard.fenceEpoch) return "fenced";
@@ -254,7 +258,7 @@ export class FakeCluster {
         return "ok";
       });
     });
-    calls.serve(messageType.mapCancel, (_from, body, reply) => {
+    calls.serve(mapCancelMessage, (_from, body, reply) => {
       const request = decodeMapCancel(body)!;
       this.#asPrimary(brick, request, reply, (shard) => {
         if (request.epoch !== shard.fenceEpoch) return "fenced";
@@ -263,9 +267,9 @@ export class FakeCluster {
         return "cancelled";
       });
     });
-    calls.serve(messageType.mapWrite, (_from, body, reply) => this.#mapWrite(brick, body, reply));
-    calls.serve(messageType.mapGroup, (_from, body, reply) => this.#mapGroup(brick, body, reply));
-    calls.serve(messageType.mapLookup, (_from, body, reply) => this.#lookup(brick, body, reply));
+    calls.serve(mapWriteMessage, (_from, body, reply) => this.#mapWrite(brick, body, reply));
+    calls.serve(mapGroupMessage, (_from, body, reply) => this.#mapGroup(brick, body, reply));
+    calls.serve(mapLookupMessage, (_from, body, reply) => this.#lookup(brick, body, reply));
   }
 
   #asPrimary(

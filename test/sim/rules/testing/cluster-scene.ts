@@ -3,11 +3,15 @@ import { chunkKey } from "../../../../brick/chunk/key.ts";
 import type { ClusterState, ShardRecord } from "../../../../brick/cluster/cluster-state.ts";
 import { isReachable } from "../../../../brick/cluster/cluster-state.ts";
 import { repairPlacement } from "../../../../brick/cluster/placement/placement.ts";
-import { messageType } from "../../../../brick/rpc/message-types.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../../brick/sizes.ts";
 import type { VolumeDone } from "../../../../brick/volume/volume.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
-import { decodeRaftMessage, encodeRaftMessage } from "../../../../control/raft/raft-messages.ts";
+import {
+  decodeRaftMessage,
+  encodeRaftMessage,
+  raftMessage,
+} from "../../../../control/raft/raft-messages.ts";
+import { messageType } from "../../../formats/message-table.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../../sim-cluster.ts";
 
 const smallBytes = 4 * KiB;
@@ -147,7 +151,7 @@ export class ClusterScene {
     await this.until(() => term > 0);
     network.filter = null;
     const body = encodeRaftMessage({ type: "timeoutNow", term });
-    this.node(from).calls.tell(to, messageType.raft, body);
+    this.node(from).calls.tell(to, raftMessage, body);
     await this.until(() => this.node(to).control.leader() === to);
   }
 
