@@ -50,6 +50,27 @@ test("when the Raft leader is killed, the next one grants leases and new views",
   await cluster.world.runUntil(() => rest.every((number) => cluster.holdsLease(number)), 2000);
 });
 
+test("a brick survives a command that arrives while it opens its Raft log", async () => {
+  const cluster = new ControlCluster(1);
+  await cluster.three();
+  const id = "early-token";
+  const receivers: number[] = [];
+  cluster.world.network.filter = (_from, to, { body }) => {
+    if (Buffer.concat(body).includes(id)) receivers.push(to);
+    return true;
+  };
+  cluster.crash(1);
+  cluster.whileRaftOpens = async () => {
+    // Brick 3 has not noticed that the leader has restarted.
+    cluster.oracle.leader = 1;
+    const command: Command = { type: "addJoinToken", id, hash: "a".repeat(64), lifeMs: 60_000 };
+    assert.equal((await cluster.bricks.get(3)!.control.submit(command)).ok, true);
+  };
+  await cluster.start(1);
+  assert.equal(receivers[0], 1, "the command went to the starting brick first");
+  await cluster.world.runUntil(() => cluster.isUp(1) && cluster.holdsLease(1));
+});
+
 test("a partitioned leader's lease expires before it is marked down", async () => {
   const cluster = new ControlCluster(5);
   await cluster.three();

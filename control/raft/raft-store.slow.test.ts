@@ -100,6 +100,24 @@ for (const [name, harm] of Object.entries(harms)) {
   });
 }
 
+test("an acknowledged entry that is damaged after a power cut is not taken for a torn write", async () => {
+  const disk = new FakeDisk();
+  const prng = new Prng(1);
+  const opened = await openStore(disk);
+  const payload = Buffer.from("acknowledged");
+  const first = new Script(prng).next();
+  const entries = [{ ...first.entries[0]!, payload }];
+  opened.store.persist({ ...first, entries, snapshot: null, compactThroughIndex: 0 });
+  await settle(opened, first.ticket);
+  for (const file of disk.names.values()) file.unsynced = [];
+  disk.powerCut(prng);
+  const { content } = [...disk.names.values()].find((file) => file.content.includes(payload))!;
+  content.fill(0xa5, content.indexOf(payload));
+  const { report } = await openStore(disk);
+  assert.notDeepEqual(report.damage, []);
+  assert.ok(report.holes > 0 || report.lostThroughIndex !== null, "the entry is fetched again");
+});
+
 test("damage at the end of the log is detected even together with a power cut", async () => {
   let lost = 0;
   for (let seed = 1; seed <= 200; seed += 1) {

@@ -254,6 +254,8 @@ export class ControlCluster {
   readonly stuck = new Set<string>();
   /** How far the bricks' wall clocks have been set forward. */
   wallAheadMs = 0;
+  /** A starting brick's Raft log opens only once this has finished. */
+  whileRaftOpens = async () => {};
 
   constructor(seed: number) {
     this.world = new SimWorld(seed);
@@ -297,7 +299,10 @@ export class ControlCluster {
       onLease: (untilMs) => {
         brick.leaseUntilMs = untilMs;
       },
-      openRaft: async (_bootstrap, callbacks) => new OracleNode(this.oracle, number, callbacks),
+      openRaft: async (_bootstrap, callbacks) => {
+        await this.whileRaftOpens();
+        return new OracleNode(this.oracle, number, callbacks);
+      },
     });
     brick.control = await this.world.complete(opening);
     this.bricks.set(number, brick);

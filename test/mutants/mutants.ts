@@ -28,6 +28,7 @@ import { portMutants } from "./port-mutants.ts";
 import { projectMutants } from "./project-mutants.ts";
 import { protectionMutants } from "./protection-mutants.ts";
 import { raftMutants } from "./raft-mutants.ts";
+import { regressionMutants } from "./regression-mutants.ts";
 import { repositoryUseMutants } from "./repository-use-mutants.ts";
 import { restoreMutants } from "./restore-mutants.ts";
 import { ruleMutants } from "./rule-mutants.ts";
@@ -60,6 +61,7 @@ const gcRace = ["test/sim/upkeep/gc-race-main.ts", "--operations", "300000"];
  */
 export const mutants: readonly Mutant[] = [
   ...ruleMutants,
+  ...regressionMutants,
   ...oldDataMutants,
   ...machineMutants,
   ...pastRecordMutants,

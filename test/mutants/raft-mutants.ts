@@ -101,7 +101,8 @@ export const raftMutants: readonly Mutant[] = [
       text: "    await file.write((this.#tail.batch % 2) * tailSlotBytes, [encodeTail(this.#tail)]);\n    await flushOnce(file.sync());\n",
       instead:
         "    await file.write((this.#tail.batch % 2) * tailSlotBytes, [encodeTail(this.#tail)]);\n",
-      scenario: "damage at the end of the log is detected even together with a power cut",
+      scenario:
+        "an acknowledged entry that is damaged after a power cut is not taken for a torn write",
     },
   ]),
   ...inFile("control/raft/raft-log-replay.test.ts", [

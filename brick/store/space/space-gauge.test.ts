@@ -34,7 +34,7 @@ async function storeWithHiddenBytes() {
     const overBytes = gauge.storedBytes() - limitBytes;
     assert.ok(Math.abs(overBytes) <= chunkBytes, `${overBytes} bytes over the limit`);
   };
-  return { store, fillTo, ...gauge.limits() };
+  return { world, store, put, fillTo, ...gauge.limits() };
 }
 
 test("a store slows hosts down as garbage fills it, and stops them at their limit", async () => {
@@ -48,4 +48,14 @@ test("splits may use one more step of the reserve after hosts have been stopped"
   const { fillTo, hostBytes, upkeepBytes } = await storeWithHiddenBytes();
   await fillTo(hostBytes, "overwrite");
   await fillTo(upkeepBytes, "upkeep");
+});
+
+test("a store without garbage refuses splits that have used up their step of the reserve", async () => {
+  const { world, store, put, fillTo, upkeepBytes } = await storeWithHiddenBytes();
+  await fillTo(upkeepBytes, "upkeep");
+  // The throttle lets the last chunk through only after several attempts.
+  while (store.gauge.bytesPerSecond(true) > 0) await world.complete(put("upkeep"));
+  assert.deepEqual(await world.complete(put("upkeep")), { ok: false, fault: { code: "busy" } });
+  store.gauge.garbage = () => ({ releasedBytes: 0, hiddenBytes: 0, roundMs: 1000 });
+  assert.deepEqual(await world.complete(put("upkeep")), { ok: false, fault: { code: "no_space" } });
 });

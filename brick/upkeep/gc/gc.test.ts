@@ -10,9 +10,10 @@ import { TimeShare } from "../../platform/time-share.ts";
 import { Workers } from "../../platform/workers.ts";
 import { KiB } from "../../sizes.ts";
 import { Gc } from "./gc.ts";
+import { stallMsMin } from "./stall-watch.ts";
 
 /** Starts garbage collection on the primary. No leader runs the epochs that it requests. */
-function gcOn(cluster: MapCluster) {
+function gcOn(cluster: MapCluster, hiddenBytes = 0) {
   const node = cluster.nodes.get(1)!;
   let state = { ...emptyClusterState, ...cluster.state(), gc: emptyClusterState.gc, version: 1 };
   const gc = new Gc({
@@ -24,7 +25,7 @@ function gcOn(cluster: MapCluster) {
     state: () => state,
     nudge: () => {},
     suspect: () => {},
-    hiddenBytes: () => 0,
+    hiddenBytes: () => hiddenBytes,
     isHiddenCounted: () => true,
   });
   const changeVolume = (change: Partial<VolumeRecord>) => {
@@ -57,4 +58,16 @@ test("a rollback has the space of snapshots recounted at once, not a minute late
   assert.equal(await onlyInSnapshotBytes(), 10 * 4 * KiB);
   changeVolume({ branch: 20, origins: [{ branch, generation: 2 }] });
   assert.equal(await onlyInSnapshotBytes(), 0, "the volume reads all of the snapshot again");
+});
+
+test("a blocked brick reports that it is full once its hidden bytes fail to come back", async () => {
+  const { cluster } = await begin(3);
+  const { gauge } = cluster.nodes.get(1)!.store;
+  const { hostBytes } = gauge.limits();
+  gauge.storedBytes = () => hostBytes;
+  gcOn(cluster, hostBytes / 2);
+  await cluster.world.runFor(stallMsMin / 2);
+  assert.equal(gauge.bytesPerSecond(false), 0);
+  assert.equal(gauge.isFull(), false);
+  await cluster.world.runUntil(() => gauge.isFull(), stallMsMin);
 });

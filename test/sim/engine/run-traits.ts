@@ -36,11 +36,7 @@ export function isNarrow(seed: number): boolean {
 /** Share of runs that begin with one set of shards, and add one for the second volume. */
 const growingShare = 0.3;
 
-/** Regression seeds from before shards could grow. They keep the layout that they failed in. */
-const fixedSeeds = [30_012, 52_152, 80_666, 101_000, 300_568, 900_583, 1_000_850, 1_310_133];
-
 export function growsShards(seed: number): boolean {
-  if (fixedSeeds.includes(seed)) return false;
   return new Prng(seed + 0.6875 * 2 ** 32).chance(growingShare);
 }
 
