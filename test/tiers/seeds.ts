@@ -25,7 +25,7 @@ export const quickSeeds: readonly SimRun[] = [{ ...shortRun, seed: 70_029, brick
 
 /** The seeds of `npm run test:sim`. */
 export const furtherSeeds: readonly SimRun[] = [
-  { ...shortRun, seed: 30_012, bricks: 4 },
+  { ...shortRun, seed: 80_666, bricks: 4 },
   { ...shortRun, seed: 7_100_005, bricks: 7, also: ["codes"] },
   { ...shortRun, seed: 9_300_010, bricks: 6, also: ["codes", "projects"] },
 ];
@@ -36,7 +36,7 @@ export const releaseSeeds: readonly SimRun[] = [
   ...runsOf({ dials: "none" }, { 3: [555], 4: [987_655], 5: [24_242, 127_854_567] }),
   ...runsOf(shortRun, {
     3: [48_018, 101_000, 1_200_065],
-    4: [5034, 52_152, 80_666, 900_589, 1_000_850, 1_310_133],
+    4: [5034, 30_012, 52_152, 900_589, 1_000_850, 1_310_133],
     5: [800_990, 900_583],
     6: [1_410_303, 1_700_245],
     7: [100_754, 110_022],
