@@ -126,6 +126,7 @@ export class Control {
   #peersWrite: Promise<void> = Promise.resolve();
   /** For each removed brick, the time until which it stays a network peer. */
   readonly #removedUntilMs = new Map<BrickNumber, number>();
+  #wasLeased = false;
   #discarded = false;
   /** The leader's last logged refusal of a keepalive, so that a repeat is not logged again. */
   #refusal = "";
@@ -282,6 +283,7 @@ export class Control {
     if (number === superblock.brick || known?.address === address) return;
     platform.log(
       `brick ${number} is reached at ${address}, not at ${known?.address ?? "any address"}`,
+      "info",
     );
     const boot = Math.max(known?.boot ?? 0, this.state().bricks[number]?.boot ?? 0);
     this.#notePeer(number, { address, boot });
@@ -404,7 +406,7 @@ export class Control {
       const { machine, id, result, skipped } = applied;
       this.#machine = machine;
       if (skipped !== null)
-        this.#options.platform.log(`a committed command was skipped: ${skipped}`);
+        this.#options.platform.log(`a committed command was skipped: ${skipped}`, "error");
       if (id !== null) this.#proposals.applied(id, result);
     }
     if (this.#machine.cluster !== before) this.#stateChanged();
@@ -433,7 +435,7 @@ export class Control {
       this.#options.platform.crash(new Error(`this brick cannot go on: ${level}`));
     this.#setPeers(state);
     this.#options.onState(state);
-    if (reachVersion(this.#lease, state.version)) this.#options.onLease(this.#lease.untilMs);
+    if (reachVersion(this.#lease, state.version)) this.#leaseGrew();
     this.#changes.changed();
     this.#leadership?.wake();
   }
@@ -462,7 +464,7 @@ export class Control {
     this.#peersWrite = this.#peersWrite
       // When many bricks start, only the newest of the queued lists is worth writing.
       .then(() => (peers === this.#peers ? writePeers(platform, addressesFile, peers) : undefined))
-      .catch((error) => platform.log(`peers could not be noted: ${error}`));
+      .catch((error) => platform.log(`peers could not be noted: ${error}`, "warn"));
   }
 
   /**
@@ -504,6 +506,7 @@ export class Control {
   }
 
   #composeKeepalive() {
+    this.#traceLease();
     const { superblock, cut, map, space } = this.#options;
     const { usedBytes, full, pressure } = space();
     const { oldest, newest } = this.#levels;
@@ -539,11 +542,23 @@ export class Control {
     // This brick is a member again. If it is declared lost again, it must discard replicas anew.
     this.#discarded = false;
     const isLonger = takeGrant(this.#lease, answer, this.state().version);
-    if (isLonger) this.#options.onLease(this.#lease.untilMs);
+    if (isLonger) this.#leaseGrew();
     for (const { shard, view } of answer.release) this.#options.map.release(shard, view);
     if (answer.release.length > 0) this.#sender.nudge();
     this.#granted = { sentMs: answer.sentMs, stateVersion: answer.stateVersion };
     this.#changes.changed();
+  }
+
+  #leaseGrew(): void {
+    this.#options.onLease(this.#lease.untilMs);
+    this.#traceLease();
+  }
+
+  #traceLease(): void {
+    const { platform } = this.#options;
+    const isLeased = this.leaseValid(platform.clock.nowMs());
+    if (isLeased !== this.#wasLeased) platform.trace(isLeased ? "lease.gained" : "lease.expired");
+    this.#wasLeased = isLeased;
   }
 
   #handleRefusal(code: string, message: string): void {
@@ -551,6 +566,7 @@ export class Control {
       this.#sender.nudge();
       return;
     }
+    this.#options.platform.trace("lease.refused", { code });
     if (code === "given_up" && !this.#discarded) {
       this.#options.map.discardReplicas().then(() => {
         this.#discarded = true;
@@ -558,7 +574,8 @@ export class Control {
       });
     }
     if (code === "removed") this.#options.onRemoved?.();
-    if (this.#refusal !== message) this.#options.platform.log(`refused by the leader: ${message}`);
+    if (this.#refusal !== message)
+      this.#options.platform.log(`refused by the leader: ${message}`, "warn");
     this.#refusal = message;
   }
 }

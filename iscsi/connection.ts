@@ -17,6 +17,7 @@ import { endSession, isProofStale, loginPolicy, openSession } from "./session/po
 import { receiveDataOut } from "./session/scsi-task.ts";
 import { receivePdu } from "./session/session.ts";
 import type { Connection, PortalGroup, Session } from "./session/session-state.ts";
+import { noteSlowTask } from "./session/slow-tasks.ts";
 import {
   commandWindow,
   discoveryIdleMs,
@@ -310,7 +311,10 @@ function enterFullFeature(
   connection.outbox.dataDigest = parameters.dataDigest;
   if (!identity.discovery) {
     const { portalGroup, remote } = connection;
-    portalGroup.log(`iscsi: ${identity.initiatorName} (${remote}) enters ${identity.targetName}`);
+    portalGroup.log(
+      `iscsi: ${identity.initiatorName} (${remote}) enters ${identity.targetName}`,
+      "info",
+    );
   }
 }
 
@@ -335,6 +339,7 @@ function refuseLogin(
   const who = login?.identity?.initiatorName ?? "an initiator";
   const code = status.toString(16).padStart(4, "0");
   portalGroup.metrics?.loginRefused(status);
+  portalGroup.trace("iscsi.refused", { address: connection.address, code });
   portalGroup.loginLog.write(
     `iscsi: login of ${who} (${remote}) refused: ${code}, ${reason}`,
     portalGroup.clock.nowMs(),
@@ -394,6 +399,7 @@ export function checkIdle(connection: Connection, nowMs: number): void {
     if (nowMs - connection.openedMs > loginTimeoutMs) closeNow(connection, "login took too long");
     return;
   }
+  noteSlowTask(session, nowMs);
   const idleMs = nowMs - connection.lastReceivedMs;
   if (session.identity.discovery) {
     if (idleMs > discoveryIdleMs) closeNow(connection, "discovery session is idle");

@@ -1,5 +1,7 @@
 import { realClock } from "../brick/platform/linux/platform-io.ts";
+import type { Log } from "../brick/platform/log-levels.ts";
 import type { Clock } from "../brick/platform/platform.ts";
+import type { Trace } from "../brick/platform/traces.ts";
 import type { VolumeDirectory } from "../brick/volume/volume.ts";
 import { checkIdle } from "./connection.ts";
 import { beginDrain, checkDrain } from "./drain.ts";
@@ -28,7 +30,8 @@ export interface PortalOptions {
   /** Which initiators may use which volumes, and how they must authenticate. */
   authority: Authority;
   connectionLimits?: ConnectionLimits;
-  log: (line: string) => void;
+  log: Log;
+  trace?: Trace;
   metrics?: TargetMetrics;
   /** Random bytes for CHAP challenges; the operating system's by default. */
   secretBytes?: (lengthBytes: number) => Buffer;
@@ -79,6 +82,7 @@ export async function startPortal(options: PortalOptions): Promise<Portal> {
     announce: options.announce,
     clock,
     log: options.log,
+    trace: options.trace,
     metrics: options.metrics ?? null,
     secretBytes: options.secretBytes ?? realSecretBytes,
   });

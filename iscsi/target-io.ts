@@ -56,7 +56,9 @@ export function listenTarget(portalGroup: PortalGroup, listen: string): Promise<
     server.once("error", reject);
     server.listen({ host, port: Number(listen.slice(at + 1)) }, () => {
       server.off("error", reject);
-      server.on("error", (error) => portalGroup.log(`iscsi: portal ${listen}: ${error.message}`));
+      server.on("error", (error) =>
+        portalGroup.log(`iscsi: portal ${listen}: ${error.message}`, "warn"),
+      );
       const { port } = server.address() as net.AddressInfo;
       resolve({
         address: `${listen.slice(0, at)}:${port}`,

@@ -8,6 +8,8 @@ import type { SegmentFiles } from "./segment-files.ts";
 import type { Segments } from "./segments.ts";
 import type { Claim } from "./space-claims.ts";
 
+const slowFlushMs = 500;
+
 /** The location of a record's body in the log. */
 export interface RecordLocation {
   segment: number;
@@ -285,7 +287,9 @@ export class Log {
       await file.write(offsetBytes, batch.buffers);
       await file.sync();
     });
-    this.flushLatency.observe(this.#platform.clock.nowMs() - startMs);
+    const flushMs = this.#platform.clock.nowMs() - startMs;
+    this.flushLatency.observe(flushMs);
+    if (flushMs >= slowFlushMs) this.#platform.trace("disk.slow", { flushMs });
     this.stages.took(stage.writeFlush, startMs);
     segment.flushedBytes = endBytes;
     this.#end = {

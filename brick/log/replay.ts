@@ -329,7 +329,10 @@ export class LogReplay {
     lastPosition = firstPosition,
   ): void {
     this.#damage.push({ segment: segment.number, fromBytes, toBytes, firstPosition, lastPosition });
-    this.#platform.log(`log: segment ${segment.number} is damaged from ${fromBytes} to ${toBytes}`);
+    this.#platform.log(
+      `log: segment ${segment.number} is damaged from ${fromBytes} to ${toBytes}`,
+      "error",
+    );
   }
 }
 

@@ -188,7 +188,10 @@ export class SegmentPreparation {
 
   #noteDiskFull(why: string): void {
     if (!this.#isDiskFull)
-      this.#platform.log(`log: the file system has no space for more of it, writes wait (${why})`);
+      this.#platform.log(
+        `log: the file system has no space for more of it, writes wait (${why})`,
+        "warn",
+      );
     this.#isDiskFull = true;
     this.#takePrepared();
     this.#events.changed();
@@ -228,7 +231,7 @@ export class SegmentPreparation {
       if (segment !== null) await this.#prepareStep(segment);
       this.#isDiskFull = false;
       this.#events.diskHasSpace();
-      this.#platform.log("log: there is space again");
+      this.#platform.log("log: there is space again", "info");
     } catch (error) {
       if (!isNoSpace(error)) this.#platform.crash(error);
       this.#noteDiskFull((error as DiskError).message);

@@ -108,6 +108,7 @@ export class MapLog implements StoreParticipant {
     if (shard === null) {
       this.#platform.log(
         "map: a log record cannot be read, so all replicas here are restored from other bricks",
+        "error",
       );
       this.#isUnreadable = true;
     } else replayRecord(this.getOrMake(shard), record);
@@ -146,7 +147,8 @@ export class MapLog implements StoreParticipant {
       if (store.tornTail || store.damaged || this.#isUnreadable || replica.broken) {
         replica.metadata.damaged = true;
       }
-      if (replica.broken) this.#platform.log(`map: the log of shard ${replica.shard} has a hole`);
+      if (replica.broken)
+        this.#platform.log(`map: the log of shard ${replica.shard} has a hole`, "error");
     }
     if (store.tornTail || store.damaged || this.#isUnreadable) {
       this.#hasLostRecords = true;

@@ -21,13 +21,16 @@ import type { Entry } from "./messages/entry.ts";
 import { becomeBackupReplica, startAfresh, wakeBackup } from "./replica/backup-replica.ts";
 import { LogMerges } from "./replica/log-merges.ts";
 import { type MergePlan, planMerge, type ReplicaReport } from "./replica/merge-plan.ts";
-import { becomePrimary, wakePrimary } from "./replica/primary.ts";
+import { becomePrimary, lateReplicas, wakePrimary } from "./replica/primary.ts";
 import { type Fetch, mapFetchMessage, mergeLogs, reportOf } from "./replica/recovery.ts";
 import { abandonQueuedRecords, journalMetadata, leads } from "./replica/replica.ts";
 import { mapReplicaMessage } from "./replica/replica-messages.ts";
 import type { MapCounters, Replica } from "./replica/replica-state.ts";
 import { type ShardStatus, statusOf } from "./replica/shard-status.ts";
 import type { MapTable } from "./table/map-table.ts";
+
+/** A primary that commits nothing for this long traces which bricks it waits for. */
+const commitLateMs = 500;
 
 /**
  * The address map records which chunks hold each grain of each volume, and must survive the loss of
@@ -61,6 +64,8 @@ export class MapService {
   #leaseUntilMs = Number.NEGATIVE_INFINITY;
   /** The time of the next scheduled wake-up, by shard. */
   readonly #wakes = new NumberMap<number>();
+  /** The op that each primary was last seen to wait for, and since when, by shard. */
+  readonly #commitWaits = new NumberMap<{ op: number; sinceMs: number }>();
   readonly #logMerges = new LogMerges();
   #closed = false;
 
@@ -88,6 +93,12 @@ export class MapService {
   /** The replicas on this brick that are their shards' primaries. */
   led(): Replica[] {
     return [...this.replicas()].filter(leads);
+  }
+
+  /** The bricks that a shard's next commit waits for, if this brick is its primary. */
+  lateReplicas(shard: number): BrickNumber[] {
+    const replica = this.log.get(shard);
+    return replica === undefined ? [] : lateReplicas(replica);
   }
 
   /** Mapped bytes by volume branch, summed over the shards that this brick leads. */
@@ -155,6 +166,10 @@ export class MapService {
     const isVoid = !isSameView && replica.metadata.accepted < (record.restartedIn ?? 0);
     if (isVoid) startAfresh(replica);
     replica.view = record;
+    if (!isSameView) {
+      const { view, primary, members, candidates } = record;
+      this.#platform.trace("shard.view", { shard, view, primary, members, candidates });
+    }
     replica.changedGrains.noteView(isReturnAwaited(record), replica.metadata.lastOp);
     if (isSameView) {
       if (record.transfer) this.#wake(shard);
@@ -217,6 +232,7 @@ export class MapService {
       await new Promise<void>((resolve) => journalMetadata(replica, 0, resolve));
     }
     if (replica.metadata.promised !== view) return null;
+    this.#platform.trace("shard.promised", { shard, view });
     return reportOf(replica);
   }
 
@@ -253,6 +269,7 @@ export class MapService {
       (entry) => this.log.storeChunk(entry),
       () => this.log.checkpoint(),
     );
+    this.#platform.trace("shard.merged", { shard, view, isMerged });
     // The shard's new view may have started during the log merge. If so, join it now.
     const record = this.#state?.shards[shard];
     if (replica.view === null && record !== undefined) this.#followView(shard, record);
@@ -315,6 +332,19 @@ export class MapService {
     const { role } = replica;
     if (role.is === "primary") wakePrimary(replica, role);
     else if (role.is === "backup") wakeBackup(replica, role);
+    this.#traceLateCommit(replica);
+  }
+
+  #traceLateCommit({ shard, role, metadata }: Replica): void {
+    const op = metadata.commitOp + 1;
+    if (role.is !== "primary" || op > metadata.lastOp) return;
+    const nowMs = this.#platform.clock.nowMs();
+    const wait = this.#commitWaits.get(shard);
+    if (wait?.op === op) {
+      if (nowMs - wait.sinceMs < commitLateMs) return;
+      this.#platform.trace("shard.waiting", { shard, bricks: this.lateReplicas(shard) });
+    }
+    this.#commitWaits.set(shard, { op, sinceMs: nowMs });
   }
 }
 

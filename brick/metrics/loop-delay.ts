@@ -1,4 +1,5 @@
 import type { Clock, TimerHandle } from "../platform/platform.ts";
+import type { Trace } from "../platform/traces.ts";
 
 /**
  * Detects CPU starvation. A starved brick misses leases and elections, which looks to other bricks
@@ -21,10 +22,12 @@ export class LoopDelay {
   totalMs = 0;
   isStarved = false;
   readonly #clock: Pick<Clock, "after" | "nowMs">;
+  readonly #trace: Trace;
   readonly #wereLate: boolean[] = [];
   #timer: TimerHandle;
 
-  constructor(clock: Pick<Clock, "after" | "nowMs">) {
+  constructor(clock: Pick<Clock, "after" | "nowMs">, trace: Trace) {
+    this.#trace = trace;
     this.#clock = clock;
     this.#timer = this.#setTimer();
   }
@@ -43,6 +46,7 @@ export class LoopDelay {
 
   #note(delayMs: number): void {
     this.totalMs += delayMs;
+    if (delayMs >= sampleEveryMs) this.#trace("brick.paused", { pausedMs: delayMs });
     if (this.#wereLate.push(delayMs >= lateMs) > samplesKept) this.#wereLate.shift();
     const late = this.#wereLate.filter((wasLate) => wasLate).length;
     this.isStarved = this.isStarved ? late > lateSamplesToEnd : late >= lateSamplesToBegin;

@@ -113,6 +113,12 @@ export class AnswerGate implements MirrorGate {
     return last?.stream !== stream || this.#survivesFailover(uuid, stream, last);
   }
 
+  obstacle(): string {
+    if (this.#stream === null) return "there is no connection to that site";
+    if (!this.#stream.isInSync) return "a resync is under way";
+    return "that site has not acknowledged what was sent";
+  }
+
   wait(command: Operation, isOver: () => boolean, resume: () => void): void {
     if (isOver()) {
       resume();

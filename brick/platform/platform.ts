@@ -1,5 +1,6 @@
 import type { BrickNumber } from "../sizes.ts";
 import type { LocalMessage } from "./codec.ts";
+import type { Log } from "./log-levels.ts";
 import type { Prng } from "./prng.ts";
 import type { Trace } from "./traces.ts";
 
@@ -16,8 +17,7 @@ export interface Platform {
   readonly network: Network;
   /** A seeded pseudo-random generator. Never use it for secrets. */
   readonly prng: Prng;
-  /** Logs one line for the operator. It must not contain secrets or user data. */
-  log(line: string): void;
+  readonly log: Log;
   readonly trace: Trace;
   /**
    * Stops this brick at once, as a crash would, after a failed assertion or a failed flush. In the

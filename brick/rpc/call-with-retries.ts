@@ -13,6 +13,7 @@ export interface Request {
   readonly type: MessageKind;
   readonly body: readonly Buffer[];
   readonly timeoutMs: number;
+  readonly onRetry?: () => void;
 }
 
 /**
@@ -23,7 +24,7 @@ export interface Request {
 export function callWithRetries(
   platform: Platform,
   calls: Calls,
-  { to, type, body, timeoutMs }: Request,
+  { to, type, body, timeoutMs, onRetry }: Request,
   done: (reply: CallReply, sendings: number) => void,
 ): { stop(): void } {
   const deadlineMs = platform.clock.nowMs() + timeoutMs;
@@ -47,6 +48,10 @@ export function callWithRetries(
       return;
     }
     sendings += 1;
+    if (sendings > 1) {
+      platform.trace("call.retry", { brick: to });
+      onRetry?.();
+    }
     calls.call(to, type, body, leftMs, (reply) => {
       // "busy" is not final: the next retry is already scheduled.
       if (reply.ok || reply.fault.code === "timeout") finish(reply);

@@ -27,6 +27,7 @@ class Start {
             this.#receiver = receiver;
           },
         },
+        trace: () => {},
       } as unknown as Platform,
       brick,
     );

@@ -77,6 +77,7 @@ const sweepEveryMs = 50;
 
 interface Outstanding {
   to: BrickNumber;
+  type: number;
   deadlineMs: number;
   done: (reply: CallReply) => void;
 }
@@ -171,7 +172,7 @@ export class Calls {
     }
     const request = this.#requestNumber();
     const deadlineMs = this.#platform.clock.nowMs() + timeoutMs;
-    this.#outstanding.set(request, { to, deadlineMs, done });
+    this.#outstanding.set(request, { to, type: kind.type, deadlineMs, done });
     this.#deadlineTimer ??= this.#platform.clock.after(sweepEveryMs, () => this.#expireCalls());
     this.#send(to, { type: kind.type, request, reply: false }, body, release, sealedParts);
   }
@@ -198,6 +199,7 @@ export class Calls {
     release: (() => void) | undefined,
   ): void {
     release?.();
+    this.#platform.trace("call.refused", { code });
     this.#platform.clock.soon(() => done({ ok: false, fault: { code } }));
   }
 
@@ -251,6 +253,7 @@ export class Calls {
       if (waiting.deadlineMs > nowMs) continue;
       this.#outstanding.delete(request);
       expired.push(waiting);
+      this.#platform.trace("call.timeout", { brick: waiting.to, messageType: waiting.type });
     }
     if (this.#outstanding.size > 0) {
       this.#deadlineTimer = this.#platform.clock.after(sweepEveryMs, () => this.#expireCalls());

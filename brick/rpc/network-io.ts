@@ -1,6 +1,7 @@
 import net from "node:net";
 import { assert } from "../assert.ts";
 import { sendQueueBytesMax } from "../memory/memory-budget.ts";
+import type { Log } from "../platform/log-levels.ts";
 import { backoffMs } from "../platform/pause.ts";
 import type { Inquiries, Message, Network } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
@@ -52,7 +53,7 @@ export interface NetworkOptions extends HandshakeIdentity {
   boot: number;
   /** "HOST:PORT"; port 0 takes a free one. */
   listen: string;
-  log: (line: string) => void;
+  log: Log;
   /** Limit of the queue for each peer; `sendQueueBytesMax` by default. */
   sendQueueBytes?: number;
 }
@@ -163,7 +164,7 @@ class TcpNetwork implements RealNetwork {
       this.#server.once("error", refused);
       this.#server.listen({ host, port }, () => {
         this.#server.off("error", refused);
-        this.#server.on("error", (error) => this.#options.log(`network: ${error.message}`));
+        this.#server.on("error", (error) => this.#options.log(`network: ${error.message}`, "warn"));
         const bound = this.#server.address() as net.AddressInfo;
         this.address = `${host.includes(":") ? `[${host}]` : host}:${bound.port}`;
         resolve();
@@ -497,7 +498,7 @@ class TcpNetwork implements RealNetwork {
     // Another connection remains, as when two bricks dial each other at once. Nothing is lost.
     if (peer.current !== null) return;
     if (at >= 0 && this.#open) {
-      this.#options.log(`network: lost brick ${peer.number}: ${describe(why)}`);
+      this.#options.log(`network: lost brick ${peer.number}: ${describe(why)}`, "warn");
     }
     if (peer.address === null) this.#dropQueue(peer);
     else if (this.#options.self < peer.number || peer.queue.length > 0) this.#dialSoon(peer);
@@ -511,6 +512,7 @@ class TcpNetwork implements RealNetwork {
     const whom = connection.dialed ? `by brick ${connection.peer}` : connection.remoteAddress;
     this.#options.log(
       `network: refused ${whom}: ${describe(why)} (${this.stats.refusedConnections} so far)`,
+      "warn",
     );
   }
 

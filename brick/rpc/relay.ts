@@ -1,5 +1,6 @@
 import { NumberMap } from "../memory/number-map.ts";
 import type { Clock, Message, Network, TimerHandle } from "../platform/platform.ts";
+import type { Trace } from "../platform/traces.ts";
 import type { BrickNumber } from "../sizes.ts";
 import {
   decodeHeartbeat,
@@ -61,6 +62,7 @@ interface Link {
 
 interface RelayDeps {
   readonly clock: Clock;
+  readonly trace: Trace;
   readonly network: Network;
   readonly self: BrickNumber;
   /** Whether the cluster considers both this brick and `peer` up. */
@@ -194,7 +196,11 @@ export class Relay implements Network {
       link.hearsUs ||= !isWatched;
       link.brokenBeats = works(link) || !areBothUp(link.peer) ? 0 : link.brokenBeats + 1;
     }
+    const before = this.#unreached.join();
     this.#unreached = this.#links.filter((link) => !works(link)).map(({ peer }) => peer);
+    if (this.#unreached.join() !== before) {
+      this.#deps.trace("link.changed", { unreached: this.#unreached });
+    }
     for (const link of this.#links) if (link.watchedBeats > 0) this.#sendHeartbeat(link, false);
   }
 

@@ -6,6 +6,7 @@ import type { Log, LogRecord, RecordLocation } from "../log/log.ts";
 import type { PageCachePolicy } from "../log/page-cache-policy.ts";
 import type { Segments } from "../log/segments.ts";
 import type { Clock } from "../platform/platform.ts";
+import type { Trace } from "../platform/traces.ts";
 import { type ChunkIndex, keyName } from "./index/chunk-index.ts";
 import { chunkEntry } from "./index/store-keys.ts";
 import { PendingChunks } from "./pending-chunks.ts";
@@ -20,6 +21,7 @@ import type { Protection } from "./upkeep/protection.ts";
 
 interface ChunkStoreDeps {
   readonly clock: Clock;
+  readonly trace: Trace;
   readonly log: Log;
   /** Puts are refused while more bytes than this wait for the log. */
   readonly logQueueBytesMax: number;
@@ -35,6 +37,7 @@ interface ChunkStoreDeps {
   readonly counters: StoreCounters;
 }
 
+const traceThrottleEveryMs = 2000;
 const deduplicated: PutResult = { ok: true, deduplicated: true };
 
 interface PutOptions {
@@ -60,6 +63,7 @@ export class ChunkStore {
   #answers: (() => void)[] = [];
   /** Bytes of the puts that wait for the index. */
   #loadingBytes = 0;
+  #throttleTracedMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: ChunkStoreDeps) {
     this.slices = deps.slices;
@@ -108,11 +112,25 @@ export class ChunkStore {
     const isUpkeep = purpose === "upkeep";
     if (throttle.admitNow(lengthBytes, isUpkeep)) this.#write(put);
     else {
+      this.#traceThrottle(isUpkeep);
       throttle.wait(lengthBytes, isUpkeep, (isAdmitted) => {
         if (!isAdmitted) this.#answer(done, this.#refusal(purpose));
         else if (!this.#answerUnwritten(put)) this.#write(put);
       });
     }
+  }
+
+  #traceThrottle(isUpkeep: boolean): void {
+    const { clock, gauge, trace } = this.#deps;
+    if (clock.nowMs() - this.#throttleTracedMs < traceThrottleEveryMs) return;
+    this.#throttleTracedMs = clock.nowMs();
+    trace("space.throttled", {
+      writer: isUpkeep ? "upkeep" : "hosts",
+      bytesPerSecond: gauge.bytesPerSecond(isUpkeep),
+      headroomBytes: gauge.headroomBytes(),
+      freeLogBytes: gauge.unwrittenBytes(),
+      garbageBytes: gauge.garbage().releasedBytes,
+    });
   }
 
   /** Answers a put that is a duplicate or must be refused. False if it needs to be written. */
@@ -148,6 +166,7 @@ export class ChunkStore {
   /** The fault for a refused put: `busy` if reclaiming garbage will make space, else `no_space`. */
   #refusal(purpose: PutPurpose): PutResult {
     const isFull = this.#deps.gauge.refuses(purpose);
+    this.#deps.trace("space.refused", { purpose, isFull });
     return { ok: false, fault: { code: isFull ? "no_space" : "busy" } };
   }
 

@@ -135,7 +135,7 @@ export class Store {
     if (indexDisk !== platform.disk && replayed.end.position === checkpoint.position)
       await refuseOldLog(platform, identity, checkpoint, rows);
     if (!replayed.clean)
-      platform.log("log: its last write is incomplete, as a power cut leaves it");
+      platform.log("log: its last write is incomplete, as a power cut leaves it", "info");
     // 4. Record any loss durably before the log is written again.
     const tornTail = superblock.tornTail || !replayed.clean;
     const damaged = superblock.damaged || replayed.damage.length > 0;
@@ -223,6 +223,7 @@ export class Store {
       clock,
       gauge,
       throttle: this.throttle,
+      trace: platform.trace,
       reads,
       cachePolicy,
       logQueueBytesMax: memory.logQueueBytes,

@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { createTcpServer } from "../../brick/platform/linux/tcp-server-io.ts";
+import type { Log } from "../../brick/platform/log-levels.ts";
 import { oldestOfBusiest } from "../../brick/rpc/eviction.ts";
 import { Turns } from "../../brick/rpc/turns-io.ts";
 import { MiB } from "../../brick/sizes.ts";
@@ -44,7 +45,7 @@ export interface ApiFrontOptions {
   /** The addresses of reverse proxies whose X-Forwarded-For is believed. */
   trustedProxies?: readonly string[];
   requestMsMax?: number;
-  log: (line: string) => void;
+  log: Log;
 }
 
 /** The other end of a request. */
@@ -65,7 +66,7 @@ export async function listenApiFront(options: ApiFrontOptions): Promise<ApiFront
       resolve();
     });
   });
-  server.on("error", (error) => options.log(`api: ${error.message}`));
+  server.on("error", (error) => options.log(`api: ${error.message}`, "warn"));
   return {
     port: (server.address() as AddressInfo).port,
     close() {
@@ -177,7 +178,7 @@ function serveHttp(
         ? endWithReadiness(reply, options)
         : options.metrics().then((text) => endWithMetrics(reply, text));
     answered.catch((error) => {
-      options.log(`api: ${path!.slice(1)} failed: ${error?.stack ?? error}`);
+      options.log(`api: ${path!.slice(1)} failed: ${error?.stack ?? error}`, "error");
       end(reply, 500, "failed\n");
     });
   }

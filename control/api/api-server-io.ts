@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { z } from "zod";
+import type { Log } from "../../brick/platform/log-levels.ts";
 import { addressGroups, type Grouped, oldestOfBusiest } from "../../brick/rpc/eviction.ts";
 import { isSameSecret } from "../../brick/same-secret.ts";
 import { address, failureDomain, reachableAddress } from "../state/values.ts";
@@ -79,11 +80,14 @@ async function sendAnswer(
   request: IncomingMessage,
   reply: ServerResponse,
   pending: Promise<AdminReply<string>>,
-  log: (line: string) => void,
+  log: Log,
 ): Promise<AdminReply<string>> {
   const answer = await pending.catch((error: unknown): AdminReply<never> => {
     if (error === request.errored) return refused;
-    log(`api: ${request.url} failed: ${error instanceof Error ? error.stack : String(error)}`);
+    log(
+      `api: ${request.url} failed: ${error instanceof Error ? error.stack : String(error)}`,
+      "error",
+    );
     return faultReply("failed", "this is a fault in END; the log of the brick says more");
   });
   const bytes = Buffer.from(JSON.stringify(answer));

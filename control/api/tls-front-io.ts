@@ -1,6 +1,7 @@
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { SecureContext, SecureContextOptions, TLSSocket } from "node:tls";
+import type { Log } from "../../brick/platform/log-levels.ts";
 import {
   exporterBytes,
   exporterLabel,
@@ -25,7 +26,7 @@ export interface TlsFrontOptions {
   clusterSecret(): Buffer;
   /** The current certificate. If it is null, only clients with the cluster secret can connect. */
   certificate(): Certificate | null;
-  log(line: string): void;
+  readonly log: Log;
 }
 
 export class TlsFront {
@@ -59,7 +60,10 @@ export class TlsFront {
     try {
       this.#context = createSecureContext(contextOptions(certificate));
     } catch (error) {
-      this.#options.log(`api: the certificate for browsers cannot be used: ${String(error)}`);
+      this.#options.log(
+        `api: the certificate for browsers cannot be used: ${String(error)}`,
+        "warn",
+      );
     }
     return this.#context;
   }

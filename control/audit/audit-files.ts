@@ -175,7 +175,7 @@ export class AuditFiles {
   }
 
   #report(fault: string): void {
-    if (fault !== this.#lastFault) this.#platform.log(`audit log: ${fault}`);
+    if (fault !== this.#lastFault) this.#platform.log(`audit log: ${fault}`, "warn");
     this.#lastFault = fault;
   }
 }

@@ -136,7 +136,8 @@ export class AuditLog {
     const { platform, self: brick, boot } = this.#deps;
     const share = draft.role ?? "stranger";
     if (this.#files.isClosed(share)) {
-      if (!this.#closed.has(share)) platform.log(`audit log: the share of ${share}s is full`);
+      if (!this.#closed.has(share))
+        platform.log(`audit log: the share of ${share}s is full`, "warn");
       this.#closed.add(share);
       return;
     }

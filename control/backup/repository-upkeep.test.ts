@@ -19,7 +19,7 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
   const lines: string[] = [];
   const platform = {
     clock,
-    log: (line: string) => void lines.push(line),
+    log: (line, _level) => void lines.push(line),
     trace: (_name) => {},
   } as Platform;
   const workers = new Workers(platform);

@@ -60,7 +60,7 @@ export class RepositoryUpkeep {
     const logFailure = (what: string) => (error: unknown) => {
       const why = error instanceof Error ? error.message : String(error);
       this.#loop.noteError(`${name} cannot be ${what} now: ${why}`, error);
-      platform.log(`backups: ${name} cannot be ${what} now: ${why}`);
+      platform.log(`backups: ${name} cannot be ${what} now: ${why}`, "warn");
     };
     const done = () => this.#loop.noteProgress();
     // Verify even if pruning fails: a repository may forbid the cluster to delete anything.

@@ -31,7 +31,7 @@ class RunnerScene extends BackupScene {
     this.takeSnapshotOf(this.beginRun([red]));
     const platform = {
       clock: clockOf(this.time),
-      log: (line) => void this.lines.push(line),
+      log: (line, _level) => void this.lines.push(line),
       trace: (_name) => {},
     } as Platform;
     this.workers = new Workers(platform);

@@ -168,9 +168,12 @@ export class BackupRunner {
     const abort = new AbortController();
     const active: Active = { run, begunMs, abort, reports: new Map(), lost: "" };
     this.#active.set(run.repository, active);
+    const about = { repository: repository.name, snapshot: snapshot.name };
+    this.#deps.platform.trace("backup.begun", about);
     try {
       const done = await this.#loop.during(this.#backup(active, repository, snapshot));
       this.#loop.noteProgress();
+      this.#deps.platform.trace("backup.stored", { ...about, sentBytes: done.sentBytes });
       if (!(await this.#end(active, done))) return;
       // This brick's copy of the state may still list the run, so keep it from starting again.
       this.#pauses.set(run.id, { failures: 0, untilMs: Number.POSITIVE_INFINITY });
@@ -179,6 +182,8 @@ export class BackupRunner {
       const why = storeFaultText(error, repository.address, this.#deps.self);
       if (!abort.signal.aborted) this.#loop.noteError(`${repository.name}: ${why}`, error);
       const failures = this.#tryLater(run);
+      const fault = error instanceof StoreError ? error.fault : undefined;
+      this.#deps.platform.trace("backup.failed", { ...about, failures, fault });
       if (active.lost !== "") await this.#giveUp(active);
       else if (!active.abort.signal.aborted) this.#noteFailure(run, error, failures);
     } finally {
@@ -299,7 +304,7 @@ export class BackupRunner {
       const why = storeFaultText(error, repository.address, this.#deps.self);
       const text = `old backups in ${repository.name} cannot be expired: ${why}`;
       this.#loop.noteError(text, error);
-      this.#deps.platform.log(`backups: ${text}`);
+      this.#deps.platform.log(`backups: ${text}`, "warn");
     }
   }
 

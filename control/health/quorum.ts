@@ -52,7 +52,10 @@ export function watchQuorum(node: BrickNode): void {
     if (isLed) worker.noteProgress();
     else worker.noteError("the control plane has no quorum");
     if (isLed !== isSaid) return checkEveryMs;
-    log(isLed ? "the control plane has a quorum again" : await noQuorumText(node));
+    log(
+      isLed ? "the control plane has a quorum again" : await noQuorumText(node),
+      isLed ? "info" : "error",
+    );
     isSaid = !isLed;
     return checkEveryMs;
   };

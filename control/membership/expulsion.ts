@@ -124,7 +124,7 @@ export class Expulsion {
       await file.close();
       await platform.disk.syncFolder(folder);
     } catch (error) {
-      platform.log(`it could not be noted that this brick is expelled: ${error}`);
+      platform.log(`it could not be noted that this brick is expelled: ${error}`, "warn");
     }
     await sent;
     platform.crash(new ExpelledError(self).message);

@@ -341,7 +341,10 @@ export class LineageGuard implements Network {
     const boot = Math.max(store.superblock.boot, seen.boot);
     const progress = Math.max(store.superblock.lineage.progress, seen.progress ?? 0);
     const term = Math.max(control()?.term() ?? 0, seen.term ?? 0);
-    platform.log(`this is an older copy of the brick (${evidence}): it restarts, to be repaired`);
+    platform.log(
+      `this is an older copy of the brick (${evidence}): it restarts, to be repaired`,
+      "warn",
+    );
     const lineage = afterRevert({ boot, progress, term });
     this.#end(store.changeSuperblock({ boot, damaged: true, lineage }), restart);
   }
@@ -421,7 +424,8 @@ export class LineageGuard implements Network {
         this.saved = sightings;
       })
       .catch((error: unknown) => {
-        if (!isNoSpace(error)) platform.log(`sightings of peers could not be saved: ${error}`);
+        if (!isNoSpace(error))
+          platform.log(`sightings of peers could not be saved: ${error}`, "warn");
       })
       .then(() => {
         this.#saving = null;

@@ -10,7 +10,11 @@ async function loggedWith(reachable: boolean): Promise<string[]> {
   const state = { ...well, bricks: { 1: { ...well.bricks[1]!, reachable } } };
   const lines: string[] = [];
   const deps = {
-    platform: { log: (line: string) => lines.push(line), clock: { after: () => {} } },
+    platform: {
+      log: (line: string) => lines.push(line),
+      trace: () => {},
+      clock: { after: () => {} },
+    },
     map: { planMerge: () => ({ ok: false, reason: "no brick has reported" }) },
     state: () => state,
   };

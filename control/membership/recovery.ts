@@ -54,12 +54,14 @@ export class Recoveries {
     if (this.#busy.has(shard) || this.#busy.size >= recoveriesMax) return;
     this.#busy.add(shard);
     const { platform, wake } = this.#deps;
+    platform.trace("recovery.begun", { shard, view, bricks });
     this.#recover(shard, view, bricks).then((fault) => {
+      platform.trace("recovery.ended", { shard, view, fault });
       // A complete replica may have returned meanwhile. The failure is then not worth logging.
       const state = this.#deps.state();
       const isServed = liveMembers(state, state.shards[shard]!).length > 0;
       if (fault !== null && !isServed && this.#logged.get(shard) !== fault) {
-        platform.log(`map: shard ${shard} cannot be recovered yet: ${fault}`);
+        platform.log(`map: shard ${shard} cannot be recovered yet: ${fault}`, "warn");
         this.#logged.set(shard, fault);
       }
       if (fault === null) this.#logged.delete(shard);

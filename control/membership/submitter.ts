@@ -93,7 +93,10 @@ export class Submitter {
     try {
       while (!this.#closed && this.#deps.platform.clock.nowMs() < deadlineMs) {
         const answer = await this.#askLeader(leader, envelope);
-        if (answer.type === "result") return answer.result;
+        if (answer.type === "result") {
+          if (!answer.result.ok) this.#traceRefusal(command, answer.result.fault.code);
+          return answer.result;
+        }
         leader = answer.leader === leader ? this.#deps.raft().leader() : answer.leader;
         await pauseFor(this.#deps.platform.clock, retryAfterMs);
         if (leader === 0) leader = this.#deps.raft().leader();
@@ -101,6 +104,7 @@ export class Submitter {
     } finally {
       this.#inFlight.delete(id.sequence);
     }
+    this.#traceRefusal(command, "unavailable");
     const silent = `the cluster had no leader for ${durationText(submitTimeoutMs)}`;
     return fault(
       "unavailable",
@@ -115,6 +119,7 @@ export class Submitter {
     try {
       const result = await this.#propose(id, this.#deps.timeMs(), command);
       if (result?.ok === false && result.fault.code === "bad_value") this.#logOnce(result.fault);
+      if (result?.ok) this.#traceDecision(command);
       return result ?? fault("unavailable", "this brick is not the leader any more");
     } finally {
       this.#inFlight.delete(id.sequence);
@@ -125,11 +130,21 @@ export class Submitter {
     this.#closed = true;
   }
 
+  /** Other fields of a command, and the message of its fault, could hold a secret. */
+  #traceRefusal({ type }: Command, code: string): void {
+    this.#deps.platform.trace("submit.refused", { command: type, code });
+  }
+
+  #traceDecision(command: Command): void {
+    const { number: brick, shard } = command as { number?: number; shard?: number };
+    this.#deps.platform.trace("leader.decided", { command: command.type, brick, shard });
+  }
+
   /** Logs a refusal unless it repeats the last one: the planner retries its commands constantly. */
   #logOnce({ message }: CommandFault): void {
     if (this.#logged === message) return;
     this.#logged = message;
-    this.#deps.platform.log(`the leader's own command was refused: ${message}`);
+    this.#deps.platform.log(`the leader's own command was refused: ${message}`, "warn");
   }
 
   async #askLeader(leader: BrickNumber, envelope: Envelope): Promise<Answer> {

@@ -180,12 +180,14 @@ export class Mirrors extends MirrorAdmin {
     if (wanted !== task) return;
     const snapshot = await served.takeSnapshot();
     await commit(this.#deps, { type: "promoteMirror", ...served.idAndEpoch, revision, snapshot });
+    served.trace("mirror.promoted", { task });
   }
 
   async #noteFailure(served: ServedMirror, why: string): Promise<void> {
     // A session that has ended for a new revision has no reason to report.
     if (why !== "") {
       served.fault = why;
+      served.trace("mirror.failed", { why });
       served.worker.noteError(why);
     }
     const { role, snapshot: dropped = null } = served.record() ?? {};

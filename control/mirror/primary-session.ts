@@ -79,6 +79,7 @@ export class PrimarySession {
       served.fault = "";
     }
     session.check();
+    served.trace("mirror.connected", { address, isStreaming: this.#isStreaming });
     const stream = this.#openStream(session, asked, answer.welcome, address);
     if (this.#isStreaming) served.gate.streamTo(stream);
     const syncedMs = Math.floor(deps.clock.wallMs());
@@ -90,6 +91,7 @@ export class PrimarySession {
     served.resync = null;
     served.fault = "";
     served.hasFallenBehind = false;
+    served.trace("mirror.synced");
     const { task } = served.current();
     if (task === "handOver" || task === "demote") return this.#demote(snapshot, true);
     await this.#advanceBookmark(snapshot, syncedMs);
@@ -173,6 +175,9 @@ export class PrimarySession {
     const nowMs = clock.nowMs();
     const isStalled = stream.queuedBytes > 0 && acknowledgedBytes === before.acknowledgedBytes;
     if (isStalled && nowMs - before.atMs >= stallMsMax) session.end("the secondary stores nothing");
+    if (isStalled && nowMs - (link.oldestUnacknowledgedMs ?? nowMs) >= watchEveryMs) {
+      this.#served.trace("mirror.stalled");
+    }
     // A resync may take hours, and the last session's fault is over once this one makes progress.
     if (acknowledgedBytes > before.acknowledgedBytes) {
       this.#served.fault = "";

@@ -39,8 +39,11 @@ export async function acceptSession(
   // A mirror that has moved meanwhile would never drain the stream.
   served.current();
   served.session = session;
+  served.trace("mirror.connected");
   session.whenEnded(() => {
-    if (session.endReason !== "") served.fault = session.endReason!;
+    if (session.endReason === "") return;
+    served.fault = session.endReason!;
+    served.trace("mirror.failed", { why: served.fault });
   });
   served.drain = receiveStream(served, session, asked, gateways);
   for (const [at, gateway] of gateways.entries()) {

@@ -7,6 +7,7 @@ import { type MirrorReport, newLinkCounts } from "../../brick/mirror/mirror-repo
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
 import { backoffMs } from "../../brick/platform/pause.ts";
 import type { Clock } from "../../brick/platform/platform.ts";
+import type { Trace, TraceFields, TraceName } from "../../brick/platform/traces.ts";
 import type { Step, Worker, Workers } from "../../brick/platform/workers.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
@@ -21,6 +22,7 @@ export interface MirrorDeps {
   readonly self: BrickNumber;
   readonly boot: number;
   readonly clock: Clock;
+  readonly trace: Trace;
   readonly workers: Workers;
   readonly sites: Sites;
   readonly volumes: Volumes;
@@ -148,6 +150,16 @@ export class ServedMirror {
     return reader;
   }
 
+  trace(name: TraceName, fields: TraceFields = {}): void {
+    const { mirrors, sites } = this.deps.state();
+    const mirror = mirrors[this.idAndEpoch.id];
+    this.deps.trace(name, {
+      mirror: mirror?.name,
+      site: mirror && sites[mirror.site]?.name,
+      ...fields,
+    });
+  }
+
   noteSynced(syncedMs: number): void {
     this.#syncedMs = syncedMs;
     this.worker.noteProgress();
@@ -189,6 +201,7 @@ export class ServedMirror {
     this.hasFallenBehind = true;
     this.fault ||= "the secondary has kept hosts waiting for the whole timeout";
     this.#isUnprotecting = true;
+    this.trace("mirror.timeout", { timeoutMs: settings.timeoutMs });
     await this.deps.submit({ type: "unprotectMirror", ...this.idAndEpoch, revision });
     await this.deps.refresh();
     this.#isUnprotecting = false;

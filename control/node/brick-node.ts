@@ -13,6 +13,8 @@ import { LoopDelay } from "../../brick/metrics/loop-delay.ts";
 import type { Inquiries, Platform } from "../../brick/platform/platform.ts";
 import type { SiteNetwork } from "../../brick/platform/site-network.ts";
 import { TimeShare } from "../../brick/platform/time-share.ts";
+import { TraceRing } from "../../brick/platform/trace-ring.ts";
+import type { Trace } from "../../brick/platform/traces.ts";
 import { Workers } from "../../brick/platform/workers.ts";
 import { Calls } from "../../brick/rpc/calls.ts";
 import { type FeatureLevels, ownLevels } from "../../brick/rpc/feature-level.ts";
@@ -177,7 +179,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   const { keyring, cut, ...storage } = await openStorage(machine, options, () => control);
   const { platform, calls, guard, relay, map, store } = storage;
   const refill = new Refill(self);
-  const loopDelay = new LoopDelay(platform.clock);
+  const loopDelay = new LoopDelay(platform.clock, platform.trace);
   control = await Control.open({
     ...options,
     platform,
@@ -254,8 +256,13 @@ async function openStorage(machine: Platform, options: NodeOptions, control: () 
   const guard = new LineageGuard({ ...options, platform: machine, address, control });
   const areBothUp = (peer: BrickNumber) =>
     control()?.leaseValid(clock.nowMs()) === true && isReachable(brickOf(control()!.state(), peer));
-  const relay = new Relay({ clock, network: guard, self, areBothUp });
-  const platform: Platform = { ...machine, network: relay };
+  const traces = new TraceRing();
+  const trace: Trace = (name, fields) => {
+    traces.add(clock.wallMs(), name, fields);
+    machine.trace(name, fields);
+  };
+  const relay = new Relay({ clock, trace, network: guard, self, areBothUp });
+  const platform: Platform = { ...machine, network: relay, trace };
   const calls = new Calls(platform, self, levels);
   const map = new MapService(platform, calls, self, memory.parts);
   const store = await Store.open(platform, {
@@ -273,10 +280,12 @@ async function openStorage(machine: Platform, options: NodeOptions, control: () 
   await options.onStoreOpen(store.superblock.boot);
   // Check that this is neither an older copy of the brick nor a second instance of it.
   await guard.open(store);
+  trace("brick.started", { boot: store.superblock.boot, build, cut });
   const workers = new Workers(platform);
   return {
     platform,
     workers,
+    traces,
     memory,
     build,
     levels,
@@ -330,6 +339,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
       const stats = await askStats(calls, brick);
       return stats === null ? null : new Map(stats.mapped);
     },
+    lateReplicas: (shard) => map.lateReplicas(shard),
     mirrorGateOf: (uuid) => mirrors?.gateOf(uuid) ?? null,
     options: { ...caches, ...options.volumeOptions },
     hooks: { ...(options.hooks ?? noHooks), chunkLost: suspect },
@@ -341,6 +351,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   mirrors = new Mirrors({
     ...deps,
     ...{ volumes, sites, keys, random },
+    trace: platform.trace,
     clock: platform.clock,
     boot: store.superblock.boot,
     bufferBytes: memory.parts.mirrorBufferBytes,

@@ -91,7 +91,7 @@ export async function forceQuorum(
   const others = Object.values(state.bricks)
     .map(({ number }) => number)
     .filter((number) => !survivors.includes(number) && !isRemoved(state, number));
-  node.platform.log(`the quorum is forced: ${bricksText(lost)} given up for good`);
+  node.platform.log(`the quorum is forced: ${bricksText(lost)} given up for good`, "error");
   control.force(survivors, [...lost, ...others, ...unseen]);
   return (await control.refresh()) ? { ok: true, value: null } : notYet;
 }

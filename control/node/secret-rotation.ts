@@ -179,7 +179,7 @@ export class SecretRotation {
     this.#turn = this.#turn.then(action).catch((error: unknown) => {
       const line = `the cluster secret cannot be written: ${error}`;
       this.#worker.noteError(line, error);
-      if (line !== this.#logged) this.#deps.platform.log(line);
+      if (line !== this.#logged) this.#deps.platform.log(line, "error");
       this.#logged = line;
     });
     return this.#turn;

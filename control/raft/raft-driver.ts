@@ -117,7 +117,7 @@ export class RaftNode {
       onPersisted: (ticket) => onPersisted(ticket),
       onFailure: (reason) => platform.crash(reason),
       waitForSpace: (reason) => {
-        platform.log(`raft: waits for space (${reason})`);
+        platform.log(`raft: waits for space (${reason})`, "warn");
         return pauseFor(platform.clock, fullRetryMs);
       },
     });
@@ -128,10 +128,13 @@ export class RaftNode {
     const { store, report } = opened;
     let { loaded } = opened;
     if (report.torn !== null)
-      platform.log("raft: the last write to its log is incomplete, as a power cut leaves it");
+      platform.log(
+        "raft: the last write to its log is incomplete, as a power cut leaves it",
+        "info",
+      );
     const damaged = report.damage.length + report.holes + report.damagedSnapshots.length;
     if (damaged > 0 || report.lostThroughIndex !== null) {
-      platform.log(`raft: ${damageText(report)}; the other bricks send what is missing`);
+      platform.log(`raft: ${damageText(report)}; the other bricks send what is missing`, "error");
     }
     const persist = (work: Pick<Loaded, "hardState" | "entries">) => {
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -217,7 +220,10 @@ export class RaftNode {
     const decoded = decodeRaftMessage(body);
     if (decoded.ok) this.#handleEvent({ type: "message", from, message: decoded.message });
     else
-      this.#options.platform.log(`raft: bad message from brick ${from}: ${decoded.fault.reason}`);
+      this.#options.platform.log(
+        `raft: bad message from brick ${from}: ${decoded.fault.reason}`,
+        "warn",
+      );
   }
 
   status(): RaftStatus {
@@ -284,7 +290,12 @@ export class RaftNode {
     this.#stepping = true;
     try {
       for (let next = this.#events.shift(); next !== undefined; next = this.#events.shift()) {
+        const termBefore = this.#raft.term;
         const effects = step(this.#raft, this.#options.platform.clock.nowMs(), next);
+        const { term, role } = this.#raft;
+        if (term > termBefore && role.name !== "follower") {
+          this.#options.platform.trace("raft.election", { term });
+        }
         for (const effect of effects) this.#perform(effect);
         this.#snapshotIfDue();
       }
@@ -312,6 +323,7 @@ export class RaftNode {
         this.#apply(effect.entries);
         return;
       case "restore":
+        this.#options.platform.trace("raft.restored", { index: effect.snapshot.index });
         this.#restore(effect.snapshot.data, effect.snapshot.index);
         return;
       case "accepted":
@@ -327,6 +339,7 @@ export class RaftNode {
         this.#end(this.#reads, effect.id, { ok: false, fault: effect.fault });
         return;
       case "roleChanged":
+        this.#options.platform.trace("raft.leader", { term: effect.term, leader: effect.leader });
         this.#options.onRoleChange?.(effect.leads, effect.term, effect.leader);
         return;
       default:
@@ -389,9 +402,9 @@ export class RaftNode {
     try {
       const data = snapshot();
       if (data.length <= raftLimits.snapshotBytesMax) return data;
-      platform.log(`raft: keeps its log: a snapshot of ${data.length} bytes is too large`);
+      platform.log(`raft: keeps its log: a snapshot of ${data.length} bytes is too large`, "warn");
     } catch (reason) {
-      platform.log(`raft: keeps its log: no snapshot can be made: ${reason}`);
+      platform.log(`raft: keeps its log: no snapshot can be made: ${reason}`, "warn");
     }
     return null;
   }

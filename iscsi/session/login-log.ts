@@ -1,3 +1,4 @@
+import type { Log } from "../../brick/platform/log-levels.ts";
 import { loginLogBurst, loginLogLinesPerSecond } from "../wire/limits.ts";
 
 /**
@@ -5,12 +6,12 @@ import { loginLogBurst, loginLogLinesPerSecond } from "../wire/limits.ts";
  * line written reports how many were dropped.
  */
 export class LoginLog {
-  readonly #writeLine: (line: string) => void;
+  readonly #writeLine: Log;
   #allowance = loginLogBurst;
   #lastMs = 0;
   #omitted = 0;
 
-  constructor(writeLine: (line: string) => void) {
+  constructor(writeLine: Log) {
     this.#writeLine = writeLine;
   }
 
@@ -25,6 +26,6 @@ export class LoginLog {
     this.#allowance -= 1;
     const omitted = this.#omitted > 0 ? ` (${this.#omitted} more lines were left out)` : "";
     this.#omitted = 0;
-    this.#writeLine(text + omitted);
+    this.#writeLine(text + omitted, "warn");
   }
 }

@@ -1,6 +1,9 @@
 import { NumberMap } from "../../brick/memory/number-map.ts";
+import type { Log } from "../../brick/platform/log-levels.ts";
 import type { Clock } from "../../brick/platform/platform.ts";
+import type { Trace } from "../../brick/platform/traces.ts";
 import { withHostFor } from "../../brick/rpc/address.ts";
+import { SlowCommands } from "../../brick/volume/slow-commands.ts";
 import type { VolumeDirectory } from "../../brick/volume/volume.ts";
 import { type Authority, grantIdOf } from "../login/authority.ts";
 import type { LoginPolicy, LoginRefusal } from "../login/login.ts";
@@ -31,17 +34,21 @@ export interface PortalGroupOptions {
   tag: number;
   announce: string;
   clock: Clock;
-  log: (line: string) => void;
+  log: Log;
+  trace?: Trace | undefined;
   metrics: TargetMetrics | null;
   secretBytes: (lengthBytes: number) => Buffer;
   onNameShared?: PortalGroup["onNameShared"];
 }
 
 export function makePortalGroup(options: PortalGroupOptions): PortalGroup {
+  const { clock, log, trace = () => {} } = options;
   return {
     connectionLimits: connectionLimitsDefault,
     onNameShared: () => {},
     ...options,
+    trace,
+    slow: new SlowCommands({ clock, log, trace }),
     nameSharedMs: Number.NEGATIVE_INFINITY,
     units: new Map(),
     sessions: new Map(),
@@ -277,7 +284,15 @@ export function endSession(session: Session, why: string): void {
   connection.closing ??= "now";
   connection.wake();
   if (!identity.discovery) {
-    portalGroup.log(`iscsi: ${identity.initiatorName} leaves ${identity.targetName}: ${why}`);
+    portalGroup.trace("iscsi.ended", {
+      host: identity.initiatorName,
+      target: identity.targetName,
+      why,
+    });
+    portalGroup.log(
+      `iscsi: ${identity.initiatorName} leaves ${identity.targetName}: ${why}`,
+      "info",
+    );
   }
   session.held.clear();
   session.fence = null;

@@ -137,7 +137,10 @@ function releaseReserve6(
 ): void {
   unit.volume.changeUnit({ type: "nexusLost", nexus: nexus.id }).then((changed) => {
     if (changed.ok) return;
-    portalGroup.log(`iscsi: the reservation of ${nexus.id.initiatorPort} cannot be released now`);
+    portalGroup.log(
+      `iscsi: the reservation of ${nexus.id.initiatorPort} cannot be released now`,
+      "warn",
+    );
     if (tried >= nexusLossRetriesMax) return;
     portalGroup.clock.after(nexusLossRetryMs, () => {
       // If the initiator port has logged in again, it keeps the reservation.

@@ -1,7 +1,10 @@
 import type { LentMemory } from "../../brick/memory/lent-memory.ts";
 import type { NumberMap } from "../../brick/memory/number-map.ts";
 import type { Stage, StageTimes } from "../../brick/metrics/stage-times.ts";
+import type { Log } from "../../brick/platform/log-levels.ts";
 import type { Clock } from "../../brick/platform/platform.ts";
+import type { Trace } from "../../brick/platform/traces.ts";
+import type { SlowCommands } from "../../brick/volume/slow-commands.ts";
 import type { HostConnection, VolumeDirectory, VolumeTask } from "../../brick/volume/volume.ts";
 import type { Authority } from "../login/authority.ts";
 import type { Login } from "../login/login.ts";
@@ -58,7 +61,9 @@ export interface PortalGroup {
   readonly tag: number;
   readonly announce: string;
   readonly clock: Clock;
-  readonly log: (line: string) => void;
+  readonly log: Log;
+  readonly trace: Trace;
+  readonly slow: SlowCommands;
   readonly metrics: TargetMetrics | null;
   readonly authority: Authority;
   readonly connectionLimits: ConnectionLimits;

@@ -1,4 +1,5 @@
 import type { UnitChange } from "../../brick/logical-unit/unit-changes.ts";
+import type { TraceName } from "../../brick/platform/traces.ts";
 import { type AttachedUnit, mayDisturbOthers, queueAttention } from "../scsi/logical-unit.ts";
 import { sense } from "../scsi/sense.ts";
 import { decodeLun } from "../wire/lun.ts";
@@ -86,6 +87,16 @@ const rows: ReadonlyMap<number, FunctionRow> = new Map<number, FunctionRow>([
   [f.queryAsynchronousEvent, { ofUnit: true, level: 2, run: queryAsynchronousEvent }],
 ]);
 
+const traced: readonly (readonly [keyof typeof f, TraceName])[] = [
+  ["abortTask", "iscsi.abort"],
+  ["abortTaskSet", "iscsi.abort"],
+  ["clearTaskSet", "iscsi.abort"],
+  ["logicalUnitReset", "iscsi.reset"],
+  ["targetWarmReset", "iscsi.reset"],
+  ["targetColdReset", "iscsi.reset"],
+  ["nexusReset", "iscsi.reset"],
+];
+
 /** `coldReset` is called once the answer to TARGET COLD RESET is queued. */
 export function manageTasks(session: Session, bhs: Buffer, coldReset: () => void): void {
   // Copied: the request may have to wait, and must not pin the receive buffer.
@@ -139,6 +150,11 @@ function manage(
     cmdSn: fields.cmdSn.get(bhs),
     answer,
   };
+  const [asked, name] = traced.find(([key]) => f[key] === fields.function.get(bhs)) ?? [];
+  if (name !== undefined) {
+    const volume = at?.unit.volume.info.name;
+    session.portalGroup.trace(name, { host: session.identity.initiatorName, volume, asked });
+  }
   row.run(request, coldReset);
 }
 

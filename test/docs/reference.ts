@@ -44,7 +44,7 @@ const subjects = [
   ["snapshots", "snapshots", /^(?:snapshot|schedule|journal)/],
   ["backups", "backups", /^(?:backup|repositor)/],
   ["mirrors", "sites and mirrors", /^(?:site|mirror)/],
-  ["monitoring", "notifications and monitoring", /^(?:notify|receiver|disk-health|scrape)/],
+  ["monitoring", "notifications and monitoring", /^(?:notify|receiver|disk-health|scrape|trace)/],
   ["projects", "projects", /^project/],
   [
     "access",
@@ -171,7 +171,12 @@ function eventsPage(): string {
 
 function tracesPage(): string {
   const rows = Object.entries(traceMeanings).map(([name, meaning]) => [code(name), meaning]);
-  return page("Traces", "A brick records these decisions.", table(["trace", "meaning"], rows));
+  return page(
+    "Traces",
+    "A brick records these decisions. Their names and fields may change with any release. The\n" +
+      "[guide](../guides/monitoring.md#logs-and-traces) says how to read them.",
+    table(["trace", "meaning"], rows),
+  );
 }
 
 function exitCodesPage(): string {

@@ -137,6 +137,7 @@ async function soak(): Promise<boolean> {
   const record = path === undefined ? { sum: noRuns(), seedNext: seed } : readRecord(path, seed);
   const { sum } = record;
   const end = () => {
+    process.stdout.write(`traces never reached: ${sum.unreachedTraces.join(", ") || "none"}\n`);
     process.stdout.write(`${sumLine(sum)}\n`);
     process.exit(sum.violations === 0 ? 0 : 1);
   };

@@ -3,6 +3,7 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { BirpcReturn } from "birpc";
 import type { SnapshotSource, VolumeBackup } from "../../cluster/snapshot-source.ts";
+import type { Log } from "../../platform/log-levels.ts";
 import { inParallelRuns } from "../pack-reader.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { BackupRun, BackupRunDone, BackupWorker } from "./backup-worker.ts";
@@ -63,7 +64,7 @@ export class WorkerProcess implements BackupWorker {
   readonly prune = this.#forward("prune");
   readonly verify = this.#forward("verify");
   readonly #cacheFolder: string;
-  readonly #log: (line: string) => void;
+  readonly #log: Log;
   /** The runs whose snapshots the child process may read, by run number. */
   readonly #runs = new Map<number, ServedRun>();
   #runNext = 1;
@@ -73,7 +74,7 @@ export class WorkerProcess implements BackupWorker {
   #closed = false;
 
   /** In `cacheFolder`, the child caches which blocks each repository holds. */
-  constructor(cacheFolder: string, log: (line: string) => void) {
+  constructor(cacheFolder: string, log: Log) {
     this.#cacheFolder = cacheFolder;
     this.#log = log;
   }
@@ -189,7 +190,9 @@ export class WorkerProcess implements BackupWorker {
     const child: Child = { process: started, calls, place, callsInFlight: 0, ...times };
     const gone = (why: string) => this.#stop(child, `the backup worker process has exited: ${why}`);
     for (const stream of [started.stdout!, started.stderr!]) {
-      createInterface({ input: stream }).on("line", (line) => this.#log(`backups: ${line}`));
+      createInterface({ input: stream }).on("line", (line) =>
+        this.#log(`backups: ${line}`, "warn"),
+      );
     }
     started.on("error", (error) => gone(error.message));
     started.on("exit", (code, signal) => gone(signal ?? `exit code ${code}`));

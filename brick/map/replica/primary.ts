@@ -262,6 +262,17 @@ function advanceCommit(replica: Replica, role: Primary): void {
   if (role.peers.size > 0) replica.effects.wakeAfter(replica.shard, commitNewsAfterMs);
 }
 
+/** The bricks that have yet to log the next entry to commit. Empty unless this replica leads. */
+export function lateReplicas({
+  role,
+  metadata: { commitOp, lastOp },
+  self,
+}: Replica): BrickNumber[] {
+  if (role.is !== "primary" || commitOp === lastOp) return [];
+  const peers = [...role.peers.values()].filter(({ ackedOp }) => ackedOp <= commitOp);
+  return [...(role.durableOp <= commitOp ? [self] : []), ...peers.map(({ brick }) => brick)];
+}
+
 function sendStart(replica: Replica, peer: PeerReplica): void {
   const { metadata } = replica;
   const role = replica.role as Primary;

@@ -5,6 +5,7 @@ import { assert } from "../../assert.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
 import { allocateForRead } from "../../memory/read-buffers.ts";
 import { KiB } from "../../sizes.ts";
+import type { Log } from "../log-levels.ts";
 import {
   type Clock,
   type Disk,
@@ -14,6 +15,7 @@ import {
   type Platform,
 } from "../platform.ts";
 import { Prng } from "../prng.ts";
+import { fieldsText } from "../trace-ring.ts";
 import { BlockingPace } from "./blocking-pace.ts";
 import { disableReadAhead, readCached, reserveFileSpace } from "./c-library-io.ts";
 import { CacheProbes } from "./cache-probes.ts";
@@ -43,7 +45,7 @@ const loneLostShareMax = 1 / 8;
 export interface RealPlatformOptions {
   dataFolder: string;
   network: Network;
-  log: (line: string) => void;
+  log: Log;
   /** Memory of the key-value store. */
   memory?: KvMemory;
   /** See `Disk.keptFilesMax`. */
@@ -64,7 +66,7 @@ export async function openRealPlatform(options: RealPlatformOptions): Promise<Pl
     network,
     prng: new Prng(randomBytes(6).readUIntBE(0, 6)),
     log,
-    trace: () => {},
+    trace: (name, fields) => log(`trace: ${name} ${fieldsText(fields)}`, "debug"),
     crash: (reason): never => {
       // Write synchronously, because the process exits before any asynchronous write would run.
       try {

@@ -94,7 +94,7 @@ export class IndexSpace {
 
   #postponeWrites(why: string): void {
     this.#isOutOfSpace = true;
-    this.#platform.log(`index: the file system has no space, checkpoints wait (${why})`);
+    this.#platform.log(`index: the file system has no space, checkpoints wait (${why})`, "warn");
     this.#retryLater();
   }
 
@@ -143,7 +143,7 @@ export class IndexSpace {
       if (this.#isStopped) return;
     }
     this.#isOutOfSpace = false;
-    this.#platform.log(`index: there is space again${failed ? ", it was reopened" : ""}`);
+    this.#platform.log(`index: there is space again${failed ? ", it was reopened" : ""}`, "info");
     this.#onWritable();
   }
 }

@@ -52,6 +52,15 @@ export class SpaceWatch {
     const hasGrown = storedBytes - this.#reportedBytes >= grownShare * gauge.limits().newBytes;
     if (hasGrown || storedBytes < this.#reportedBytes) this.#reportedBytes = storedBytes;
     if (hasGrown || isFull !== this.#wasFull || isShort !== this.#wasShort) changed();
+    if (isFull !== this.#wasFull || isShort !== this.#wasShort) {
+      const isFileSystemFull = gauge.isFileSystemFull();
+      this.#deps.platform.trace("space.changed", {
+        isFull,
+        isShort,
+        isFileSystemFull,
+        storedBytes,
+      });
+    }
     this.#wasFull = isFull;
     this.#wasShort = isShort;
   }

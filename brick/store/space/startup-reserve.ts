@@ -72,7 +72,7 @@ export class StartupReserve {
       const freeBytes = await disk.freeBytes();
       if (freeBytes + this.#sizeBytes >= indexBytes) {
         await this.#release(indexBytes + otherStartBytes - freeBytes);
-        if (!isFirst) this.#platform.log("store: there is enough space now, starting");
+        if (!isFirst) this.#platform.log("store: there is enough space now, starting", "info");
         return;
       }
       await this.#logAndWait(isFirst, freeBytes, indexBytes);
@@ -93,7 +93,7 @@ export class StartupReserve {
       const neededBytes = indexStartBytes + (await this.#indexLogBytes());
       if (!isApart) await this.#release(this.#sizeBytes);
       if (isApart && isFirst)
-        this.#platform.log("store: the index's own disk (--index) has no space");
+        this.#platform.log("store: the index's own disk (--index) has no space", "warn");
       // A quota can refuse writes despite free space, so always log a need above what is free.
       await this.#logAndWait(isFirst, freeBytes, Math.max(neededBytes, freeBytes + 1));
     }
@@ -141,7 +141,7 @@ export class StartupReserve {
     this.#sizeBytes -= given;
     this.#releasedBytes += given;
     const reserve = `${sizeText(given)} that were reserved for it`;
-    this.#platform.log(`store: the file system is full, this start uses ${reserve}`);
+    this.#platform.log(`store: the file system is full, this start uses ${reserve}`, "warn");
   }
 
   async #logAndWait(isFirst: boolean, freeBytes: number, neededBytes: number): Promise<void> {
@@ -149,7 +149,7 @@ export class StartupReserve {
     const amounts = `${sizeText(freeBytes)} are free, ${sizeText(neededBytes)} are needed`;
     const again = `it is asked again every ${startRetryMs / 1000} s`;
     const why = `the file system is full: ${amounts}`;
-    if (isFirst) this.#platform.log(`store: cannot start, ${why}; ${again}`);
+    if (isFirst) this.#platform.log(`store: cannot start, ${why}; ${again}`, "error");
     await pauseFor(clock, startRetryMs);
   }
 

@@ -156,6 +156,11 @@ export class Gc {
     const { marked, isChecking } = this.#seen?.gc ?? state.gc;
     // Hosts may be waiting for the space.
     if (marked !== state.gc.marked || isChecking !== state.gc.isChecking) this.#sweeping.wake(0);
+    if (isNewPass || marked !== state.gc.marked || isChecking !== state.gc.isChecking) {
+      const running = state.gc.isChecking ? "checking" : "marking";
+      const phase = state.gc.marked === state.gcEpoch ? "marked" : running;
+      this.#deps.platform.trace("gc.phase", { phase, epoch: state.gcEpoch });
+    }
     this.#seen = state;
     if (release === "deleted") this.#pastSpace.noteChange();
     if (release === "expired") this.#noteExpiry(state.gcEpoch);

@@ -72,6 +72,7 @@ export class Sweeper {
     if (!isCheckDue(state, self, store.superblock.boot)) return false;
     const pace = this.#pace(() => true);
     this.checked = { epoch, hasPassed: await store.marks.check(epoch, pace) };
+    this.#deps.platform.trace("gc.checked", this.checked);
     return true;
   }
 
@@ -90,6 +91,8 @@ export class Sweeper {
     const { marked } = this.#deps.state().gc;
     const before = this.dropBefore();
     if (marked <= this.sweptEpoch || before === null || store.postponesCheckpoints) return false;
+    this.#deps.platform.trace("gc.sweeping", { epoch: marked });
+    const { sweptBytes } = store.counters;
     // The sweep sees only indexed chunks, so first checkpoint to get all old chunks into the index.
     store.checkpoint();
     await store.checkpointed();
@@ -106,6 +109,8 @@ export class Sweeper {
     });
     if (!isDone || this.#deps.isClosed()) return false;
     this.sweptEpoch = marked;
+    const droppedBytes = store.counters.sweptBytes - sweptBytes;
+    this.#deps.platform.trace("gc.swept", { epoch: marked, droppedBytes });
     store.checkpoint();
     await store.upkeep.recycle();
     return true;

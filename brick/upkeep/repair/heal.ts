@@ -77,6 +77,7 @@ export class Heal {
   /** Queues a chunk that is damaged or missing on this brick for repair. */
   noteDamaged(key: Buffer): void {
     this.notedCount += 1;
+    this.#deps.platform.trace("chunk.damaged");
     const name = keyName(key);
     if (this.#queue.has(name) || this.#queue.size >= this.#options.queueKeysMax) return;
     this.#queue.set(name, { key: Buffer.from(key), atMs: 0 });
@@ -143,6 +144,7 @@ export class Heal {
     this.#healing.noteProgress();
     this.counters.healBytes += bytes.length;
     this.counters.healedChunks += 1;
+    this.#deps.platform.trace("chunk.healed");
     return bytes.length;
   }
 
@@ -158,7 +160,7 @@ export class Heal {
       this.#scrubbing.noteProgress();
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      platform.log(`scrub: ${error.message}`);
+      platform.log(`scrub: ${error.message}`, "error");
       stepMs = this.#scrubbing.backOff(error.message, stepMs, scrubRetryMsMax);
     }
     // Save the scrub's position periodically, since a brick without writes never checkpoints.

@@ -290,7 +290,10 @@ export class Repair {
     if (task.lost) this.counters.repairBytes += bytes;
     else this.counters.rebalanceBytes += bytes;
     walk.noteRepaired(task, done);
-    if (!done) return;
+    if (!done) {
+      this.#deps.platform.trace("repair.failed", { targets: task.targets });
+      return;
+    }
     // A new repair job starts with a new rate measurement.
     if (this.#copied.size === 0) this.#copying = new Throughput();
     this.#copying.add(this.#deps.platform.clock.nowMs(), copiedBytes(task));

@@ -10,6 +10,7 @@ import {
 import { mirrorOf, uuidsOf } from "../../cluster/records/mirrors.ts";
 import { pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
+import type { TraceFields, TraceName } from "../../platform/traces.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Gateway } from "../gateway/gateway.ts";
@@ -112,6 +113,7 @@ export class Attachments {
       if (volume === undefined || !this.#deps.isReady(volume)) return undefined;
       gateway = this.#deps.makeGateway(volume, held.epoch);
       this.#gateways.set(uuid, gateway);
+      this.#trace("attachment.begun", uuid, { epoch: held.epoch });
     }
     return gateway;
   }
@@ -211,6 +213,7 @@ export class Attachments {
   }
 
   onFenced(epoch: number): void {
+    this.#deps.platform.trace("attachment.fenced", { epoch });
     this.#fenced.add(epoch);
     for (const [uuid, gateway] of this.#gateways) {
       if (gateway.epoch === epoch) this.#end(uuid, "unavailable");
@@ -239,6 +242,7 @@ export class Attachments {
   #requestAttach(uuid: string, command: Omit<AttachCommand, "type" | "uuid">): void {
     if (this.#attaching.has(uuid) || this.#closed) return;
     this.#attaching.add(uuid);
+    this.#trace("attachment.asked", uuid, { to: command.brick });
     this.#deps.submit({ type: "attach", uuid, ...command }).then(() => {
       this.#deps.platform.clock.after(attachAgainMs, () => this.#attaching.delete(uuid));
       this.#deps.wake();
@@ -265,6 +269,7 @@ export class Attachments {
     const stopped = mirror === undefined ? [uuid] : uuidsOf(mirror);
     if (stopped.some((moving) => this.#handingOver.has(moving))) return;
     for (const moving of stopped) this.#handingOver.add(moving);
+    this.#trace("attachment.moving", uuid, { to });
     const { clock } = this.#deps.platform;
     const untilMs = clock.nowMs() + handOverMsMax;
     const isBusy = () => stopped.some((moving) => this.#gateways.get(moving)?.isIdle() === false);
@@ -292,5 +297,11 @@ export class Attachments {
     const gateway = this.#gateways.get(uuid);
     this.#gateways.delete(uuid);
     gateway?.end(reason);
+    this.#trace("attachment.ended", uuid, { epoch: gateway?.epoch });
+  }
+
+  #trace(name: TraceName, uuid: string, fields: TraceFields): void {
+    const volume = volumeByUuid(this.#deps.state(), uuid)?.name ?? uuid;
+    this.#deps.platform.trace(name, { volume, ...fields });
   }
 }

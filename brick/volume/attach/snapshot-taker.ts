@@ -144,7 +144,12 @@ export class SnapshotTaker {
         const outcome = begun.ok
           ? await this.#finish(request.id, { generation: begun.value, holdMs }, deadlineMs, commit)
           : begun.fault.message;
-        if (typeof outcome !== "string") return outcome;
+        const { kind, name } = request;
+        if (typeof outcome !== "string") {
+          platform.trace("snapshot.ended", { kind, name, ok: outcome.ok });
+          return outcome;
+        }
+        platform.trace("snapshot.retry", { kind, name, why: outcome });
         obstacle = outcome;
         if (platform.clock.nowMs() - begunMs >= holdMs && holdMs < holdMsMax) {
           holdMs *= 2;
@@ -183,6 +188,8 @@ export class SnapshotTaker {
   }
 
   #step(gateway: Gateway, { step, generation, holdMs }: CutOf): Promise<boolean> {
+    const volume = gateway.attached.record.name;
+    this.#deps.platform.trace("snapshot.step", { volume, step, generation });
     switch (step) {
       case "hold":
         return gateway.cut.hold({ generation, holdMs });

@@ -1,4 +1,9 @@
-import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import {
+  brickOf,
+  type ClusterState,
+  isReachable,
+  volumeByUuid,
+} from "../../cluster/cluster-state.ts";
 import type { UnitChange } from "../../logical-unit/unit-changes.ts";
 import type { UnitOutcome } from "../../logical-unit/unit-record.ts";
 import { newUnit, type UnitRecord } from "../../logical-unit/unit-record.ts";
@@ -8,7 +13,9 @@ import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Gateway } from "../gateway/gateway.ts";
 import { unavailable } from "../gateway/operation.ts";
+import type { SlowCommands } from "../slow-commands.ts";
 import type { UnitChanged, UnitWatcher } from "../volume.ts";
+import { awaitedBricksText } from "../wait-texts.ts";
 import { unitSettleMessage } from "./attach-messages.ts";
 
 /** The polling interval for bricks that have not applied a change. It doubles each time. */
@@ -23,6 +30,7 @@ export type Submitted =
 export interface UnitCoordinatorDeps {
   readonly platform: Platform;
   readonly calls: Calls;
+  readonly slow: SlowCommands;
   state(): ClusterState;
   /** Commits a change of the volume's SCSI state through the control plane. */
   submit(uuid: string, change: UnitChange, noticeNext: number): Promise<Submitted>;
@@ -96,11 +104,13 @@ export class UnitCoordinator {
   async change(uuid: string, change: UnitChange, deadlineMs: number): Promise<UnitChanged> {
     const { clock } = this.#deps.platform;
     const { noticeNext } = this.unit(uuid);
+    const sinceMs = clock.nowMs();
     let result = await this.#deps.submit(uuid, change, noticeNext);
     while (!result.ok && result.fault.code === "not_now" && clock.nowMs() < deadlineMs) {
       await this.#deps.changed(deadlineMs);
       result = await this.#deps.submit(uuid, change, noticeNext);
     }
+    this.#noteWait(uuid, sinceMs, () => "the Raft leader to commit it");
     // The change itself is invalid, so a retry cannot help.
     if (!result.ok && result.fault.code === "bad_value") {
       return { ok: true, outcome: "invalid_parameter" };
@@ -122,6 +132,11 @@ export class UnitCoordinator {
     return this.#settleEverywhere(uuid, this.unit(uuid).version, deadlineMs);
   }
 
+  #noteWait(uuid: string, sinceMs: number, cause: () => string): void {
+    const volume = volumeByUuid(this.#deps.state(), uuid)?.name ?? uuid;
+    this.#deps.slow.note({ volume, command: "change of SCSI state", sinceMs }, cause);
+  }
+
   #notifyWatchers({ watchers, settling }: Watched, unit: UnitRecord): void {
     const ended = [...watchers].map((watcher) => watcher(unit));
     if (ended.length === 0) return;
@@ -140,6 +155,7 @@ export class UnitCoordinator {
 
   async #settleEverywhere(uuid: string, unitVersion: number, deadlineMs: number): Promise<boolean> {
     const { clock } = this.#deps.platform;
+    const sinceMs = clock.nowMs();
     // First wait until this brick's cluster state has the new SCSI state. It then lists every brick
     // that may still use the old one, as a brick that starts later gets the new one with its lease.
     while (this.unit(uuid).version < unitVersion) {
@@ -163,6 +179,8 @@ export class UnitCoordinator {
         if (!isReachable(brick) || brick!.boot !== boot) waiting.delete(number);
       }
       if (waiting.size === 0) return true;
+      const late = () => awaitedBricksText(this.#deps.state(), [...waiting.keys()]);
+      this.#noteWait(uuid, sinceMs, () => `${late()} to apply it`);
       if (clock.nowMs() >= deadlineMs) return false;
       await pauseFor(clock, backoffMs(attempt, askAgainMsFirst, askAgainMsMax));
     }

@@ -191,6 +191,15 @@ export class ChunkWriter {
     return { abandon: () => this.#end(storing) };
   }
 
+  /** The bricks that have yet to store a chunk of these grains. Null if none is being stored. */
+  awaitedBricks(branch: number, pieces: readonly { grain: number }[]): BrickNumber[] | null {
+    const storing = this.#active.find(
+      ({ origin }) =>
+        origin.branch === branch && pieces.some(({ grain }) => grain === origin.grain),
+    );
+    return storing?.asked.flatMap(({ brick, state }) => (state === "refused" ? [] : brick)) ?? null;
+  }
+
   /** Protects an existing chunk before a new reference to it is made (see `guardChunk`). */
   guard(
     key: Buffer,
@@ -469,6 +478,7 @@ export class ChunkWriter {
         if (this.#nextBrick(storing, others) === null) break;
         asked.state = "hedged";
         this.#context.stats.writeHedges += 1;
+        this.#context.platform.trace("chunk.hedged", { brick: asked.brick });
         mustAdvance = true;
       }
       if (storing.retryAtMs > 0 && storing.retryAtMs <= nowMs) {

@@ -6,6 +6,7 @@ import type { MessageKind } from "../../rpc/message.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 import { type PortalStamp, unavailable } from "../gateway/operation.ts";
 import { readBytesMax } from "../limits.ts";
+import { slowCommandMs } from "../slow-commands.ts";
 import type {
   Cancellable,
   CommandStep,
@@ -56,6 +57,8 @@ import {
 const piecesMax = 8;
 /** The most attempts at a multi-message read, if the gateway keeps evicting its buffered data. */
 const attemptsMax = 4;
+/** Thousands of requests may be resent at once, and one search for slow commands serves all. */
+const examineEveryMs = 20;
 
 /** `elsewhere` means that the command was not executed, and its gateway must be located again. */
 export type Forwarded<T> = T | "elsewhere";
@@ -97,17 +100,22 @@ export class ForwardClient {
   readonly #gatewayTimes = new Map<BrickNumber, { boot: number; ms: number }>();
   /** Commands in flight, which end early when their gateway is gone. */
   readonly #inFlight = new Set<CommandInFlight>();
+  readonly #waiting: (uuid: string, sinceMs: number) => void;
+  #examinedMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: {
     platform: Platform;
     calls: Calls;
     timeoutMs: number;
     stands: (uuid: string, epoch: number) => boolean;
+    /** Called for slow commands, whenever a request is sent again. */
+    waiting: (uuid: string, sinceMs: number) => void;
   }) {
     this.#platform = deps.platform;
     this.#calls = deps.calls;
     this.#timeoutMs = deps.timeoutMs;
     this.#stands = deps.stands;
+    this.#waiting = deps.waiting;
     deps.calls.serve(volumeConfirmMessage, (from, body, reply, boot) =>
       this.#confirm({ from, boot }, body, reply),
     );
@@ -322,10 +330,19 @@ export class ForwardClient {
     return callWithRetries(
       this.#platform,
       this.#calls,
-      { to, type, body, timeoutMs: this.#timeoutMs },
+      { to, type, body, timeoutMs: this.#timeoutMs, onRetry: this.#reportSlow },
       done,
     );
   }
+
+  readonly #reportSlow = (): void => {
+    const nowMs = this.#platform.clock.nowMs();
+    if (nowMs - this.#examinedMs < examineEveryMs) return;
+    this.#examinedMs = nowMs;
+    for (const { uuid, sinceMs } of this.#inFlight) {
+      if (nowMs - sinceMs >= slowCommandMs) this.#waiting(uuid, sinceMs);
+    }
+  };
 
   #begin({ uuid, epoch }: ForwardRequest, cancel: () => void): CommandInFlight {
     const asking = { uuid, epoch, cancel, sinceMs: this.#platform.clock.nowMs() };

@@ -7,20 +7,23 @@ import {
   type VolumeRecord,
 } from "../../cluster/cluster-state.ts";
 import { isShardLost } from "../../cluster/losses.ts";
-import { isClosedToHosts } from "../../cluster/records/mirrors.ts";
+import { isClosedToHosts, mirrorOf } from "../../cluster/records/mirrors.ts";
 import { projectOf, quotaPercents, reachedPercent } from "../../cluster/records/projects.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import type { UnitRecord } from "../../logical-unit/unit-record.ts";
 import { LinkedSet } from "../../memory/linked-set.ts";
 import type { Platform, TimerHandle } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
+import type { BrickNumber } from "../../sizes.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
 import type { ChunkWriter } from "../chunks/chunk-writer.ts";
 import type { SliceReader } from "../chunks/slice-reader.ts";
 import type { VolumeOptions } from "../options.ts";
+import { type SlowCommands, slowCommandMs } from "../slow-commands.ts";
 import { type CommandKind, stalledAfterMs, type VolumeStats } from "../stats.ts";
 import type { VolumeDone, VolumeFault, VolumeTask } from "../volume.ts";
+import { awaitedShardText, waitTexts } from "../wait-texts.ts";
 import { AnswerHold } from "./answer-hold.ts";
 import { MapCache } from "./map-cache.ts";
 import type { MirrorGate } from "./mirror-gate.ts";
@@ -37,6 +40,8 @@ import { type Access, isEnded, refusalUnder } from "./unit-check.ts";
 const operationsMax = 4096;
 /** Deadlines and the lease are checked this often. */
 const sweepEveryMs = 20;
+/** If a check comes this late, the brick itself has kept its commands waiting. */
+const pausedMsMin = 500;
 
 /** What the gateways of one brick share. */
 export interface GatewayDeps {
@@ -47,6 +52,9 @@ export interface GatewayDeps {
   readonly slices: SliceReader;
   readonly writer: ChunkWriter;
   readonly projectThrottles: ProjectThrottles;
+  readonly slow: SlowCommands;
+  /** The bricks that a shard's next commit waits for, if this brick is its primary. */
+  lateReplicas(shard: number): readonly BrickNumber[];
   /** Whether this brick's lease is valid, so that it may still answer commands for its volumes. */
   leaseValid(nowMs: number): boolean;
   /** The cipher for the volume's data, or null if it is not encrypted. */
@@ -99,6 +107,8 @@ export class AttachedVolume implements ShardLinkDeps {
   readonly #operations = new LinkedSet<Operation>();
   #leaseWaiters: (() => void)[] = [];
   #sweep: TimerHandle | null = null;
+  /** When the timer of the next check was set. */
+  #sweptMs = 0;
   #ended: EndReason | null = null;
   #originSequence = 0;
 
@@ -113,7 +123,13 @@ export class AttachedVolume implements ShardLinkDeps {
     this.options = options;
     this.stats = stats;
     this.hold = new AnswerHold(platform.clock);
-    this.throttle = new Throttle(platform.clock, stats);
+    this.throttle = new Throttle(platform.clock, stats, {
+      slow: (sinceMs, owner) => {
+        const slow = { volume: this.record.name, command: "command", sinceMs, isLimited: true };
+        deps.slow.note(slow, () => `the ${owner}'s limit on IOPS or bandwidth`);
+      },
+      refused: () => platform.trace("limit.refused", { volume: this.record.name }),
+    });
     this.map = new MapCache({
       grainsMax: options.mapCacheGrainsMax,
       cellsMax: options.mapCacheCellsMax,
@@ -328,15 +344,53 @@ export class AttachedVolume implements ShardLinkDeps {
     lengthBytes: number,
   ): void {
     if (operation.admitted !== null) this.#operations.leave(operation.admitted);
-    if (fault !== null) this.stats.faults += 1;
+    if (fault !== null) this.#countFault(kind, fault);
     else this.stats.countCommand(kind, lengthBytes);
     const elapsedMs = this.nowMs() - operation.startMs;
+    const wasSeenSlow = this.#sweptMs - operation.startMs >= slowCommandMs;
+    if (elapsedMs >= slowCommandMs + sweepEveryMs && !wasSeenSlow) this.#examine(operation);
     const doneBytes = fault === null ? lengthBytes : 0;
     this.#deps.context.hooks.answered(kind, elapsedMs, this.record.uuid, doneBytes);
   }
 
+  #countFault(command: CommandKind, fault: VolumeFault): void {
+    this.stats.faults += 1;
+    // Hosts that lock by COMPARE AND WRITE get miscompares all the time.
+    if (fault.code === "miscompare") return;
+    const why = fault.code === "unavailable" ? fault.reason : fault.code;
+    this.platform.trace("command.failed", { volume: this.record.name, command, why });
+  }
+
+  // Saying what slow commands wait for.
+
+  noteSlow(command: string, sinceMs: number, cause: () => string): void {
+    this.#deps.slow.note({ volume: this.record.name, command, sinceMs }, cause);
+  }
+
+  #examine(operation: Operation): void {
+    this.noteSlow(operation.kind, operation.startMs, () => {
+      if (this.nowMs() - this.#sweptMs >= pausedMsMin) return "this brick's own process to run";
+      if (operation.answered) return "a step that has just ended";
+      return this.leaseValid() ? operation.waitsFor() : waitTexts.lease;
+    });
+  }
+
+  shardWait(shard: number): string {
+    return awaitedShardText(this.state(), shard, this.#deps.lateReplicas(shard));
+  }
+
+  /** What holds back a command that needs no more of this cluster's bricks. */
+  answerWait(): string {
+    const mirror = mirrorOf(this.state(), this.record.uuid);
+    if (this.hold.isHolding || !mirror || !this.mirror?.isActive) return waitTexts.snapshot;
+    const site = this.state().sites[mirror.site]?.name;
+    return `mirror ${mirror.name} to site ${site}: ${this.mirror.obstacle()}`;
+  }
+
   #startSweep(): void {
-    this.#sweep ??= this.platform.clock.after(sweepEveryMs, () => {
+    if (this.#sweep !== null) return;
+    this.#sweptMs = this.nowMs();
+    this.#sweep = this.platform.clock.after(sweepEveryMs, () => {
       this.#sweep = null;
       this.#checkLeaseAndDeadlines();
       if (this.#ended !== null) return;
@@ -346,6 +400,8 @@ export class AttachedVolume implements ShardLinkDeps {
 
   #checkLeaseAndDeadlines(): void {
     const nowMs = this.nowMs();
+    const oldest = this.#operations.first;
+    if (oldest !== null && nowMs - oldest.startMs >= slowCommandMs) this.#examine(oldest);
     if (this.#leaseWaiters.length > 0 && this.leaseValid()) {
       const waiters = this.#leaseWaiters;
       this.#leaseWaiters = [];

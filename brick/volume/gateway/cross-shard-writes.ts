@@ -59,6 +59,12 @@ export class CrossShardWrites {
     return this.#shardsToAsk([range]) === null;
   }
 
+  /** What a command waits for in `whenClear`, or null if it does not. */
+  waitOf(range: Range): string | null {
+    const [shard] = this.#shardsToAsk([range]) ?? [];
+    return shard === undefined ? null : this.#attached.shardWait(shard);
+  }
+
   /** Whether this is an atomic write that spans two shards. */
   isCrossing({ offsetBytes, lengthBytes, whole }: Range & { readonly whole?: boolean }): boolean {
     if (whole !== true) return false;

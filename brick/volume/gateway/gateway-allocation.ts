@@ -171,7 +171,12 @@ export class Allocations {
   }
 
   #ask(link: ShardLink, grain: number, count: number, deadlineMs: number) {
-    const wanted = () => this.#attached.nowMs() < deadlineMs;
+    const attached = this.#attached;
+    const sinceMs = deadlineMs - attached.options.operationDeadlineMs;
+    const wanted = () => {
+      attached.noteSlow("GET LBA STATUS", sinceMs, () => attached.shardWait(link.shard));
+      return attached.nowMs() < deadlineMs;
+    };
     return new Promise<MapLookupReply | null>((done) =>
       link.lookup(new Lookup(grain, count, wanted, done)),
     );

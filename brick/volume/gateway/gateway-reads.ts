@@ -1,4 +1,4 @@
-import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
+import { grainsPerShardRun, shardOf } from "../../cluster/cluster-state.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
@@ -6,6 +6,7 @@ import { stage } from "../../metrics/stage-times.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { searchName } from "../chunks/fetch-outcome.ts";
 import type { VolumeFault, VolumeRead } from "../volume.ts";
+import { awaitedBricksText, waitTexts } from "../wait-texts.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import { type ChunkReceiver, ChunkSources } from "./chunk-sources.ts";
 import type { CrossShardWrites } from "./cross-shard-writes.ts";
@@ -72,6 +73,28 @@ class ReadOperation extends Operation implements Reading {
     this.offsetBytes = offsetBytes;
     this.lengthBytes = lengthBytes;
     this.resolve = resolve;
+  }
+
+  get kind(): "read" {
+    return "read";
+  }
+
+  waitsFor(): string {
+    const attached = this.#attached;
+    const endBytes = this.offsetBytes + this.lengthBytes;
+    const hasBegun = this.parts.length > 0;
+    if (!hasBegun && attached.ranges.isBeingWritten(this.offsetBytes, endBytes))
+      return waitTexts.lock;
+    const part = (hasBegun ? this.parts : partsOf(this)).find(
+      ({ round, missing }) => round === 0 || missing > 0,
+    );
+    if (part === undefined) return attached.answerWait();
+    if (part.round > 0) {
+      const holders = part.extents.flatMap((extent, at) => (part.chunks[at] ? [] : extent.holders));
+      return `a chunk from ${awaitedBricksText(attached.state(), holders)}`;
+    }
+    if (!part.isRestored) return "its data to be restored from the backup";
+    return attached.shardWait(shardOf(attached.record, part.grain));
   }
 
   expire(): void {
@@ -403,6 +426,8 @@ export class Reads implements ChunkReceiver {
   chunkMissing(part: Part, index: number, fault: "lost" | "away"): void {
     if (part.read.answered) return;
     const extent = part.extents[index]!;
+    const { platform, record } = this.#attached;
+    platform.trace("chunk.missing", { volume: record.name, holders: extent.holders, fault });
     const name = searchName(extent);
     if (fault === "lost" && part.lostKeys?.has(name)) {
       const offsetBytes = part.grain * grainBytes + extent.firstSector * sectorBytes;

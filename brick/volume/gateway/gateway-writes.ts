@@ -3,7 +3,9 @@ import type { LentMemory } from "../../memory/lent-memory.ts";
 import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 import { stage } from "../../metrics/stage-times.ts";
 import type { Piece } from "../piece.ts";
+import type { CommandKind } from "../stats.ts";
 import type { VolumeDone, VolumeFault } from "../volume.ts";
+import { waitTexts } from "../wait-texts.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import type { Change } from "./change.ts";
 import type { CrossShardWrites } from "./cross-shard-writes.ts";
@@ -116,6 +118,25 @@ class WriteOperation extends Operation implements PieceOwner {
     this.#change = change;
     this.#unsettled = unsettled;
     this.#resolve = resolve;
+  }
+
+  get kind(): CommandKind {
+    return this.#change.kind;
+  }
+
+  waitsFor(): string {
+    const [piece] = this.#inFlight;
+    if (piece !== undefined) return piece.waitsFor();
+    if (this.#state === "taking") return "the data that it has to read first";
+    if (this.#state !== "waiting") return this.attached.answerWait();
+    if (this.#ranges.some(({ blockers }) => blockers > 0)) {
+      // A write that has timed out keeps its lock, and is no longer reported itself.
+      const oldest = this.#unsettled.first!;
+      if (oldest === this) return waitTexts.lock;
+      return `${waitTexts.lock}; the oldest write waits for ${oldest.waitsFor()}`;
+    }
+    if (this.#rangesMissing > 0) return `the portal on brick ${this.portal?.brick} to confirm it`;
+    return this.crossShardWrites.waitOf(this.#change.locks) ?? waitTexts.snapshot;
   }
 
   expire(): void {

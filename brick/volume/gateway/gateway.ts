@@ -92,6 +92,7 @@ export class Gateway extends VolumeCommands<Origin> {
     if (lengthBytes === 0) return Promise.resolve({ ok: true });
     if (this.attached.isAtQuota && command.type !== "unmap" && origin.task?.nexus) {
       // Overwrites are refused too, because they take space under a snapshot.
+      this.attached.platform.trace("quota.refused", { volume: this.attached.record.name });
       const { task, portal = null } = origin;
       const refusal = this.attached.refusalNow({ task, portal }, "write");
       return Promise.resolve({ ok: false, fault: refusal ?? { code: "no_space" } });

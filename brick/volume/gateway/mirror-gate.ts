@@ -31,6 +31,8 @@ export interface MirrorGate {
   /** Whether a write whose last piece ends at `last` must still keep other commands out. */
   keepsRange(uuid: string, last: StreamPosition | null): boolean;
   mayAnswer(uuid: string, last: StreamPosition | null): boolean;
+  /** Why commands wait, in words. */
+  obstacle(): string;
   /** Runs `then` as soon as `isOver` holds, possibly at once. The mirror's timeout applies. */
   wait(command: Operation, isOver: () => boolean, then: () => void): void;
 }

@@ -1,5 +1,6 @@
 import type { ListNode } from "../../memory/linked-set.ts";
 import type { BrickNumber } from "../../sizes.ts";
+import type { CommandKind } from "../stats.ts";
 import type { Cancellable, VolumeFault, VolumeTask } from "../volume.ts";
 
 /** The fault given to commands that are in flight when their attachment ends. */
@@ -44,6 +45,11 @@ export abstract class Operation implements Cancellable {
     this.task = task ?? null;
     this.portal = portal ?? null;
   }
+
+  abstract get kind(): CommandKind;
+
+  /** What the unanswered command waits for now, in words. Only slow commands are asked. */
+  abstract waitsFor(): string;
 
   /** Called at the deadline: answers `unavailable`, and cancels the requests in flight. */
   abstract expire(): void;

@@ -13,6 +13,7 @@ import type { Guarded } from "../chunks/chunk-guard.ts";
 import type { StoreHandle, StoreOutcome } from "../chunks/chunk-writer.ts";
 import type { Piece, ReferencedPart } from "../piece.ts";
 import type { VolumeFault } from "../volume.ts";
+import { awaitedBricksText, waitTexts } from "../wait-texts.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import type { CrossShardWrites } from "./cross-shard-writes.ts";
 import { type StorePiece, storeGroup } from "./group-store.ts";
@@ -117,6 +118,22 @@ export class PieceWrite {
     if (this.#mapOperation === null) return false;
     this.#link!.cancel(this.#mapOperation);
     return true;
+  }
+
+  /** See `Operation.waitsFor`. */
+  waitsFor(): string {
+    const { attached } = this.#owner;
+    const { part, group = [this.piece] } = this.piece;
+    if (this.#storing === null) {
+      const { grain } = this.#isHandedOff ? group.at(-1)! : this.piece;
+      return attached.shardWait(shardOf(attached.record, grain));
+    }
+    const named = (bricks: readonly BrickNumber[]) => awaitedBricksText(attached.state(), bricks);
+    if (part !== undefined) return `${named(part.holders)} to confirm a chunk of its source`;
+    const asked = attached.writer.awaitedBricks(attached.branch, group);
+    if (asked === null) return waitTexts.space;
+    if (asked.length === 0) return "enough bricks to be up for all its copies";
+    return `${named(asked)} to store a chunk`;
   }
 
   get isEnded(): boolean {

@@ -164,6 +164,10 @@ export class ShardLink {
     this.#window = new Array<MapOperation | null>(deps.options.shardWindowMax).fill(null);
   }
 
+  get shard(): number {
+    return this.#shard;
+  }
+
   submit(operation: MapOperation): void {
     assert(operation.state === "queued");
     if (this.#ended) {
@@ -287,6 +291,8 @@ export class ShardLink {
     while (this.#lowWater < this.#sequenceNext && this.#window[this.#lowWater % size] === null) {
       this.#lowWater += 1;
     }
+    if (outcome.code === "stale")
+      this.#deps.platform.trace("gateway.stale", { shard: this.#shard });
     this.#finish(operation, outcome);
     this.#drain();
   }
@@ -313,6 +319,7 @@ export class ShardLink {
       const answer = this.#answer(reply, again);
       if (answer === null || answer.status !== "ok") return;
       this.#fence = "fenced";
+      this.#deps.platform.trace("gateway.fenced", { shard: this.#shard, branch, epoch });
       this.#drain();
       for (const lookup of this.#lookups) this.#sendLookup(lookup);
     });
@@ -505,6 +512,8 @@ export class ShardLink {
     this.#retryTimer ??= this.#deps.platform.clock.after(pauseMs, () => {
       this.#retryTimer = null;
       this.#attempt += 1;
+      const { primary, view } = this.#record();
+      this.#deps.platform.trace("gateway.retry", { shard: this.#shard, view, primary });
       this.#retryNow();
     });
   }

@@ -1,5 +1,6 @@
 import type { IoLimits } from "../../cluster/records/io-limits.ts";
 import type { Clock, TimerHandle } from "../../platform/platform.ts";
+import { slowCommandMs } from "../slow-commands.ts";
 import type { VolumeStats } from "../stats.ts";
 import type { VolumeFault, VolumeTask } from "../volume.ts";
 import { unavailable } from "./operation.ts";
@@ -85,7 +86,8 @@ export class ThrottleGroup {
   }
 
   startDue(): void {
-    let nextMs = Number.POSITIVE_INFINITY;
+    // A command that waits for longer is reported meanwhile.
+    let nextMs = slowCommandMs;
     // A volume that has had its turn goes to the end of the set, where this loop meets it again.
     for (const throttle of this.waiting) {
       const waitMs = throttle.serveNext(this.#clock.nowMs());
@@ -96,6 +98,13 @@ export class ThrottleGroup {
     if (this.waiting.size > 0)
       this.#timer = this.#clock.after(Math.ceil(nextMs), () => this.startDue());
   }
+}
+
+type LimitOwner = "volume" | "project";
+
+interface ThrottleObserver {
+  slow(sinceMs: number, owner: LimitOwner): void;
+  refused(): void;
 }
 
 /** Makes the commands of one attached volume wait for its limits and those of its project. */
@@ -110,8 +119,12 @@ export class Throttle {
   readonly #alone: ThrottleGroup;
   readonly #begunMs: number;
   #group: ThrottleGroup;
+  readonly #observer: ThrottleObserver;
+  /** Whose limit has last made a command wait. */
+  #limiting: LimitOwner = "volume";
 
-  constructor(clock: Clock, stats: VolumeStats) {
+  constructor(clock: Clock, stats: VolumeStats, observer: ThrottleObserver) {
+    this.#observer = observer;
     this.#clock = clock;
     this.#group = this.#alone = new ThrottleGroup(clock);
     this.#stats = stats;
@@ -177,6 +190,9 @@ export class Throttle {
     const oldest = next.sinceMs < first.sinceMs ? next : first;
     const { allowance } = this.#group;
     const waitMs = Math.max(this.#own.waitMs(nowMs), allowance.waitMs(nowMs));
+    if (waitMs > 0) this.#limiting = allowance.waitMs(nowMs) < waitMs ? "volume" : "project";
+    if (nowMs - oldest.sinceMs >= slowCommandMs)
+      this.#observer.slow(oldest.sinceMs, this.#limiting);
     const leftMs = Math.max(0, oldest.sinceMs + throttledMsMax - nowMs);
     if (leftMs === 0) this.#refuse(oldest);
     else if (waitMs === 0) {
@@ -189,6 +205,7 @@ export class Throttle {
 
   #refuse(waiter: Waiter): void {
     this.#stats.throttledBusy += 1;
+    this.#observer.refused();
     this.#end(waiter, unavailable("too many commands wait for the volume's limits"));
   }
 

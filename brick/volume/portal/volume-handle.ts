@@ -41,6 +41,8 @@ export interface VolumeHandleDeps {
   /** Brings the cluster state up to date; false when the control plane does not answer. */
   refresh(): Promise<boolean>;
   space(volume: VolumeRecord): VolumeSpace;
+  /** Reports a command that no local gateway has taken since `sinceMs`, if that is long ago. */
+  noteWaitForGateway(uuid: string, sinceMs: number): void;
   isOpen(uuid: string): boolean;
   volumeNow(uuid: string): VolumeRecord | undefined;
   isClosedToHosts(uuid: string): boolean;
@@ -81,6 +83,7 @@ export class VolumeHandle extends VolumeCommands<VolumeTask> implements Volume {
     const deps = this.#deps;
     const { uuid } = this.record;
     const { task, portal } = origin;
+    const sinceMs = deps.nowMs();
     const deadlineMs = deps.deadlineMs();
     while (deps.nowMs() < deadlineMs) {
       if (!deps.isOpen(uuid)) return failed({ code: "deleted" });
@@ -93,6 +96,7 @@ export class VolumeHandle extends VolumeCommands<VolumeTask> implements Volume {
         const result = await deps.forward.run(target, command);
         if (result !== "elsewhere") return result;
       }
+      deps.noteWaitForGateway(uuid, sinceMs);
       if (!task?.cancelled) await deps.changed(deadlineMs);
     }
     return failed(unavailable("no gateway serves the volume"));

@@ -43,6 +43,7 @@ import {
   type RestoreCommand,
   VolumeRestore,
 } from "../restore/volume-restore.ts";
+import { SlowCommands } from "../slow-commands.ts";
 import {
   type SnapshotChoice,
   SnapshotReader,
@@ -50,6 +51,7 @@ import {
 } from "../snapshot/snapshot-reader.ts";
 import { noHooks, stalledAfterMs, type VolumeHooks, VolumeStats } from "../stats.ts";
 import type { Volume, VolumeDirectory, VolumeDone, VolumeInfo, VolumeSpace } from "../volume.ts";
+import { awaitedBricksText, waitTexts } from "../wait-texts.ts";
 import { VolumeHandle, type VolumeHandleDeps } from "./volume-handle.ts";
 
 /** The commands that volumes send to the control plane. */
@@ -86,6 +88,8 @@ export interface VolumesDeps {
   readonly backups?: BackupSource;
   /** The gate of the volume's mirror, or null if it is in none. Asked only at the serving brick. */
   mirrorGateOf?(uuid: string): MirrorGate | null;
+  /** See `GatewayDeps.lateReplicas`. */
+  lateReplicas?(shard: number): readonly BrickNumber[];
   readonly options?: Partial<VolumeOptions>;
   readonly hooks?: VolumeHooks;
   readonly stages?: StageTimes;
@@ -114,6 +118,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
   readonly #options: VolumeOptions;
   readonly #readAheadBudget: ReadAheadBudget;
   readonly #projectThrottles: ProjectThrottles;
+  readonly #slow: SlowCommands;
   readonly #forwarded: ForwardService;
   readonly #sanitizer: Sanitizer;
   readonly #mapped: MappedBytes;
@@ -128,6 +133,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     const { platform, calls, self, keys = noKeys } = deps;
     const state = () => deps.state();
     this.#deps = deps;
+    this.#slow = new SlowCommands(platform);
     this.#changes = new ChangeWaits(platform.clock);
     this.stats = new VolumeStats(deps.stages ?? new StageTimes(platform.clock));
     this.#portal = portalOf(deps);
@@ -153,6 +159,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       platform,
       calls,
       timeoutMs: this.#options.operationDeadlineMs + forwardSlackMs,
+      waiting: (uuid, sinceMs) => this.noteWaitForGateway(uuid, sinceMs),
       stands: (uuid, epoch) => {
         const held = deps.state().attachments[uuid];
         return held?.epoch === epoch && this.attachments.answers(held);
@@ -168,6 +175,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       calls,
       state,
       submit: submitChange,
+      slow: this.#slow,
       gateway: (uuid) => this.attachments.existing(uuid),
       changed: (deadlineMs) => this.changed(deadlineMs),
     });
@@ -313,6 +321,22 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     return this.stats.stalledVolumes(nowMs);
   }
 
+  noteWaitForGateway(uuid: string, sinceMs: number): void {
+    const state = this.#deps.state();
+    const volume = volumeByUuid(state, uuid);
+    if (volume === undefined) return;
+    const held = state.attachments[uuid];
+    const isForwarded = this.attachments.isServed(uuid) && held?.brick !== this.#deps.self;
+    const limits = volume.limits ?? this.#projectThrottles.groupOf(volume);
+    const isLimited = isForwarded && limits !== undefined;
+    this.#slow.note({ volume: volume.name, command: "command", sinceMs, isLimited }, () => {
+      if (isForwarded) return `the gateway on ${awaitedBricksText(state, [held!.brick])}`;
+      if (!this.#deps.leaseValid()) return waitTexts.lease;
+      if (this.#deps.keys?.isReady(volume) === false) return "this brick to get the volume's key";
+      return "the volume to be attached to a new gateway";
+    });
+  }
+
   /** The prefetched bytes that no read has used yet, including those in flight. */
   get aheadBytes(): number {
     return this.#readAheadBudget.bytes;
@@ -358,6 +382,8 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       slices: new SliceReader(context, chunks, deps.own),
       writer: new ChunkWriter(context),
       projectThrottles: this.#projectThrottles,
+      slow: this.#slow,
+      lateReplicas: (shard) => deps.lateReplicas?.(shard) ?? [],
       leaseValid: () => deps.leaseValid(),
       cipherOf: (volume) => keys.cipherOf(volume),
       fenced: (epoch) => this.attachments.onFenced(epoch),

@@ -311,7 +311,7 @@ async function checkPassword(admin: Admin, name: string, given: string): Promise
   if (attempts.waitMs(name, from, admin.wallMs()) > 0) {
     // An unknown name may be any text, such as a password that was typed in the wrong field.
     const user = record ? `user ${name}` : "an unknown user";
-    admin.node.platform.log(`api: ${from} tries passwords for ${user}, and is slowed down`);
+    admin.node.platform.log(`api: ${from} tries passwords for ${user}, and is slowed down`, "warn");
   }
   throw new Refusal("sign_in", "wrong user or password");
 }

@@ -32,7 +32,7 @@ export async function startJob(
   const ended = Promise.withResolvers<void>();
   const run = async (): Promise<Partial<Job>> => {
     const reply = await replyOf(work).catch((error: Error) => {
-      platform.log(`api: ${what} failed: ${error.stack}`);
+      platform.log(`api: ${what} failed: ${error.stack}`, "error");
       const message = `this is a fault in END; the log of brick ${admin.node.number} says more`;
       return { ok: false, fault: { code: "failed", message } } as const;
     });

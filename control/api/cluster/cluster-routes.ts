@@ -28,6 +28,14 @@ const settings = z.object({
   lostAfterSeconds: about(lostAfterSeconds, "a brick that is down this long counts as lost"),
 });
 
+const trace = z.object({
+  name: z.string(),
+  facts: about(z.string(), "for people to read; names and facts may change with any release"),
+  count: about(z.int(), "how often it came between the two times"),
+  firstAt: z.string(),
+  lastAt: z.string(),
+});
+
 async function showSettings(admin: Admin): Promise<z.infer<typeof settings>> {
   const {
     backgroundPercent = backgroundPercentDefault,
@@ -63,6 +71,19 @@ export const clusterRoutes = {
           targets: [apiAddress],
           labels: { __meta_endisk_brick: String(number) },
         }));
+    },
+  }),
+  "GET /v1/traces": route({
+    summary: "List the recent decisions of the brick that is asked, even without a quorum",
+    role: "admin",
+    input: z.object({}),
+    reply: z.object({ brick: z.int(), now: z.string(), traces: z.array(trace) }),
+    act: async ({ node }) => {
+      const timeOf = (wallMs: number) => new Date(wallMs).toISOString();
+      const traces = node.traces.list().map(({ name, facts, count, firstMs, lastMs }) => {
+        return { name, facts, count, firstAt: timeOf(firstMs), lastAt: timeOf(lastMs) };
+      });
+      return { brick: node.number, now: timeOf(node.platform.clock.wallMs()), traces };
     },
   }),
   "GET /v1/overview": route({

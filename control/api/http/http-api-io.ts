@@ -72,7 +72,10 @@ export function httpApi(options: HttpApiOptions): ApiFrontOptions["http"] {
       // A caller that hangs up in the middle of its request is not a fault in END.
       if (error === request.errored) return;
       const why = error instanceof Error ? error.stack : String(error);
-      options.node.platform.log(`api: ${request.method} ${pathOf(request)} failed: ${why}`);
+      options.node.platform.log(
+        `api: ${request.method} ${pathOf(request)} failed: ${why}`,
+        "error",
+      );
       if (reply.headersSent) reply.destroy();
       else {
         const message = "this is a fault in END; the log of this brick says more";

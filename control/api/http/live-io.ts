@@ -1,6 +1,7 @@
 import type { ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { constants, createGzip, type Gzip } from "node:zlib";
+import type { Log } from "../../../brick/platform/log-levels.ts";
 import { type Grouped, oldestOfBusiest } from "../../../brick/rpc/eviction.ts";
 import type { Live } from "../resources/cluster-resources.ts";
 import { mergePatchOf } from "./merge-patch.ts";
@@ -33,13 +34,13 @@ interface Watcher extends Reader, Grouped {
 
 export class LiveStream {
   readonly #poll: () => Promise<Live>;
-  readonly #log: (line: string) => void;
+  readonly #log: Log;
   readonly #everyMs: number;
   readonly #watchers = new Set<Watcher>();
   #shown: Live | null = null;
   #isRunning = false;
 
-  constructor(look: () => Promise<Live>, log: (line: string) => void, everyMs = changesEveryMs) {
+  constructor(look: () => Promise<Live>, log: Log, everyMs = changesEveryMs) {
     this.#poll = look;
     this.#log = log;
     this.#everyMs = everyMs;
@@ -81,7 +82,7 @@ export class LiveStream {
       try {
         this.#show(await this.#poll());
       } catch (error) {
-        this.#log(`api: cannot look at the cluster: ${String(error)}`);
+        this.#log(`api: cannot look at the cluster: ${String(error)}`, "warn");
       }
       await sleep(this.#everyMs, null, { ref: false });
     }

@@ -82,7 +82,7 @@ export class Notifier {
   #noteBug(error: unknown): void {
     const { platform } = this.#node;
     this.#worker.noteError("an internal error; see the brick's log", error);
-    platform.log(`notifications failed: ${error instanceof Error ? error.stack : error}`);
+    platform.log(`notifications failed: ${error instanceof Error ? error.stack : error}`, "error");
   }
 
   async #look(): Promise<void> {
@@ -180,7 +180,8 @@ export class Notifier {
       this.#worker.noteError(`${name}: ${why}`);
       const pauseMs = backoffMs(channel.failures, this.#pauseMs, retryMsMax);
       channel.nextMs = platform.clock.nowMs() + pauseMs;
-      if (channel.failures <= failuresMax) platform.log(`a notification to ${name} failed: ${why}`);
+      if (channel.failures <= failuresMax)
+        platform.log(`a notification to ${name} failed: ${why}`, "warn");
     }
     const isKnown = why === null || channel.failures >= failuresMax;
     if (isKnown && why !== (failure?.why ?? null) && this.#leads()) {

@@ -88,6 +88,7 @@ export interface SimulationReport {
     OccupancyCounts;
   readonly partitions: Readonly<Record<PartitionKind, number>>;
   readonly partitionShapes: ReadonlySet<string>;
+  readonly reachedTraces: readonly string[];
   readonly convergence: ConvergenceCounts;
   readonly status: StatusCounts;
   /** Number of times that a brick's process ended, for any reason. */
@@ -358,6 +359,7 @@ class Run {
       },
       partitions: this.#misfortune.partitions.counts,
       partitionShapes: this.#misfortune.partitions.shapes,
+      reachedTraces: world.traces.reached,
       convergence: this.#convergence.counts,
       status: this.#status.counts,
       reboots: world.crashes.length,

@@ -1,4 +1,5 @@
 import { Prng } from "../../../brick/platform/prng.ts";
+import { traceMeanings } from "../../../brick/platform/traces.ts";
 import type { ConvergenceCounts } from "./convergence.ts";
 import { damageCount } from "./disk-trouble.ts";
 import { type PartitionKind, partitionKinds } from "./partitions.ts";
@@ -28,6 +29,8 @@ export interface SoakSum {
   corruptionsByKind: Record<CorruptionKind, number>;
   losses: number;
   operations: number;
+  /** The decisions that no brick has taken in any run. */
+  unreachedTraces: string[];
 }
 
 export function noRuns(): SoakSum {
@@ -49,12 +52,14 @@ export function noRuns(): SoakSum {
     corruptionsByKind: { flips: 0, unreadable: 0, lostWrites: 0, misdirected: 0, rotten: 0 },
     losses: 0,
     operations: 0,
+    unreachedTraces: Object.keys(traceMeanings),
   };
 }
 
 export function addRun(sum: SoakSum, report: SimulationReport): void {
   const { faults, counts, counters, contest } = report;
   sum.runs += 1;
+  sum.unreachedTraces = sum.unreachedTraces.filter((name) => !report.reachedTraces.includes(name));
   sum.violations += report.violation === null ? 0 : 1;
   sum.simulatedMs += report.simulatedMs;
   sum.reboots += report.reboots;

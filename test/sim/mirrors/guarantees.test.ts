@@ -108,6 +108,16 @@ test("a strict mirror answers no write without the secondary, and goes on when i
   scene.dials.isCut = true;
   assert.equal(await scene.outcomeOf(scene.issue("write", 0)), "unavailable");
   assert.equal(await scene.outcomeOf(scene.issue("read", 0)), "unavailable");
+  const slow = scene.bern.cluster.world.traces.of("command.slow");
+  const causes = new Set(slow.map(({ fields }) => `${fields.command}: ${fields.waitsFor}`));
+  assert.deepEqual(
+    [...causes],
+    [
+      "write: mirror db to site oslo: that site has not acknowledged what was sent",
+      "write: mirror db to site oslo: there is no connection to that site",
+      "read: mirror db to site oslo: there is no connection to that site",
+    ],
+  );
   assert.ok(scene.record(scene.bern)!.isProtected);
   // The resync needs this range, while the write waits for the resync.
   const waiting = scene.issue("write", 0);

@@ -27,6 +27,11 @@ export class SimTraces {
     for (const listener of this.#listeners) listener(trace);
   }
 
+  /** The names that any brick has traced. */
+  get reached(): TraceName[] {
+    return [...this.#byName.keys()];
+  }
+
   /** The matching traces so far, oldest first. */
   of(name: TraceName, match: TraceMatch = {}): SimTrace[] {
     return (this.#byName.get(name) ?? []).filter((trace) => matches(trace, match));

@@ -72,7 +72,7 @@ function linkScene() {
   const outcomes: string[] = [];
   const link = new ShardLink(
     {
-      platform: { clock } as unknown as Platform,
+      platform: { clock, trace: () => {} } as unknown as Platform,
       calls: calls as unknown as Calls,
       options: volumeOptionsDefault,
       stats: new VolumeStats(new StageTimes(clock)),

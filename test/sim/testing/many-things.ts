@@ -115,8 +115,8 @@ export function listings(state: ClusterState): Map<string, Listing> {
   const found = new Map<string, Listing>();
   for (const [name, { input }] of Object.entries(routes)) {
     if (!name.startsWith("GET") || !input.safeParse({}).success) continue;
-    // These read files, and nothing that grows with the cluster state.
-    if (name === "GET /v1/certificate" || name === "GET /v1/audit") continue;
+    // These read files or traces, and nothing that grows with the cluster state.
+    if (["GET /v1/certificate", "GET /v1/audit", "GET /v1/traces"].includes(name)) continue;
     // Scale the page size with the cluster, so that the cost per listed item is measured too.
     const fields = "limit" in input.shape ? { limit: 2 * Object.keys(state.volumes).length } : {};
     found.set(name, () => apiAt(node)(name as RouteName, fields as never));

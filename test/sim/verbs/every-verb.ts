@@ -66,6 +66,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
     return { id };
   },
   "GET /v1/scrape-targets": none,
+  "GET /v1/traces": none,
   "GET /v1/overview": none,
   "GET /v1/live": none,
   "GET /v1/history": none,

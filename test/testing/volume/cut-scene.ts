@@ -81,7 +81,7 @@ export class CutScene {
     for (const uuid of [red, green]) this.#attach(uuid);
     const { clock } = this;
     this.#taker = new SnapshotTaker({
-      platform: { clock } as unknown as Platform,
+      platform: { clock, trace: () => {} } as unknown as Platform,
       calls: this.#calls(),
       self: 1,
       attachments: {

@@ -16,6 +16,7 @@ import { Gateway } from "../../../brick/volume/gateway/gateway.ts";
 import { ProjectThrottles } from "../../../brick/volume/gateway/project-throttles.ts";
 import { ReadAheadBudget } from "../../../brick/volume/gateway/read-ahead-budget.ts";
 import { type VolumeOptions, volumeOptionsDefault } from "../../../brick/volume/options.ts";
+import { SlowCommands } from "../../../brick/volume/slow-commands.ts";
 import { VolumeStats } from "../../../brick/volume/stats.ts";
 import type { VolumeRead } from "../../../brick/volume/volume.ts";
 import { FakeCluster } from "./fake-cluster.ts";
@@ -69,6 +70,8 @@ export function makeBench(
     slices: new SliceReader(context, chunks, cluster.brick(self)),
     writer,
     projectThrottles: new ProjectThrottles(platform.clock, self),
+    slow: new SlowCommands(platform),
+    lateReplicas: () => [],
     leaseValid: () => lease.valid,
     cipherOf,
     fenced: (fencedEpoch) => fencedEpochs.push(fencedEpoch),

@@ -49,6 +49,6 @@ export function recordBrick({ dataFolder, log }: BrickOptions, identity: BrickId
     writeRecord(dataFolder, identity);
   } catch (error) {
     if (!identity.begun) throw error;
-    log(`the record of ${dataFolder} cannot be renewed: ${(error as Error).message}`);
+    log(`the record of ${dataFolder} cannot be renewed: ${(error as Error).message}`, "warn");
   }
 }

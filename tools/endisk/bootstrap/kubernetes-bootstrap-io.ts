@@ -58,7 +58,7 @@ export async function bootstrapInKubernetes(options: BrickOptions, name: string)
       throw error;
     });
     if (typeof outcome !== "string") return recordBrick(options, outcome);
-    if (outcome !== logged) log(`the new brick waits: ${printable(outcome)}`);
+    if (outcome !== logged) log(`the new brick waits: ${printable(outcome)}`, "warn");
     logged = outcome;
   }
 }
@@ -111,7 +111,7 @@ async function found(options: BrickOptions, name: string, secret: Secret) {
   const data = clusterData(folder, candidate.clusterId, [advertisedAddresses(candidate).api]);
   const withoutReports = Object.fromEntries(reports.map((key) => [key, null]));
   if (!(await changeSecret(secret, { ...withoutReports, ...data }))) return raced;
-  options.log(`created cluster ${candidate.clusterId}`);
+  options.log(`created cluster ${candidate.clusterId}`, "info");
   return candidate;
 }
 

@@ -47,7 +47,7 @@ export async function keepSecrets(options: BrickOptions, name: string, brick: Ru
       fault = failureOf(error).text;
     }
     if (fault !== "" && fault !== logged) {
-      log(`the Secrets cannot be kept up to date: ${printable(fault)}`);
+      log(`the Secrets cannot be kept up to date: ${printable(fault)}`, "warn");
     }
     logged = fault;
   }

@@ -1,4 +1,5 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import type { Log } from "../../../brick/platform/log-levels.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import type { JoinToken } from "../../../control/api/join-token.ts";
 import { isLoopback } from "../../../control/state/hosts/access.ts";
@@ -43,8 +44,7 @@ export interface BrickOptions {
   bootstrap?: { readonly kubernetes: string | null };
   /** The file with the master key. If null, the brick generates its own key. */
   masterKeyFile: string | null;
-  /** Logs one line for the operator. */
-  log(line: string): void;
+  readonly log: Log;
 }
 
 export interface JoinOptions {

@@ -16,6 +16,7 @@ export const configurationKeys: Readonly<Record<string, "one" | "list">> = {
   memory: "one",
   "master-key-file": "one",
   "peer-encryption": "one",
+  "log-level": "one",
   machine: "one",
   domain: "one",
   capacity: "one",

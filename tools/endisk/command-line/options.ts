@@ -7,6 +7,7 @@ import {
   memoryBytesOn,
 } from "../../../brick/memory/memory-budget.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { logLevels } from "../../../brick/platform/log-levels.ts";
 import {
   type Address,
   addressText,
@@ -257,3 +258,5 @@ export function parseOption<T>(what: string, value: unknown, schema: z.ZodType<T
 export function parseOptional<T>(what: string, value: unknown, schema: z.ZodType<T>): T | null {
   return value === undefined ? null : parseOption(what, value, schema);
 }
+
+export const logLevelSchema = z.enum(logLevels, "must be error, warn, info or debug");

@@ -1,5 +1,6 @@
 import { fstatSync } from "node:fs";
-import { type Severity, severityOf, withSeverity } from "./severity.ts";
+import type { LogLevel } from "../../../brick/platform/log-levels.ts";
+import { withSeverity } from "./severity.ts";
 
 /**
  * Printing must never crash or block the program. The reader may have exited (`| grep -m1 ready`)
@@ -25,8 +26,8 @@ export function sayLine(line: string, stream: NodeJS.WriteStream = process.stdou
 }
 
 /** The text for standard error: with its severity, if that is systemd's journal. */
-export function logText(text: string, severity?: Severity): string {
-  return isJournal() ? withSeverity(text, severity ?? severityOf(text)) : text;
+export function logText(text: string, level: LogLevel): string {
+  return isJournal() ? withSeverity(text, level) : text;
 }
 
 /** JOURNAL_STREAM is inherited even where standard error is redirected (systemd.exec(5)). */

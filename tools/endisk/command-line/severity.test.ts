@@ -1,12 +1,26 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { severityOf, withSeverity } from "./severity.ts";
+import { logLevels } from "../../../brick/platform/log-levels.ts";
+import { logLevelSchema, parseOption } from "./options.ts";
+import { filteredLog, withSeverity } from "./severity.ts";
 
-test("damage is an error, a shortage a warning, and a host's name neither", () => {
-  assert.equal(severityOf("log: segment 3 is damaged from 0 to 4096"), "error");
-  assert.equal(severityOf("index: the file system has no space, checkpoints wait"), "warning");
-  assert.equal(severityOf("log: there is space again"), "info");
-  assert.equal(severityOf("iscsi: iqn.2026-01.org:failed (10.0.0.9:4711) enters iqn.a"), "info");
+test("a log keeps its level and the more severe ones", () => {
+  const lines: string[] = [];
+  const log = filteredLog("warn", (line) => lines.push(line));
+  for (const level of logLevels) log(level, level);
+  assert.deepEqual(lines, ["error", "warn"]);
+});
+
+test("quoted text neither begins a line of the log nor steers a terminal", () => {
+  const lines: string[] = [];
+  filteredLog("info", (line) => lines.push(line))("a\r\u001b[2J\nbrick 1 stops", "warn");
+  assert.deepEqual(lines, ["a??[2J\n  brick 1 stops"]);
+});
+
+test("an unknown level is refused with the known ones", () => {
+  assert.throws(() => parseOption("--log-level", "loud", logLevelSchema), {
+    message: '--log-level "loud" must be error, warn, info or debug',
+  });
 });
 
 test("every line of a stack trace gets the severity", () => {

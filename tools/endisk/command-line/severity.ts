@@ -1,25 +1,20 @@
+import { type Log, type LogLevel, logLevels } from "../../../brick/platform/log-levels.ts";
+import { printable } from "../../../brick/printable.ts";
+
 /**
- * The journal takes a line's severity from a prefix such as `<4>` (sd-daemon(3)), which makes
- * `journalctl -p warning` work. A brick's log lines are plain sentences, so their words decide.
+ * Drops the lines that are less severe than `least`. A line may quote a stranger, so it loses its
+ * control characters, and what follows a line break is indented: it cannot pass for another line.
  */
-
-const levels = { error: 3, warning: 4, info: 6 } as const;
-export type Severity = keyof typeof levels;
-
-/** The first row that matches counts. */
-const severities: readonly (readonly [RegExp, Severity])[] = [
-  // Hosts choose their names, and come and go for any reason.
-  [/^iscsi: \S+ (?:\S+ enters|leaves) /, "info"],
-  [/\b(?:damaged|failed|skipped|cannot start|no quorum|is forced)\b/, "error"],
-  [/\b(?:cannot|could not|no space|is full|lost|refused|waits?|older copy|bad)\b/, "warning"],
-  [/\b(?:trying again|asking again|slowed down|E[A-Z]{4,}|EIO)\b/, "warning"],
-];
-
-export function severityOf(line: string): Severity {
-  return severities.find(([words]) => words.test(line))?.[1] ?? "info";
+export function filteredLog(least: LogLevel, write: Log): Log {
+  return (line, level) => {
+    if (logLevels.indexOf(level) > logLevels.indexOf(least)) return;
+    write(line.split("\n").map(printable).join("\n  "), level);
+  };
 }
 
-/** Marks every line of `text` for the journal. */
-export function withSeverity(text: string, severity: Severity): string {
-  return text.replaceAll(/^/gm, `<${levels[severity]}>`);
+const priorities = { error: 3, warn: 4, info: 6, debug: 7 } as const;
+
+/** Gives every line a prefix such as `<4>` (sd-daemon(3)), for `journalctl -p warning`. */
+export function withSeverity(text: string, level: LogLevel): string {
+  return text.replaceAll(/^/gm, `<${priorities[level]}>`);
 }

@@ -245,6 +245,7 @@ async function joinOne(
       const { clusterId, number, secret, peers } = reply.value;
       options.log(
         `joined cluster ${clusterId} as brick ${number}, offering ${sizeText(brick.capacityBytes)}`,
+        "info",
       );
       return { identity: { ...brick, clusterId, number, uuid, origin: "join", peers }, secret };
     }

@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { lockFile } from "../../../brick/platform/linux/c-library-io.ts";
+import type { Log } from "../../../brick/platform/log-levels.ts";
 import { syncFolder } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import {
@@ -28,7 +29,7 @@ export interface IndexRequest {
   /** The value of `--index`; null leaves the index where it is. */
   readonly wanted: string | null;
   readonly brick: { readonly uuid: string; readonly begun: boolean };
-  log(line: string): void;
+  readonly log: Log;
 }
 
 export interface HeldIndex {
@@ -64,7 +65,7 @@ export function holdIndex(request: IndexRequest): HeldIndex | null {
   const link = { ...found, folder: folder === store ? "." : folder };
   try {
     if (isCopied) {
-      request.log(`moving the index from ${from} to ${folder}`);
+      request.log(`moving the index from ${from} to ${folder}`, "info");
       copyIndex(from, folder, brick.uuid); // 1. A whole, durable copy.
       const oldLock = lock;
       lock = lockIndex(folder);
@@ -73,7 +74,7 @@ export function holdIndex(request: IndexRequest): HeldIndex | null {
     if (folder !== from) writeIndexLink(store, link); // 2. From now on the copy is the index.
     // 3. Only now the old one goes. Outside the store, a copy of this brick may still need it.
     if (isCopied && from === store) fs.rmSync(join(from, indexName), { recursive: true });
-    else if (isCopied) request.log(`this brick no longer uses ${join(from, indexName)}`);
+    else if (isCopied) request.log(`this brick no longer uses ${join(from, indexName)}`, "info");
   } catch (error) {
     fs.closeSync(lock);
     throw error;

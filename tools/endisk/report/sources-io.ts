@@ -1,6 +1,7 @@
 import { readFile } from "node:fs/promises";
 import { buildVersion } from "../../../brick/build-version-io.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
+import type { Api } from "../../../control/api/client/api-call.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { sendWithSecret } from "../../../control/api/client/http-client-io.ts";
 import { outputOf, runProgram } from "../../linux/run-program-io.ts";
@@ -8,6 +9,7 @@ import { type ClusterOptions, findCluster } from "../client/find-cluster-io.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { examine, foldersToExamine } from "../doctor/examine-io.ts";
 import { verdictText } from "../doctor/findings.ts";
+import { type BrickTraces, tracesText } from "./traces-text.ts";
 
 /** Everything that a report contains is listed here. redaction.ts says what must stay out. */
 
@@ -79,12 +81,13 @@ async function inventory(): Promise<string> {
 export async function collectCluster(collect: Collect, options: ClusterOptions): Promise<void> {
   const cluster = findCluster(options);
   const api = apiClient({ ...cluster, deadlineMs: answerMsMax });
-  const addresses = new Set(cluster.addresses);
-  const hasStatus = await collect("cluster/status.json", async () => {
-    const status = required(await api("GET /v1/status"));
-    for (const { apiAddress, reachable } of status.bricks) if (reachable) addresses.add(apiAddress);
-    return status;
-  });
+  await Promise.all([collectState(collect, api), collectBricks(collect, api, cluster)]);
+}
+
+async function collectState(collect: Collect, api: Api): Promise<void> {
+  const hasStatus = await collect("cluster/status.json", async () =>
+    required(await api("GET /v1/status")),
+  );
   const calls = {
     events: () => api("GET /v1/events", { ...page, internal: true }),
     settings: () => api("GET /v1/settings"),
@@ -100,16 +103,42 @@ export async function collectCluster(collect: Collect, options: ClusterOptions):
   for (const [name, call] of hasStatus ? Object.entries(calls) : []) {
     await collect(`cluster/${name}.json`, async () => required<unknown>(await call()));
   }
-  // A brick answers these also without a quorum.
+}
+
+/**
+ * Needs no quorum. All bricks are asked at once, so frozen ones cost one timeout together. Those
+ * that count as down are asked too: a brick that is cut off from the others has the most to say.
+ */
+async function collectBricks(
+  collect: Collect,
+  api: Api,
+  cluster: ReturnType<typeof findCluster>,
+): Promise<void> {
+  const listed = await api("GET /v1/scrape-targets");
+  const known = listed.ok ? listed.value.flatMap(({ targets }) => targets) : [];
   const link = { clusterSecret: cluster.secret, by: "", body: "", timeoutMs: answerMsMax };
-  const pages = [...addresses].flatMap((address) =>
-    ["health", "metrics"].map((name) =>
-      collect(`bricks/${address.replace(/[^\w.]/g, "_")}-${name}.txt`, async () => {
+  const traces = new Map<number, BrickTraces>();
+  const files = [...new Set([...cluster.addresses, ...known])].flatMap((address) => {
+    const prefix = `bricks/${address.replace(/[^\w.]/g, "_")}`;
+    const pages = ["health", "metrics"].map((name) =>
+      collect(`${prefix}-${name}.txt`, async () => {
         return (await sendWithSecret({ ...link, address, method: "GET", path: `/${name}` })).body;
       }),
-    ),
-  );
-  await Promise.all(pages);
+    );
+    const brick = apiClient({
+      secret: cluster.secret,
+      addresses: [address],
+      deadlineMs: answerMsMax,
+    });
+    const traced = collect(`${prefix}-traces.txt`, async () => {
+      const reply = required(await brick("GET /v1/traces"));
+      traces.set(reply.brick, reply);
+      return tracesText([reply]);
+    });
+    return [...pages, traced];
+  });
+  await Promise.all(files);
+  if (traces.size > 0) await collect("traces.txt", async () => tracesText([...traces.values()]));
 }
 
 function required<Value>(reply: AdminReply<Value>): Value {

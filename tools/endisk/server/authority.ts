@@ -12,6 +12,7 @@ import {
 import type { ClusterSecrets } from "../../../brick/crypt/cluster-secrets.ts";
 import { canonicalName } from "../../../brick/logical-unit/iscsi-name.ts";
 import { targetNameOf, volumeNameOf } from "../../../brick/logical-unit/target-name.ts";
+import type { Log } from "../../../brick/platform/log-levels.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { attachedHostPrefix } from "../../../control/api/attach-protocol.ts";
 import {
@@ -43,7 +44,7 @@ interface AuthorityDeps {
   readonly secrets: ClusterSecrets;
   /** Whether this portal listens on a loopback address. */
   readonly loopback: boolean;
-  readonly log: (line: string) => void;
+  readonly log: Log;
 }
 
 /** The CHAP algorithm numbers, from IANA's ppp-numbers registry. */
@@ -207,7 +208,10 @@ export class ClusterAuthority implements Authority {
     const secret = openSecret(secretFor(secrets, state(), sealed.sealed), owner, sealed);
     if (secret === null) {
       const whose = owner.initiator ?? "discovery";
-      this.#parts.log(`access: the secret of ${whose} was not sealed by this cluster; set it anew`);
+      this.#parts.log(
+        `access: the secret of ${whose} was not sealed by this cluster; set it anew`,
+        "error",
+      );
     }
     return secret;
   }

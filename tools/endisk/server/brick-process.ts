@@ -6,6 +6,7 @@ import { WrongMasterKeyError } from "../../../brick/crypt/keyring.ts";
 import { memoryParts } from "../../../brick/memory/memory-budget.ts";
 import { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
 import { openRealPlatform } from "../../../brick/platform/linux/platform-io.ts";
+import type { Log } from "../../../brick/platform/log-levels.ts";
 import { addressText, parseAddress } from "../../../brick/rpc/address.ts";
 import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts";
 import { RealSiteNetwork } from "../../../brick/site/site-network-io.ts";
@@ -246,7 +247,7 @@ async function openNode(
     inquiries: network,
     restart: () => replaceProcess(),
     refuse: (why) => {
-      log(why);
+      log(why, "error");
       process.exit(exitCode.refused);
     },
     seeds: new Map(identity.peers.map((peer) => [peer.number, peer.peerAddress])),
@@ -325,6 +326,7 @@ function openPortal(
       connectionLimits: limits,
       log,
       metrics: commands,
+      trace: node.platform.trace,
       onNameShared: (shared) => void node.control.submit({ type: "noteSharedName", ...shared }),
     });
   return LateListener.open({
@@ -335,7 +337,7 @@ function openPortal(
       // After a restart, report a volume's sessions as unknown until hosts could reconnect.
       const knownFromMs = boot === 1 ? 0 : performance.now() + hostsReturnMs;
       node.usersOf = (uuid) => (performance.now() < knownFromMs ? null : opened.usersOf(uuid));
-      log(`brick ${node.number} (boot ${boot}): portal ${opened.address}`);
+      log(`brick ${node.number} (boot ${boot}): portal ${opened.address}`, "info");
     },
     log,
   });
@@ -347,7 +349,7 @@ function openApi(
   parts: {
     metrics: MetricsText;
     proxy: BrickOptions["proxy"];
-    log: (line: string) => void;
+    log: Log;
     hasPortal: () => boolean;
   },
 ): Promise<ApiFront> {

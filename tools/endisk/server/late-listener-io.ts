@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Log } from "../../../brick/platform/log-levels.ts";
 import { failureOf } from "../command-line/failure.ts";
 
 const retryEveryMs = 2_000;
@@ -26,7 +27,7 @@ export class LateListener<T extends Closable> {
     what: string;
     open: () => Promise<T>;
     opened?: (listener: T) => void;
-    log: (line: string) => void;
+    log: Log;
   }): Promise<LateListener<T>> {
     const late = new LateListener<T>();
     const attempt = async () => {
@@ -40,14 +41,14 @@ export class LateListener<T extends Closable> {
       await attempt();
     } catch (error) {
       if (!isNotYetThere(error)) throw error;
-      parts.log(`${parts.what}: ${failureOf(error).text}; trying again every 2 s`);
+      parts.log(`${parts.what}: ${failureOf(error).text}; trying again every 2 s`, "warn");
       void late.#retry(parts, attempt);
     }
     return late;
   }
 
   async #retry(
-    { what, log }: { what: string; log: (line: string) => void },
+    { what, log }: { what: string; log: Log },
     attempt: () => Promise<void>,
   ): Promise<void> {
     let lastLogged = "";
@@ -56,11 +57,11 @@ export class LateListener<T extends Closable> {
       if (this.#isStopped) return;
       try {
         await attempt();
-        log(`${what}: its address is available now`);
+        log(`${what}: its address is available now`, "info");
       } catch (error) {
         const { text } = failureOf(error);
         const isNews = !isNotYetThere(error) && text !== lastLogged;
-        if (isNews) log(`${what}: ${text}`);
+        if (isNews) log(`${what}: ${text}`, "warn");
         lastLogged = text;
       }
     }

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Log } from "../../../brick/platform/log-levels.ts";
 import type { HandshakeIdentity } from "../../../brick/rpc/handshake.ts";
 import { identifyBrick } from "../../../brick/rpc/identify-brick-io.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
@@ -11,7 +12,7 @@ const attemptsBeforeLog = 5;
 export function searchPeers(parts: {
   addresses: readonly string[];
   identity: HandshakeIdentity;
-  log: (line: string) => void;
+  log: Log;
   found: (number: BrickNumber, address: string) => void;
 }): { stop(): void } {
   const { addresses, identity, log, found } = parts;
@@ -23,7 +24,7 @@ export function searchPeers(parts: {
       if (isStopped || listener.type === "self") return;
       if (listener.type === "brick") return found(listener.number, address);
       if (attempt >= attemptsBeforeLog && listener.why !== lastLogged) {
-        log(`--peer ${address}: ${listener.why}; asking again every second`);
+        log(`--peer ${address}: ${listener.why}; asking again every second`, "warn");
         lastLogged = listener.why;
       }
       await sleep(retryEveryMs, null, { ref: false });

@@ -3,6 +3,7 @@ import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { spaceAboveFloorShare } from "../../../brick/log/segment-preparation.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import type { Log } from "../../../brick/platform/log-levels.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import { startRetryMs, startupReservePath } from "../../../brick/store/space/startup-reserve.ts";
 import { diskFloorBytesDefault } from "../../../brick/store/store-options.ts";
@@ -59,7 +60,7 @@ function freeBytesOf(folder: string): number {
  */
 export async function withStartSpace<T>(
   dataFolder: string,
-  log: (line: string) => void,
+  log: Log,
   action: () => T | Promise<T>,
 ): Promise<T> {
   for (let isLogged = false; ; ) {
@@ -75,7 +76,7 @@ export async function withStartSpace<T>(
     const facts = `${sizeText(freeBytes)} free, ${sizeText(smallFileBytes)} needed`;
     const again = `trying again every ${startRetryMs / 1000} s`;
     if (!isLogged)
-      log(`cannot start, the file system of ${dataFolder} is full: ${facts}; ${again}`);
+      log(`cannot start, the file system of ${dataFolder} is full: ${facts}; ${again}`, "error");
     isLogged = true;
     await sleep(startRetryMs);
   }

@@ -3,6 +3,7 @@
 #   ADDRESS=10.0.0.2        this machine's address
 #   FOLDER=/srv/disk1       an empty folder on the disk
 #   JOIN=10.0.0.1:3280      any brick of the cluster; leave it out only to create a cluster
+#   LOG_LEVEL=debug         optional: error, warn, info or debug
 #
 # With JOIN, /var/lib/endisk/join.token must hold what `endisk join-token` prints, with mode 0600.
 
@@ -17,6 +18,7 @@ services:
       ENDISK_BRICK_LISTEN: "[${ADDRESS:?set ADDRESS to the address of this machine}]:3320"
       ENDISK_BRICK_PORTAL: "[${ADDRESS}]:3260"
       ENDISK_BRICK_API: "[${ADDRESS}]:3280"
+      ENDISK_BRICK_LOG_LEVEL: ${LOG_LEVEL:-}
       ENDISK_BRICK_JOIN: ${JOIN:-}
       ENDISK_BRICK_TOKEN_FILE: ${JOIN:+/var/lib/endisk/join.token}
     volumes:

@@ -17,6 +17,7 @@ import {
   addressSchema,
   brickNumberSchema,
   capacitySchema,
+  logLevelSchema,
   memoryOption,
   parseOption,
   parseOptional,
@@ -31,6 +32,7 @@ import {
   reverseProxyOf,
   trustedProxyOption,
 } from "../../command-line/proxy-options.ts";
+import { filteredLog } from "../../command-line/severity.ts";
 import {
   type SitePortOptions,
   siteAdvertiseOption,
@@ -68,6 +70,7 @@ export interface BrickCommandOptions extends ProxyOptions, SitePortOptions {
   masterKeyFile?: string;
   peer?: string[];
   peerEncryption?: string;
+  logLevel?: string;
   join?: string;
   tokenFile?: string;
   spare?: boolean;
@@ -80,6 +83,11 @@ export interface BrickCommandOptions extends ProxyOptions, SitePortOptions {
 export const peerEncryptionOption = [
   "--peer-encryption <on|off>",
   "encrypt traffic between bricks; repeat it at every start (default: on, but off on loopback)",
+] as const;
+
+export const logLevelOption = [
+  "--log-level <LEVEL>",
+  "error, warn, info, or debug, which also prints the traces (default: info)",
 ] as const;
 
 export function withBrickOptions(command: Command): Command {
@@ -137,6 +145,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
   const address = parseOptional("--join", given.join, reachedAddressSchema);
   const capacityBytes = parseOptional("--capacity", given.capacity, capacitySchema);
   const bootstrap = bootstrapOf(given);
+  const logLevel = parseOption("--log-level", given.logLevel ?? "info", logLevelSchema);
   const budget = memoryOption(given.memory, () => capacityBytes ?? expectedCapacityBytes(data, 1));
   return {
     dataFolder: data,
@@ -159,7 +168,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
     init: false,
     ...(bootstrap && { bootstrap }),
     masterKeyFile: given.masterKeyFile ?? null,
-    log: (line) => sayLine(logText(line), process.stderr),
+    log: filteredLog(logLevel, (line, level) => sayLine(logText(line, level), process.stderr)),
   };
 }
 
@@ -219,6 +228,7 @@ export function addBrick(endisk: Command): void {
       "--listen addresses of other bricks, if they changed while the cluster was down",
     )
     .option(...peerEncryptionOption)
+    .option(...logLevelOption)
     .option(...publicUrlOption)
     .option(...trustedProxyOption)
     .option(...siteListenOption)
@@ -378,7 +388,7 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
       saveCompiledCode();
       collectWhenIdle();
       const why = await stopAsked;
-      options.log(`brick ${brick.number} stops: ${why}`);
+      options.log(`brick ${brick.number} stops: ${why}`, "info");
       service.stopping();
       await brick.stop();
     }

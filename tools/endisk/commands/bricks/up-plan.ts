@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
+import type { LogLevel } from "../../../../brick/platform/log-levels.ts";
 import { type Address, addressText, isWildcard } from "../../../../brick/rpc/address.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
 import { brickNumbersUnder, bricksUnder } from "../../client/find-cluster-io.ts";
@@ -10,6 +11,7 @@ import {
   endpointAfter,
   endpointHere,
   endpointSchema,
+  logLevelSchema,
   memoryOption,
   parseOption,
   parseOptional,
@@ -52,6 +54,7 @@ export interface UpCommandOptions extends ProxyOptions, SitePortOptions {
   encrypt?: boolean;
   masterKeyFile?: string;
   peerEncryption?: string;
+  logLevel?: string;
   restart: boolean;
 }
 
@@ -78,6 +81,7 @@ export interface UpPlan {
   masterKeyFile: string | null;
   /** Whether to encrypt traffic between bricks. Null encrypts it except on loopback. */
   encryptPeers: boolean | null;
+  logLevel: LogLevel | null;
   restart: boolean;
 }
 
@@ -114,6 +118,7 @@ export function upPlan(given: UpCommandOptions): UpPlan {
     encrypt: given.encrypt === true,
     masterKeyFile: given.masterKeyFile === undefined ? null : resolve(given.masterKeyFile),
     encryptPeers: parseOptional("--peer-encryption", given.peerEncryption, switchSchema),
+    logLevel: parseOptional("--log-level", given.logLevel, logLevelSchema),
     restart: given.restart,
   };
 }

@@ -48,7 +48,7 @@ import { requireSpace, withStartSpace } from "../../server/start-space-io.ts";
 import { ownerLink, publishedOwnerLink } from "../../up/owner-link.ts";
 import { SupervisorLink } from "../../up/supervisor-link-io.ts";
 import { patiently, provideVolumes } from "../../up/wanted-volumes-io.ts";
-import { peerEncryptionOption } from "./brick.ts";
+import { logLevelOption, peerEncryptionOption } from "./brick.ts";
 import {
   addressOf,
   apiOf,
@@ -70,6 +70,8 @@ const joinWaitMsMax = 60_000;
 const startMsMax = 30 * 60_000;
 /** How long to wait for full replication once all bricks serve. */
 const wholeWaitMsMax = 20_000;
+
+const log = (line: string) => say(line);
 
 const upHelp = `
 Addresses are those of brick 1; each further brick uses the next port.
@@ -127,6 +129,7 @@ export function addUp(endisk: Command): void {
       "file with the key (32 bytes or 64 hex digits) that encrypts volume keys (default: each brick makes its own)",
     )
     .option(...peerEncryptionOption)
+    .option(...logLevelOption)
     .option(...publicUrlOption)
     .option(...trustedProxyOption)
     .option(...siteListenOption)
@@ -149,7 +152,7 @@ async function up(plan: UpPlan): Promise<void> {
     requireSpace(plan.folder, newCount);
   }
   const pidFile = join(plan.folder, "endisk.pid");
-  await withStartSpace(brickFolder(plan, 1), say, () => supervisor.take(pidFile));
+  await withStartSpace(brickFolder(plan, 1), log, () => supervisor.take(pidFile));
   await bricksGone(plan);
   await checkFree(plan, newCount === 0);
   const { restart, memoryBytes } = plan;
@@ -209,9 +212,9 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
       join: null,
       init: true,
       masterKeyFile: plan.masterKeyFile,
-      log: say,
+      log,
     };
-    await withStartSpace(first, say, () => {
+    await withStartSpace(first, log, () => {
       markNewCluster(first);
       return establishIdentity(options);
     });
@@ -304,6 +307,7 @@ function brickArgs(plan: UpPlan, number: number, capacityBytes: number | null): 
   args.push(...sitePortArgs(plan.site, number - 1));
   if (plan.indexFolder !== null) args.push("--index", join(plan.indexFolder, `brick-${number}`));
   if (plan.masterKeyFile !== null) args.push("--master-key-file", plan.masterKeyFile);
+  if (plan.logLevel !== null) args.push("--log-level", plan.logLevel);
   if (plan.encryptPeers !== null) {
     args.push("--peer-encryption", plan.encryptPeers ? "on" : "off");
   }
@@ -324,7 +328,7 @@ async function startJoining(
   number: number,
   capacityBytes: number,
 ): Promise<void> {
-  await withStartSpace(brickFolder(plan, number), say, () => {
+  await withStartSpace(brickFolder(plan, number), log, () => {
     mkdirSync(brickFolder(plan, number), { recursive: true, mode: 0o700 });
     // Remove a token left by an interrupted start, or the brick would join out of turn.
     rmSync(tokenFileOf(plan, number), { force: true });
@@ -341,7 +345,7 @@ async function addBrick(
 ): Promise<void> {
   const tokenFile = tokenFileOf(plan, number);
   const made = await patiently(joinWaitMsMax, () => api("POST /v1/join-tokens", { minutes: 10 }));
-  await withStartSpace(brickFolder(plan, number), say, () =>
+  await withStartSpace(brickFolder(plan, number), log, () =>
     writePrivateFile(tokenFile, `${made.token}\n`),
   );
   const folder = brickFolder(plan, number);
