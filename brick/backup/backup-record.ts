@@ -1,7 +1,10 @@
 import { z } from "zod";
 import { chunkKey } from "../chunk/key.ts";
+import { type FormatName, formatVersions } from "../format-versions.ts";
+import { json } from "../rpc/message.ts";
 import { digestOf, zeroHash } from "./digest.ts";
 import { type Entry, placeBytes, zeroEntry } from "./page.ts";
+import { requireKnownVersion } from "./store/backup-store.ts";
 
 /** The schemas of the JSON objects that a backup repository stores. */
 
@@ -9,7 +12,7 @@ const hex = (bytes: number) => z.string().regex(new RegExp(`^[0-9a-f]{${2 * byte
 const count = z.int().min(0);
 
 const backupSchema = z.object({
-  version: z.literal(1),
+  version: z.literal(formatVersions["backup record"]),
   /** A hash over the backup's whole content (digest.ts). */
   digest: hex(32),
   sizeBytes: count,
@@ -78,7 +81,7 @@ export function encodeBackup(record: BackupRecord): Buffer {
 
 /** Returns null if the record is malformed or its digest does not match its size and root. */
 export function decodeBackup(bytes: Buffer): BackupRecord | null {
-  const record = parsed(backupSchema, bytes);
+  const record = parsed("backup record", backupSchema, bytes);
   if (record === null) return null;
   const digest = digestOf(record.sizeBytes, topOf(record).hash).toString("hex");
   return record.digest === digest ? record : null;
@@ -89,14 +92,9 @@ export function topOf({ top }: Pick<BackupRecord, "top">): Entry {
   return hash.equals(zeroHash) ? zeroEntry : { hash, place: Buffer.from(top.place, "hex") };
 }
 
-/** Parses JSON. Returns null if it is invalid or does not match the schema. */
-export function parsed<Schema extends z.ZodType>(
-  schema: Schema,
-  bytes: Buffer,
-): z.output<Schema> | null {
-  try {
-    return schema.safeParse(JSON.parse(bytes.toString("utf8"))).data ?? null;
-  } catch {
-    return null;
-  }
+/** Parses authentic JSON. Null if it is malformed; throws a StoreError for an unknown version. */
+export function parsed<Value>(format: FormatName, schema: z.ZodType<Value>, bytes: Buffer) {
+  const value = json(z.unknown()).decode(bytes);
+  requireKnownVersion(format, value);
+  return schema.safeParse(value).data ?? null;
 }

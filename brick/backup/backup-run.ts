@@ -1,6 +1,7 @@
 import { chunkKey } from "../chunk/key.ts";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
 import { grainState, type SnapshotSource } from "../cluster/snapshot-source.ts";
+import { formatVersions } from "../format-versions.ts";
 import type { Clock } from "../platform/platform.ts";
 import { grainBytes } from "../sizes.ts";
 import {
@@ -229,7 +230,7 @@ class BackupRun {
   #record(top: Entry): BackupRecord {
     const { sizeBytes } = this.#source;
     return {
-      version: 1,
+      version: formatVersions["backup record"],
       digest: digestOf(sizeBytes, top.hash).toString("hex"),
       sizeBytes,
       top: { hash: top.hash.toString("hex"), place: top.place.toString("hex") },

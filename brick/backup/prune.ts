@@ -1,3 +1,4 @@
+import { formatVersions } from "../format-versions.ts";
 import { grainBytes } from "../sizes.ts";
 import { type BackupRecord, unfinishedFolder } from "./backup-record.ts";
 import { compressed, decompressed, type Frame, packOf, packSlotsMax } from "./pack.ts";
@@ -153,7 +154,7 @@ async function listUnused(
   storedByMs: number,
 ): Promise<{ removal: NamedList | null; laterBytes: number }> {
   const list: RemovalList = {
-    version: 1,
+    version: formatVersions["removal list"],
     backups: [...backups],
     blocks: {},
     pages: {},

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { formatVersions } from "../format-versions.ts";
 import { parsed } from "./backup-record.ts";
 import { packSlotsMax } from "./pack.ts";
 import type { PackFolder } from "./pack-writer.ts";
@@ -17,7 +18,7 @@ export const freedFolder = "freed/";
 /** Maps each pack file with unused blocks to a base64 bitmap of its used ones ("" if none). */
 const packs = z.record(z.string(), z.string());
 const listSchema = z.object({
-  version: z.literal(1),
+  version: z.literal(formatVersions["removal list"]),
   /** The complete backups known to use no listed location. */
   backups: z.array(z.string()),
   blocks: packs,
@@ -40,7 +41,7 @@ export function encodeList(list: RemovalList): Buffer {
 }
 
 export function decodeList(bytes: Buffer): RemovalList | null {
-  return parsed(listSchema, bytes);
+  return parsed("removal list", listSchema, bytes);
 }
 
 export function liveBitsText(live: Buffer): string {
@@ -87,7 +88,12 @@ export class DeadPlaces {
 
 /** Builds a removal list that covers these missing or damaged pack files in full. */
 export function listOfPacks(names: Iterable<string>): RemovalList {
-  const list: RemovalList = { version: 1, backups: [], blocks: {}, pages: {} };
+  const list: RemovalList = {
+    version: formatVersions["removal list"],
+    backups: [],
+    blocks: {},
+    pages: {},
+  };
   for (const name of names) {
     const [folder, pack] = name.split("/") as [PackFolder, string];
     list[folder][pack] = "";

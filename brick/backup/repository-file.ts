@@ -1,9 +1,10 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
+import { withVersion } from "../format-versions.ts";
+import { json } from "../rpc/message.ts";
 import { isSameSecret } from "../same-secret.ts";
-import { parsed } from "./backup-record.ts";
 import { unlessDamaged } from "./pack-reader.ts";
-import type { BackupStore } from "./store/backup-store.ts";
+import { type BackupStore, requireKnownVersion } from "./store/backup-store.ts";
 import { keyFor, macOf } from "./store/repository-key.ts";
 
 /**
@@ -25,14 +26,14 @@ export interface RepositoryFacts {
 }
 
 const fileSchema = z.object({
-  version: z.literal(2),
+  version: z.int(),
   isEncrypted: z.boolean(),
   scriptHash: z.string(),
   mac: z.string(),
 });
 
-function macOfFacts(identity: string, { isEncrypted, scriptHash }: RepositoryFacts): Buffer {
-  const text = Buffer.from(JSON.stringify([2, isEncrypted, scriptHash]));
+function macOfFacts(identity: string, facts: RepositoryFacts & { version: number }): Buffer {
+  const text = Buffer.from(JSON.stringify([facts.version, facts.isEncrypted, facts.scriptHash]));
   return macOf(keyFor(identity, "repository"), repositoryFileName, text);
 }
 
@@ -43,10 +44,12 @@ export async function readRepositoryFile(
 ): Promise<RepositoryFacts | "missing" | "foreign"> {
   const found = await unlessDamaged(store.get(repositoryFileName));
   if (found === null) return "missing";
-  const file = parsed(fileSchema, found.bytes);
+  const file = json(fileSchema).decode(found.bytes);
   if (file === null || !isSameSecret(Buffer.from(file.mac, "hex"), macOfFacts(identity, file))) {
     return "foreign";
   }
+  // Only an authentic version counts, or a store could block restores by changing one digit.
+  requireKnownVersion(repositoryFileName, file);
   return { isEncrypted: file.isEncrypted, scriptHash: file.scriptHash };
 }
 
@@ -58,7 +61,8 @@ export async function writeRepositoryFile(
 ): Promise<RepositoryFacts> {
   const script = guide.get(scriptName) ?? "";
   const facts = { isEncrypted, scriptHash: createHash("sha256").update(script).digest("hex") };
-  const file = { version: 2, ...facts, mac: macOfFacts(identity, facts).toString("hex") };
+  const stored = withVersion(repositoryFileName, facts);
+  const file = { ...stored, mac: macOfFacts(identity, stored).toString("hex") };
   for (const [name, bytes] of guide) await store.put(name, [bytes]);
   await store.put(repositoryFileName, [Buffer.from(`${JSON.stringify(file, null, 2)}\n`)]);
   return facts;

@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { z } from "zod";
+import { formatVersions, versionRefusal } from "../../brick/format-versions.ts";
 import type { Log } from "../../brick/platform/log-levels.ts";
 import { addressGroups, type Grouped, oldestOfBusiest } from "../../brick/rpc/eviction.ts";
 import { isSameSecret } from "../../brick/same-secret.ts";
@@ -135,7 +136,10 @@ class Joins {
 
   /** Checks the token before the brick's details, so that an outsider gets no validation errors. */
   async #join(request: IncomingMessage, from: string): Promise<AdminReply<string>> {
-    const asked = joinRequest.safeParse(jsonIn(await readBody(request, joinBytesMax)));
+    const body = jsonIn(await readBody(request, joinBytesMax));
+    const refusal = versionRefusal("join request", body);
+    if (refusal !== null) return faultReply("invalid", refusal);
+    const asked = joinRequest.safeParse(body);
     if (!asked.success) return refused;
     const { tokenId, details: text, proof } = asked.data;
     const nonce = Buffer.from(asked.data.nonce, "hex");
@@ -174,6 +178,7 @@ const hex = (bytes: number) => z.string().regex(new RegExp(`^[0-9a-f]{${2 * byte
 
 /** A request to join. `details` stays JSON text, because the proof is computed over those bytes. */
 const joinRequest = z.object({
+  version: z.literal(formatVersions["join request"]),
   tokenId: hex(8),
   nonce: hex(32),
   details: z.string(),

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { formatVersions } from "../../brick/format-versions.ts";
 import { initiatorName } from "../state/hosts/access-schema.ts";
 import { address, volumeName } from "../state/values.ts";
 import { type JoinToken, parseJoinToken, tokenSecret } from "./join-token.ts";
@@ -60,7 +61,12 @@ export const attachDetails = z.discriminatedUnion("action", [
 export type AttachDetails = z.infer<typeof attachDetails>;
 
 /** `details` stays JSON text, because the proof is computed over those bytes. */
-export const attachRequest = z.object({ nonce: hex.length(64), details: z.string(), proof: hex });
+export const attachRequest = z.object({
+  version: z.literal(formatVersions["attach request"]),
+  nonce: hex.length(64),
+  details: z.string(),
+  proof: hex,
+});
 
 const grantedPortal = z.object({
   /** The brick's number, which is also the tag of its portal group. */

@@ -62,7 +62,7 @@ const turnsPerBeat = 2;
 const inquiryTimeoutMs = 1000;
 /** The peers' last reported states are saved at most this often, unless a peer has restarted. */
 const saveEveryMs = 5000;
-const sightingsFile = { name: "sightings.json", schema: sighting };
+const sightingsFile = { name: "sightings.json", schema: sighting } as const;
 
 export interface LineageGuardDeps {
   readonly platform: Platform;

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { crc32 } from "../../brick/crc32.ts";
+import { type FormatName, parseVersioned, withVersion } from "../../brick/format-versions.ts";
 import { DiskError, type Platform } from "../../brick/platform/platform.ts";
 import { replaceFile } from "../../brick/platform/replace-file.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -10,10 +11,11 @@ const fileBytesMax = 1024 * 1024;
 
 /**
  * A file with one record per peer, for use after a restart before the cluster state is available. A
- * missing or damaged file counts as empty.
+ * missing or damaged file counts as empty. The checksum covers the version, so a flipped bit is
+ * never taken for another build's file, which stops the start.
  */
 export interface PeerFile<Note> {
-  readonly name: string;
+  readonly name: FormatName;
   readonly schema: z.ZodType<Note>;
 }
 
@@ -33,8 +35,8 @@ export async function readPeers<Note>(
     await file.close();
     const { checksum, body } = JSON.parse(bytes.toString("utf8")) ?? {};
     if (typeof body !== "string" || crc32(body) !== checksum) return new Map();
-    const parsed = z.array(z.tuple([z.int().positive(), schema])).safeParse(JSON.parse(body));
-    return new Map(parsed.success ? parsed.data : []);
+    const content = z.object({ peers: z.array(z.tuple([z.int().positive(), schema])) });
+    return new Map(content.safeParse(parseVersioned(name, body, `${folder}/${name}`)).data?.peers);
   } catch (error) {
     if (error instanceof DiskError || error instanceof SyntaxError) return new Map();
     throw error;
@@ -46,7 +48,7 @@ export async function writePeers<Note>(
   { name }: PeerFile<Note>,
   peers: ReadonlyMap<BrickNumber, Note>,
 ): Promise<void> {
-  const body = JSON.stringify([...peers]);
+  const body = JSON.stringify(withVersion(name, { peers: [...peers] }));
   const bytes = Buffer.from(JSON.stringify({ checksum: crc32(body), body }));
   await replaceFile(platform.disk, `${folder}/${name}`, [bytes]);
 }

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import type { MirrorMember, MirrorRecord } from "../../brick/cluster/records/mirrors.ts";
+import { parseVersioned, unreadableText, withVersion } from "../../brick/format-versions.ts";
 import { mirrorBufferBytesMin } from "../../brick/memory/memory-budget.ts";
 import { MirrorFault, MirrorSession, sessionMessage } from "../../brick/mirror/mirror-session.ts";
 import { counter, id128 } from "../state/command-row.ts";
@@ -96,11 +97,17 @@ export function describe(state: ClusterState, mirror: Described): Description {
   return { id, name, settings, volumes };
 }
 
+/** Encodes a greeting or its answer. Their version stands for all messages of the session. */
+export function encodeJson(value: Greeting | Answer): Buffer {
+  return Buffer.from(JSON.stringify(withVersion("mirror greeting", value)));
+}
+
+/** Throws a `MirrorFault` if the body is malformed, or of another version. */
 export function decodeJson<Value>(schema: z.ZodType<Value>, body: Buffer): Value {
   try {
-    return schema.parse(JSON.parse(body.toString("utf8")));
-  } catch {
-    throw new MirrorFault("a message is malformed; do both sites run the same version of END?");
+    return schema.parse(parseVersioned("mirror greeting", body));
+  } catch (error) {
+    throw new MirrorFault(unreadableText(error, "a message is malformed"));
   }
 }
 
@@ -122,7 +129,7 @@ export async function callSite(
     });
     const session = new MirrorSession(connection, deps.clock).open();
     opened(session);
-    const reply = await session.ask(sessionMessage.greeting, Buffer.from(JSON.stringify(asked)))();
+    const reply = await session.ask(sessionMessage.greeting, encodeJson(asked))();
     return { session, address, answer: decodeJson(answer, reply) };
   };
   const first = await greet();

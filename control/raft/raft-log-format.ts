@@ -11,7 +11,7 @@ import type { Entry, Hole, PersistEffect } from "./raft-types.ts";
  * Record header, 48 bytes:
  *
  *     offset  bytes  field
- *          0      4  magic "ENDr"
+ *          0      4  magic "ENDl"
  *          4      1  version = 1
  *          5      1  kind: 1 entry, 2 repair, 3 cut, 4 begin, 5 restart, 6 hole
  *          6      1  entry kind (of entry and repair), else 0
@@ -49,7 +49,7 @@ type RecordKind = keyof typeof recordKindNumber;
 
 const recordHeaderBytes = 48;
 export const recordAlignBytes = 8;
-const recordMagic = 0x454e4472;
+const recordMagic = 0x454e446c;
 const recordVersion = 1;
 const kindByNumber = new Map(
   Object.entries(recordKindNumber).map(([kind, number]) => [number as number, kind as RecordKind]),

@@ -10,12 +10,12 @@ export interface HardStateCopy {
   readonly state: HardState;
 }
 
-const hardStateMagic = 0x454e4468;
+const hardStateMagic = 0x454e4476;
 const hardStateBytes = 52;
 
 /**
  * Encodes term and vote for the files `state-a` and `state-b`. Sizes in bytes, big-endian:
- *   magic[4]="ENDh" version[1]=1 zero[1] votedFor[2] sequence[8] term[8] healing[1] (0 or 1)
+ *   magic[4]="ENDv" version[1]=1 zero[1] votedFor[2] sequence[8] term[8] healing[1] (0 or 1)
  *   zero[7] throughIndex[8] healingTerm[8] checksum[4] (CRC-32 of the preceding bytes)
  * Each change is flushed to one file, then the other, so one survives bit rot or a crash.
  */

@@ -16,7 +16,7 @@ import type { CommandFault } from "../state/command-result.ts";
 import { credentialIdOf } from "../state/hosts/credential-commands.ts";
 import { pairingRefusal } from "../state/mirrors/site-commands.ts";
 import { dialAny } from "./dial-any.ts";
-import { answerMsMax, askOnce, siteOfferMessage } from "./site-messages.ts";
+import { answerMsMax, askOnce, siteOfferMessage, siteVersionRefusal } from "./site-messages.ts";
 import type { SiteToken } from "./site-token.ts";
 
 /**
@@ -92,7 +92,9 @@ export async function pairWith(
   }
 
   const offered = { clusterId: state.clusterId, addresses, secret };
-  const reply = await askOnce(clock, connection, siteOfferMessage, offered);
+  const reply = await askOnce(clock, connection, siteOfferMessage, offered).catch(
+    ({ message }: Error) => ({ outcome: "refused", why: message }),
+  );
   if (reply?.outcome === "paired") return null;
   if (reply?.outcome !== "refused") return unfinished;
   await control.submit({ type: "removeSite", id }, by);
@@ -131,8 +133,10 @@ export function awaitOffer(deps: PairingDeps, id: string, connection: SiteConnec
           ? siteOfferMessage.request.decode(body)
           : null;
       hasOffered = true;
-      if (offered !== null)
-        connection.send(type, siteOfferMessage.reply.encode(await takeOffer(deps, id, offered)));
+      const why = siteVersionRefusal(body);
+      const { encode } = siteOfferMessage.reply;
+      if (offered !== null) connection.send(type, encode(await takeOffer(deps, id, offered)));
+      else if (why !== null) connection.send(type, encode({ outcome: "refused", why }));
       timer.cancel();
       connection.close();
     },

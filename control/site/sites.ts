@@ -117,7 +117,9 @@ export class Sites {
     const dialed = await this.connect(siteId).catch((error: Error) => error.message);
     if (typeof dialed === "string") return dialed;
     const addresses = ownAddresses(control.state());
-    const reply = await askOnce(clock, dialed.connection, siteGreetingMessage, { addresses });
+    const asked = askOnce(clock, dialed.connection, siteGreetingMessage, { addresses });
+    const reply = await asked.catch((error: Error) => error.message);
+    if (typeof reply === "string") return reply;
     if (reply === null) return `${dialed.address} accepts connections, but does not answer`;
     this.#learn(siteId, reply.addresses);
     return null;

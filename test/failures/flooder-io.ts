@@ -77,7 +77,13 @@ function floodsOf({ api, portal, listen, site, token, script }: Target): Flood[]
     { to: api, connections: 2, first: head("GET /", "a: b\r\n".repeat(100_000)) },
     inLoop(
       4,
-      withBody("/join", { tokenId: zeros.slice(48), nonce: zeros, details: "", proof: zeros }),
+      withBody("/join", {
+        version: 1,
+        tokenId: zeros.slice(48),
+        nonce: zeros,
+        details: "",
+        proof: zeros,
+      }),
     ),
     inLoop(10, withBody("/v1/session", { name: "ada", password: "guessed" })),
     inLoop(16, head("GET /v1/status", viewer)),

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { commandTable } from "../../control/state/cluster-machine.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../control/state/commands.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../control/state/replicated-machine.ts";
 
@@ -13,7 +14,8 @@ const linesOf = (name: string) =>
 
 test("every stored command of version 1 is decoded, and is encoded as before", () => {
   const lines = linesOf("commands-1.jsonl");
-  assert.ok(lines.length >= 129);
+  const types = new Set(lines.map((line) => JSON.parse(line).command.type));
+  assert.deepEqual([...types].sort(), Object.keys(commandTable).sort());
   for (const line of lines) {
     const decoded = decodeEnvelope(Buffer.from(line));
     assert.ok(decoded.ok, line);

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { chooseRocks } from "../../brick/platform/linux/rocks-binding-io.ts";
 import { goldenVolume, openGolden, pieces } from "./golden-brick.ts";
 
 /** The present code must open data folders of earlier releases and read them completely. */
@@ -18,7 +19,7 @@ test("at least one reference data folder is checked in", () => {
 });
 
 for (const name of names) {
-  test(`the reference data folder ${name} opens, and all its data can be read`, async () => {
+  test(`the reference data folder ${name} opens, and all its data can be read`, async (t) => {
     const folder = mkdtempSync(path.join(tmpdir(), "end-golden-"));
     try {
       cpSync(path.join(golden, name), folder, { recursive: true });
@@ -38,6 +39,8 @@ for (const name of names) {
       assert.deepEqual([step.damagedKeys, step.damagedRanges], [[], []]);
       assert.ok(step.chunksVerified >= pieces.length);
       await node.close();
+      // test/operators/system-rocksdb.test.ts runs this file with the other binding.
+      t.diagnostic(`read with the ${chooseRocks().origin} binding of RocksDB`);
     } finally {
       rmSync(folder, { recursive: true });
     }

@@ -30,7 +30,5 @@ const index = path.join(folder, "index");
 for (const name of readdirSync(index)) {
   if (/^(?:LOG|OPTIONS|LOCK)/.test(name)) rmSync(path.join(index, name));
 }
-// The brick recreates this 8 MiB file of zeros when it starts.
-rmSync(path.join(folder, "startup-reserve"), { force: true });
 // Exit without closing the brick, so that its log looks as it does after a crash.
 process.kill(process.pid, "SIGKILL");

@@ -13,7 +13,7 @@ import { unpackPackages } from "../../tools/packaging/debian-archive.ts";
 import { endProcess } from "../harness/end-process-io.ts";
 import { freePort } from "../harness/free-port-io.ts";
 import { root as checkout } from "../tiers/tiers.ts";
-import { buildPackage } from "./packages-io.ts";
+import { buildPackage, debianLibraries } from "./packages-io.ts";
 
 /**
  * A brick from the package serves a disk on processors for which RocksDB's npm package has no
@@ -26,18 +26,6 @@ after(() => fs.rmSync(folder, { recursive: true }));
 const patience = { timeoutMs: 180_000 };
 const run = (program: string, ...args: string[]) => outputOf(runProgram, program, args, patience);
 const endiskHere = join(checkout, "tools/bin/endisk");
-
-const baseLibraries = ["base-files", "libc6", "libgcc-s1", "libstdc++6"];
-/** The libraries that Debian's RocksDB needs in turn. */
-const rocksLibraries = [
-  "libbz2-1.0",
-  "libgflags2.2",
-  "liblz4-1",
-  "libsnappy1v5",
-  "libxxhash0",
-  "libzstd1",
-  "zlib1g",
-];
 
 const processors = [
   { name: "arm64", arch: "arm64", node: "arm64", field: "Depends", qemu: ["qemu-aarch64-static"] },
@@ -97,7 +85,7 @@ for (const processor of processors) {
     const deb = await buildPackage(folder, arch);
     const named = await run("dpkg-deb", "--field", deb, field);
     const rocks = /librocksdb[\d.]+/.exec(named)![0];
-    unpackPackages(root, arch, [...baseLibraries, ...rocksLibraries, rocks]);
+    unpackPackages(root, arch, [...debianLibraries, rocks]);
     await run("dpkg-deb", "--extract", deb, root);
     fs.copyFileSync(`/usr/bin/${qemu[0]}`, join(root, qemu[0]));
 

@@ -59,7 +59,7 @@ before(async () => {
   await cluster.start();
   const disk = { device: "/dev/sda", model: "", health: "ok", why: "", wearPercent: 93 } as const;
   const bricks = { [realpathSync(cluster.brickFolder(2))]: [disk] };
-  writeHealthFile({ version: 1, checkedMs: Date.now(), bricks });
+  writeHealthFile({ checkedMs: Date.now(), bricks });
   label = (await cluster.status()).clusterId.slice(0, 8);
   await cluster.callApi("POST /v1/certificate/make", { names: ["127.0.0.1"] });
   writeFileSync(join(folder, "endisk.pem"), await cluster.endisk("certificate", "show", "--pem"));

@@ -6,6 +6,7 @@ import {
   hkdfSync,
   type KeyObject,
 } from "node:crypto";
+import { formatVersions, versionRefusal } from "../../brick/format-versions.ts";
 import {
   type AttachGrant,
   attachedHostPrefix,
@@ -98,11 +99,14 @@ export function publishContextOf(publication: Publication): Record<string, strin
     [`portal-${brick}`, portalAddress],
     [`api-${brick}`, apiAddress],
   ]);
-  return { target, wwn, publicKey, readOnly: `${isReadOnly}`, ...Object.fromEntries(entries) };
+  const [version, readOnly] = [String(formatVersions["CSI publish context"]), String(isReadOnly)];
+  return { version, target, wwn, publicKey, readOnly, ...Object.fromEntries(entries) };
 }
 
 /** Reads a publish context. It has a few portals, each on another machine as far as there are. */
 export function publicationIn(context: Readonly<Record<string, string>>): Publication {
+  const refusal = versionRefusal("CSI publish context", { version: Number(context.version) });
+  if (refusal !== null) throw new CsiError("FAILED_PRECONDITION", refusal);
   const portals = Object.entries(context).flatMap(([key, portalAddress]) => {
     const brick = /^portal-(\d+)$/.exec(key)?.[1];
     if (brick === undefined) return [];

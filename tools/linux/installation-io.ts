@@ -1,4 +1,5 @@
 import { readFileSync } from "node:fs";
+import { parseVersioned } from "../../brick/format-versions.ts";
 import { type Installation, installedBuild } from "../../control/node/installed-build.ts";
 
 /**
@@ -10,11 +11,16 @@ export function installationHere(restart: () => void): Installation | undefined 
   if (!path) return undefined;
   const build = () => {
     try {
-      return installedBuild.parse(JSON.parse(readFileSync(path, "utf8")));
+      return readInstalledBuild(path);
     } catch {
       // A broken installation is nothing to restart into, and no reason to stop serving.
       return undefined;
     }
   };
   return { build, restart };
+}
+
+/** Throws if the file is missing, damaged, or of another version. */
+export function readInstalledBuild(path: string) {
+  return installedBuild.parse(parseVersioned("build.json", readFileSync(path), path));
 }

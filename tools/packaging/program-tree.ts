@@ -14,6 +14,7 @@ import { homedir } from "node:os";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { buildName } from "../../brick/build-version.ts";
+import { withVersion } from "../../brick/format-versions.ts";
 import { ownLevels } from "../../brick/rpc/feature-level.ts";
 import type { InstalledBuild } from "../../control/node/installed-build.ts";
 
@@ -66,7 +67,7 @@ export function writeProgram(folder: string, commit: string): void {
   writeFile(join(folder, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
   const { oldest, newest } = ownLevels;
   const build: InstalledBuild = { build: buildName(commit), levels: { oldest, newest } };
-  writeFile(join(folder, "build.json"), `${JSON.stringify(build)}\n`);
+  writeFile(join(folder, "build.json"), `${JSON.stringify(withVersion("build.json", build))}\n`);
 }
 
 /** What the libraries need only to be compiled, tested or read, or on other systems. */

@@ -1,3 +1,5 @@
+import { type FormatName, versionRefusal } from "../../format-versions.ts";
+
 /**
  * The object store under a repository: a folder, an S3-compatible store, or backup servers on other
  * people's machines. All implementations pass the same tests (testing/store-suite.ts).
@@ -103,6 +105,12 @@ export class StoreError extends Error {
     super(message, options);
     this.fault = fault;
   }
+}
+
+/** Refuses an authentic object that another build has written. It is not damaged, and must stay. */
+export function requireKnownVersion(format: FormatName, value: unknown): void {
+  const refusal = versionRefusal(format, value);
+  if (refusal !== null) throw new StoreError("wrong", refusal);
 }
 
 /** An object has changed since it was stored. */

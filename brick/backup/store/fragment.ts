@@ -1,7 +1,9 @@
 import { assert } from "../../assert.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { ReedSolomon } from "../../codes/reed-solomon.ts";
+import { formatVersions } from "../../format-versions.ts";
 import { isSameSecret } from "../../same-secret.ts";
+import { requireKnownVersion } from "./backup-store.ts";
 import { macBytes, macOf } from "./repository-key.ts";
 
 /**
@@ -9,7 +11,7 @@ import { macBytes, macOf } from "./repository-key.ts";
  * one zero-padded, plus m parity blocks. Each block (a "member") is stored on a different server as
  * a fragment: this big-endian header of 64 bytes, followed by the member.
  *
- *   magic[4]="ENDf" version[1]=2 dataCount[1] parityCount[1] index[1] sizeBytes[8] storedMs[8]
+ *   magic[4]="ENDo" version[1]=2 dataCount[1] parityCount[1] index[1] sizeBytes[8] storedMs[8]
  *   putId[8] memberHash[16] mac[16]
  *
  * The MAC covers the object's name and the header, which has the member's BLAKE3 hash. So a server
@@ -18,8 +20,8 @@ import { macBytes, macOf } from "./repository-key.ts";
  */
 
 export const fragmentHeaderBytes = 64;
-const magic = Buffer.from("ENDf");
-const version = 2;
+const magic = Buffer.from("ENDo");
+const version = formatVersions["backup fragment"];
 export const putIdBytes = 8;
 const memberHashBytes = 16;
 const macAt = fragmentHeaderBytes - macBytes;
@@ -73,14 +75,18 @@ export function encodeFragmentHeader(
   return out;
 }
 
-/** Returns null if the bytes do not begin with an authentic header of this object's fragments. */
+/**
+ * Returns null if the bytes do not begin with an authentic header of this object's fragments.
+ * Throws a StoreError for an authentic header of an unknown version.
+ */
 export function decodeFragmentHeader(
   { key, name }: FragmentOwner,
   bytes: Buffer,
 ): FragmentHeader | null {
   const mac = bytes.subarray(macAt, fragmentHeaderBytes);
-  if (!isSameSecret(mac, macOf(key, name, bytes.subarray(0, macAt))) || bytes[4] !== version)
-    return null;
+  if (!isSameSecret(mac, macOf(key, name, bytes.subarray(0, macAt)))) return null;
+  if (!magic.equals(bytes.subarray(0, magic.length))) return null;
+  requireKnownVersion("backup fragment", { version: bytes[4] });
   const [, , , , , dataCount = 0, parityCount = 0, index = 0] = bytes;
   return {
     dataCount,

@@ -1,5 +1,6 @@
+import { withVersion } from "../../format-versions.ts";
 import { isSameSecret } from "../../same-secret.ts";
-import { StoreError } from "./backup-store.ts";
+import { requireKnownVersion, StoreError } from "./backup-store.ts";
 import { macBytes, macOf } from "./repository-key.ts";
 import type { ServerLink } from "./server-link.ts";
 
@@ -9,7 +10,9 @@ import type { ServerLink } from "./server-link.ts";
  * set of the last daily maintenance, and a cluster with only a subset of it is refused.
  */
 
-/** Each server's copy of the server set: mac[16], then `{"servers":[NUMBER,...],"atMs":MS}`. */
+/**
+ * Each server's copy of the server set: mac[16], then JSON with `version`, `servers` and `atMs`.
+ */
 export const inUseName = "in-use";
 /** The record expires after this long, so that servers can be removed on purpose. */
 const staleMs = 3 * 24 * 3_600_000;
@@ -30,7 +33,8 @@ export async function agreeOnServers(
     const text = `another cluster has ${lacking} more backup servers for this repository`;
     throw new StoreError("wrong", `${text}: give this one the same access tokens`);
   }
-  const bytes = Buffer.from(JSON.stringify({ servers: [...own], atMs: nowMs }));
+  const list = withVersion("list of backup servers", { servers: [...own], atMs: nowMs });
+  const bytes = Buffer.from(JSON.stringify(list));
   const parts = [macOf(key, inUseName, bytes), bytes];
   const put = (link: ServerLink) => orAway(link.call((server) => server.put(inUseName, parts)));
   await Promise.all(links.map(put));
@@ -44,7 +48,10 @@ async function readServers(
   const found = await orAway(link.call((server) => server.get(inUseName)));
   if (!found) return null;
   const [mac, text] = [found.bytes.subarray(0, macBytes), found.bytes.subarray(macBytes)];
-  return isSameSecret(mac, macOf(key, inUseName, text)) ? JSON.parse(text.toString()) : null;
+  if (!isSameSecret(mac, macOf(key, inUseName, text))) return null;
+  const list = JSON.parse(text.toString());
+  requireKnownVersion("list of backup servers", list);
+  return list;
 }
 
 async function orAway<T>(call: Promise<T>): Promise<T | null> {

@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { withVersion } from "../../../brick/format-versions.ts";
 import { type AdminReply, faultReply } from "../api.ts";
 import {
   type AttachDetails,
@@ -71,7 +72,7 @@ async function call(
     const nonce = randomBytes(32);
     const details = JSON.stringify(detailsOf(nonce));
     const proof = joinProof(key, attachPath, nonce, details).toString("hex");
-    const request = { nonce: nonce.toString("hex"), details, proof };
+    const request = withVersion("attach request", { nonce: nonce.toString("hex"), details, proof });
     try {
       const reply = opened(await postToBrick(address, attachPath, request), key, nonce, address);
       if (reply.ok || reply.fault.code !== "unavailable") return reply;
@@ -89,12 +90,15 @@ function opened(text: string, key: Buffer, nonce: Buffer, address: string): Admi
     const outer: AdminReply<string> = JSON.parse(text);
     if (outer.ok)
       return JSON.parse(String(openGrant(key, nonce, Buffer.from(outer.value, "hex")) ?? ""));
+    if (outer.fault.code === "invalid") {
+      const why = "does not know this host's format version; upgrade the older END";
+      return faultReply("unavailable", `the brick at ${address} ${why}`);
+    }
     if (outer.fault.code === "refused") {
       return faultReply("sign_in", `the cluster at ${address} does not know this host`);
     }
     return faultReply("unavailable", `the brick at ${address} cannot reach its cluster; try again`);
   } catch {
-    const why = "it is another service, or an older END";
-    return faultReply("unavailable", `what answers at ${address} is not this cluster: ${why}`);
+    return faultReply("unavailable", `what answers at ${address} is not this cluster`);
   }
 }

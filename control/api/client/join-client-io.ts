@@ -1,5 +1,6 @@
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage } from "node:http";
+import { withVersion } from "../../../brick/format-versions.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import {
   type AdminReply,
@@ -46,7 +47,12 @@ async function askWithToken<Answer>(
   const nonce = randomBytes(32);
   const details = JSON.stringify(asked);
   const proof = joinProof(token.secret, token.id, nonce, details).toString("hex");
-  const request = { tokenId: token.id, nonce: nonce.toString("hex"), details, proof };
+  const request = withVersion("join request", {
+    tokenId: token.id,
+    nonce: nonce.toString("hex"),
+    details,
+    proof,
+  });
   let reply: AdminReply<string>;
   try {
     reply = JSON.parse(await postToBrick(address, "/join", request satisfies JoinRequest));

@@ -4,6 +4,7 @@ import {
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
+import { versionRefusal } from "../../../brick/format-versions.ts";
 import { isSameSecret } from "../../../brick/same-secret.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import type { Command } from "../../state/commands.ts";
@@ -44,6 +45,8 @@ export function attachingAt(deps: AttachingDeps): Attaching {
   const { node } = deps;
   const catchUp = sharedCatchUp(node.control);
   return async (body, from) => {
+    const refusal = versionRefusal("attach request", body);
+    if (refusal !== null) return faultReply("invalid", refusal);
     // This brick may not know yet of a new host, a new grant or a new cluster secret.
     if (provenRequest(node, body) === null && !(await catchUp())) {
       return faultReply("unavailable", noContactText);

@@ -2,6 +2,7 @@ import { createPrivateKey, type KeyObject } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { parseVersioned, unreadableText, withVersion } from "../../../brick/format-versions.ts";
 import { attachGrant } from "../../../control/api/attach-protocol.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { type HostMachine, removeDraft, replaceFile } from "../../linux/attach/host-machine-io.ts";
@@ -79,11 +80,13 @@ export function readRecord(deps: NodeDeps, id: string): VolumeRecord | null {
   const path = pathOf(deps, id);
   // The id in a record names the file that is later replaced and removed.
   const schema = volumeRecord.refine((record) => record.id === id);
-  return existsSync(path) ? parseFile(path, (text) => schema.parse(JSON.parse(text))) : null;
+  if (!existsSync(path)) return null;
+  return parseFile(path, (text) => schema.parse(parseVersioned("CSI volume record", text, path)));
 }
 
 export function saveRecord(deps: NodeDeps, record: VolumeRecord): VolumeRecord {
-  savePrivately(pathOf(deps, record.id), `${JSON.stringify(record, null, 2)}\n`);
+  const text = JSON.stringify(withVersion("CSI volume record", record), null, 2);
+  savePrivately(pathOf(deps, record.id), `${text}\n`);
   return record;
 }
 
@@ -102,7 +105,8 @@ function parseFile<Value>(path: string, parse: (text: string) => Value): Value {
   const text = readFileSync(path, "utf8");
   try {
     return parse(text);
-  } catch {
-    throw new CommandError(exitCode.failed, `${path} is damaged; remove it, and reboot the node`);
+  } catch (error) {
+    const damaged = `${path} is damaged; remove it, and reboot the node`;
+    throw new CommandError(exitCode.failed, unreadableText(error, damaged));
   }
 }

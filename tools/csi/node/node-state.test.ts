@@ -17,7 +17,10 @@ test("a record with another id, or without portals, counts as damaged", (t) => {
     ...{ isReadOnly: false, useHash: "", isStaged: true, targets: [] },
   };
   const read = (changes: object) => {
-    writeFileSync(join(folder, "volumes", `${id}.json`), JSON.stringify({ ...record, ...changes }));
+    writeFileSync(
+      join(folder, "volumes", `${id}.json`),
+      JSON.stringify({ version: 1, ...record, ...changes }),
+    );
     return readRecord(deps, id);
   };
   assert.deepEqual(read({}), record);

@@ -2,6 +2,7 @@ import { createHash, generateKeyPairSync, randomBytes, X509Certificate } from "n
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { formatVersions, parseVersioned, unreadableText } from "../../../brick/format-versions.ts";
 import { readPrivateFile, writePrivateFile } from "../../../control/api/api-secret-io.ts";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
@@ -17,7 +18,7 @@ export const identityFileName = "server.json";
 const accessTokenFileName = "access-token.txt";
 
 const identitySchema = z.object({
-  version: z.literal(1),
+  version: z.literal(formatVersions["server.json"]),
   name: z.string(),
   accessKeyId: z.string().regex(/^[0-9a-f]{20}$/),
   secretAccessKey: z.string().regex(/^[0-9a-f]{40}$/),
@@ -47,11 +48,15 @@ function readServer(folder: string): ServerIdentity | null {
   const text = readPrivateFile(path);
   if (text === null) return null;
   try {
-    return identitySchema.parse(JSON.parse(text));
+    return identitySchema.parse(parseVersioned("server.json", text, path));
   } catch (error) {
-    const why = error instanceof z.ZodError ? schemaFault(error) : "it is not valid JSON";
+    const why =
+      error instanceof z.ZodError ? schemaFault(error) : "it is not valid JSON, or has no version";
     const how = "restore it from a copy, or the access token will no longer work";
-    throw new CommandError(exitCode.failed, `${path} is damaged (${why}): ${how}`);
+    throw new CommandError(
+      exitCode.failed,
+      unreadableText(error, `${path} is damaged (${why}): ${how}`),
+    );
   }
 }
 
@@ -59,7 +64,7 @@ function makeServer(folder: string, name: string): ServerIdentity {
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const nowMs = Date.now();
   const identity: ServerIdentity = {
-    version: 1,
+    version: formatVersions["server.json"],
     name,
     accessKeyId: randomBytes(10).toString("hex"),
     secretAccessKey: randomBytes(20).toString("hex"),

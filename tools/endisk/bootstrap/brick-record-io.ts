@@ -1,6 +1,7 @@
 import fs from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { z } from "zod";
+import { parseVersioned, unreadableText, withVersion } from "../../../brick/format-versions.ts";
 import { syncFolder, writeDurably } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import type { BrickIdentity } from "../data-folder/brick-identity-io.ts";
@@ -28,10 +29,10 @@ export function readRecord(folder: string): BrickRecord | null {
   const path = recordPath(folder);
   if (!fs.existsSync(path)) return null;
   try {
-    return recordSchema.parse(JSON.parse(fs.readFileSync(path, "utf8")));
-  } catch {
+    return recordSchema.parse(parseVersioned("bootstrap record", fs.readFileSync(path), path));
+  } catch (error) {
     const how = `mount the disk of ${folder}; if that is mounted, delete the file`;
-    throw new BrickStartError("invalid", `${path} cannot be read: ${how}`);
+    throw new BrickStartError("invalid", unreadableText(error, `${path} cannot be read: ${how}`));
   }
 }
 
@@ -40,7 +41,7 @@ export function writeRecord(folder: string, { clusterId, number }: BrickIdentity
   const path = recordPath(folder);
   fs.mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const record: BrickRecord = { clusterId, number, hasOwnDisk: hasOwnDisk(folder) };
-  writeDurably(path, `${JSON.stringify(record)}\n`);
+  writeDurably(path, `${JSON.stringify(withVersion("bootstrap record", record))}\n`);
   for (const each of [stateFolder(), dirname(stateFolder())]) syncFolder(each);
 }
 

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { UnknownVersionError } from "../../../brick/format-versions.ts";
 import { SecretFileError } from "../../../control/api/api-secret-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { BrickStartError } from "./brick-options.ts";
@@ -14,6 +15,7 @@ export interface Failure {
 export function failureOf(error: unknown): Failure {
   if (error instanceof UsageError) return { text: error.message, exit: exitCode.usage };
   if (error instanceof CommandError) return { text: error.message, exit: error.exit };
+  if (error instanceof UnknownVersionError) return { text: error.message, exit: exitCode.failed };
   if (error instanceof SecretFileError) return { text: error.message, exit: exitCode.refused };
   if (error instanceof BrickStartError) return { text: error.message, exit: exitOfStart(error) };
   if (error instanceof z.ZodError) return { text: schemaFault(error), exit: exitCode.usage };

@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, statfsSync } from "node:fs
 import { dirname, join, resolve } from "node:path";
 import { crc32 } from "node:zlib";
 import { z } from "zod";
+import { formatVersions, parseVersioned, unreadableText } from "../../../brick/format-versions.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { MiB } from "../../../brick/sizes.ts";
@@ -32,7 +33,7 @@ import { rememberCluster } from "./known-clusters-io.ts";
 export const identityFileName = "brick.json";
 
 const identitySchema = z.object({
-  version: z.literal(1),
+  version: z.literal(formatVersions["brick.json"]),
   clusterId: z.string().regex(/^[0-9a-f]{32}$/),
   number: z.int().min(1).max(65_535),
   /** The uuid of the brick's store, generated before the brick joined. */
@@ -76,7 +77,7 @@ export function readIdentity(folder: string): BrickIdentity | null {
     throw error;
   }
   try {
-    const written: unknown = JSON.parse(text);
+    const written: unknown = parseVersioned("brick.json", text, path);
     const identity = identitySchema.parse(written);
     const { checksum } = checksumSchema.parse(written);
     if (checksum !== checksumOf(identity)) {
@@ -86,7 +87,10 @@ export function readIdentity(folder: string): BrickIdentity | null {
   } catch (error) {
     const why = error instanceof z.ZodError ? schemaFault(error) : (error as Error).message;
     const how = "restore it from a copy, or replace the brick";
-    throw new BrickStartError("invalid", `${path} is damaged (${why}): ${how}`);
+    throw new BrickStartError(
+      "invalid",
+      unreadableText(error, `${path} is damaged (${why}): ${how}`),
+    );
   }
 }
 
@@ -192,7 +196,7 @@ function newBrick(options: BrickOptions): NewBrick {
     if (value === null) throw new BrickStartError("invalid", `${name} is required for a new brick`);
   }
   const brick: NewBrick = {
-    version: 1,
+    version: formatVersions["brick.json"],
     begun: false,
     listen: options.listen!,
     portal: options.portal!,

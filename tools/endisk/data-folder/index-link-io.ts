@@ -1,6 +1,7 @@
 import fs from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { parseVersioned, unreadableText, withVersion } from "../../../brick/format-versions.ts";
 import { writeDurably } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 
@@ -34,16 +35,17 @@ export function readIndexLink(store: string): IndexLink | null {
   const path = join(store, indexLinkName);
   if (!fs.existsSync(path)) return null;
   try {
-    return linkSchema.parse(JSON.parse(fs.readFileSync(path, "utf8")));
-  } catch {
+    return linkSchema.parse(parseVersioned(indexLinkName, fs.readFileSync(path), path));
+  } catch (error) {
     const how = "see docs/guides/sizing.md for how to write it again";
-    throw new BrickStartError("invalid", `${path}, which names the index, is damaged: ${how}`);
+    const damaged = `${path}, which names the index, is damaged: ${how}`;
+    throw new BrickStartError("invalid", unreadableText(error, damaged));
   }
 }
 
 export function writeIndexLink(store: string, link: IndexLink): void {
   const path = join(store, indexLinkName);
-  const text = `${JSON.stringify(link, null, 2)}\n`;
+  const text = `${JSON.stringify(withVersion(indexLinkName, link), null, 2)}\n`;
   writeDurably(path, text);
 }
 

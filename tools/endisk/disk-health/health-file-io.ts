@@ -1,6 +1,7 @@
 import fs from "node:fs";
 import { dirname } from "node:path";
 import { z } from "zod";
+import { parseVersioned, withVersion } from "../../../brick/format-versions.ts";
 import { type DiskReport, diskReports } from "../../../control/node/disk-report.ts";
 import { writeDurably } from "../../linux/durable-files-io.ts";
 
@@ -13,7 +14,6 @@ import { writeDurably } from "../../linux/durable-files-io.ts";
 const readEveryMs = 15_000;
 
 const fileSchema = z.object({
-  version: z.literal(1),
   checkedMs: z.number(),
   /** The disks of each brick, by the real path of its folder. */
   bricks: z.record(z.string(), diskReports),
@@ -30,10 +30,17 @@ function healthFilePath(): string {
   return process.env.ENDISK_DISK_HEALTH_FILE ?? "/var/lib/endisk-disk-health/disks.json";
 }
 
+/** Throws if the text is damaged, or of another version. */
+export function parseHealthFile(text: string): HealthFile {
+  return fileSchema.parse(parseVersioned("disks.json", text));
+}
+
 export function writeHealthFile(content: HealthFile): void {
   const path = healthFilePath();
   fs.mkdirSync(dirname(path), { recursive: true });
-  writeDurably(path, `${JSON.stringify(content, null, 2)}\n`, { mode: 0o644 });
+  writeDurably(path, `${JSON.stringify(withVersion("disks.json", content), null, 2)}\n`, {
+    mode: 0o644,
+  });
 }
 
 /**
@@ -46,7 +53,7 @@ export function diskHealthReader(dataFolder: string): () => DiskHealth | null {
   const read = async () => {
     try {
       const text = await fs.promises.readFile(healthFilePath(), "utf8");
-      const { checkedMs, bricks } = fileSchema.parse(JSON.parse(text));
+      const { checkedMs, bricks } = parseHealthFile(text);
       const disks = bricks[folder];
       health = disks === undefined ? null : { checkedMs, disks };
     } catch {

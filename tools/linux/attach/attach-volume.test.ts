@@ -123,7 +123,10 @@ test("detach removes the host from the cluster, unless it runs on a copy of the 
   const record = await getAccess(deps, "db");
   const copy = newHost();
   mkdirSync(join(copy.host.root, attachmentsFolder), { recursive: true });
-  writeFileSync(join(copy.host.root, attachmentsFolder, "db.json"), JSON.stringify(record));
+  writeFileSync(
+    join(copy.host.root, attachmentsFolder, "db.json"),
+    JSON.stringify({ version: 1, ...record }),
+  );
   writeFileSync(join(copy.host.root, "etc/machine-id"), "2".repeat(32));
   await assert.rejects(getAccess(copy, "db"), /is a copy/);
   assert.equal(await detachVolume(copy, "db", false), true);

@@ -2,6 +2,7 @@ import { mkdirSync, openSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
+import { parseVersioned, unreadableText, withVersion } from "../../../brick/format-versions.ts";
 import { lockFile } from "../../../brick/platform/linux/c-library-io.ts";
 import { attachGrant } from "../../../control/api/attach-protocol.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
@@ -28,16 +29,19 @@ const pathOf = (volume: string) => `${attachmentsFolder}/${volume}.json`;
 
 /** Null if the volume is not attached. */
 export function readAttachment(host: HostMachine, volume: string): Attachment | null {
-  const text = textAt(host, pathOf(volume));
+  const path = pathOf(volume);
+  const text = textAt(host, path);
   try {
-    return text === "" ? null : attachment.parse(JSON.parse(text));
-  } catch {
-    throw new CommandError(exitCode.failed, `${pathOf(volume)} is damaged; restore or remove it`);
+    return text === "" ? null : attachment.parse(parseVersioned("attachment file", text, path));
+  } catch (error) {
+    const damaged = `${path} is damaged; restore or remove it`;
+    throw new CommandError(exitCode.failed, unreadableText(error, damaged));
   }
 }
 
 export function saveAttachment(host: HostMachine, volume: string, record: Attachment): void {
-  replaceFile(host, pathOf(volume), `${JSON.stringify(record, null, 2)}\n`, { mode: 0o600 });
+  const text = JSON.stringify(withVersion("attachment file", record), null, 2);
+  replaceFile(host, pathOf(volume), `${text}\n`, { mode: 0o600 });
 }
 
 export function forgetAttachment({ root }: HostMachine, volume: string): void {

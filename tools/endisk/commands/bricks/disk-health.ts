@@ -39,7 +39,7 @@ async function checkDisks(given: string[], options: { save?: boolean; json?: boo
   const bricks = [...devices].map(([folder, own]) => {
     return [folder, reports.filter(({ device }) => own.includes(device))] as const;
   });
-  const found = { version: 1, checkedMs: Date.now(), bricks: Object.fromEntries(bricks) } as const;
+  const found = { checkedMs: Date.now(), bricks: Object.fromEntries(bricks) } as const;
   if (options.save) writeHealthFile(found);
   print(options, found, () => healthText(found));
 }
