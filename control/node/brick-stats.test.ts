@@ -8,11 +8,11 @@ test("a brick that comes up while the others are asked is asked too, and none tw
   const well = healthyInput();
   let { state } = withBrick(well, 3, { status: "joining", reachable: false });
   const asked: number[] = [];
-  const call: Calls["call"] = (to, _type, _body, _timeoutMs, onReply) => {
+  const request: Calls["request"] = async (to) => {
     asked.push(to);
     state = well.state;
-    onReply({ ok: false, fault: { code: "timeout" } });
+    return null;
   };
-  await askAllStats({ call } as Calls, () => state);
+  await askAllStats({ request } as Calls, () => state);
   assert.deepEqual(asked.toSorted(), Object.keys(state.bricks).map(Number));
 });

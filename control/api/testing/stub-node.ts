@@ -39,9 +39,7 @@ export class StubNode {
         return cluster.run(command);
       },
     };
-    const calls = {
-      call: (...values: unknown[]) => (values.at(-1) as (reply: object) => void)({ ok: false }),
-    };
+    const calls = { request: async () => null };
     const platform = { clock: { nowMs: () => 0, wallMs: () => this.wallMs }, log: () => {} };
     const store = { superblock: { clusterId: "0123456789abcdef".repeat(2) } };
     const auditLog = { record: async (draft: AuditDraft) => void this.audited.push(draft) };

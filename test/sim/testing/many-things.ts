@@ -5,10 +5,9 @@ import { routes } from "../../../control/api/http/routes.ts";
 import { stats, wallMs, wellState } from "../../../control/health/testing/healthy-input.ts";
 import { defaultTiming } from "../../../control/membership/membership.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
-import type { BrickStats } from "../../../control/node/brick-stats.ts";
+import { type BrickStats, brickStatsMessage } from "../../../control/node/brick-stats.ts";
 import { emptyEventLog } from "../../../control/state/events.ts";
 import { uuid } from "../../../control/state/testing/test-cluster.ts";
-import { messageType } from "../../formats/message-table.ts";
 import { apiAt } from "./sim-api.ts";
 
 /** A large cluster state and the routes that list it, without running bricks. */
@@ -89,11 +88,9 @@ function statsOf({ volumes, shards }: ClusterState): BrickStats {
 }
 
 function nodeWith(state: ClusterState): BrickNode {
-  const reports = [statsOf(state), stats].map((report) =>
-    Buffer.from(JSON.stringify({ version: 1, ...report })),
-  );
-  const call = (to: number, type: number, _body: [], _ms: number, done: (reply: object) => void) =>
-    done({ ok: type === messageType.brickStats, body: reports[to === 1 ? 0 : 1] });
+  const reports = [statsOf(state), stats].map((report) => Buffer.from(JSON.stringify(report)));
+  const request = async (to: number, row: object) =>
+    row === brickStatsMessage ? brickStatsMessage.reply.decode(reports[to === 1 ? 0 : 1]!) : null;
   const control = {
     state: () => state,
     loggedState: () => state,
@@ -104,7 +101,7 @@ function nodeWith(state: ClusterState): BrickNode {
     timing: defaultTiming,
   };
   const clock = { nowMs: () => 0, wallMs: () => wallMs };
-  return { number: 1, control, calls: { call }, platform: { clock } } as unknown as BrickNode;
+  return { number: 1, control, calls: { request }, platform: { clock } } as unknown as BrickNode;
 }
 
 type Listing = () => Promise<{ readonly ok: boolean }>;

@@ -7,12 +7,13 @@ import type { Platform } from "../../../brick/platform/platform.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { FakeTime } from "../../../brick/platform/testing/fake-time.ts";
 import {
-  type CallHandler,
   type CallReply,
-  type Calls,
+  Calls,
+  type DataHandler,
   Received,
   type Reply,
 } from "../../../brick/rpc/calls.ts";
+import type { MessageKind } from "../../../brick/rpc/message.ts";
 import type { Attachments } from "../../../brick/volume/attach/attachments.ts";
 import { type SnapshotTaken, SnapshotTaker } from "../../../brick/volume/attach/snapshot-taker.ts";
 import type { Submitted } from "../../../brick/volume/attach/unit-coordinator.ts";
@@ -64,7 +65,7 @@ export class CutScene {
   readonly #served = new Map<string, Served>();
   readonly #writes: Write[] = [];
   readonly #taker: SnapshotTaker;
-  #serve: CallHandler = () => {};
+  #serve: DataHandler = () => {};
   #tick = 0;
   /** The number of cross-shard writes in flight. */
   #crossing = 0;
@@ -244,7 +245,7 @@ export class CutScene {
   #calls(): Calls {
     const call = async (
       _to: number,
-      _type: number,
+      _kind: MessageKind,
       parts: readonly Buffer[],
       timeoutMs: number,
       done: (reply: CallReply) => void,
@@ -261,12 +262,13 @@ export class CutScene {
         await this.#pause(5);
         if (!this.#prng.chance(0.05)) end(new Received(answer));
       };
-      this.#serve(1, body, reply as Reply, 1);
+      this.#serve(1, new Received([body]), reply as Reply, 1);
     };
-    const serve = (_type: number, handler: CallHandler) => {
+    const serveData = (_kind: MessageKind, handler: DataHandler) => {
       this.#serve = handler;
     };
-    return { call, serve } as unknown as Calls;
+    const { request, handle } = Calls.prototype;
+    return { call, serveData, request, handle } as unknown as Calls;
   }
 
   /** Submits a command unreliably: either the command or its answer may be lost. */
