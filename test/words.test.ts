@@ -38,7 +38,6 @@ const exceptions = {
 const exceptionsByPage: Readonly<Record<string, RegExp>> = {
   // The stored record of a mirror has a field `task`, which is no job.
   "docs/reference/state-commands.md": /`(?:setMirrorTask|task)`/g,
-  "docs/formats.md": /```.*?```|`[^`]+`/g,
 };
 
 /** Lists each use of an obsolete term, also inside snake_case and camelCase names. */
