@@ -9,6 +9,7 @@ import { csiMutants } from "./csi-mutants.ts";
 import { cutMutants } from "./cut-mutants.ts";
 import { deletionMutants } from "./deletion-mutants.ts";
 import { flattenMutants } from "./flatten-mutants.ts";
+import { formatMutants } from "./format-mutants.ts";
 import { grantMutants } from "./grant-mutants.ts";
 import { hostileStoreMutants } from "./hostile-store-mutants.ts";
 import { keptSnapshotMutants } from "./kept-snapshot-mutants.ts";
@@ -86,6 +87,7 @@ export const mutants: readonly Mutant[] = [
   ...restoreMutants,
   ...protectionMutants,
   ...cutMutants,
+  ...formatMutants,
   ...backupMutants,
   ...hostileStoreMutants,
   ...storeMutants,

@@ -1,12 +1,4 @@
-import {
-  chmodSync,
-  closeSync,
-  fsyncSync,
-  openSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import fs from "node:fs";
 import { dirname } from "node:path";
 
 /**
@@ -19,11 +11,11 @@ export function writeDurably(
   { mode = 0o600, draftPath = `${path}.new` } = {},
 ): void {
   try {
-    writeFileSync(draftPath, text, { mode, flush: true });
-    chmodSync(draftPath, mode);
-    renameSync(draftPath, path);
+    fs.writeFileSync(draftPath, text, { mode, flush: true });
+    fs.chmodSync(draftPath, mode);
+    fs.renameSync(draftPath, path);
   } catch (error) {
-    rmSync(draftPath, { force: true });
+    fs.rmSync(draftPath, { force: true });
     throw error;
   }
   syncFolder(dirname(path));
@@ -31,10 +23,10 @@ export function writeDurably(
 
 /** Syncs a folder, so that the creation and removal of its files are durable. */
 export function syncFolder(folder: string): void {
-  const file = openSync(folder, "r");
+  const file = fs.openSync(folder, "r");
   try {
-    fsyncSync(file);
+    fs.fsyncSync(file);
   } finally {
-    closeSync(file);
+    fs.closeSync(file);
   }
 }

@@ -223,11 +223,11 @@ export interface Replica {
   readonly pending: NumberMap<Entry>;
   /** Pending entries that no flush has covered yet. A checkpoint leaves them out. */
   readonly undurable: LinkedSet<Entry>;
-  /** The last value of `facts.accepted` that is durable in the log. */
+  /** The last value of `metadata.accepted` that is durable in the log. */
   acceptedDurable: number;
-  /** The values of `facts.accepted` in metadata records that are not durable yet. */
+  /** The values of `metadata.accepted` in metadata records that are not durable yet. */
   readonly acceptedInFlight: LinkedSet<number>;
-  /** The last value of `facts.promised` that was made durable since the brick started. */
+  /** The last value of `metadata.promised` that was made durable since the brick started. */
   promisedDurable: number;
   /** True until a recovery's merged log is durable. Meanwhile the replica joins no view. */
   isMergingLogs: boolean;
