@@ -349,7 +349,7 @@ export class Control {
       if (this.#leadership === null) {
         const leader = this.#raft.leader();
         answer({ type: "elsewhere", leader, at: this.#peers.get(leader) ?? null });
-      } else this.#leadership.keepalive(from, keepalive, answer);
+      } else void this.#leadership.keepalive(from, keepalive, answer);
     });
     this.#submitter.serve();
     serveRecovery(calls, map);
@@ -383,7 +383,7 @@ export class Control {
       takeSnapshot: this.#options.takeSnapshot ?? (() => Promise.resolve(snapshotNotTaken)),
       foundingCommand: () => this.#foundingCommand(),
     });
-    this.#leadership.begin().then(() => this.#sender.nudge());
+    void this.#leadership.begin().then(() => this.#sender.nudge());
   }
 
   #foundingCommand(): Command {
@@ -568,7 +568,7 @@ export class Control {
     }
     this.#options.platform.trace("lease.refused", { code });
     if (code === "given_up" && !this.#discarded) {
-      this.#options.map.discardReplicas().then(() => {
+      void this.#options.map.discardReplicas().then(() => {
         this.#discarded = true;
         this.#sender.nudge();
       });

@@ -123,7 +123,7 @@ export class Leadership {
       state: () => deps.state(),
       timeMs: () => this.timeMs(),
       changed: () => changedVolumes(this.#tracker, deps.state()),
-      decide: (command) => this.#decideIfValid(command),
+      decide: (command) => this.#propose(command),
       takeSnapshot: deps.takeSnapshot,
     });
   }
@@ -142,7 +142,7 @@ export class Leadership {
     const begun = { atMs: state().clusterTimeMs, nowMs: this.#nowMs() };
     this.#clusterTime = new ClusterClock(self.brick, () => raft().members().voters, begun);
     // Commit one command, so that the state records the new leader even if nothing else changes.
-    this.#deps.decide({ type: "advanceTime", toMs: this.timeMs() });
+    void this.#deps.decide({ type: "advanceTime", toMs: this.timeMs() });
     this.#checkBricks();
   }
 
@@ -182,7 +182,7 @@ export class Leadership {
     if (this.#planning) return;
     this.#planning = true;
     this.#deps.platform.clock.soon(() => {
-      this.#plan().finally(() => {
+      void this.#plan().finally(() => {
         this.#planning = false;
       });
     });
@@ -203,7 +203,7 @@ export class Leadership {
     if (!recordKeepalive(this.#tracker, from, keepalive, this.#nowMs())) return;
     this.#clusterTime.noteReading(from, keepalive, this.#nowMs());
     for (const command of shortageCommands(this.#tracker, this.#deps.state(), from)) {
-      this.#decideIfValid(command);
+      this.#propose(command);
     }
     const arrival = arrivalCommand(this.#tracker, this.#deps.state(), from, keepalive);
     if (arrival !== null) {
@@ -236,19 +236,21 @@ export class Leadership {
   #answerPending(): void {
     if (this.#answering) return;
     this.#answering = true;
-    this.#deps.platform.clock.soon(async () => {
-      while (this.#pending.length > 0 && !this.#ended) {
-        const pending = this.#pending;
-        this.#pending = [];
-        const { ok } = await this.#deps.raft().readBarrier();
-        for (const { from, keepalive, answer } of pending) {
-          answer(this.#leaseFor(from, keepalive, ok && !this.#ended));
-        }
-        const isLarge = this.#tracker.heard.size > smallClusterBricksMax;
-        if (isLarge) await pauseFor(this.#deps.platform.clock, gatherMs);
+    this.#deps.platform.clock.soon(() => void this.#answerInBatches());
+  }
+
+  async #answerInBatches(): Promise<void> {
+    while (this.#pending.length > 0 && !this.#ended) {
+      const pending = this.#pending;
+      this.#pending = [];
+      const { ok } = await this.#deps.raft().readBarrier();
+      for (const { from, keepalive, answer } of pending) {
+        answer(this.#leaseFor(from, keepalive, ok && !this.#ended));
       }
-      this.#answering = false;
-    });
+      const isLarge = this.#tracker.heard.size > smallClusterBricksMax;
+      if (isLarge) await pauseFor(this.#deps.platform.clock, gatherMs);
+    }
+    this.#answering = false;
   }
 
   #leaseFor(from: BrickNumber, keepalive: Keepalive, confirmed: boolean): KeepaliveAnswer {
@@ -278,11 +280,11 @@ export class Leadership {
       platform.clock.nowMs(),
     );
     for (const command of commands) {
-      if (command.type === "brickDown") this.#markDown(command);
-      else this.#decideIfValid(command);
+      if (command.type === "brickDown") void this.#markDown(command);
+      else this.#propose(command);
     }
     if (this.#isReviewDue(state)) this.#review(state);
-    this.#changeVoters();
+    void this.#changeVoters();
     if (state.bricks[this.#deps.self.brick]?.witness) this.#handOver(state);
   }
 
@@ -318,27 +320,27 @@ export class Leadership {
     const isShort = Object.keys(state.deleted).length > 0 && isShortOfSpace(state);
     this.#shortSinceMs = isShort ? (this.#shortSinceMs ?? nowMs) : null;
     for (const command of destructionsDue(state, nowMs, this.#shortSinceMs ?? nowMs)) {
-      this.#decideIfValid(command);
+      this.#propose(command);
     }
   }
 
   #review(state: ClusterState): void {
-    for (const command of damageCommands(this.#tracker, state)) this.#decideIfValid(command);
+    for (const command of damageCommands(this.#tracker, state)) this.#propose(command);
     for (const { number } of bricksToRebalance(state)) {
-      this.#decideIfValid({ type: "beginRebalance", number });
+      this.#propose({ type: "beginRebalance", number });
     }
     for (const { number } of rebalancedBricks(state)) {
-      this.#decideIfValid({ type: "endRebalance", number });
+      this.#propose({ type: "endRebalance", number });
     }
     for (const number of drainedBricks(this.#tracker, state, this.#nowMs())) {
-      this.#decideIfValid({ type: "dataMoved", number });
+      this.#propose({ type: "dataMoved", number });
     }
     for (const { uuid, copies } of completedVolumes(this.#tracker, state, this.#nowMs())) {
-      this.#decideIfValid({ type: "copiesMade", uuid, copies });
+      this.#propose({ type: "copiesMade", uuid, copies });
     }
     this.#destroyDeleted(state);
-    for (const command of restartsDue(state)) this.#decideIfValid(command);
-    for (const command of flatteningsDue(state)) this.#decideIfValid(command);
+    for (const command of restartsDue(state)) this.#propose(command);
+    for (const command of flatteningsDue(state)) this.#propose(command);
     this.#snapshots.review();
     const gc = planGc(state, {
       nowMs: this.timeMs(),
@@ -347,9 +349,9 @@ export class Leadership {
       checks: markChecks(this.#tracker, state),
       garbage: garbageReports(this.#tracker, state),
     });
-    if (gc !== null) this.#decideIfValid(gc);
+    if (gc !== null) this.#propose(gc);
     const toMs = this.timeMs();
-    if (shouldCommitTime(state, toMs)) this.#decideIfValid({ type: "advanceTime", toMs });
+    if (shouldCommitTime(state, toMs)) this.#propose({ type: "advanceTime", toMs });
     this.wake();
   }
 
@@ -400,6 +402,11 @@ export class Leadership {
       return false;
     }
     return this.#decideIfValid(change);
+  }
+
+  /** Does not wait for the outcome: a command that fails is planned again while it is due. */
+  #propose(command: Command): void {
+    void this.#decideIfValid(command);
   }
 
   /** Proposes the command only if a dry run succeeds, to keep refused ones out of the Raft log. */

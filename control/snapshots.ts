@@ -40,7 +40,7 @@ interface SnapshotKeeperDeps {
   /** Volumes that were changed since their newest recovery point, by uuid. */
   changed(): ReadonlySet<string>;
   /** Commits a command, unless it would be refused. */
-  decide(command: Command): Promise<boolean>;
+  decide(command: Command): void;
   readonly takeSnapshot: TakeSnapshot;
 }
 
@@ -187,7 +187,7 @@ export class SnapshotKeeper {
     this.#takes += 1;
     for (const uuid of uuids) this.#busy.add(uuid);
     const { id = this.#newId() } = wanted;
-    this.#deps.takeSnapshot({ ...wanted, id }).then((taken) => {
+    void this.#deps.takeSnapshot({ ...wanted, id }).then((taken) => {
       this.#takes -= 1;
       for (const uuid of uuids) this.#busy.delete(uuid);
       done(taken);

@@ -94,7 +94,7 @@ export class RecordApplier {
       this.#startedBytes += recordHeaderBytes + data.length;
       const record = { header, endBytes: this.#startedBytes, isStored: false };
       this.#started.push(record);
-      this.#store(record, data);
+      void this.#store(record, data);
     }
   }
 

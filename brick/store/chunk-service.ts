@@ -71,13 +71,13 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
     const keys = decodeChunkGet(body);
     if (keys === null) return;
     if (keys.length === 1) {
-      store.chunks.read(keys[0]!).then((read) => {
+      void store.chunks.read(keys[0]!).then((read) => {
         reply(encodeChunkGetReply(getResults([read])), () => giveBackRead(read));
       });
       return;
     }
     // Chunks are sent unverified. The caller verifies them, and requests a bad one again singly.
-    store.chunks.readMany(keys).then(({ reads, giveBack }) => {
+    void store.chunks.readMany(keys).then(({ reads, giveBack }) => {
       reply(encodeChunkGetReply(getResults(reads)), giveBack, 1);
     });
   });
@@ -102,7 +102,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
   calls.serve(chunkSharedMessage, (_from, body, reply) => {
     const keys = decodeChunkHas(body);
     if (keys === null) return;
-    store.chunks.areShared(keys).then((areShared) => reply(encodeChunkHasReply(areShared)));
+    void store.chunks.areShared(keys).then((areShared) => reply(encodeChunkHasReply(areShared)));
   });
 }
 
@@ -137,7 +137,7 @@ function whenAll<T extends object>(
 ): void {
   const isHere = (value: T | Promise<T>): value is T => !(value instanceof Promise);
   if (values.every(isHere)) action(values);
-  else Promise.all(values).then(action);
+  else void Promise.all(values).then(action);
 }
 
 function sliceResult(read: SliceRead, { withOutboard }: SliceRequest): SliceResult {

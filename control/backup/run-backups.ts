@@ -130,7 +130,7 @@ export class BackupRunner {
         this.#busyCount(state) < repositoriesAtOnce && !this.#active.has(run.repository);
       const snapshot = snapshotById(state, run.snapshot);
       if (snapshot === undefined || !this.#isOurs(state, run)) continue;
-      if (isFree) this.#begin(run, repositoryById(state, run.repository)!, snapshot);
+      if (isFree) void this.#begin(run, repositoryById(state, run.repository)!, snapshot);
       // No state change tells that a store hangs or a turn is over, so a waiting run checks again.
       else if (!this.#active.has(run.repository)) dueMs.push(retryMsMin);
     }
@@ -328,7 +328,7 @@ export class BackupRunner {
 
   #note({ id }: BackupRunRecord, fault: string): void {
     if (this.#deps.state().backupRuns[id]?.fault === fault) return;
-    this.#deps.submit({ type: "noteBackupFault", id, fault });
+    void this.#deps.submit({ type: "noteBackupFault", id, fault });
   }
 }
 

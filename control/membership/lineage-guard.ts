@@ -189,7 +189,7 @@ export class LineageGuard implements Network {
     const isUnknown = this.#store!.superblock.boot === 1 || this.#hasLease();
     for (const [brick, address] of addresses) {
       if (isUnknown && !before.has(brick)) this.#peer(brick).isChecked = true;
-      if (before.get(brick) !== address) this.#ask(brick, address);
+      if (before.get(brick) !== address) void this.#ask(brick, address);
     }
     this.#connect();
   }
@@ -284,7 +284,7 @@ export class LineageGuard implements Network {
     if (report === null || this.#ending !== null) return;
     const { address, control } = this.#deps;
     if (report.refusedAt !== undefined) {
-      control()?.submit({ type: "noteClone", number: from, address: report.refusedAt });
+      void control()?.submit({ type: "noteClone", number: from, address: report.refusedAt });
       return;
     }
     if (report.own !== null) this.#noteSighting(from, report.own);
@@ -374,7 +374,7 @@ export class LineageGuard implements Network {
     this.#followForcedQuorum();
     if (this.#ticks % ticksPerBeat === 0) this.#sendBeat();
     if (this.#ticks - this.#counted.tick >= ticksPerBeat) this.#countProgress();
-    if (clock.nowMs() >= this.#saveAtMs && this.#saving === null) this.#save();
+    if (clock.nowMs() >= this.#saveAtMs && this.#saving === null) void this.#save();
   }
 
   #sendBeat(): void {
@@ -384,7 +384,7 @@ export class LineageGuard implements Network {
       turn += 1;
       const hasTurn = turn % this.#addresses.size < turnsPerBeat;
       const isDue = hasTurn || this.#reliesOnUs(brick, this.#ticks - ticksPerBeat);
-      if (!this.#peer(brick).isChecked) this.#ask(brick, address);
+      if (!this.#peer(brick).isChecked) void this.#ask(brick, address);
       else if (isDue) this.#sendReport(brick);
     }
   }

@@ -43,12 +43,12 @@ export class Proposals {
     }
     this.#waiting.set(key, [resolve]);
     const timer = this.#platform.clock.after(fateWaitMs, () => this.#settle(key, null));
-    this.#raft()
+    void this.#raft()
       .propose(payload)
       .then((proposed) => {
         if (!proposed.ok) this.#settle(key, null);
       });
-    promise.then(() => timer.cancel());
+    void promise.then(() => timer.cancel());
     return promise;
   }
 

@@ -55,7 +55,7 @@ export class Recoveries {
     this.#busy.add(shard);
     const { platform, wake } = this.#deps;
     platform.trace("recovery.begun", { shard, view, bricks });
-    this.#recover(shard, view, bricks).then((fault) => {
+    void this.#recover(shard, view, bricks).then((fault) => {
       platform.trace("recovery.ended", { shard, view, fault });
       // A complete replica may have returned meanwhile. The failure is then not worth logging.
       const state = this.#deps.state();

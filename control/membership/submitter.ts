@@ -75,7 +75,7 @@ export class Submitter {
   /** Accepts submissions of other bricks. Call it once Raft is open. */
   serve(): void {
     this.#deps.calls.handle(proposeMessage, (body, reply, from) => {
-      this.#answer(from, body).then((answer) => {
+      void this.#answer(from, body).then((answer) => {
         if (answer !== null) reply(answer);
       });
     });

@@ -104,7 +104,7 @@ export class ServedMirror {
     this.gate = new AnswerGate({
       clock: deps.clock,
       record: () => this.record(),
-      timedOut: () => this.#unprotect(),
+      timedOut: () => void this.#unprotect(),
       overflowed: () => {
         this.hasFallenBehind = true;
       },

@@ -423,7 +423,7 @@ function epochWanted(refill: Refill, store: Store, control: Control, { gc, heal 
   const { brick, boot } = store.superblock;
   const usual = gc.garbage();
   const wanted = refill.update(control.state(), heal);
-  if (wanted === "done") control.submit({ type: "noteRefilled", number: brick, boot });
+  if (wanted === "done") void control.submit({ type: "noteRefilled", number: brick, boot });
   if (typeof wanted !== "number") return usual;
   return { wantedEpoch: Math.max(wanted, usual?.wantedEpoch ?? 0), urgent: true };
 }

@@ -126,20 +126,19 @@ async function dialWithToken(
 export function awaitOffer(deps: PairingDeps, id: string, connection: SiteConnection): void {
   const timer = deps.clock.after(2 * answerMsMax, () => connection.close());
   let hasOffered = false;
+  const answer = async (type: number, body: Buffer) => {
+    const offered =
+      type === siteOfferMessage.type && !hasOffered ? siteOfferMessage.request.decode(body) : null;
+    hasOffered = true;
+    const why = siteVersionRefusal(body);
+    const { encode } = siteOfferMessage.reply;
+    if (offered !== null) connection.send(type, encode(await takeOffer(deps, id, offered)));
+    else if (why !== null) connection.send(type, encode({ outcome: "refused", why }));
+    timer.cancel();
+    connection.close();
+  };
   connection.handle({
-    message: async (type, body) => {
-      const offered =
-        type === siteOfferMessage.type && !hasOffered
-          ? siteOfferMessage.request.decode(body)
-          : null;
-      hasOffered = true;
-      const why = siteVersionRefusal(body);
-      const { encode } = siteOfferMessage.reply;
-      if (offered !== null) connection.send(type, encode(await takeOffer(deps, id, offered)));
-      else if (why !== null) connection.send(type, encode({ outcome: "refused", why }));
-      timer.cancel();
-      connection.close();
-    },
+    message: (type, body) => void answer(type, body),
     closed: () => timer.cancel(),
   });
 }

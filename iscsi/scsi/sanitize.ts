@@ -66,6 +66,6 @@ function waitForSanitize(
     task.inFlight = { cancel: () => end("cancelled") };
     if (task.cancelled) end("cancelled");
     // The sanitize may have finished before the watch began.
-    else checkEnded(volume.unit());
+    else void checkEnded(volume.unit());
   });
 }

@@ -152,7 +152,7 @@ export function advanceTask(task: ScsiTask): void {
   task.state = "running";
   recordReceiveTime(task);
   const outcome = task.failure === null ? runTask(task) : refused(task.failure);
-  if (outcome instanceof Promise) outcome.then((result) => finishTask(task, result));
+  if (outcome instanceof Promise) void outcome.then((result) => finishTask(task, result));
   else finishTask(task, outcome);
 }
 

@@ -135,7 +135,7 @@ function releaseReserve6(
   nexus: Nexus,
   tried: number,
 ): void {
-  unit.volume.changeUnit({ type: "nexusLost", nexus: nexus.id }).then((changed) => {
+  void unit.volume.changeUnit({ type: "nexusLost", nexus: nexus.id }).then((changed) => {
     if (changed.ok) return;
     portalGroup.log(
       `iscsi: the reservation of ${nexus.id.initiatorPort} cannot be released now`,

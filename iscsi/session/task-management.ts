@@ -223,7 +223,7 @@ function changeUnits(
     const change: UnitChange = { type, nexus: nexus.id };
     return unit.volume.changeUnit(change);
   });
-  Promise.all(changes).then((results) => {
+  void Promise.all(changes).then((results) => {
     if (results.every((result) => result.ok)) abortTasks(own, settled);
     else answer(a.rejected);
   });
@@ -247,7 +247,7 @@ function resetNexus({ session, answer }: Request): void {
     return unit.volume.changeUnit({ type: "nexusLost", nexus: nexus.id });
   });
   abortTasks(tasksAt(session, null), () => {
-    Promise.all(released).then((results) => {
+    void Promise.all(released).then((results) => {
       answer(results.every(({ ok }) => ok) ? a.complete : a.rejected);
     });
   });

@@ -134,7 +134,7 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: nothing moves to the last brick with space",
       file: "control/leader.ts",
-      text: 'this.#decideIfValid({ type: "beginRebalance", number });',
+      text: 'this.#propose({ type: "beginRebalance", number });',
       instead: "void number;",
       scenario: "if two bricks filled up while the third was down, data move there to make space",
     },

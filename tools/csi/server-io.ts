@@ -79,12 +79,14 @@ export async function serve(
   };
 }
 
+type UnaryHandler = handleUnaryCall<Record<string, string | undefined>, unknown>;
+
 function answering(
   name: string,
   run: Offer["handlers"][string],
   log: (line: string) => void,
-): handleUnaryCall<Record<string, string | undefined>, unknown> {
-  return async ({ request }, answer) => {
+): UnaryHandler {
+  const serve = async (...[{ request }, answer]: Parameters<UnaryHandler>) => {
     const startMs = performance.now();
     const subject =
       request.volumeId ?? request.name ?? request.snapshotId ?? request.groupSnapshotId;
@@ -104,6 +106,7 @@ function answering(
       logOutcome(`${code}: ${line}`);
     }
   };
+  return (call, answer) => void serve(call, answer);
 }
 
 function asCsiError(error: unknown): CsiError {

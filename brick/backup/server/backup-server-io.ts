@@ -74,7 +74,7 @@ export function createHttpsServer(options: HttpsServerOptions): Server {
     return reply;
   };
   const answer = (request: IncomingMessage, response: ServerResponse) => {
-    serve(request, response)
+    void serve(request, response)
       .catch((error) => {
         options.log(`${request.method} ${request.url} failed: ${String(error)}`);
         return refusal(500, "InternalError", "");

@@ -35,7 +35,7 @@ const brick = connect<BrickCalls, WorkerCalls>(process, {
   read: async (access, backup, ...range) => (await worker.open(access, backup)).read(...range),
   nextData: async (access, backup, grain) => (await worker.open(access, backup)).nextData(grain),
 });
-setInterval(() => brick.alive.asEvent(), aliveEveryMs).unref();
+setInterval(() => void brick.alive.asEvent(), aliveEveryMs).unref();
 // An ordinary exit would wait for threads that hang in a dead mount.
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
 // Ignore signals to the process group: only the brick stops this process.

@@ -139,7 +139,7 @@ export class OutboardFile {
 
   #track(writing: Promise<unknown>): void {
     this.#inFlight.add(writing);
-    writing.finally(() => this.#inFlight.delete(writing));
+    void writing.finally(() => this.#inFlight.delete(writing));
   }
 
   /**

@@ -122,7 +122,7 @@ export function addFlattener(deps: FlattenerDeps): void {
       const flattening = () => flatteningIn(replica)!;
       const { shard } = replica;
       const report = () =>
-        deps.submit({ type: "noteFlattened", branch: flattening().branch, shard });
+        void deps.submit({ type: "noteFlattened", branch: flattening().branch, shard });
       return new FlattenWalk({ replica, flattening, report });
     },
     goalOf: (replica) => flatteningIn(replica)?.branch.toString() ?? null,

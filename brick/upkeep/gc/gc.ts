@@ -288,10 +288,11 @@ export class Gc {
 
   #serve(): void {
     const { calls, store } = this.#deps;
-    calls.serve(chunkMarkMessage, async (_from, body, reply) => {
+    calls.serve(chunkMarkMessage, (_from, body, reply) => {
       const marks = decodeChunkMark(body);
       if (marks === null || this.#closed) return;
-      reply(encodeChunkHasReply(await this.#untilDone(store.chunks.protectMany(marks))));
+      const protecting = this.#untilDone(store.chunks.protectMany(marks));
+      void protecting.then((has) => reply(encodeChunkHasReply(has)));
     });
   }
 

@@ -116,7 +116,7 @@ export class CopyService {
       const [next] = due.sort((a, b) => rank(a) - rank(b));
       if (next === undefined || this.#stepCount >= inFlightMax) return;
       const waitMs = this.#restEndMs - clock.nowMs();
-      if (waitMs <= 0) this.#step(next, bytes);
+      if (waitMs <= 0) void this.#step(next, bytes);
       else {
         this.#timer = clock.after(Math.ceil(waitMs), () => {
           this.#timer = null;

@@ -229,7 +229,7 @@ export class GrainRewriter {
       };
       if (form.dataFragments !== undefined) {
         const { calls, state } = this.#deps;
-        storeFragments(calls, state(), task, { key, origin, content }, source.holders).then(
+        void storeFragments(calls, state(), task, { key, origin, content }, source.holders).then(
           noteHolders,
         );
         return [];

@@ -14,7 +14,7 @@ export function commitsInView(
   committed: Promise<void>,
 ): Promise<boolean> {
   const { promise, resolve } = Promise.withResolvers<boolean>();
-  committed.then(() => resolve(true));
+  void committed.then(() => resolve(true));
   // After a view change the commit callback never runs, so poll for a view change too.
   const { view } = replica;
   const untilMs = clock.nowMs() + timeoutMs;

@@ -123,7 +123,7 @@ export class MapWalk {
     const steps = lanes.flatMap((lane) => this.#nextStep(lane, led) ?? []);
     const placeOf = ({ lane, replica, walk }: Step) =>
       JSON.stringify([replica.shard, walk.after, walk.last, pageRecordsOf(lane)]);
-    for (const together of Map.groupBy(steps, placeOf).values()) this.#take(together);
+    for (const together of Map.groupBy(steps, placeOf).values()) void this.#take(together);
   }
 
   #nextStep(lane: Lane, led: readonly Replica[]): Step | null {
@@ -160,7 +160,7 @@ export class MapWalk {
     this.recordCount += page.entries.length;
     let ready: Lane[] | null = [];
     for (const step of steps) {
-      step.lane.worker.during(this.#visit(step, page)).then(() => {
+      void step.lane.worker.during(this.#visit(step, page)).then(() => {
         if (ready === null) this.#run([step.lane]);
         else ready.push(step.lane);
       });

@@ -77,7 +77,7 @@ export class Attachments {
       if (held?.epoch !== request.epoch) return;
       // The portal repeats its request until the volume has moved.
       if (this.#gateways.get(request.uuid)?.attached.throttle.delaysMove) return;
-      if (this.#isMine(held, held.epoch)) this.#handOver(request.uuid, request.to);
+      if (this.#isMine(held, held.epoch)) void this.#handOver(request.uuid, request.to);
     });
   }
 
@@ -243,7 +243,7 @@ export class Attachments {
     if (this.#attaching.has(uuid) || this.#closed) return;
     this.#attaching.add(uuid);
     this.#trace("attachment.asked", uuid, { to: command.brick });
-    this.#deps.submit({ type: "attach", uuid, ...command }).then(() => {
+    void this.#deps.submit({ type: "attach", uuid, ...command }).then(() => {
       this.#deps.platform.clock.after(attachAgainMs, () => this.#attaching.delete(uuid));
       this.#deps.wake();
     });
@@ -258,7 +258,7 @@ export class Attachments {
     if (successor === undefined) return;
     // Scan attachments, not gateways: a volume unused since it was attached has no gateway.
     for (const [uuid, held] of Object.entries(state.attachments)) {
-      if (this.#isMine(held, held.epoch)) this.#handOver(uuid, successor.number);
+      if (this.#isMine(held, held.epoch)) void this.#handOver(uuid, successor.number);
     }
   }
 

@@ -52,7 +52,7 @@ export class Sanitizer {
       if (unit.sanitize?.state !== "running" || this.#running.has(uuid)) continue;
       // Attach the volume if needed: a sanitize continues even when no initiator is connected.
       const place = this.#attachments.locateOrAttach(uuid);
-      if (place !== null && "gateway" in place) this.#run(uuid, place.gateway);
+      if (place !== null && "gateway" in place) void this.#run(uuid, place.gateway);
     }
   }
 

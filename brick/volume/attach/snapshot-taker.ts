@@ -107,7 +107,7 @@ export class SnapshotTaker {
     deps.calls.handle(volumeCutMessage, (request, reply) => {
       const gateway = deps.attachments.serving(request.uuid, request.epoch);
       if (gateway === undefined) reply(false);
-      else this.#step(gateway, request).then(reply);
+      else void this.#step(gateway, request).then(reply);
     });
   }
 

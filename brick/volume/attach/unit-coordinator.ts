@@ -142,7 +142,7 @@ export class UnitCoordinator {
     if (ended.length === 0) return;
     const change = { unitVersion: unit.version };
     settling.add(change);
-    Promise.all(ended).then(() => settling.delete(change));
+    void Promise.all(ended).then(() => settling.delete(change));
   }
 
   #hasSettled(uuid: string, unitVersion: number): boolean {

@@ -133,7 +133,7 @@ export class ForwardService {
     const found = this.#find(asker, body, reply);
     if (found === null) return;
     const { request, gateway, origin, answer } = found;
-    gateway.read(request.offsetBytes, request.lengthBytes, origin).then((result) => {
+    void gateway.read(request.offsetBytes, request.lengthBytes, origin).then((result) => {
       answer(result.ok ? encodeForwardReply(result.buffers) : encodeForwardFault(result.fault));
     });
   }
@@ -151,7 +151,7 @@ export class ForwardService {
     if (found === null) return;
     const { request, gateway, origin, answer } = found;
     const { offsetBytes, lengthBytes: sectors, runsMax } = request;
-    gateway.allocation(offsetBytes, sectors * sectorBytes, runsMax, origin).then((result) => {
+    void gateway.allocation(offsetBytes, sectors * sectorBytes, runsMax, origin).then((result) => {
       answer(
         result.ok
           ? encodeForwardReply([encodeRuns(result.runs)])
@@ -181,7 +181,7 @@ export class ForwardService {
       finish(change, encodeForwardFault({ code: "elsewhere" }));
       return;
     }
-    gateway
+    void gateway
       .run(command, { ...origin, confirm: this.#confirmation(asker, request) })
       .then((result) =>
         finish(change, result.ok ? encodeForwardReply([]) : encodeForwardFault(result.fault)),

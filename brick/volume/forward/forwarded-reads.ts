@@ -132,7 +132,7 @@ export class ForwardedReads {
       this.#platform.clock.soon(() => this.#finishRead(read, null));
       return;
     }
-    gateway
+    void gateway
       .runNow({ type: "read", offsetBytes, lengthBytes }, read.origin)
       .then((result) => this.#finishRead(read, result as VolumeRead));
   }

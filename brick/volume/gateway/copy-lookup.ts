@@ -110,7 +110,9 @@ export class ForeignLookup implements CopyLookup {
         if (!this.#ended && wanted()) this.lookUp(firstGrain, grainCount, wanted, done);
       };
       const { clock } = this.#attached.platform;
-      this.#attached.readElsewhere(uuid, 0, sectorBytes).then(() => clock.after(againMs, again));
+      void this.#attached
+        .readElsewhere(uuid, 0, sectorBytes)
+        .then(() => clock.after(againMs, again));
       return;
     }
     if (volume?.restore === undefined) {
@@ -120,7 +122,7 @@ export class ForeignLookup implements CopyLookup {
     // The source is being restored: a read makes its gateway fetch the range from the backup.
     const offsetBytes = firstGrain * grainBytes;
     const lengthBytes = Math.min(grainCount * grainBytes, volume.sizeBytes - offsetBytes);
-    this.#attached.readElsewhere(uuid, offsetBytes, lengthBytes).then((read) => {
+    void this.#attached.readElsewhere(uuid, offsetBytes, lengthBytes).then((read) => {
       if (read.ok) this.#ask(firstGrain, grainCount, wanted, done);
       else if (!this.#ended && wanted()) this.lookUp(firstGrain, grainCount, wanted, done);
     });

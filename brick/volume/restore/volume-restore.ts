@@ -139,7 +139,7 @@ export class VolumeRestore implements Restoring {
     while (!this.#ended && !this.#isPausing) {
       const run = this.#askedRun() ?? this.#nextRun();
       if (run === null) return;
-      this.#fetch(run);
+      void this.#fetch(run);
     }
   }
 
@@ -234,7 +234,7 @@ export class VolumeRestore implements Restoring {
     if (lacking === null || this.#ended) return "";
     const found = await this.#read(lacking);
     if (typeof found === "string") return found;
-    if (found.every((grain) => grain === null)) this.#skipEmpty();
+    if (found.every((grain) => grain === null)) void this.#skipEmpty();
     const writes = dataRuns(found).map(({ at, data }) =>
       this.#target.write((lacking.firstGrain + at) * grainBytes, data),
     );

@@ -60,7 +60,7 @@ export function diskHealthReader(dataFolder: string): () => DiskHealth | null {
       // Without a timer there is no file. The metrics show when the last check was.
       health = null;
     }
-    setTimeout(read, readEveryMs).unref();
+    setTimeout(() => void read(), readEveryMs).unref();
   };
   void read();
   return () => health;
