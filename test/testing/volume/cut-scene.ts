@@ -225,7 +225,12 @@ export class CutScene {
     } as unknown as AttachedVolume;
     const debts = { whenAllClear: (settled: () => void) => settled() };
     const cut = new VolumeCut(attached, debts as CrossShardWrites);
-    const served: Served = { epoch, hold, isLeased: true, gateway: { epoch, cut } as Gateway };
+    const served: Served = {
+      epoch,
+      hold,
+      isLeased: true,
+      gateway: { epoch, cut, attached } as Gateway,
+    };
     this.#served.set(`${uuid}/${epoch}`, served);
   }
 
