@@ -1,6 +1,7 @@
 import { test } from "node:test";
 import { MapFuzz } from "../../test/testing/map/map-fuzz.ts";
 import { upkeepRaces } from "../../test/testing/map/map-fuzz-dials.ts";
+import { sized } from "../../test/tiers/run-size.ts";
 
 /**
  * Any new random draw in the simulation changes what a seed does. So seeds that found a bug are not
@@ -8,7 +9,7 @@ import { upkeepRaces } from "../../test/testing/map/map-fuzz-dials.ts";
  */
 
 /** ENDISK_MAP_SEEDS is the number of seeds, ENDISK_MAP_SEED the first one. */
-const seedCount = Number(process.env.ENDISK_MAP_SEEDS ?? 12);
+const seedCount = Number(process.env.ENDISK_MAP_SEEDS ?? sized({ gate: 4, release: 12 }));
 const seedFirst = Number(process.env.ENDISK_MAP_SEED ?? 1001);
 const troubleMs = 4000;
 

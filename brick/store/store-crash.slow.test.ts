@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sized } from "../../test/tiers/run-size.ts";
 import { Prng } from "../platform/prng.ts";
 import { exploreCrashes, type StateCounts } from "./testing/crash-states.ts";
 import {
@@ -21,7 +22,7 @@ function sum(counts: StateCounts): number {
   return [...counts.values()].reduce((total, count) => total + count, 0);
 }
 
-for (const seed of [1, 2, 1020]) {
+for (const seed of sized({ gate: [1], release: [1, 2, 1020] })) {
   test(`no power cut loses acknowledged data or invents data, seed ${seed}`, async () => {
     const prng = new Prng(seed);
     const recording = await recordStore(prng, 300);

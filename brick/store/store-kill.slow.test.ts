@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { sized } from "../../test/tiers/run-size.ts";
 import { chunkKey } from "../chunk/key.ts";
 import { Prng } from "../platform/prng.ts";
 import { killChunk, openRealStore } from "./testing/store-kill.ts";
@@ -12,7 +13,7 @@ import { killChunk, openRealStore } from "./testing/store-kill.ts";
 /** Kills real processes to check that the store keeps its guarantees with the real RocksDB. */
 
 const program = fileURLToPath(new URL("testing/store-kill.ts", import.meta.url));
-const rounds = 6;
+const rounds = sized({ gate: 3, release: 6 });
 
 /** Runs the worker, kills it after `lineCount` lines, and returns its complete lines. */
 function workUntilKilled(folder: string, seed: number, lineCount: number): Promise<string[]> {

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { test } from "node:test";
+import { sized } from "../tiers/run-size.ts";
 import { bitRot } from "./bit-rot.ts";
 import { indexRot, manifestRot } from "./index-rot.ts";
 import { raftRot } from "./raft-rot.ts";
@@ -17,7 +18,11 @@ test("damaged pages are repaired, and their data is never served", async () => {
 test("a store with a damaged index file has all its data or refuses to open", async () => {
   const folder = mkdtempSync(path.join(tmpdir(), "endisk-rot-"));
   try {
-    const report = await indexRot({ seed: 1, damagesMin: 60, folder });
+    const report = await indexRot({
+      seed: 1,
+      damagesMin: sized({ gate: 30, release: 60 }),
+      folder,
+    });
     assert.ok(report.refused > 0 && report.whole > 0, JSON.stringify(report));
   } finally {
     rmSync(folder, { recursive: true });
@@ -35,7 +40,7 @@ test("a store whose RocksDB manifest was truncated refuses to open", async () =>
 });
 
 test("damage to Raft's files is always detected and never yields wrong entries", async () => {
-  const { damages, whole, holes, lost } = await raftRot(7, 1500);
+  const { damages, whole, holes, lost } = await raftRot(7, sized({ gate: 400, release: 1500 }));
   assert.equal(whole + holes + lost, damages, "one damage takes no vote");
   assert.ok(whole > 0 && holes > 0 && lost > 0);
 });

@@ -4,7 +4,7 @@ import { Prng } from "../platform/prng.ts";
 import { availability } from "./availability.ts";
 import { ReedSolomon } from "./reed-solomon.ts";
 
-/** Tests all patterns of lost fragments, which takes too long for `npm run check`. */
+/** Tests all patterns of lost fragments, which takes too long for the gate. */
 
 const bitsOf = (mask: number, count: number) =>
   Array.from({ length: count }, (_, index) => (mask >> index) & 1);
