@@ -13,7 +13,8 @@ export const traceMeanings = {
   "brick.paused":
     "The brick's own process did not run for this long: it was frozen, or lacked processor time.",
   "disk.slow": "One write and flush of the brick's log took this long.",
-  "call.timeout": "Another brick, or this one, has not answered a request in time.",
+  "call.timeout":
+    "Another brick, or this one, has not answered a request in time; the reference of messages explains `messageType`.",
   "call.retry": "A request between a portal and a gateway had no answer, and was sent again.",
   "call.refused":
     "A request was not sent: too many were in flight, or the feature level is too low.",
@@ -46,13 +47,13 @@ export const traceMeanings = {
   "gateway.stale":
     "A chunk's protection from garbage collection has expired, so it is stored again.",
   "chunk.hedged": "A brick is slow to store a chunk, so another one is asked in its place.",
+  "chunk.refused": "The brick has refused a chunk. Unless it is full, the sender retries.",
   "chunk.missing": "A read has not got a chunk from any holder, and looks it up again.",
   "chunk.damaged": "A chunk of this brick is damaged or missing, and will be fetched again.",
   "chunk.healed": "This brick has replaced a damaged chunk.",
   "space.changed": "The brick has become full or short of space, or has recovered.",
   "space.throttled":
     "The brick delays writes, because they come faster than garbage collection frees space.",
-  "space.refused": "The brick has refused a chunk. Unless it is full, the sender retries.",
   "gc.phase":
     "Garbage collection has begun to mark or to check an epoch, or has finished marking it.",
   "gc.checked": "The brick has compared an epoch's marks with its index.",

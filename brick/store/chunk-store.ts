@@ -166,7 +166,8 @@ export class ChunkStore {
   /** The fault for a refused put: `busy` if reclaiming garbage will make space, else `no_space`. */
   #refusal(purpose: PutPurpose): PutResult {
     const isFull = this.#deps.gauge.refuses(purpose);
-    this.#deps.trace("space.refused", { purpose, isFull });
+    const busy = this.#deps.throttle.isThrottling ? "throttled for space" : "its log is behind";
+    this.#deps.trace("chunk.refused", { purpose, why: isFull ? "full" : busy });
     return { ok: false, fault: { code: isFull ? "no_space" : "busy" } };
   }
 

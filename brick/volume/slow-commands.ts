@@ -33,7 +33,7 @@ export class SlowCommands {
     this.#platform = platform;
   }
 
-  /** Does nothing unless the command is slow. `cause` gives the words after "has waited for". */
+  /** Does nothing unless the command is slow. `cause` gives the words after "waits for". */
   note({ volume, command, sinceMs, isLimited }: SlowCommand, cause: () => string): void {
     const nowMs = this.#platform.clock.nowMs();
     const waitedMs = nowMs - sinceMs;
@@ -51,7 +51,7 @@ export class SlowCommands {
     if (waitsFor === before?.waitsFor) return;
     this.#platform.trace("command.slow", { volume, command, waitedMs, waitsFor });
     if (before !== undefined || examined.size > slowLinesMax) return;
-    const waited = `has waited ${(waitedMs / 1000).toFixed(1)} s for ${waitsFor}`;
+    const waited = `has taken ${(waitedMs / 1000).toFixed(1)} s, and waits for ${waitsFor}`;
     this.#platform.log(`volume ${volume}: a slow ${command} ${waited}`, level);
   }
 }

@@ -22,7 +22,10 @@ test("a write whose data do not come is blamed on its host, and its abort is tra
     return said.join("\n");
   };
   assert.equal(saidAfter(500), "");
-  assert.match(saidAfter(1000), /volume disk: .* 1\.5 s for host iqn\S+ to send its data$/);
+  assert.match(
+    saidAfter(1000),
+    /volume disk: .* 1\.5 s, and waits for host iqn\S+ to send its data$/,
+  );
   const abortTaskSet = { immediate: true, function: 2, initiatorTaskTag: 99 };
   initiator.send(taskManagementRequest, { ...abortTaskSet, cmdSn: initiator.cmdSn });
   assert.equal(said.at(-1), "iscsi.abort");

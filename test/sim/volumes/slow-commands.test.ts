@@ -41,7 +41,9 @@ test("writes that hang on a frozen replica leave one line that names it; fast on
   assert.equal(writes[0]!.outcome, null);
   assert.equal(await cluster.answerTo(writes[2]!, 10_000), "good");
   const cause = `brick ${backup} to log an entry of shard 0`;
-  assert.deepEqual(lines, [`${gateway}: volume disk0: a slow write has waited 1.0 s for ${cause}`]);
+  assert.deepEqual(lines, [
+    `${gateway}: volume disk0: a slow write has taken 1.0 s, and waits for ${cause}`,
+  ]);
   const { traces } = await cluster.at(gateway).api("GET /v1/traces");
   assert.equal(
     traces.findLast(({ name }) => name === "shard.waiting")?.facts,
