@@ -42,7 +42,20 @@ export class Prng {
 
   /** Fills the buffer; not for secrets. */
   fill(bytes: Buffer): Buffer {
-    for (let at = 0; at < bytes.length; at += 1) bytes[at] = this.uint32() & 0xff;
+    // These are the steps of `uint32`, in registers: simulations fill hundreds of megabytes.
+    let a = this.#a | 0;
+    let b = this.#b | 0;
+    let c = this.#c | 0;
+    let counter = this.#counter;
+    for (let at = 0; at < bytes.length; at += 1) {
+      const sum = (a + b + counter) | 0;
+      counter = (counter + 1) | 0;
+      a = b ^ (b >>> 9);
+      b = (c + (c << 3)) | 0;
+      c = (((c << 21) | (c >>> 11)) + sum) | 0;
+      bytes[at] = sum;
+    }
+    [this.#a, this.#b, this.#c, this.#counter] = [a, b, c, counter];
     return bytes;
   }
 

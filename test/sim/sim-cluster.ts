@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { isReachable, type ShardRecord } from "../../brick/cluster/cluster-state.ts";
 import { type BrickNumber, KiB } from "../../brick/sizes.ts";
 import type { InputOf } from "../../control/api/client/api-call.ts";
-import { defaultTiming } from "../../control/membership/membership.ts";
 import type { BrickNode } from "../../control/node/brick-node.ts";
 import {
   decodeRaftMessage,
@@ -21,10 +20,11 @@ export { type SimClusterOptions, volumeName };
 /** A copy rate so slow that a test can observe a drain in progress. */
 export const slowCopies = 256 * KiB;
 
+/** At the product's rate, the scrub would reread a scenario's few data every second or two. */
+export const slowScrub = { scrubBytesPerSecondMin: 32 * KiB };
+
 /** The shards count as settled once no view has changed for this long. */
 const calmMs = 1_000;
-/** At the product's rate, the scrub would reread a scenario's few data every second or two. */
-const scrubBytesPerSecondMin = 32 * KiB;
 const pollMs = 100;
 const waitMsDefault = 60_000;
 
@@ -48,12 +48,7 @@ export class SimCluster extends SimBricks {
 
   /** Creates the bricks and one empty volume, and waits until votes and shards have settled. */
   static async start(options: SimClusterOptions = {}): Promise<SimCluster> {
-    const healOptions = { scrubBytesPerSecondMin, ...options.healOptions };
-    const cluster = new SimCluster({
-      ...options,
-      healOptions,
-      timing: { transferAfterMs: defaultTiming.transferAfterMs, ...options.timing },
-    });
+    const cluster = new SimCluster({ healOptions: slowScrub, ...options });
     await cluster.create();
     for (let before = ""; ; await cluster.run(calmMs)) {
       const views = cluster.state.shards.map(({ view }) => view).join();

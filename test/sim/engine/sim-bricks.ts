@@ -365,9 +365,7 @@ export class SimBricks {
   }
 
   #timing() {
-    const { gcEveryMs } = this.options;
-    // Runs last only minutes, so shorten the delay before a down brick's map is rebuilt.
-    const timing = { transferAfterMs: 60_000, ...this.options.timing };
+    const { gcEveryMs, timing = {} } = this.options;
     if (gcEveryMs === undefined) return { timing };
     return {
       timing: { gcEveryMs, gcUrgentEveryMs: gcEveryMs, ...timing },

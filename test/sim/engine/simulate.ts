@@ -179,6 +179,8 @@ class Run {
     const copies = bricks > 3 && this.#prng.chance(0.2) ? 3 : 2;
     const coldAfterMs = coldAfterMsOf(options);
     this.#cluster = new SimCluster({
+      // Runs last only minutes, so shorten the delay before a shard's map is moved.
+      timing: { transferAfterMs: 60_000 },
       seed,
       bricks,
       shardCount: 8,

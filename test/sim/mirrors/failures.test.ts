@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { sessionMessage } from "../../../brick/mirror/mirror-session.ts";
 import { grainBytes, KiB, MiB, sectorBytes } from "../../../brick/sizes.ts";
 import type { RouteName } from "../../../control/api/client/api-call.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { valuesOf } from "./testing/mirror-load.ts";
 import { logSector, MirrorScene, name, small } from "./testing/mirror-scene.ts";
 import type { SimSite } from "./testing/two-sites.ts";
@@ -57,9 +58,10 @@ const troubles: Record<string, (scene: MirrorScene, isOn: boolean) => unknown> =
   "without power": ({ oslo }, isOn) => (isOn ? oslo.crash() : oslo.restart()),
 };
 
-for (const [trouble, turn] of Object.entries(troubles)) {
+for (const [at, [trouble, turn]] of Object.entries(troubles).entries()) {
   test(`a secondary that is ${trouble} delays hosts by the timeout at most, and catches up`, async () => {
-    for (const mode of ["local-sync", "network-sync", "remote-sync"] as const) {
+    const modes = ["local-sync", "network-sync", "remote-sync"] as const;
+    for (const mode of sized({ gate: [modes[at % modes.length]!], release: [...modes] })) {
       const isLocal = mode === "local-sync";
       const scene = await MirrorScene.begin(mode, isLocal ? {} : { timeoutSeconds }, small);
       const load = scene.startLoad(scene.bern, { hosts: 3, pauseMsMax: 300 });

@@ -9,6 +9,7 @@ import {
   siteOfferMessage,
 } from "../../../control/site/site-messages.ts";
 import { parseSiteToken, siteTokenText } from "../../../control/site/site-token.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { apiAt } from "../testing/sim-api.ts";
 import { beginOperating } from "../verbs/operator.ts";
 import { type SimSite, TwoSites } from "./testing/two-sites.ts";
@@ -154,7 +155,7 @@ test("a handshake that began with a token is not taken for the site that has use
 for (const victim of ["bern", "oslo", "link"] as const) {
   test(`a pairing that loses ${victim} at any step is finished by repeating it`, async () => {
     const outcomes = new Set<string>();
-    for (let afterMs = 0; !outcomes.has("ok"); afterMs += 6) {
+    for (let afterMs = 0; !outcomes.has("ok"); afterMs += sized({ gate: 24, release: 6 })) {
       const { sites, bern, oslo } = await begin(1 + afterMs, 1);
       const token = await tokenOf(oslo, { name: "bern" });
       sites.after(afterMs, () => {

@@ -84,6 +84,8 @@ class FaultsRun {
     const layout = { bricks: 1, copies: 2, domains: racks, machines: racks };
     const sizes = { volumeBytes: 128 * MiB, capacityBytes: 256 * MiB };
     this.#cluster = new SimCluster({
+      // Runs last only minutes, so shorten the delay before a shard's map is moved.
+      timing: { transferAfterMs: 60_000 },
       seed,
       ...bootstrapDefault,
       ...layout,

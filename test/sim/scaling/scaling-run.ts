@@ -68,6 +68,8 @@ const restsMax = 100;
 export async function measureScaling(plan: ScalingPlan): Promise<ScalingResult[]> {
   const { seed, bricks, shardCount, shardSpan, volumesPerBrick, madeOn = bricks } = plan;
   const cluster = new SimCluster({
+    // Runs last only minutes, so shorten the delay before a shard's map is moved.
+    timing: { transferAfterMs: 60_000 },
     seed,
     bricks: madeOn,
     shardCount,

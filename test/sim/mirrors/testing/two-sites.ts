@@ -11,7 +11,7 @@ import { emptyClusterState } from "../../../../control/state/cluster-machine.ts"
 import { patiently } from "../../engine/scene.ts";
 import { BrickStopped, type EventOwner, SimClock } from "../../platform/sim-clock.ts";
 import { SimSiteNetwork } from "../../platform/sim-site-network.ts";
-import { SimCluster, type SimClusterOptions } from "../../sim-cluster.ts";
+import { SimCluster, type SimClusterOptions, slowScrub } from "../../sim-cluster.ts";
 import { apiAt } from "../../testing/sim-api.ts";
 
 const waitMsMax = 180_000;
@@ -106,7 +106,8 @@ export class SimSite {
         this.onState?.();
       },
     };
-    const sizes = { bricks: 3, shardCount: 2, volumeBytes: 128 * MiB, copies: 2 };
+    // Scenarios aim at the border between two shards, and need a brick that leads neither.
+    const sizes = { shardCount: 2, volumeBytes: 128 * MiB, healOptions: slowScrub };
     this.cluster = new SimCluster({ ...sizes, ...options, seed: this.#prng.uint32(), site });
   }
 
@@ -208,7 +209,7 @@ export class SimSite {
 
   /** Cuts the power of these bricks, or of the whole site. */
   crash(bricks = this.cluster.bricks): void {
-    for (const brick of bricks) this.cluster.crash(brick);
+    this.cluster.crash(...bricks);
   }
 
   /** Starts all bricks that do not run, and waits until the cluster is whole. */
