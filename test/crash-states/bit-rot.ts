@@ -1,6 +1,16 @@
 import { Prng } from "../../brick/platform/prng.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { DamageScene } from "../sim/testing/damage-scene.ts";
+import type { SimCluster } from "../sim/sim-cluster.ts";
+import {
+  checkpoint,
+  damageAt,
+  startForDamage,
+  tryBoot,
+  untilHealed,
+  usedLog,
+  verifyEverywhere,
+  writePieces,
+} from "../sim/testing/damage.ts";
 import type { RestDamage } from "../sim/testing/damage-table.ts";
 
 /** Kinds of damage to a page, while the brick runs or is stopped. */
@@ -23,41 +33,40 @@ export interface BitRotReport {
  */
 export async function bitRot(seed: number, damagesMin: number): Promise<BitRotReport> {
   const prng = new Prng(seed);
-  const scene = new DamageScene(seed);
-  await scene.begin();
+  const cluster = await startForDamage({ seed });
   // Without a checkpoint, a brick whose first log page is zeroed refuses to start.
-  for (const brick of scene.cluster.bricks) await scene.checkpoint(brick);
+  for (const brick of cluster.bricks) await checkpoint(cluster, brick);
   const report = { damages: 0, rounds: 0, healedChunks: 0, healedBytes: 0 };
   while (report.damages < damagesMin) {
-    const brick = prng.pick(scene.cluster.bricks);
-    await round(scene, brick, prng);
+    const brick = prng.pick(cluster.bricks);
+    await round(cluster, brick, prng);
     report.damages += damagesPerRound;
     report.rounds += 1;
-    const { counters } = scene.cluster.nodes.get(brick)!.heal;
+    const { counters } = cluster.nodes.get(brick)!.heal;
     report.healedChunks += counters.healedChunks;
     report.healedBytes += counters.healBytes;
     Object.assign(counters, { healedChunks: 0, healBytes: 0 });
   }
-  if (scene.cluster.copiedBytes > 0) throw new Error("repair has copied chunks");
+  if (cluster.copiedBytes > 0) throw new Error("repair has copied chunks");
   return report;
 }
 
-async function round(scene: DamageScene, brick: BrickNumber, prng: Prng): Promise<void> {
+async function round(cluster: SimCluster, brick: BrickNumber, prng: Prng): Promise<void> {
   const isDown = prng.chance(downShare);
-  if (isDown) scene.stop(brick);
+  if (isDown) cluster.kill(brick);
   // Only checkpointed data can be repaired in place. At start-up, damage to later records would
   // count as corruption in the middle of the log.
-  else await scene.checkpoint(brick);
-  const used = scene.usedLog(brick);
+  else await checkpoint(cluster, brick);
+  const used = usedLog(cluster, brick);
   for (let left = damagesPerRound; left > 0; left -= 1) {
     const { path, endBytes } = prng.pick(used);
-    scene.damage(brick, { path, atBytes: prng.between(0, endBytes - 1) }, prng.pick(kinds));
+    damageAt(cluster, brick, { path, atBytes: prng.between(0, endBytes - 1) }, prng.pick(kinds));
   }
   if (isDown) {
-    const failure = await scene.start(brick);
+    const failure = await tryBoot(cluster, brick);
     if (failure !== null) throw failure;
-  } else await scene.readBack();
-  await scene.inOrder();
-  await scene.readBack();
-  if (prng.chance(0.2)) await scene.write();
+  } else await verifyEverywhere(cluster);
+  await untilHealed(cluster);
+  await verifyEverywhere(cluster);
+  if (prng.chance(0.2)) await writePieces(cluster);
 }

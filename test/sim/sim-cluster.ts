@@ -9,8 +9,9 @@ import {
   raftMessage,
 } from "../../control/raft/raft-messages.ts";
 import { messageType } from "../formats/message-table.ts";
+import { sized } from "../tiers/run-size.ts";
 import { type Asked, KnownDisk } from "./engine/known-disk.ts";
-import { SimBricks, type SimClusterOptions, volumeName } from "./engine/sim-bricks.ts";
+import { SimBricks, type SimClusterOptions, seedDefault, volumeName } from "./engine/sim-bricks.ts";
 import { simClient } from "./engine/sim-client.ts";
 import type { SimWorld } from "./platform/sim-platform.ts";
 import { apiAt } from "./testing/sim-api.ts";
@@ -28,6 +29,11 @@ const calmMs = 1_000;
 const pollMs = 100;
 const waitMsDefault = 60_000;
 
+/** The seeds for a test with random faults: one in the gate, and this many before a release. */
+export function someSeeds(release: number): number[] {
+  return Array.from({ length: sized({ gate: 1, release }) }, (_, at) => seedDefault + at);
+}
+
 type VolumeOptions = Partial<InputOf<"POST /v1/volumes">> & { readonly filledGrains?: number };
 
 /**
@@ -38,6 +44,10 @@ type VolumeOptions = Partial<InputOf<"POST /v1/volumes">> & { readonly filledGra
 export class SimCluster extends SimBricks {
   /** The volume that the cluster starts with. */
   readonly disk = new KnownDisk(this, volumeName);
+  /** That disk, and those that `volume` and `clone` have made. */
+  readonly disks = new Map([[volumeName, this.disk]]);
+  /** What the bricks have logged since `SimCluster.start`, as "brick N: LINE". */
+  readonly logLines: string[] = [];
   readonly #admin = simClient(this, () => apiAt(this.anyNode()!));
   /** Calls a route as an admin, at any brick. It must succeed. */
   readonly api = this.#admin.api;
@@ -49,6 +59,7 @@ export class SimCluster extends SimBricks {
   /** Creates the bricks and one empty volume, and waits until votes and shards have settled. */
   static async start(options: SimClusterOptions = {}): Promise<SimCluster> {
     const cluster = new SimCluster({ healOptions: slowScrub, ...options });
+    cluster.world.onLog = (brick, line) => cluster.logLines.push(`brick ${brick}: ${line}`);
     await cluster.create();
     for (let before = ""; ; await cluster.run(calmMs)) {
       const views = cluster.state.shards.map(({ view }) => view).join();
@@ -65,8 +76,20 @@ export class SimCluster extends SimBricks {
     await this.api("POST /v1/volumes", { name, sizeBytes, copies, ...fields });
     await this.until(() => [...this.nodes.keys()].every((brick) => this.volumeAt(brick, name)));
     const disk = new KnownDisk(this, name);
+    this.disks.set(name, disk);
     await disk.fill(filledGrains);
     return disk;
+  }
+
+  snapshot(name: string, volume = volumeName) {
+    return this.api("POST /v1/snapshots", { name, volumes: [volume] });
+  }
+
+  /** Takes a snapshot of `disk`, and makes a clone of the same name from it. */
+  async clone(name: string): Promise<void> {
+    await this.snapshot(name);
+    await this.api("POST /v1/volumes/{name}/clone", { name: volumeName, snapshot: name, as: name });
+    this.disks.set(name, this.disk.expectIn(name));
   }
 
   /** The API of one brick, for an admin. */

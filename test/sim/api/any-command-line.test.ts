@@ -9,6 +9,7 @@ import { failureOf } from "../../../tools/endisk/command-line/failure.ts";
 import { endiskCommands } from "../../../tools/endisk/command-tree.ts";
 import { brickOptions } from "../../../tools/endisk/commands/bricks/brick.ts";
 import { upPlan } from "../../../tools/endisk/commands/bricks/up-plan.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { oddText } from "../testing/odd-text.ts";
 
 /**
@@ -17,7 +18,7 @@ import { oddText } from "../testing/odd-text.ts";
  * each command, and SEED=N tries other values.
  */
 
-const linesEach = Number(process.env.COMMAND_LINES ?? 60);
+const linesEach = Number(process.env.COMMAND_LINES ?? sized({ gate: 4, release: 60 }));
 const seed = Number(process.env.SEED ?? 1);
 
 /** Valid values for each placeholder in the help text. */
@@ -76,8 +77,13 @@ function anyArguments(prng: Prng, command: Command): string[] {
 test(`any command line is carried out or refused with a reason: SEED=${seed}`, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "endisk-lines-"));
   t.after(() => rmSync(folder, { recursive: true }));
+  const [cwd, env] = [process.cwd(), process.env];
+  t.after(() => {
+    process.chdir(cwd);
+    process.env = env;
+  });
   process.chdir(folder);
-  Object.assign(process.env, { XDG_STATE_HOME: folder, ENDISK_API: "" });
+  process.env = { ...env, XDG_STATE_HOME: folder, ENDISK_API: "" };
   const prng = new Prng(seed);
   const files = { secrets: "abcdefghijklmnop\n", junk: prng.fill(Buffer.alloc(300)), empty: "" };
   for (const [name, text] of Object.entries(files)) writeFileSync(name, text, { mode: 0o600 });

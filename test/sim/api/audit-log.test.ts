@@ -5,36 +5,28 @@ import { AuditFiles, auditRetentionMs, shareBytesMax } from "../../../control/au
 import { encodeAuditFile, fileNameText } from "../../../control/audit/audit-format.ts";
 import { type AuditDraft, gatherMs } from "../../../control/audit/audit-repeats.ts";
 import { SimCluster } from "../sim-cluster.ts";
-import { apiAt } from "../testing/sim-api.ts";
 
 const change = { role: "admin", action: "POST /v1/volumes", outcome: "ok" } as const;
 const dayMs = 86_400_000;
 
 async function begin(bricks: number) {
-  const cluster = new SimCluster({ seed: 1, bricks, shardCount: 2, volumeBytes: MiB, copies: 1 });
-  await cluster.create();
+  const cluster = await SimCluster.start({ bricks, volumeBytes: MiB, copies: 1 });
   const { world } = cluster;
   const record = (brick: number, who: string, more: Partial<AuditDraft> = {}) =>
-    world.complete(cluster.nodes.get(brick)!.auditLog.record({ ...change, who, ...more }));
-  const read = async (brick: number, query: object = {}) => {
-    const reply = await world.complete(apiAt(cluster.nodes.get(brick)!)("GET /v1/audit", query));
-    assert.ok(reply.ok);
-    return reply.value;
-  };
+    world.complete(cluster.node(brick).auditLog.record({ ...change, who, ...more }));
+  const read = (brick: number, query: object = {}) => cluster.at(brick).api("GET /v1/audit", query);
   const names = async (brick: number, query: object = {}) =>
     (await read(brick, query)).items.map(({ who }) => who);
   const restart = async (...numbers: number[]) => {
-    for (const brick of numbers) cluster.crash(brick);
+    cluster.crash(...numbers);
     await world.runFor(100);
-    for (const brick of numbers) cluster.start(brick);
-    await world.runUntil(() => numbers.every((brick) => cluster.nodes.has(brick)));
+    await cluster.boot(...numbers);
   };
   return { cluster, world, record, read, names, restart };
 }
 
 test("an entry survives the loss of its brick and a power cut", async () => {
   const { cluster, record, names, restart } = await begin(3);
-  await cluster.settled();
   await record(3, "ada");
   cluster.dismiss(3);
   await restart(1, 2);
@@ -43,7 +35,6 @@ test("an entry survives the loss of its brick and a power cut", async () => {
 
 test("a brick that was away, and a new brick, get the entries of a brick that is gone", async () => {
   const { cluster, world, record, names } = await begin(3);
-  await cluster.settled();
   await record(3, "ada");
   cluster.crash(2);
   await record(3, "bob");
@@ -137,7 +128,7 @@ test("viewers push no entry out, and operators only those of operators", async (
 
 test("entries expire after the retention time, but not because one clock jumps ahead", async () => {
   const { cluster, world } = await begin(1);
-  const { platform } = cluster.nodes.get(1)!;
+  const { platform } = cluster.node(1);
   const times = { wallMs: 0, clusterMs: 0 };
   const clock = { ...platform.clock, wallMs: () => times.wallMs };
   const files = new AuditFiles({ ...platform, clock }, () => times.clusterMs);

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { DamageScene } from "../testing/damage-scene.ts";
-import { SpaceScene } from "../testing/space-scene.ts";
-import { statusAt } from "../testing/status-scene.ts";
+import { damageAt, startForDamage, targetsIn, tryBoot } from "../testing/damage.ts";
+import { startSmall } from "../testing/filling-host.ts";
+import { statusAt } from "../testing/status.ts";
 import { beginOperating } from "../verbs/operator.ts";
 
 /** Error messages must be accurate and use the operator's terms. */
@@ -11,7 +11,7 @@ test("the error for a failed snapshot says 'cannot take' only once", async () =>
   const { cluster, operator } = await beginOperating(1, "another brick");
   const { world } = cluster;
   const volume = await world.complete(operator.volume());
-  const { uuid } = cluster.anyNode()!.control.state().volumes[volume]!;
+  const { uuid } = cluster.state.volumes[volume]!;
   const by = { brick: operator.absent, boot: 1 };
   await cluster.submit({ type: "beginSnapshot", id: operator.id(), name: "s0", uuids: [uuid], by });
   const fields = { id: operator.id(), name: "s:1", volumes: [volume] };
@@ -47,26 +47,25 @@ test("the error for too short a journal retention uses the request's field name 
 });
 
 test("a brick that is down still counts towards capacity and used space", async () => {
-  const space = await SpaceScene.begin();
-  await space.fill(space.blocksFor(0.2));
-  await space.scene.run(2000);
-  const before = (await statusAt(space.scene, 1)).space;
-  space.scene.crash(3);
-  await space.scene.run(5000);
-  const after = (await statusAt(space.scene, 1)).space;
+  const { cluster, host } = await startSmall();
+  await host.append(host.blocksFor(0.2));
+  await cluster.run(2000);
+  const before = (await statusAt(cluster, 1)).space;
+  cluster.crash(3);
+  await cluster.run(5000);
+  const after = (await statusAt(cluster, 1)).space;
   assert.equal(after.capacityBytes, before.capacityBytes);
   assert.ok(after.usedBytes > 0.95 * before.usedBytes, `${after.usedBytes} of ${before.usedBytes}`);
   assert.ok(after.freeBytes < before.freeBytes);
 });
 
 test("a damaged Raft log is reported as a sentence, not as JSON", async () => {
-  const scene = new DamageScene(1);
-  await scene.begin();
-  scene.stop(3);
-  const [{ path }] = scene.targets(3, "Raft log") as [{ path: string; atBytes: number }];
-  scene.damage(3, { path, atBytes: 4096 + 20 }, "junk");
-  assert.equal(await scene.start(3), null);
-  const lines = scene.lines.filter((line) => line.startsWith("brick 3: raft: "));
+  const cluster = await startForDamage();
+  cluster.kill(3);
+  const [{ path }] = targetsIn(cluster, 3, "Raft log") as [{ path: string; atBytes: number }];
+  damageAt(cluster, 3, { path, atBytes: 4096 + 20 }, "junk");
+  assert.equal(await tryBoot(cluster, 3), null);
+  const lines = cluster.logLines.filter((line) => line.startsWith("brick 3: raft: "));
   assert.match(lines.join("\n"), /is damaged.*; the other bricks send what is missing/);
   assert.doesNotMatch(lines.join("\n"), /[{}]/);
 });

@@ -6,7 +6,8 @@ import type { InputOf } from "../../../control/api/client/api-call.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import type { Deliver, Message } from "../../../control/notify/message.ts";
 import { Notifier } from "../../../control/notify/sending/notifier.ts";
-import { VerbScene } from "../verbs/verb-scene.ts";
+import { SimCluster } from "../sim-cluster.ts";
+import { untilProblems } from "../testing/status.ts";
 
 /** Which notifications a simulated cluster sends while bricks and leaders come and go. */
 
@@ -14,8 +15,8 @@ const url = "https://example.org/planted";
 const afterSeconds = 20;
 
 async function begin(bricks: number) {
-  const scene = await VerbScene.begin(1, { bricks });
-  const { cluster } = scene;
+  const cluster = await SimCluster.start({ bricks });
+  await cluster.disk.fill(4);
   const got: (Message & { to: string })[] = [];
   const faults = { refuses: "", onMessage: (_message: Message) => {} };
   const deliver: Deliver = async ({ name }, secret, message) => {
@@ -33,11 +34,10 @@ async function begin(bricks: number) {
         notifying.add(node);
         new Notifier(node, deliver);
       }
-      await cluster.world.runFor(1000);
+      await cluster.run(1000);
     }
   };
-  const add = (fields: InputOf<"POST /v1/receivers">) =>
-    scene.order((api) => api("POST /v1/receivers", fields));
+  const add = (fields: InputOf<"POST /v1/receivers">) => cluster.api("POST /v1/receivers", fields);
   await add({ name: "ops", kind: "json", url, afterSeconds });
   const leader = () => cluster.anyNode()!.control.leader();
   /** The titles of the messages since the last call. */
@@ -47,14 +47,16 @@ async function begin(bricks: number) {
     await run(3);
     cluster.start(brick);
   };
-  return { scene, cluster, got, faults, run, add, leader, titles, restart };
+  return { cluster, got, faults, run, add, leader, titles, restart };
 }
 
 test("a lost brick causes one message and its return another, whichever brick leads", async () => {
-  const { scene, cluster, run, leader, titles, restart } = await begin(5);
+  const { cluster, run, leader, titles, restart } = await begin(5);
   // A rotation must seal the URL anew.
-  await scene.order((api) => api("POST /v1/secret/rotate"));
-  await scene.until(() => secretOf(scene.state).id !== "" && !isRotating(secretOf(scene.state)));
+  await cluster.api("POST /v1/secret/rotate");
+  await cluster.until(
+    () => secretOf(cluster.state).id !== "" && !isRotating(secretOf(cluster.state)),
+  );
   await run(11);
   const lost = leader();
   cluster.crash(lost);
@@ -67,20 +69,16 @@ test("a lost brick causes one message and its return another, whichever brick le
   await run(40);
   assert.deepEqual(titles(), [`resolved: brick ${lost} is down`]);
   assert.ok(
-    !JSON.stringify([scene.state, cluster.anyNode()!.control.events()]).includes("planted"),
+    !JSON.stringify([cluster.state, cluster.anyNode()!.control.events()]).includes("planted"),
   );
 });
 
 test("a leader that dies before it records a message causes a repeat with the same id", async () => {
-  const { scene, cluster, got, faults, run } = await begin(5);
-  cluster.crash(scene.gateway);
-  const { network } = cluster.world;
+  const { cluster, got, faults, run } = await begin(5);
+  cluster.crash(cluster.otherThan(cluster.raftLeader));
   faults.onMessage = ({ brick }) => {
     faults.onMessage = () => {};
-    network.partition(
-      [brick],
-      cluster.bricks.filter((other) => other !== brick),
-    );
+    cluster.isolate(brick);
   };
   while (got.length === 0) await run(1);
   await run(2);
@@ -93,7 +91,7 @@ test("a leader that dies before it records a message causes a repeat with the sa
 test("of the bricks without a leader one reports that, also after a restart", async () => {
   const { cluster, run, titles } = await begin(5);
   await run(1);
-  for (const brick of cluster.bricks) cluster.crash(brick);
+  cluster.crash(...cluster.bricks);
   await run(1);
   for (const brick of [2, 4]) cluster.start(brick);
   await run(60);
@@ -104,7 +102,7 @@ test("of the bricks without a leader one reports that, also after a restart", as
 });
 
 test("a receiver that keeps failing is a problem, which the others are told of", async () => {
-  const { scene, got, faults, run, add } = await begin(3);
+  const { cluster, got, faults, run, add } = await begin(3);
   await add({ name: "alive", kind: "heartbeat", url });
   faults.refuses = "alive";
   await run(45);
@@ -117,5 +115,5 @@ test("a receiver that keeps failing is a problem, which the others are told of",
   await run(90);
   const seen = got.map(({ to, status }) => (to === "ops" ? status : to));
   assert.deepEqual(seen, ["alive", "resolved", "alive"]);
-  assert.equal(await scene.problems(), null);
+  await untilProblems(cluster, 1, []);
 });

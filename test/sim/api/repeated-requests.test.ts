@@ -30,7 +30,7 @@ async function begin() {
     await write(at + 1);
     await order("POST /v1/snapshots", { name: snapshot, volumes: [name] });
   }
-  const state = () => cluster.nodes.get(scene.asked)!.control.state();
+  const state = () => cluster.node(scene.asked).control.state();
   return { ...scene, name, write, read, state };
 }
 
@@ -92,7 +92,7 @@ test("a rollback or clone to a time can be repeated, although that time now mean
 
 test("two retries of an interrupted rollback roll back once, however they overlap", async () => {
   const { cluster, world, operator, name, state, asked } = await begin();
-  const node = cluster.nodes.get(asked)!;
+  const node = cluster.node(asked);
   const { uuid } = state().volumes[name]!;
   for (let delayMs = 0; delayMs < 60; delayMs += 4) {
     const request = { name, snapshot: "first", id: operator.id() };

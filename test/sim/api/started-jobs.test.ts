@@ -16,7 +16,7 @@ async function begin() {
   const { cluster, world, operator, store, gateway } = scene;
   const backup = await world.complete(operator.backup());
   store.pauseMs = verifyMs;
-  const other = operator.api(cluster.nodes.get(gateway)!);
+  const other = operator.api(cluster.node(gateway));
   const show = async (id: string) => {
     const reply = await world.complete(other("GET /v1/jobs/{id}", { id }));
     assert.ok(reply.ok, JSON.stringify(reply));

@@ -99,7 +99,7 @@ test("a value out of range is refused with the field's name and the allowed valu
 test("a restored volume gets the code and compression of its original, but no more", async () => {
   const { cluster, world, operator, order } = await begin();
   const made = await world.complete(operator.backup());
-  const { name } = Object.values(cluster.anyNode()!.control.state().volumes).at(-1)!;
+  const { name } = Object.values(cluster.state.volumes).at(-1)!;
   await order("POST /v1/volumes/{name}/set", { name, code: "2+1", compress: true });
   await order("POST /v1/volumes/{name}/limit", { name, iops: 100 });
   await order("POST /v1/volumes/{name}/move", {
@@ -116,9 +116,7 @@ test("a restored volume gets the code and compression of its original, but no mo
 test("a project that takes a destroyed volume's uuid cannot weaken its restore", async () => {
   const { cluster, world, operator, order } = await begin();
   const made = await world.complete(operator.backup());
-  const { name, uuid, sizeBytes } = Object.values(cluster.anyNode()!.control.state().volumes).at(
-    -1,
-  )!;
+  const { name, uuid, sizeBytes } = Object.values(cluster.state.volumes).at(-1)!;
   await order("POST /v1/volumes/{name}/delete", { name, now: true });
   const project = await world.complete(operator.project());
   await order("POST /v1/volumes", {

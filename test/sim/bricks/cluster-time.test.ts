@@ -4,82 +4,85 @@ import { timeOf } from "../../../control/api/resources/fields.ts";
 import { unconfirmedMsMax } from "../../../control/membership/cluster-clock.ts";
 import { advanceTime } from "../../../control/state/cluster-machine.ts";
 import { TestCluster } from "../../../control/state/testing/test-cluster.ts";
-import { volumeName } from "../sim-cluster.ts";
-import { VerbScene } from "../verbs/verb-scene.ts";
+import { SimCluster, volumeName } from "../sim-cluster.ts";
 
 const hourMs = 3_600_000;
 
+function rolesIn(cluster: SimCluster) {
+  const leader = cluster.raftLeader;
+  const voter = cluster.otherThan(leader);
+  return { leader, voter, asked: cluster.otherThan(leader, voter) };
+}
+
 /** Commits a command, and returns the cluster time that it was stamped with. */
-async function stampMs(scene: VerbScene): Promise<number> {
-  await scene.order((api) => api("POST /v1/join-tokens"));
-  await scene.cluster.world.runFor(100);
-  return scene.state.clusterTimeMs;
+async function stampMs(cluster: SimCluster): Promise<number> {
+  await cluster.api("POST /v1/join-tokens");
+  await cluster.run(100);
+  return cluster.state.clusterTimeMs;
 }
 
 test("a leader whose clock jumps ahead does not end a snapshot lock", async () => {
-  const scene = await VerbScene.begin(1);
-  const { cluster } = scene;
+  const cluster = await SimCluster.start();
+  const { leader, asked } = rolesIn(cluster);
   const { world } = cluster;
-  await scene.order((api) => api("POST /v1/snapshots", { name: "kept", volumes: [volumeName] }));
-  const { id } = scene.state.snapshots[0]!;
-  await cluster.submit({ type: "lockSnapshot", id, untilMs: scene.state.wallTimeMs + hourMs });
-  const [beforeMs, sinceMs] = [await stampMs(scene), world.clock.nowMs];
-  const { clock } = world.machine(scene.leader);
+  await cluster.api("POST /v1/snapshots", { name: "kept", volumes: [volumeName] });
+  const { id } = cluster.state.snapshots[0]!;
+  await cluster.submit({ type: "lockSnapshot", id, untilMs: cluster.state.wallTimeMs + hourMs });
+  const [beforeMs, sinceMs] = [await stampMs(cluster), world.clock.nowMs];
+  const { clock } = world.machine(leader);
   const { nowMs } = clock;
   clock.nowMs = () => nowMs.call(clock) + 2 * hourMs;
   await world.runFor(10_000);
-  const passedMs = (await stampMs(scene)) - beforeMs;
+  const passedMs = (await stampMs(cluster)) - beforeMs;
   const trueMs = world.clock.nowMs - sinceMs;
   assert.ok(Math.abs(passedMs - trueMs) <= unconfirmedMsMax + 100, `${passedMs} of ${trueMs} ms`);
-  const deleted = await scene.ask((api) =>
-    api("POST /v1/snapshots/{name}/delete", { name: "kept" }),
-  );
+  const deleted = await cluster.at(asked).ask("POST /v1/snapshots/{name}/delete", { name: "kept" });
   assert.match(JSON.stringify(deleted), /locked/);
 });
 
 test("no lock begins while the leader's date is wrong, but another brick's date may be", async () => {
-  const scene = await VerbScene.begin(1);
-  const { world } = scene.cluster;
-  await scene.order((api) => api("POST /v1/snapshots", { name: "kept", volumes: [volumeName] }));
-  const until = timeOf(scene.state.wallTimeMs + 24 * hourMs);
+  const cluster = await SimCluster.start();
+  const { leader, asked } = rolesIn(cluster);
+  const { world } = cluster;
+  await cluster.api("POST /v1/snapshots", { name: "kept", volumes: [volumeName] });
+  const until = timeOf(cluster.state.wallTimeMs + 24 * hourMs);
   const lock = () =>
-    scene.ask((api) => api("POST /v1/snapshots/{name}/lock", { name: "kept", until }));
-  world.machine(scene.leader).clock.wallSkewMs = 23 * hourMs;
+    cluster.at(asked).ask("POST /v1/snapshots/{name}/lock", { name: "kept", until });
+  world.machine(leader).clock.wallSkewMs = 23 * hourMs;
   assert.match(JSON.stringify(await lock()), /synchronize the clocks/);
-  world.machine(scene.leader).clock.wallSkewMs = 0;
-  world.machine(scene.asked).clock.wallSkewMs = 23 * hourMs;
+  world.machine(leader).clock.wallSkewMs = 0;
+  world.machine(asked).clock.wallSkewMs = 23 * hourMs;
   await lock();
   await world.runFor(100);
-  assert.ok(scene.state.snapshots[0]!.lockedUntilMs > 23 * hourMs);
+  assert.ok(cluster.state.snapshots[0]!.lockedUntilMs > 23 * hourMs);
 });
 
 test("a fast leader gains nothing while a voter is down, and a restarted voter stalls nothing", async () => {
-  const scene = await VerbScene.begin(1);
-  const { cluster } = scene;
+  const cluster = await SimCluster.start();
+  const { leader, voter, asked } = rolesIn(cluster);
   const { world } = cluster;
-  const [beforeMs, sinceMs] = [await stampMs(scene), world.clock.nowMs];
-  world.machine(scene.leader).clock.setRate(1.2);
-  cluster.crash(scene.gateway);
+  const [beforeMs, sinceMs] = [await stampMs(cluster), world.clock.nowMs];
+  world.machine(leader).clock.setRate(1.2);
+  cluster.crash(voter);
   await world.runFor(60_000);
-  cluster.start(scene.gateway);
+  cluster.start(voter);
   await world.runFor(5000);
-  cluster.crash(scene.asked);
-  scene.asked = scene.gateway;
+  cluster.crash(asked);
   await world.runFor(60_000);
-  const passedMs = (await stampMs(scene)) - beforeMs;
+  const passedMs = (await stampMs(cluster)) - beforeMs;
   const trueMs = world.clock.nowMs - sinceMs;
   assert.ok(Math.abs(passedMs - trueMs) <= 2 * unconfirmedMsMax, `${passedMs} of ${trueMs} ms`);
 });
 
 test("the cluster's time does not stall when it comes to depend on a slow voter", async () => {
-  const scene = await VerbScene.begin(1);
-  const { cluster } = scene;
-  cluster.world.machine(scene.asked).clock.setRate(0.96);
-  await cluster.world.runFor(200_000);
-  cluster.crash(scene.gateway);
-  const beforeMs = await stampMs(scene);
-  await cluster.world.runFor(6000);
-  assert.ok((await stampMs(scene)) - beforeMs > 5500);
+  const cluster = await SimCluster.start();
+  const { voter, asked } = rolesIn(cluster);
+  cluster.world.machine(asked).clock.setRate(0.96);
+  await cluster.run(200_000);
+  cluster.crash(voter);
+  const beforeMs = await stampMs(cluster);
+  await cluster.run(6000);
+  assert.ok((await stampMs(cluster)) - beforeMs > 5500);
 });
 
 test("the date goes on while the cluster's time waits for the voters", () => {

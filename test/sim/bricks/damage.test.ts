@@ -2,7 +2,23 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { BrickNumber } from "../../../brick/sizes.ts";
-import { DamageScene, openWithDamagedSnapshot } from "../testing/damage-scene.ts";
+import { grainBytes } from "../../../brick/sizes.ts";
+import { sized } from "../../tiers/run-size.ts";
+import type { SimCluster } from "../sim-cluster.ts";
+import {
+  checkpoint,
+  damageAt,
+  keepFiles,
+  loseLog,
+  openWithDamagedSnapshot,
+  readSlices,
+  startForDamage,
+  targetsIn,
+  tryBoot,
+  untilHealed,
+  verifyEverywhere,
+  writePieces,
+} from "../testing/damage.ts";
 import {
   type CallDamage,
   callDamages,
@@ -47,86 +63,90 @@ const roles = [
 ] as const;
 
 for (const { role, brick } of roles) {
-  for (const row of damageRows) {
+  for (const [at, row] of damageRows.entries()) {
     if (row.file === "Raft snapshot") continue;
-    test(`${role}: ${row.file}, ${row.damages.join(", ")}: ${row.outcome}`, async () => {
-      const scene = new DamageScene(brick * 100 + damageRows.indexOf(row));
-      await scene.begin();
-      for (const damage of row.damages) {
-        await scene.inOrder();
-        await carryOut(scene, brick, row, damage);
-        await scene.inOrder();
-        await scene.readBack();
-        assert.equal(scene.cluster.copiedBytes, 0, `${damage}: repair has copied chunks`);
-        scene.disk(brick).fault = null;
+    // The gate tries each row in one role, and with one kind of damage.
+    if (sized({ gate: at % roles.length !== brick - 1, release: false })) continue;
+    const damages = sized({ gate: [row.damages[at % row.damages.length]!], release: row.damages });
+    test(`${role}: ${row.file}, ${damages.join(", ")}: ${row.outcome}`, async () => {
+      const cluster = await startForDamage();
+      for (const damage of damages) {
+        await untilHealed(cluster);
+        await carryOut(cluster, brick, row, damage);
+        await untilHealed(cluster);
+        await verifyEverywhere(cluster);
+        assert.equal(cluster.copiedBytes, 0, `${damage}: repair has copied chunks`);
+        cluster.world.machine(brick).disk.fault = null;
         // The damage hits data that is on the disk already.
-        await scene.write();
+        await writePieces(cluster);
       }
     });
   }
 }
 
 async function carryOut(
-  scene: DamageScene,
+  cluster: SimCluster,
   brick: BrickNumber,
   row: DamageRow,
   damage: DamageRow["damages"][number],
 ): Promise<void> {
   // Partial reads create and use the outboards (stored BLAKE3 hash trees).
-  if (row.file === "outboards") await scene.readSlices(brick);
-  if (row.when === "before a start") await beforeStart(scene, brick, row, damage);
-  else if (row.outcome === "healed") await atRest(scene, brick, row, damage as RestDamage);
-  else await failing(scene, brick, row, damage);
-  if (row.file === "outboards") await scene.readSlices(brick);
+  if (row.file === "outboards") await readSlices(cluster, brick);
+  if (row.when === "before a start") await beforeStart(cluster, brick, row, damage);
+  else if (row.outcome === "healed") await atRest(cluster, brick, row, damage as RestDamage);
+  else await failing(cluster, brick, row, damage);
+  if (row.file === "outboards") await readSlices(cluster, brick);
 }
 
 /** Damages an indexed chunk on a running brick. A read or the scrub must find the damage. */
 async function atRest(
-  scene: DamageScene,
+  cluster: SimCluster,
   brick: BrickNumber,
   row: DamageRow,
   damage: RestDamage,
 ): Promise<void> {
-  const node = scene.cluster.nodes.get(brick)!;
+  const node = cluster.node(brick);
   node.store.checkpoint();
   const before = node.heal.counters.healedChunks;
-  for (const target of scene.targets(brick, row.file)) scene.damage(brick, target, damage);
-  await scene.readBack();
+  for (const target of targetsIn(cluster, brick, row.file))
+    damageAt(cluster, brick, target, damage);
+  await verifyEverywhere(cluster);
   const healed = () => node.heal.counters.healedChunks > before;
-  await scene.cluster.world.runUntil(healed, 120_000);
+  await cluster.until(healed, 120_000);
 }
 
 async function beforeStart(
-  scene: DamageScene,
+  cluster: SimCluster,
   brick: BrickNumber,
   row: DamageRow,
   damage: DamageRow["damages"][number],
 ): Promise<void> {
-  const disk = scene.disk(brick);
-  if (row.file === "index of a recycled log") await recycle(scene, brick);
-  if (row.outcome === "rebuilt") await writeAfterCheckpoint(scene, brick);
-  scene.stop(brick);
-  const from = scene.lines.length;
-  if (row.outcome === "waits") return withoutSpace(scene, brick);
-  const kept = scene.keep(brick);
+  const { disk } = cluster.world.machine(brick);
+  if (row.file === "index of a recycled log") await recycle(cluster, brick);
+  if (row.outcome === "rebuilt") await writeAfterCheckpoint(cluster, brick);
+  cluster.kill(brick);
+  const from = cluster.logLines.length;
+  if (row.outcome === "waits") return withoutSpace(cluster, brick);
+  const kept = keepFiles(cluster, brick);
   if (damage === "missing") disk.loseKv("index");
   else if (isRest(damage)) {
-    for (const target of scene.targets(brick, row.file)) scene.damage(brick, target, damage);
-  } else failCalls(scene, brick, row, damage);
-  const failure = await scene.start(brick);
+    for (const target of targetsIn(cluster, brick, row.file))
+      damageAt(cluster, brick, target, damage);
+  } else failCalls(cluster, brick, row, damage);
+  const failure = await tryBoot(cluster, brick);
   if (row.outcome === "refuses") {
     assert.notEqual(failure, null, `${damage}: the brick has started`);
     // The brick is treated as lost, and the other bricks serve the data.
-    await scene.cluster.world.runFor(20_000);
-    await scene.readBack();
+    await cluster.run(20_000);
+    await verifyEverywhere(cluster);
     // Restore the original file. The brick must start: it has not damaged its other data.
     kept.putBack();
-    assert.equal(await scene.start(brick), null);
+    assert.equal(await tryBoot(cluster, brick), null);
     return;
   }
   assert.equal(failure, null, `${damage}: ${failure}`);
-  const lines = scene.lines.slice(from).filter((line) => line.startsWith(`brick ${brick}: `));
-  const { store } = scene.cluster.nodes.get(brick)!;
+  const lines = cluster.logLines.slice(from).filter((line) => line.startsWith(`brick ${brick}: `));
+  const { store } = cluster.node(brick);
   if (row.outcome === "rebuilt") {
     const noticed = store.damage.length > 0 || lines.some((line) => /log: /.test(line));
     assert.ok(noticed, `${damage}: the start has noticed nothing`);
@@ -134,47 +154,47 @@ async function beforeStart(
 }
 
 /** A start reads only the log after the last checkpoint, and a sweep may have just made one. */
-async function writeAfterCheckpoint(scene: DamageScene, brick: BrickNumber): Promise<void> {
-  const { counters } = scene.cluster.nodes.get(brick)!.store;
+async function writeAfterCheckpoint(cluster: SimCluster, brick: BrickNumber): Promise<void> {
+  const { counters } = cluster.node(brick).store;
   for (let before = -1; before !== counters.checkpoints; ) {
     before = counters.checkpoints;
-    await scene.write();
+    await writePieces(cluster);
   }
 }
 
 /** Starts the brick on a full disk, checks that it waits, then frees space. */
-async function withoutSpace(scene: DamageScene, brick: BrickNumber): Promise<void> {
-  const { cluster, lines } = scene;
-  const disk = scene.disk(brick);
+async function withoutSpace(cluster: SimCluster, brick: BrickNumber): Promise<void> {
+  const lines = cluster.logLines;
+  const { disk } = cluster.world.machine(brick);
   disk.fault = (call, path) => (path === "index" && call === "write" ? "ENOSPC" : null);
   const crashes = cluster.world.crashes.length;
   const before = lines.length;
   cluster.start(brick);
-  await cluster.world.runFor(20_000);
-  await scene.readBack();
+  await cluster.run(20_000);
+  await verifyEverywhere(cluster);
   const said = lines.slice(before).filter((line) => line.includes(": store: cannot start, "));
   assert.deepEqual([said.length, cluster.nodes.has(brick)], [1, false]);
   disk.fault = null;
-  await cluster.world.runUntil(() => cluster.nodes.has(brick));
+  await cluster.until(() => cluster.nodes.has(brick));
   assert.equal(cluster.world.crashes.length, crashes);
 }
 
 /** Writes until a segment has been recycled. */
-async function recycle(scene: DamageScene, brick: BrickNumber): Promise<void> {
-  const { store } = scene.cluster.nodes.get(brick)!;
+async function recycle(cluster: SimCluster, brick: BrickNumber): Promise<void> {
+  const { store } = cluster.node(brick);
   const isRecycled = () => store.counters.recycledSegments > 0;
   for (let round = 0; round < 20 && !isRecycled(); round += 1) {
-    await scene.write();
-    await scene.cluster.world.runFor(3000);
+    await writePieces(cluster);
+    await cluster.run(3000);
   }
   assert.ok(isRecycled(), "no segment was recycled");
-  await scene.write();
+  await writePieces(cluster);
 }
 
-function failCalls(scene: DamageScene, brick: BrickNumber, row: DamageRow, damage: string): void {
+function failCalls(cluster: SimCluster, brick: BrickNumber, row: DamageRow, damage: string): void {
   assert.ok(isCall(damage));
   const pattern = callTargets[row.file]!;
-  const disk = scene.disk(brick);
+  const { disk } = cluster.world.machine(brick);
   disk.fault = (call, path, { to }) => {
     if (!pattern.test(path) || call !== (damage === "EIO on fsync" ? "sync" : "write")) return null;
     // A write into allocated space succeeds on a full disk.
@@ -185,61 +205,79 @@ function failCalls(scene: DamageScene, brick: BrickNumber, row: DamageRow, damag
 
 /** Makes system calls fail until the brick stops itself or has kept running for a while. */
 async function failing(
-  scene: DamageScene,
+  cluster: SimCluster,
   brick: BrickNumber,
   row: DamageRow,
   damage: DamageRow["damages"][number],
 ): Promise<void> {
-  const disk = scene.disk(brick);
-  const { world } = scene.cluster;
-  if (row.file !== "index") failCalls(scene, brick, row, damage);
+  const { disk } = cluster.world.machine(brick);
+  const { world } = cluster;
+  if (row.file !== "index") failCalls(cluster, brick, row, damage);
   else if (damage === "EIO on read") disk.dials.kvReadErrorChance = 1;
   else if (damage === "ENOSPC") {
     disk.fault = (call, path) => (path.startsWith("index") && call === "write" ? damage : null);
   } else disk.dials.kvErrorChance = 1;
   const crashes = world.crashes.length;
   const hasStopped = () => world.crashes.slice(crashes).some((crash) => crash.brick === brick);
-  await scene.write();
-  if (row.file === "Raft log") await scene.addVolume();
-  if (row.file === "index") await scene.checkpoint(brick);
+  await writePieces(cluster);
+  if (row.file === "Raft log") await commitEntry(cluster);
+  if (row.file === "index") await checkpoint(cluster, brick);
   await world.runFor(2000);
   assert.equal(hasStopped(), row.outcome === "stops", `${damage}: stopped: ${hasStopped()}`);
-  await scene.readBack();
+  await verifyEverywhere(cluster);
   disk.fault = null;
   disk.dials.kvErrorChance = disk.dials.kvReadErrorChance = 0;
-  if (hasStopped()) assert.equal(await scene.start(brick), null);
+  if (hasStopped()) assert.equal(await tryBoot(cluster, brick), null);
+}
+
+/** Adds an entry to the Raft log. It is sent again and again, since the leader may be stopping. */
+function commitEntry(cluster: SimCluster): Promise<void> {
+  const mode = cluster.state.rebalance === "off" ? "idle" : "off";
+  return cluster.poll(() => {
+    if (cluster.state.rebalance === mode) return true;
+    void cluster.anyNode()!.control.submit({ type: "setRebalance", mode });
+    return false;
+  });
+}
+
+/** Checks that served data is right; some may be unavailable. */
+async function verifyWhatIsServed({ disk, world }: SimCluster, through: BrickNumber) {
+  const volume = await disk.open(through);
+  const reads = [...disk.grains].map(async ([grain, data]) => {
+    const read = await volume.read(grain * grainBytes, data.length);
+    assert.ok(!read.ok || Buffer.concat(read.buffers).equals(data), `grain ${grain}`);
+  });
+  await world.complete(Promise.all(reads));
 }
 
 test("a replica that lost all records of a shard is not counted in the recovery quorum", async () => {
-  const scene = new DamageScene(901);
-  await scene.begin();
-  for (const brick of scene.cluster.bricks) scene.stop(brick);
-  scene.loseLog(2);
-  for (const brick of [2, 3]) assert.equal(await scene.start(brick), null);
+  const cluster = await startForDamage();
+  cluster.kill(...cluster.bricks);
+  loseLog(cluster, 2);
+  for (const brick of [2, 3]) assert.equal(await tryBoot(cluster, brick), null);
   // Long enough for every recovery that is possible without the third brick.
-  await scene.cluster.world.runFor(60_000);
-  for (const brick of [2, 3]) await scene.readSome(brick);
-  assert.equal(await scene.start(1), null);
-  await scene.inOrder();
-  await scene.readBack();
+  await cluster.run(60_000);
+  for (const brick of [2, 3]) await verifyWhatIsServed(cluster, brick);
+  assert.equal(await tryBoot(cluster, 1), null);
+  await untilHealed(cluster);
+  await verifyEverywhere(cluster);
 });
 
 test("a brick that lost a shard's records reports it, also after another restart", async () => {
-  const scene = new DamageScene(902);
-  await scene.begin();
-  const { shards } = scene.cluster.anyNode()!.control.state()!;
+  const cluster = await startForDamage();
+  const { shards } = cluster.state;
   const held = [...shards.keys()].filter((shard) => shards[shard]!.members.includes(2));
   assert.ok(held.length > 0);
-  for (const brick of scene.cluster.bricks) scene.stop(brick);
-  scene.loseLog(2);
+  cluster.kill(...cluster.bricks);
+  loseLog(cluster, 2);
   for (const view of [1000, 1001]) {
-    assert.equal(await scene.start(2), null);
-    const { map } = scene.cluster.nodes.get(2)!;
+    assert.equal(await tryBoot(cluster, 2), null);
+    const { map } = cluster.node(2);
     for (const shard of held) {
-      const report = await scene.cluster.world.complete(map.report(shard, view), 10_000);
+      const report = await cluster.world.complete(map.report(shard, view), 10_000);
       assert.equal(report!.damaged, true, `shard ${shard}`);
     }
-    scene.stop(2);
+    cluster.kill(2);
   }
 });
 

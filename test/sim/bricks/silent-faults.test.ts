@@ -34,13 +34,8 @@ test("a damaged index entry fails gets and range reads until it is written again
   assert.equal(store.isRotten, false);
 });
 
-function newCluster(): SimCluster {
-  return new SimCluster({ seed: 1, bricks: 5, shardCount: 2, volumeBytes: 2 ** 27, copies: 2 });
-}
-
 test("every kind of partition breaks some links and later heals", async () => {
-  const cluster = newCluster();
-  await cluster.create();
+  const cluster = await SimCluster.start({ bricks: 5 });
   let healed = 0;
   const partitions = new Partitions(cluster, new Prng(2), 500, () => {
     healed += 1;
@@ -49,7 +44,7 @@ test("every kind of partition breaks some links and later heals", async () => {
     if (round % 8 === 0) partitions.bridge();
     else partitions.part();
     assert.ok(cluster.world.network.isParted());
-    await cluster.world.runUntil(() => healed > round, 5_000);
+    await cluster.until(() => healed > round, 5_000);
     assert.ok(!cluster.world.network.isParted());
   }
   for (const [kind, count] of Object.entries(partitions.counts)) assert.ok(count > 0, kind);
@@ -57,8 +52,7 @@ test("every kind of partition breaks some links and later heals", async () => {
 });
 
 test("messages sent into a dead connection are lost; the other direction still works", async () => {
-  const cluster = newCluster();
-  await cluster.create();
+  const cluster = await SimCluster.start({ bricks: 5 });
   const { network } = cluster.world;
   network.set(1, 2, { halfOpen: true });
   network.heal();
@@ -68,7 +62,7 @@ test("messages sent into a dead connection are lost; the other direction still w
     between.add(`${from}>${to}`);
     return true;
   };
-  await cluster.world.runFor(1_000);
+  await cluster.run(1_000);
   assert.ok(network.stats.dropped > dropped);
   assert.ok(!between.has("1>2"));
   assert.ok(between.has("2>1"));

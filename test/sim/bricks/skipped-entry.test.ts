@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MiB } from "../../../brick/sizes.ts";
-import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { RaftNode } from "../../../control/raft/raft-driver.ts";
 import { type Command, encodeEnvelope } from "../../../control/state/commands.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { SimCluster } from "../sim-cluster.ts";
-import { apiAt } from "../testing/sim-api.ts";
+import { healthAt } from "../testing/status.ts";
 
 /** Invalid commands, which a current leader would refuse to propose. */
 const volume = {
@@ -53,14 +52,7 @@ async function commitUnchecked({ world, bricks }: SimCluster): Promise<void> {
 }
 
 test("bricks start with unreadable commands in the Raft log, and report them", async () => {
-  const cluster = new SimCluster({
-    seed: 34,
-    bricks: 3,
-    shardCount: 2,
-    volumeBytes: 64 * MiB,
-    copies: 2,
-  });
-  await cluster.create();
+  const cluster = await SimCluster.start({ volumeBytes: 64 * MiB });
   const { world } = cluster;
   for (const brick of [1, 2, 3]) cluster.crash(brick);
   await commitUnchecked(cluster);
@@ -71,20 +63,15 @@ test("bricks start with unreadable commands in the Raft log, and report them", a
   await cluster.settled();
   for (const node of cluster.nodes.values()) {
     assert.ok(await world.complete(node.control.refresh()));
-    const { items: events } = await world.complete(eventsAt(node));
+    const { items: events } = await cluster
+      .at(node.number)
+      .api("GET /v1/events", { internal: true });
     assert.equal(events.filter(({ kind }) => kind === "command_skipped").length, 3);
   }
-  const status = await world.complete(apiAt(cluster.anyNode()!)("GET /v1/status"));
-  const problems = status.ok ? status.value.health.problems : [];
+  const { problems } = await healthAt(cluster);
   assert.deepEqual(
     problems.map(({ code }) => code),
     ["command_skipped"],
   );
   assert.match(problems[0]!.what, /drainBrick: number is 0: bricks are numbered from 1 to 65535/);
 });
-
-async function eventsAt(node: BrickNode) {
-  const reply = await apiAt(node)("GET /v1/events", { internal: true });
-  assert.ok(reply.ok);
-  return reply.value;
-}

@@ -18,6 +18,20 @@ export interface Scene {
   fault(fault: VolumeFault): void;
 }
 
+/**
+ * The context of a scenario's random work. The work lasts `msMin`, and then until `hasTriedAll`, so
+ * no seed ends it before it has reached its cases. A violation fails the test at once.
+ */
+export function workUntil(cluster: SimCluster, msMin: number, hasTriedAll: () => boolean): Scene {
+  const { clock } = cluster.world;
+  const endMs = clock.nowMs + msMin;
+  const working = () => clock.nowMs < endMs || !hasTriedAll();
+  const violation = (what: string) => {
+    clock.failure ??= { error: new Error(what) };
+  };
+  return { cluster, working, violation, calm: () => false, fault: () => {} };
+}
+
 /** A running brick chosen as the portal, and the volume as seen through it. */
 export interface Place {
   readonly brick: BrickNumber;

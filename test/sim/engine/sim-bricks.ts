@@ -74,8 +74,6 @@ export interface SimClusterOptions {
   readonly backupWorker?: () => BackupWorker;
   /** Replaces the function by which each brick applies a committed Raft entry. */
   readonly applyEntry?: typeof applyEntry;
-  /** Called whenever a brick learns a new cluster state, after its services. */
-  readonly onState?: (brick: BrickNumber, state: ClusterState) => void;
   /** Set for a cluster that shares its simulation with another one. */
   readonly site?: {
     readonly clock: SimClock;
@@ -87,8 +85,9 @@ export interface SimClusterOptions {
   };
 }
 
+export const seedDefault = Number(process.env.SEED ?? 1);
 const optionsDefault = {
-  seed: Number(process.env.SEED ?? 1),
+  seed: seedDefault,
   bricks: 3,
   volumeBytes: 256 * MiB,
   copies: copiesDefault,
@@ -129,6 +128,8 @@ export class SimBricks {
   #versionSeen = 0;
   /** Bricks that were lost or removed permanently, with the time at which that happened. */
   readonly gone = new Map<BrickNumber, number>();
+  /** Called whenever a brick learns a new cluster state, after its services. */
+  readonly stateListeners: ((brick: BrickNumber, state: ClusterState) => void)[] = [];
   /** Called when a brick fails to start; by default that ends the run. */
   onStartFailure: ((brick: BrickNumber, error: unknown) => void) | null = null;
 
@@ -427,7 +428,7 @@ export class SimBricks {
       onState: (state) => {
         this.#noteMembership(brick, state);
         site?.onState?.(state);
-        this.options.onState?.(brick, state);
+        for (const listener of this.stateListeners) listener(brick, state);
       },
       ...(brick === 1 && { bootstrap: this.#bootstrap() }),
     });

@@ -4,11 +4,10 @@ import { contributedBytes } from "../../../brick/cluster/records/projects.ts";
 import { decodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { VolumeTask } from "../../../brick/volume/volume.ts";
-import type { AdminReply } from "../../../control/api/api.ts";
 import type { CommandOf } from "../../../control/state/commands.ts";
 import { softThreshold } from "../../../iscsi/scsi/space-threshold.ts";
-import { volumeName as disk } from "../sim-cluster.ts";
-import { LimitScene } from "../testing/limit-scene.ts";
+import { volumeName as disk, SimCluster } from "../sim-cluster.ts";
+import { greedyHost, serveAt } from "../testing/greedy-host.ts";
 
 /** The limits, used space and contribution of projects, in a whole cluster. */
 
@@ -17,77 +16,66 @@ const nexus = { initiatorPort: "iqn.2026-11.example:a,i,0x00023d000001", targetP
 /** Long enough for a count of the past, and for two sums of the leader. */
 const restMs = 85_000;
 
-/** The first volume, of two copies, belongs to project "lab". */
-class Lab extends LimitScene {
-  #fill = 0;
+/** The first volume, of two copies, belongs to project "lab". Brick 1 serves it. */
+async function startWithLab(settings: Settings): Promise<SimCluster> {
+  const cluster = await SimCluster.start();
+  await serveAt(cluster, cluster.disk, 1);
+  await cluster.submit({ type: "createProject", name: "lab", ...settings });
+  await cluster.submit({ type: "moveVolume", name: disk, project: "lab" });
+  return cluster;
+}
 
-  static async with(settings: Settings): Promise<Lab> {
-    const scene = new Lab();
-    await scene.cluster.create();
-    await scene.attach(disk, 1);
-    await scene.cluster.submit({ type: "createProject", name: "lab", ...settings });
-    await scene.cluster.submit({ type: "moveVolume", name: disk, project: "lab" });
-    return scene;
-  }
+/** Writes as a host at brick 2, and returns "ok" or the fault. All grains have the same data. */
+async function write(
+  cluster: SimCluster,
+  offsetBytes: number,
+  bytes: number,
+  name = disk,
+): Promise<string> {
+  const data = [Buffer.alloc(bytes, `at ${cluster.world.clock.nowMs}`.padEnd(32))];
+  const write = cluster.volumeAt(2, name)!.write(offsetBytes, data, new VolumeTask(nexus));
+  const end = await cluster.world.complete(write);
+  return end.ok ? "ok" : end.fault.code;
+}
 
-  get state() {
-    return this.cluster.anyNode()!.control.state();
-  }
+async function usedAtRest(cluster: SimCluster): Promise<Record<string, number>> {
+  await cluster.run(restMs);
+  const { items } = await cluster.api("GET /v1/projects", {});
+  return Object.fromEntries(items.map(({ name, usedBytes }) => [name, usedBytes]));
+}
 
-  async ask<Value>(asked: Promise<AdminReply<Value>>): Promise<Value> {
-    const reply = await this.cluster.world.complete(asked);
-    assert.ok(reply.ok, JSON.stringify(reply));
-    return reply.value;
-  }
-
-  /** Writes as a host at brick 2, and returns "ok" or the fault. All grains have the same data. */
-  async write(offsetBytes: number, bytes: number, name = disk): Promise<string> {
-    const data = [Buffer.alloc(bytes, (this.#fill += 1))];
-    const write = this.cluster.volumeAt(2, name)!.write(offsetBytes, data, new VolumeTask(nexus));
-    const end = await this.cluster.world.complete(write);
-    return end.ok ? "ok" : end.fault.code;
-  }
-
-  async usedAtRest(): Promise<Record<string, number>> {
-    await this.run(restMs);
-    const { items } = await this.ask(this.api("GET /v1/projects", {}));
-    return Object.fromEntries(items.map(({ name, usedBytes }) => [name, usedBytes]));
-  }
-
-  async quotaProblems(): Promise<string[]> {
-    const { health } = await this.ask(this.api("GET /v1/status", {}));
-    return health.problems.map(({ code }) => code).filter((code) => code.startsWith("quota"));
-  }
+async function quotaProblems(cluster: SimCluster): Promise<string[]> {
+  const { health } = await cluster.api("GET /v1/status", {});
+  return health.problems.map(({ code }) => code).filter((code) => code.startsWith("quota"));
 }
 
 test("a project's limit is divided among bricks, and its volumes take turns", async () => {
-  const scene = await Lab.with({ iopsMax: 400 });
+  const cluster = await startWithLab({ iopsMax: 400 });
   for (const [name, brick] of [
     ["second", 1],
     ["third", 1],
     ["far", 2],
   ] as const) {
-    await scene.addVolume(name, brick);
-    await scene.cluster.submit({ type: "moveVolume", name, project: "lab" });
+    await serveAt(cluster, await cluster.volume(name), brick);
+    await cluster.submit({ type: "moveVolume", name, project: "lab" });
   }
-  await scene.cluster.submit({ type: "changeProject", name: "lab", iopsMax: 600 });
-  await scene.cluster.submit({ type: "limitVolume", name: "third", iops: 100 });
+  await cluster.submit({ type: "changeProject", name: "lab", iopsMax: 600 });
+  await cluster.submit({ type: "limitVolume", name: "third", iops: 100 });
   const depths = { [disk]: 64, second: 4, third: 16, far: 16 };
   const loads = Object.entries(depths).map(([name, depth]) =>
-    scene.load({ portal: 2, name, depth, only: "read" }),
+    greedyHost(cluster, { portal: 2, name, depth, only: "read" }),
   );
-  await scene.run(3000);
+  await cluster.run(3000);
   for (const load of loads) load.done = 0;
-  await scene.run(15_000);
+  await cluster.run(15_000);
   // Brick 1 has three quarters, and what "third" may not use goes to the two beside it.
   for (const [at, expected] of [175, 175, 100, 150].entries()) {
     const iops = loads[at]!.done / 15;
     assert.ok(Math.abs(iops / expected - 1) < 0.05, `${iops} IOPS instead of ${expected}`);
   }
-  scene.isStopped = true;
-  for (const load of loads) load.done = 0;
-  await scene.cluster.submit({ type: "changeProject", name: "lab", iopsMax: null });
-  await scene.run(50);
+  for (const load of loads) Object.assign(load, { done: 0, isStopped: true });
+  await cluster.submit({ type: "changeProject", name: "lab", iopsMax: null });
+  await cluster.run(50);
   assert.equal(loads[0]!.done, 64);
   assert.deepEqual(
     loads.flatMap(({ faults }) => faults),
@@ -96,102 +84,98 @@ test("a project's limit is divided among bricks, and its volumes take turns", as
 });
 
 test("at rest, used space equals what was written and is still kept, to the byte", async () => {
-  const scene = await Lab.with({ usedBytesMax: 2 ** 40 });
-  const { cluster } = scene;
+  const cluster = await startWithLab({ usedBytesMax: 2 ** 40 });
   await cluster.submit({ type: "createProject", name: "other" });
-  await scene.write(0, MiB);
-  await scene.write(64 * MiB, 512);
-  await scene.snapshot("noon", disk);
-  await scene.write(0, grainBytes + 4 * KiB);
+  await write(cluster, 0, MiB);
+  await write(cluster, 64 * MiB, 512);
+  await cluster.snapshot("noon", disk);
+  await write(cluster, 0, grainBytes + 4 * KiB);
   const clone = { name: disk, snapshot: "noon", as: "copy", project: "other" };
-  await scene.ask(scene.api("POST /v1/volumes/{name}/clone", clone));
-  await scene.run(200);
-  await scene.write(0, 8 * KiB, "copy");
+  await cluster.api("POST /v1/volumes/{name}/clone", clone);
+  await cluster.run(200);
+  await write(cluster, 0, 8 * KiB, "copy");
   const [atNoon, since] = [MiB + 512, grainBytes + 4 * KiB];
   const shared = { lab: 2 * (atNoon + since), other: 2 * 8 * KiB };
-  assert.deepEqual(await scene.usedAtRest(), shared);
+  assert.deepEqual(await usedAtRest(cluster), shared);
   // The snapshot that undoes a rollback keeps what was written since noon.
   const back = { name: disk, snapshot: "noon", force: true };
-  await scene.ask(scene.api("POST /v1/volumes/{name}/rollback", back));
-  await scene.ask(scene.api("POST /v1/volumes/{name}/delete", { name: disk, force: true }));
-  assert.deepEqual(await scene.usedAtRest(), shared);
-  await scene.ask(scene.api("POST /v1/volumes/{name}/delete", { name: disk, now: true }));
-  assert.deepEqual(await scene.usedAtRest(), { lab: 0, other: 2 * (atNoon + 8 * KiB) });
+  await cluster.api("POST /v1/volumes/{name}/rollback", back);
+  await cluster.api("POST /v1/volumes/{name}/delete", { name: disk, force: true });
+  assert.deepEqual(await usedAtRest(cluster), shared);
+  await cluster.api("POST /v1/volumes/{name}/delete", { name: disk, now: true });
+  assert.deepEqual(await usedAtRest(cluster), { lab: 0, other: 2 * (atNoon + 8 * KiB) });
 });
 
 test("at its quota a project cannot write, also after a power cut, until it trims", async () => {
-  const scene = await Lab.with({ usedBytesMax: 20 * MiB });
-  const { cluster } = scene;
-  await scene.addVolume("beside");
+  const cluster = await startWithLab({ usedBytesMax: 20 * MiB });
+  await serveAt(cluster, await cluster.volume("beside"), 1);
   const volume = () => cluster.volumeAt(2)!;
   const writeAndWait = async (fromMiB: number, countMiB: number) => {
-    assert.equal(await scene.write(fromMiB * MiB, countMiB * MiB), "ok");
-    await scene.run(11_000);
+    assert.equal(await write(cluster, fromMiB * MiB, countMiB * MiB), "ok");
+    await cluster.run(11_000);
   };
   await writeAndWait(0, 7);
   assert.equal(softThreshold(volume().space()).crossed, false);
-  assert.deepEqual(await scene.quotaProblems(), []);
+  assert.deepEqual(await quotaProblems(cluster), []);
   await writeAndWait(7, 1);
   assert.equal(softThreshold(volume().space()).crossed, true);
-  assert.deepEqual(await scene.quotaProblems(), ["quota_near"]);
-  assert.equal(
-    (await scene.ask(scene.api("GET /v1/volumes/{name}", { name: disk }))).freeBytes,
-    2 * MiB,
-  );
+  assert.deepEqual(await quotaProblems(cluster), ["quota_near"]);
+  assert.equal((await cluster.api("GET /v1/volumes/{name}", { name: disk })).freeBytes, 2 * MiB);
   await writeAndWait(8, 2);
-  assert.deepEqual(await scene.quotaProblems(), ["quota_reached"]);
-  assert.equal(await scene.write(0, 512), "no_space");
-  assert.equal(await scene.write(0, 512, "beside"), "ok");
-  for (const brick of cluster.bricks) cluster.crash(brick);
+  assert.deepEqual(await quotaProblems(cluster), ["quota_reached"]);
+  assert.equal(await write(cluster, 0, 512), "no_space");
+  assert.equal(await write(cluster, 0, 512, "beside"), "ok");
+  cluster.crash(...cluster.bricks);
   for (const brick of cluster.bricks) cluster.start(brick);
-  await cluster.world.runUntil(() => cluster.nodes.size === 3);
+  await cluster.until(() => cluster.nodes.size === 3);
   for (let second = 0; second < 30; second += 1) {
-    await scene.run(1000);
-    assert.equal(scene.state.projects.lab!.usedBytes, 20 * MiB);
+    await cluster.run(1000);
+    assert.equal(cluster.state.projects.lab!.usedBytes, 20 * MiB);
   }
-  assert.equal(await scene.write(0, 512), "no_space");
+  assert.equal(await write(cluster, 0, 512), "no_space");
   assert.ok((await cluster.world.complete(volume().read(0, MiB, new VolumeTask(nexus)))).ok);
   assert.ok((await cluster.world.complete(volume().unmap(0, 5 * MiB, new VolumeTask(nexus)))).ok);
-  await scene.run(11_000);
+  await cluster.run(11_000);
   await writeAndWait(0, 1);
-  assert.deepEqual(await scene.quotaProblems(), []);
+  assert.deepEqual(await quotaProblems(cluster), []);
 });
 
 test("near its quota, a project's journal gives way and no other does", async () => {
-  const scene = await Lab.with({ usedBytesMax: 10 * MiB });
-  await scene.addVolume("beside");
+  const cluster = await startWithLab({ usedBytesMax: 10 * MiB });
+  await serveAt(cluster, await cluster.volume("beside"), 1);
   for (const name of [disk, "beside"]) {
-    await scene.ask(scene.api("POST /v1/volumes/{name}/journal", { name, windowSeconds: 86_400 }));
+    await cluster.api("POST /v1/volumes/{name}/journal", { name, windowSeconds: 86_400 });
   }
   for (let round = 0; round < 9; round += 1) {
-    for (const name of [disk, "beside"]) assert.equal(await scene.write(0, 512 * KiB, name), "ok");
-    await scene.run(21_000);
+    for (const name of [disk, "beside"])
+      assert.equal(await write(cluster, 0, 512 * KiB, name), "ok");
+    await cluster.run(21_000);
   }
   const pointsOf = (name: string) =>
-    scene.state.journals[scene.state.volumes[name]!.uuid]!.lines.flatMap((line) =>
+    cluster.state.journals[cluster.state.volumes[name]!.uuid]!.lines.flatMap((line) =>
       decodeRecoveryPoints(line.recoveryPoints),
     ).length;
   const before = pointsOf("beside");
-  assert.deepEqual(await scene.usedAtRest(), { lab: 9 * MiB });
-  await scene.run(40_000);
+  assert.deepEqual(await usedAtRest(cluster), { lab: 9 * MiB });
+  await cluster.run(40_000);
   assert.ok(
     pointsOf(disk) < before && pointsOf(disk) > before / 2,
     `${pointsOf(disk)} of ${before}`,
   );
   assert.equal(pointsOf("beside"), before);
-  assert.ok((await scene.usedAtRest()).lab! < 9 * MiB);
-  assert.equal(scene.state.journalSpaceFreed, undefined);
+  assert.ok((await usedAtRest(cluster)).lab! < 9 * MiB);
+  assert.equal(cluster.state.journalSpaceFreed, undefined);
 });
 
 test("the leader lowers the contribution of a brick that is down", async () => {
-  const scene = await Lab.with({ bricks: [3], credit: 1 });
-  const contributed = () => contributedBytes(scene.state.projects.lab!);
-  const full = scene.state.bricks[3]!.capacityBytes;
-  await scene.run(20_000);
+  const cluster = await startWithLab({ bricks: [3], credit: 1 });
+  const contributed = () => contributedBytes(cluster.state.projects.lab!);
+  const full = cluster.state.bricks[3]!.capacityBytes;
+  await cluster.run(20_000);
   assert.equal(contributed(), full);
   // A new leader averages at once, which saves this test an hour.
-  for (const brick of scene.cluster.bricks) scene.cluster.crash(brick);
-  for (const brick of [1, 2]) scene.cluster.start(brick);
-  await scene.run(60_000);
+  cluster.crash(...cluster.bricks);
+  for (const brick of [1, 2]) cluster.start(brick);
+  await cluster.run(60_000);
   assert.ok(contributed() < full && contributed() > 0.999 * full, `${contributed()} of ${full}`);
 });

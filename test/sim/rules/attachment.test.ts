@@ -10,50 +10,50 @@ import { splitUnmap } from "../../../brick/volume/gateway/split.ts";
 import { volumeOptionsDefault } from "../../../brick/volume/options.ts";
 import { VolumeStats } from "../../../brick/volume/stats.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
-import { ClusterScene } from "./testing/cluster-scene.ts";
+import { SimCluster } from "../sim-cluster.ts";
 
 /** Which gateway serves a volume, and what a former one may still do. */
 
 test("a gateway restarted within its lease takes a new epoch, fencing its old writes", async () => {
-  const scene = await ClusterScene.begin();
-  const gateway = scene.otherThan(scene.shard().primary);
-  await scene.write(gateway, 1, "first");
-  const epochs = () => Object.values(scene.state.attachments).map(({ epoch }) => epoch);
+  const cluster = await SimCluster.start({ shardCount: 1 });
+  const gateway = cluster.otherThan(cluster.shard().primary);
+  await cluster.disk.writeText(gateway, 1, "first");
+  const epochs = () => Object.values(cluster.state.attachments).map(({ epoch }) => epoch);
   const before = Math.max(...epochs());
-  const { primary } = scene.shard();
+  const { primary } = cluster.shard();
   assert.notEqual(primary, gateway);
-  scene.hold(gateway, primary);
-  scene.ask(gateway, 1, "of the old boot");
-  await scene.run(20);
-  scene.kill(gateway);
-  const arrive = scene.cluster.world.network.takeHeld(gateway, primary);
-  scene.hold(gateway, primary, false);
-  await scene.start(gateway);
-  await scene.write(gateway, 1, "second");
+  cluster.hold(gateway, primary);
+  cluster.disk.askWrite(gateway, 1, "of the old boot");
+  await cluster.run(20);
+  cluster.kill(gateway);
+  const arrive = cluster.world.network.takeHeld(gateway, primary);
+  cluster.hold(gateway, primary, false);
+  await cluster.boot(gateway);
+  await cluster.disk.writeText(gateway, 1, "second");
   assert.ok(Math.max(...epochs()) > before);
   arrive();
-  await scene.run(500);
-  assert.equal(await scene.read(gateway, 1), "second");
-  await scene.write(gateway, 2, "third");
-  assert.deepEqual(await scene.readEverywhere(2), new Set(["third"]));
+  await cluster.run(500);
+  assert.equal(await cluster.disk.readText(gateway, 1), "second");
+  await cluster.disk.writeText(gateway, 2, "third");
+  assert.deepEqual(await cluster.disk.readEverywhere(2), new Set(["third"]));
 });
 
 test("a delayed write of the old gateway is not applied after a new gateway takes over", async () => {
-  const scene = await ClusterScene.begin({ bricks: 4 });
-  const { primary } = scene.shard();
-  const gateway = scene.otherThan(primary, scene.raftLeader);
-  await scene.write(gateway, 1, "old");
+  const cluster = await SimCluster.start({ bricks: 4, shardCount: 1 });
+  const { primary } = cluster.shard();
+  const gateway = cluster.otherThan(primary, cluster.raftLeader);
+  await cluster.disk.writeText(gateway, 1, "old");
   // Delay the gateway's write and its keepalives in the network.
-  const others = scene.cluster.bricks.filter((brick) => brick !== gateway);
-  for (const brick of others) scene.hold(gateway, brick);
-  const late = scene.ask(gateway, 1, "late");
-  await scene.run(20);
-  await scene.until(() => scene.isDown(gateway));
-  const next = scene.otherThan(gateway, primary);
-  await scene.write(next, 1, "new");
-  scene.heal();
-  await scene.run(1000);
-  assert.deepEqual(await scene.readEverywhere(1), new Set(["new"]));
+  const others = cluster.bricks.filter((brick) => brick !== gateway);
+  for (const brick of others) cluster.hold(gateway, brick);
+  const late = cluster.disk.askWrite(gateway, 1, "late");
+  await cluster.run(20);
+  await cluster.until(() => cluster.isDown(gateway));
+  const next = cluster.otherThan(gateway, primary);
+  await cluster.disk.writeText(next, 1, "new");
+  cluster.heal();
+  await cluster.run(1000);
+  assert.deepEqual(await cluster.disk.readEverywhere(1), new Set(["new"]));
   assert.notEqual(late.outcome, "good");
 });
 

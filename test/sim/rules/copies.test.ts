@@ -1,44 +1,45 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { grainBytes } from "../../../brick/sizes.ts";
-import { ClusterScene } from "./testing/cluster-scene.ts";
+import { SimCluster } from "../sim-cluster.ts";
+import { copiesOf } from "../testing/replication.ts";
 
 /** When repair copies chunks, and when it must not. */
 
 test("chunks of a lost brick are rebuilt even while another brick is being drained", async () => {
-  const scene = await ClusterScene.begin({ bricks: 4 });
+  const cluster = await SimCluster.start({ bricks: 4, shardCount: 1 });
   // Neither brick has a replica of the shard, so no view changes.
-  const { members, primary: portal } = scene.shard();
-  const [emptied, lost] = scene.cluster.bricks.filter((brick) => !members.includes(brick));
+  const { members, primary: portal } = cluster.shard();
+  const [emptied, lost] = cluster.bricks.filter((brick) => !members.includes(brick));
   const grains = Array.from({ length: 12 }, (_, grain) => grain);
-  for (const grain of grains) await scene.write(portal, grain, `chunk ${grain}`, grainBytes);
-  scene.crash(lost!);
-  await scene.until(() => scene.isDown(lost!));
-  await scene.cluster.submit({ type: "drainBrick", number: emptied!, drain: true });
-  const pending = () => scene.node(portal).repair.pendingShards().length;
-  await scene.until(() => pending() > 0);
-  await scene.until(() => pending() === 0);
-  await scene.cluster.submit({ type: "brickFailed", number: lost! });
+  for (const grain of grains)
+    await cluster.disk.writeText(portal, grain, `chunk ${grain}`, grainBytes);
+  await cluster.takeDown(lost!);
+  await cluster.submit({ type: "drainBrick", number: emptied!, drain: true });
+  const pending = () => cluster.node(portal).repair.pendingShards().length;
+  await cluster.until(() => pending() > 0);
+  await cluster.until(() => pending() === 0);
+  await cluster.submit({ type: "brickFailed", number: lost! });
   const isSafe = (grain: number) =>
-    scene.copiesOf(grain).filter((brick) => brick !== emptied).length >= 2;
-  await scene.until(() => grains.every(isSafe));
-  for (const grain of grains) assert.equal(await scene.read(portal, grain), `chunk ${grain}`);
+    copiesOf(cluster, grain).filter((brick) => brick !== emptied).length >= 2;
+  await cluster.poll(() => grains.every(isSafe));
+  for (const grain of grains)
+    assert.equal(await cluster.disk.readText(portal, grain), `chunk ${grain}`);
 });
 
 test("a brick that is down for 20 seconds and returns causes no chunk copies", async () => {
-  const scene = await ClusterScene.begin({ bricks: 4 });
-  const away = scene.otherThan(scene.raftLeader);
-  const portal = scene.raftLeader;
+  const cluster = await SimCluster.start({ bricks: 4 });
+  const away = cluster.otherThan(cluster.raftLeader);
+  const portal = cluster.raftLeader;
   const grains = Array.from({ length: 8 }, (_, grain) => grain);
-  for (const grain of grains) await scene.write(portal, grain, `chunk ${grain}`, grainBytes);
-  assert.ok(grains.some((grain) => scene.copiesOf(grain).includes(away)));
-  scene.crash(away);
-  await scene.until(() => scene.isDown(away));
-  await scene.run(20_000);
-  assert.equal(scene.cluster.copiedBytes, 0);
-  await scene.start(away);
-  await scene.back(away);
-  await scene.run(3000);
-  assert.equal(scene.cluster.copiedBytes, 0);
-  for (const grain of grains) assert.equal(scene.copiesOf(grain).length, 2);
+  for (const grain of grains)
+    await cluster.disk.writeText(portal, grain, `chunk ${grain}`, grainBytes);
+  assert.ok(grains.some((grain) => copiesOf(cluster, grain).includes(away)));
+  await cluster.takeDown(away);
+  await cluster.run(20_000);
+  assert.equal(cluster.copiedBytes, 0);
+  await cluster.bringBack(away);
+  await cluster.run(3000);
+  assert.equal(cluster.copiedBytes, 0);
+  for (const grain of grains) assert.equal(copiesOf(cluster, grain).length, 2);
 });

@@ -4,162 +4,172 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import { blockCommand } from "../../../iscsi/testing/initiator.ts";
 import { messageType } from "../../formats/message-table.ts";
-import { volumeName } from "../sim-cluster.ts";
-import { GrantScene, nextHost, oldHost, textWrite } from "./testing/grant-scene.ts";
+import { sized } from "../../tiers/run-size.ts";
+import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
+import {
+  allow,
+  askDeny,
+  connect,
+  deny,
+  nextHost,
+  oldHost,
+  openSession,
+  textWrite,
+} from "./testing/hosts.ts";
 
 /** Once `deny` has answered, no command of its host changes what the next host reads or writes. */
 
 const [secret, newSecret] = ["the first secret", "the second secret"];
 
 /** The next host has its grant already, so that nothing but the deny can fence the old one. */
-async function begin(options: Parameters<typeof GrantScene.begin>[0] = {}) {
-  const grants = await GrantScene.begin(options);
-  const { scene } = grants;
-  const leader = scene.raftLeader;
-  const gateway = scene.otherThan(leader);
-  const portal = scene.otherThan(leader, gateway);
-  await scene.write(gateway, 0, "first");
-  await grants.allow(oldHost, { secret });
-  await grants.allow(nextHost, { secret: newSecret });
-  return { grants, scene, leader, gateway, portal };
+async function begin(options: SimClusterOptions = {}) {
+  const cluster = await SimCluster.start(options);
+  const leader = cluster.raftLeader;
+  const gateway = cluster.otherThan(leader);
+  const portal = cluster.otherThan(leader, gateway);
+  await cluster.disk.writeText(gateway, 0, "first");
+  await allow(cluster, oldHost, { secret });
+  await allow(cluster, nextHost, { secret: newSecret });
+  return { cluster, leader, gateway, portal };
 }
 
 /** Keeps new cluster states from bricks, which still serve until their leases end. */
-function keepStale({ scene }: GrantScene, ...bricks: BrickNumber[]): void {
-  scene.cluster.world.network.filter = (_from, to, { type }) =>
+function keepStale(cluster: SimCluster, ...bricks: BrickNumber[]): void {
+  cluster.world.network.filter = (_from, to, { type }) =>
     !bricks.includes(to) || type !== messageType.raft;
 }
 
 test("deny waits for a gateway that has not heard of it, also when it is repeated elsewhere", async () => {
-  const { grants, scene, leader, gateway, portal } = await begin();
-  const old = await grants.session(gateway, oldHost, secret);
-  keepStale(grants, gateway);
-  const first = grants.askDeny(oldHost, leader);
-  await scene.run(100);
-  const repeated = grants.askDeny(oldHost, portal);
-  await scene.run(100);
+  const { cluster, leader, gateway, portal } = await begin();
+  const old = await openSession(cluster, gateway, oldHost, secret);
+  keepStale(cluster, gateway);
+  const first = askDeny(cluster, oldHost, leader);
+  await cluster.run(100);
+  const repeated = askDeny(cluster, oldHost, portal);
+  await cluster.run(100);
   assert.equal(await old.run(...textWrite(0, "old")), "good");
   assert.deepEqual([first.outcome, repeated.outcome], [null, null]);
-  keepStale(grants);
+  keepStale(cluster);
   assert.deepEqual(
-    [await scene.answerTo(first), await scene.answerTo(repeated)],
+    [await cluster.answerTo(first), await cluster.answerTo(repeated)],
     ["ok", "not_found"],
   );
   assert.ok(old.isEnded);
 });
 
 test("deny waits even if the leader answers before the asking brick has the entry", async () => {
-  const { grants, scene, leader, gateway, portal } = await begin({ bricks: 5 });
-  const old = await grants.session(gateway, oldHost, secret);
-  const { control } = scene.node(portal);
+  const { cluster, leader, gateway, portal } = await begin({ bricks: 5 });
+  const old = await openSession(cluster, gateway, oldHost, secret);
+  const { control } = cluster.node(portal);
   const submit = control.submit.bind(control);
   control.submit = (...command) => {
-    keepStale(grants, gateway, portal);
+    keepStale(cluster, gateway, portal);
     return submit(...command);
   };
-  const denied = grants.askDeny(oldHost, portal);
-  await scene.until(
-    () => !(oldHost in scene.node(leader).control.state().volumes[volumeName]!.access),
+  const denied = askDeny(cluster, oldHost, portal);
+  await cluster.until(
+    () => !(oldHost in cluster.node(leader).control.state().volumes[volumeName]!.access),
   );
-  await scene.run(50);
-  keepStale(grants, gateway);
-  await scene.run(600);
+  await cluster.run(50);
+  keepStale(cluster, gateway);
+  await cluster.run(600);
   assert.equal(await old.run(...textWrite(0, "old")), "good");
   assert.equal(denied.outcome, null);
-  keepStale(grants);
-  assert.equal(await scene.answerTo(denied), "ok");
+  keepStale(cluster);
+  assert.equal(await cluster.answerTo(denied), "ok");
   assert.ok(old.isEnded);
 });
 
 test("writes that wait for a limit do not land after the deny, and other hosts' writes do", async () => {
-  const { grants, scene, gateway, portal } = await begin();
-  await grants.order((api) =>
-    api("POST /v1/volumes/{name}/limit", { name: volumeName, iops: 100 }),
-  );
-  const old = await grants.session(portal, oldHost, secret);
-  const next = await grants.session(portal, nextHost, newSecret);
+  const { cluster, gateway, portal } = await begin();
+  await cluster.api("POST /v1/volumes/{name}/limit", { name: volumeName, iops: 100 });
+  const old = await openSession(cluster, portal, oldHost, secret);
+  const next = await openSession(cluster, portal, nextHost, newSecret);
   for (let round = 0; round < 4; round += 1) {
     for (let count = 0; count < 100; count += 1) old.post(...textWrite(0, `${round} ${count}`));
-    await scene.run(round === 3 ? 100 : 1000);
+    await cluster.run(round === 3 ? 100 : 1000);
   }
   // Only the gateway itself can stop these writes now.
-  scene.lose(portal, messageType.volumeCancel);
+  cluster.lose(portal, messageType.volumeCancel);
   for (let count = 1; count <= 30; count += 1) next.post(...textWrite(1, `next ${count}`));
-  await scene.run(5);
-  const denied = grants.askDeny(oldHost);
-  await scene.until(
-    () => !(oldHost in scene.node(gateway).control.state().volumes[volumeName]!.access),
+  await cluster.run(5);
+  const denied = askDeny(cluster, oldHost);
+  await cluster.until(
+    () => !(oldHost in cluster.node(gateway).control.state().volumes[volumeName]!.access),
   );
-  await scene.run(50);
-  const seen = await scene.read(gateway, 0);
-  await scene.run(1500);
-  scene.lose(null);
-  assert.equal(await scene.answerTo(denied), "ok");
+  await cluster.run(50);
+  const seen = await cluster.disk.readText(gateway, 0);
+  await cluster.run(1500);
+  cluster.lose(null);
+  assert.equal(await cluster.answerTo(denied), "ok");
   assert.notEqual(seen, "3 99", "no write was waiting");
-  assert.deepEqual([await scene.read(gateway, 0), await scene.read(gateway, 1)], [seen, "next 30"]);
+  assert.deepEqual(
+    [await cluster.disk.readText(gateway, 0), await cluster.disk.readText(gateway, 1)],
+    [seen, "next 30"],
+  );
 });
 
 test("a write that arrives just as its portal learns of the deny does not begin", async () => {
-  const { grants, scene, gateway } = await begin();
-  const old = await grants.session(gateway, oldHost, secret);
-  grants.onState = (brick) => {
-    const { access } = scene.node(brick).control.state().volumes[volumeName]!;
+  const { cluster, gateway } = await begin();
+  const old = await openSession(cluster, gateway, oldHost, secret);
+  cluster.stateListeners.push((brick) => {
+    const { access } = cluster.node(brick).control.state().volumes[volumeName]!;
     if (brick === gateway && !(oldHost in access)) old.start(...textWrite(0, "old"));
-  };
-  await grants.deny(oldHost);
-  await scene.run(100);
-  assert.equal(await scene.read(gateway, 0), "first");
+  });
+  await deny(cluster, oldHost);
+  await cluster.run(100);
+  assert.equal(await cluster.disk.readText(gateway, 0), "first");
 });
 
 test("a portal that learns of a deny and a new grant in one step ends sessions and logins", async () => {
-  const { grants, scene, gateway, portal } = await begin();
-  const old = await grants.session(portal, oldHost, secret);
-  const halfway = grants.connect(portal, oldHost);
+  const { cluster, gateway, portal } = await begin();
+  const old = await openSession(cluster, portal, oldHost, secret);
+  const halfway = connect(cluster, portal, oldHost);
   assert.equal(await halfway.prove(secret), 0);
-  scene.cluster.world.machine(portal).freeze(15_000);
-  await grants.deny(oldHost);
-  await grants.allow(oldHost, { secret: newSecret });
-  await scene.write(gateway, 0, "new");
+  cluster.world.machine(portal).freeze(15_000);
+  await deny(cluster, oldHost);
+  await allow(cluster, oldHost, { secret: newSecret });
+  await cluster.disk.writeText(gateway, 0, "new");
   old.post(...textWrite(0, "queued"));
-  await scene.run(15_000);
-  await scene.back(portal);
+  await cluster.run(15_000);
+  await cluster.bringBack(portal);
   old.post(...textWrite(0, "retried"));
-  await scene.run(100);
+  await cluster.run(100);
   assert.ok(old.isEnded);
   assert.equal(await halfway.enter(), 0x0202);
-  assert.equal(await grants.connect(portal, oldHost).logIn(secret), 0x0201);
-  assert.equal(await scene.read(gateway, 0), "new");
-  const again = await grants.session(portal, oldHost, newSecret);
+  assert.equal(await connect(cluster, portal, oldHost).logIn(secret), 0x0201);
+  assert.equal(await cluster.disk.readText(gateway, 0), "new");
+  const again = await openSession(cluster, portal, oldHost, newSecret);
   assert.equal(await again.run(...textWrite(0, "again")), "good");
 });
 
 test("a SANITIZE that reaches the leader after the deny erases nothing", async () => {
-  const { grants, scene, leader, gateway, portal } = await begin();
-  const old = await grants.session(portal, oldHost, secret);
+  const { cluster, leader, gateway, portal } = await begin();
+  const old = await openSession(cluster, portal, oldHost, secret);
   let isLate = true;
-  scene.cluster.world.network.filter = (from, _to, { type }) =>
+  cluster.world.network.filter = (from, _to, { type }) =>
     !isLate || from !== portal || type !== messageType.propose;
   old.post(Buffer.from("48020000000000000000", "hex"));
-  await scene.run(50);
-  const denied = grants.askDeny(oldHost, leader);
-  await scene.run(50);
+  await cluster.run(50);
+  const denied = askDeny(cluster, oldHost, leader);
+  await cluster.run(50);
   isLate = false;
-  assert.equal(await scene.answerTo(denied, 10_000), "ok");
-  await scene.run(3000);
-  assert.equal(await scene.read(gateway, 0), "first");
+  assert.equal(await cluster.answerTo(denied, 10_000), "ok");
+  await cluster.run(3000);
+  assert.equal(await cluster.disk.readText(gateway, 0), "first");
 });
 
 test("a hundred denies at once take less than a second", async () => {
-  const { grants, scene } = await begin();
+  const { cluster } = await begin();
   const names = Array.from({ length: 100 }, (_, at) => `claim${at}`);
   const made = names.map(async (name) => {
-    const api = grants.api(scene.raftLeader);
+    const api = cluster.at(cluster.raftLeader).send;
     await api("POST /v1/volumes", { name, sizeBytes: MiB });
     await api("POST /v1/volumes/{name}/allow", { name, to: oldHost, secret, exclusive: true });
   });
-  await scene.cluster.world.complete(Promise.all(made));
-  const denies = names.map((name, at) => grants.askDeny(oldHost, 1 + (at % 3), name));
-  await scene.until(() => denies.every(({ outcome }) => outcome !== null), 1000);
+  await cluster.world.complete(Promise.all(made));
+  const denies = names.map((name, at) => askDeny(cluster, oldHost, 1 + (at % 3), name));
+  await cluster.until(() => denies.every(({ outcome }) => outcome !== null), 1000);
   assert.deepEqual(new Set(denies.map(({ outcome }) => outcome)), new Set(["ok"]));
 });
 
@@ -167,21 +177,21 @@ const faultMs = 9000;
 const grainCount = 12;
 
 /** Each harms one brick for longer than its lease, or its messages for a shorter or longer time. */
-const faults: Record<string, (grants: GrantScene, brick: BrickNumber, prng: Prng) => void> = {
-  "is frozen": ({ scene }, brick) => scene.cluster.world.machine(brick).freeze(faultMs),
-  "is cut off": ({ scene }, brick) => scene.isolate(brick),
-  "sends with a delay": ({ scene }, brick, prng) => {
-    const late = scene.cluster.bricks.filter((other) => other !== brick && prng.chance(0.7));
-    for (const other of late) scene.hold(brick, other);
-    scene.cluster.world.after(prng.between(50, faultMs), () => scene.heal());
+const faults: Record<string, (cluster: SimCluster, brick: BrickNumber, prng: Prng) => void> = {
+  "is frozen": (cluster, brick) => cluster.world.machine(brick).freeze(faultMs),
+  "is cut off": (cluster, brick) => cluster.isolate(brick),
+  "sends with a delay": (cluster, brick, prng) => {
+    const late = cluster.bricks.filter((other) => other !== brick && prng.chance(0.7));
+    for (const other of late) cluster.hold(brick, other);
+    cluster.world.after(prng.between(50, faultMs), () => cluster.heal());
   },
-  "hears of changes late": (grants, brick, prng) => {
-    keepStale(grants, brick);
-    grants.scene.cluster.world.after(prng.between(300, 1000), () => keepStale(grants));
+  "hears of changes late": (cluster, brick, prng) => {
+    keepStale(cluster, brick);
+    cluster.world.after(prng.between(300, 1000), () => keepStale(cluster));
   },
-  "receives with a delay": ({ scene }, brick, prng) => {
-    for (const other of scene.cluster.bricks) if (other !== brick) scene.hold(other, brick);
-    scene.cluster.world.after(prng.between(50, 1000), () => scene.heal());
+  "receives with a delay": (cluster, brick, prng) => {
+    for (const other of cluster.bricks) if (other !== brick) cluster.hold(other, brick);
+    cluster.world.after(prng.between(50, 1000), () => cluster.heal());
   },
 };
 
@@ -191,17 +201,16 @@ const faults: Record<string, (grants: GrantScene, brick: BrickNumber, prng: Prng
  */
 async function fenceUnderFault(seed: number, fault: string, victimIs: string, isRepeated: boolean) {
   const prng = new Prng(seed);
-  const grants = await GrantScene.begin({ seed, bricks: 5 });
-  const { scene } = grants;
-  const { world, bricks } = scene.cluster;
+  const cluster = await SimCluster.start({ seed, bricks: 5 });
+  const { world, bricks } = cluster;
   const gateway = prng.pick(bricks);
-  await scene.write(gateway, 0, "first");
-  const victim = victimIs === "gateway" ? gateway : scene.otherThan(gateway);
+  await cluster.disk.writeText(gateway, 0, "first");
+  const victim = victimIs === "gateway" ? gateway : cluster.otherThan(gateway);
   const [asked, other] = bricks.filter((brick) => brick !== victim && brick !== gateway);
-  await grants.allow(oldHost, { secret, exclusive: prng.chance(0.5) });
+  await allow(cluster, oldHost, { secret, exclusive: prng.chance(0.5) });
   let writeCount = 0;
   for (const brick of bricks) {
-    const session = await grants.session(brick, oldHost, secret);
+    const session = await openSession(cluster, brick, oldHost, secret);
     const write = () => {
       writeCount += 1;
       const [cdb, data] = textWrite(prng.between(0, grainCount - 1), `old ${writeCount}`);
@@ -212,40 +221,40 @@ async function fenceUnderFault(seed: number, fault: string, victimIs: string, is
     };
     write();
   }
-  await scene.run(prng.between(200, 300));
-  faults[fault]!(grants, victim, prng);
+  await cluster.run(prng.between(200, 300));
+  faults[fault]!(cluster, victim, prng);
   const healedMs = world.clock.nowMs + faultMs;
-  await scene.run(prng.between(0, 20));
+  await cluster.run(prng.between(0, 20));
 
-  let denied = grants.askDeny(oldHost, asked);
+  let denied = askDeny(cluster, oldHost, asked);
   if (isRepeated) {
-    await scene.run(prng.between(0, 30));
-    scene.kill(asked!);
-    await scene.start(asked!);
-    denied = grants.askDeny(oldHost, other);
+    await cluster.run(prng.between(0, 30));
+    cluster.kill(asked!);
+    await cluster.boot(asked!);
+    denied = askDeny(cluster, oldHost, other);
   }
-  while (!["ok", "not_found"].includes((await scene.answerTo(denied, 20_000))!)) {
-    scene.heal();
-    denied = grants.askDeny(oldHost, other);
+  while (!["ok", "not_found"].includes((await cluster.answerTo(denied, 20_000))!)) {
+    cluster.heal();
+    denied = askDeny(cluster, oldHost, other);
   }
   if (fault === "is frozen") assert.ok(world.machine(victim).isFrozen, "deny waited for the thaw");
 
   const grains = Array.from({ length: grainCount }, (_, grain) => grain);
   const seen: string[] = [];
   for (const grain of grains) {
-    if (grain % 2 === 0) await scene.write(other!, grain, "next");
-    seen.push(grain % 2 === 0 ? "next" : await scene.read(other!, grain));
+    if (grain % 2 === 0) await cluster.disk.writeText(other!, grain, "next");
+    seen.push(grain % 2 === 0 ? "next" : await cluster.disk.readText(other!, grain));
   }
   assert.ok(
     seen.some((text) => text.startsWith("old")),
     "the old host wrote nothing",
   );
-  await grants.allow(oldHost, { secret: newSecret }, other);
-  await scene.run(Math.max(0, healedMs - world.clock.nowMs));
-  scene.heal();
-  await scene.back(victim);
-  await scene.run(1000);
-  for (const grain of grains) assert.equal(await scene.read(victim, grain), seen[grain]);
+  await allow(cluster, oldHost, { secret: newSecret }, other);
+  await cluster.run(Math.max(0, healedMs - world.clock.nowMs));
+  cluster.heal();
+  await cluster.bringBack(victim);
+  await cluster.run(1000);
+  for (const grain of grains) assert.equal(await cluster.disk.readText(victim, grain), seen[grain]);
 }
 
 const rounds = Array.from({ length: Number(process.env.FENCE_SEEDS ?? 1) }, (_, at) => at + 1);
@@ -254,8 +263,9 @@ test("nothing lands after a deny while a portal or gateway is frozen, cut off or
   for (const round of rounds) {
     for (const [row, fault] of Object.keys(faults).entries()) {
       for (const [column, victimIs] of ["portal", "gateway"].entries()) {
+        if ((row + column) % sized({ gate: 2, release: 1 }) !== 0) continue;
         const seed = 10 * round + 2 * row + column;
-        const isRepeated = (round + row + column) % 2 === 0;
+        const isRepeated = (round + row + sized({ gate: 0, release: column })) % 2 === 0;
         await fenceUnderFault(seed, fault, victimIs, isRepeated).catch((cause) => {
           throw new Error(`seed ${seed}: a ${victimIs} ${fault}`, { cause });
         });

@@ -10,14 +10,14 @@ import { content, name, useFirst, uuid, withUnusedVolume } from "./testing/unuse
 
 test("a copy finds the data of a source whose first use its brick has not heard of", async () => {
   // Among five bricks, the new shards do not need the one that lags.
-  const { scene, brick } = await withUnusedVolume(5);
-  const { world } = scene.cluster;
+  const { cluster, brick } = await withUnusedVolume(5);
+  const { world } = cluster;
   world.network.filter = (_from, to, { type }) => to !== brick || type !== messageType.raft;
-  await useFirst(scene, scene.raftLeader);
-  assert.ok(scene.node(brick).control.state().volumes[name]!.isNew);
-  const target = scene.cluster.volumeAt(brick)!;
+  await useFirst(cluster, cluster.raftLeader);
+  assert.ok(cluster.node(brick).control.state().volumes[name]!.isNew);
+  const target = cluster.volumeAt(brick)!;
   const copied = target.copyFrom({ uuid, offsetBytes: 0 }, grainBytes, grainBytes);
-  await scene.run(100);
+  await cluster.run(100);
   world.network.filter = null;
   assert.ok((await world.complete(copied)).ok);
   const read = await world.complete(target.read(grainBytes, grainBytes));
@@ -25,34 +25,33 @@ test("a copy finds the data of a source whose first use its brick has not heard 
 });
 
 test("a copy yields no zeros if its brick hears of the first use and the deletion at once", async () => {
-  const { scene, brick } = await withUnusedVolume(5);
-  const { world } = scene.cluster;
+  const { cluster, brick } = await withUnusedVolume(5);
+  const { world } = cluster;
   world.network.filter = (_from, to, { type }) => to !== brick || type !== messageType.raft;
-  await useFirst(scene, scene.raftLeader);
-  const target = scene.cluster.volumeAt(brick)!;
+  await useFirst(cluster, cluster.raftLeader);
+  const target = cluster.volumeAt(brick)!;
   const copied = target.copyFrom({ uuid, offsetBytes: 0 }, 0, grainBytes);
-  const { control } = scene.node(scene.raftLeader);
+  const { control } = cluster.node(cluster.raftLeader);
   const deleted = control.submit({ type: "deleteVolume", uuid, keepMs: 60_000, sessions: [] });
   assert.ok((await world.complete(deleted)).ok);
   world.network.filter = null;
   assert.equal((await world.complete(copied)).ok, false);
-  assert.equal(await scene.read(brick, 0), "first");
+  assert.equal(await cluster.disk.readText(brick, 0), "first");
 });
 
 test("a copy from a volume that was never used yields zeros", async () => {
-  const { scene, brick } = await withUnusedVolume();
-  const copied = scene.cluster.volumeAt(brick)!.copyFrom({ uuid, offsetBytes: 0 }, 0, grainBytes);
-  assert.ok((await scene.cluster.world.complete(copied)).ok);
-  assert.equal(await scene.read(brick, 0), "");
+  const { cluster, brick } = await withUnusedVolume();
+  const copied = cluster.volumeAt(brick)!.copyFrom({ uuid, offsetBytes: 0 }, 0, grainBytes);
+  assert.ok((await cluster.world.complete(copied)).ok);
+  assert.equal(await cluster.disk.readText(brick, 0), "");
 });
 
 test("a rescue finds the shards of a volume that its cluster state knows as unused", async () => {
-  const { scene, brick } = await withUnusedVolume();
-  const { world } = scene.cluster;
-  const gateway = scene.raftLeader;
-  scene.crash(brick);
-  await scene.until(() => scene.isDown(brick));
-  await useFirst(scene, gateway);
+  const { cluster, brick } = await withUnusedVolume();
+  const { world } = cluster;
+  const gateway = cluster.raftLeader;
+  await cluster.takeDown(brick);
+  await useFirst(cluster, gateway);
   world.crashAll();
   // The brick that stopped early has the only cluster state, and the gateway has the data.
   const opened = await StoppedBricks.open({ log: () => {} }, [

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { chunkKey } from "../../../brick/chunk/key.ts";
 import { grainsPerShardRun, shardOf } from "../../../brick/cluster/cluster-state.ts";
 import { isTooOld } from "../../../brick/cluster/epochs.ts";
+import { repairPlacement } from "../../../brick/cluster/placement/placement.ts";
 import { decodeMapGroup } from "../../../brick/map/messages/group-messages.ts";
 import { proposeHints } from "../../../brick/map/replica/upkeep-changes.ts";
 import { TimeShare } from "../../../brick/platform/time-share.ts";
@@ -14,101 +15,89 @@ import { MapWalk } from "../../../brick/upkeep/walk/map-walk.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { MapScene } from "../../testing/map/map-scene.ts";
-import { volumeName } from "../sim-cluster.ts";
-import { ClusterScene, keyOf } from "./testing/cluster-scene.ts";
+import { SimCluster, volumeName } from "../sim-cluster.ts";
+import { bricksWith, collectUntil, copiesOf, keyOf } from "../testing/replication.ts";
 
 /** Chunks that garbage collection must keep. */
 
 const gcEveryMs = 200;
 
 /** Runs until every brick has finished its GC sweep for this epoch. */
-async function swept(scene: ClusterScene, epoch: number): Promise<void> {
-  const { nodes } = scene.cluster;
-  await scene.until(() => [...nodes.values()].every(({ gc }) => gc.sweptEpoch >= epoch));
-}
-
-/** A counter that gives every volume a unique name and uuid. */
-let volumesMade = 0;
-
-/** Creates and destroys volumes, so that GC epochs advance while nothing is written. */
-async function epochs(scene: ClusterScene, until: () => boolean): Promise<void> {
-  for (let round = 1; !until(); round += 1) {
-    assert.ok(round < 100, "no epoch ends");
-    volumesMade += 1;
-    const name = `short-lived-${volumesMade}`;
-    await scene.cluster.addVolume(name, String(volumesMade).padStart(32, "0"));
-    await scene.cluster.destroyVolume(name);
-    await scene.run(gcEveryMs);
-  }
+async function swept(cluster: SimCluster, epoch: number): Promise<void> {
+  const { nodes } = cluster;
+  await cluster.until(() => [...nodes.values()].every(({ gc }) => gc.sweptEpoch >= epoch));
 }
 
 test("a chunk is stored again if its map update is delayed by two GC epochs", async () => {
-  const scene = await ClusterScene.begin({ gcEveryMs });
-  const gateway = scene.otherThan(scene.shard().primary);
-  await scene.write(gateway, 9, "first");
-  scene.lose(gateway, messageType.mapWrite);
-  const write = scene.ask(gateway, 1, "slow", grainBytes);
-  await scene.run(50);
-  const { gcEpoch } = scene.state;
-  await epochs(scene, () => scene.state.gcEpoch > gcEpoch + 3);
-  scene.lose(null);
-  assert.equal(await scene.answerTo(write, 30_000), "good");
-  assert.deepEqual(await scene.readEverywhere(1), new Set(["slow"]));
-  assert.equal(scene.copiesOf(1).length, 2);
+  const cluster = await SimCluster.start({ gcEveryMs, shardCount: 1 });
+  const gateway = cluster.otherThan(cluster.shard().primary);
+  await cluster.disk.writeText(gateway, 9, "first");
+  cluster.lose(gateway, messageType.mapWrite);
+  const write = cluster.disk.askWrite(gateway, 1, "slow", grainBytes);
+  await cluster.run(50);
+  const { gcEpoch } = cluster.state;
+  await collectUntil(cluster, () => cluster.state.gcEpoch > gcEpoch + 3);
+  cluster.lose(null);
+  assert.equal(await cluster.answerTo(write, 30_000), "good");
+  assert.deepEqual(await cluster.disk.readEverywhere(1), new Set(["slow"]));
+  assert.equal(copiesOf(cluster, 1).length, 2);
 });
 
 test("GC does not delete a garbage chunk that a new write deduplicates against", async () => {
   // Use long GC epochs, since bricks may sweep one epoch late. With short ones the retried map
   // update would be stale, and the gateway would store the chunk again, hiding a wrong sweep.
-  const scene = await ClusterScene.begin({ gcEveryMs: 4000 });
-  const gateway = scene.shard().primary;
-  await scene.write(gateway, 1, "twice", grainBytes);
-  const holders = scene.copiesOf(1);
-  await scene.unmap(gateway, 1);
+  const cluster = await SimCluster.start({ gcEveryMs: 4000, shardCount: 1 });
+  const gateway = cluster.shard().primary;
+  await cluster.disk.writeText(gateway, 1, "twice", grainBytes);
+  const holders = copiesOf(cluster, 1);
+  await cluster.disk.unmapText(gateway, 1);
   // The garbage chunk becomes due for deletion when GC finishes marking, two epochs from now.
-  const epoch = scene.state.gcEpoch + 2;
-  await scene.until(() => scene.state.gcEpoch === epoch);
-  scene.lose(gateway, messageType.mapWrite);
-  const write = scene.ask(gateway, 2, "twice", grainBytes);
-  const hits = () => holders.filter((brick) => scene.node(brick).store.counters.dedupHits > 0);
-  await scene.until(() => hits().length === holders.length);
-  assert.ok(scene.state.gc!.marked < epoch);
-  await swept(scene, epoch);
-  scene.lose(null);
-  assert.equal(await scene.answerTo(write), "good");
-  assert.ok(!isTooOld(epoch, scene.state.gcEpoch));
-  assert.deepEqual(await scene.readEverywhere(2), new Set(["twice"]));
-  assert.deepEqual(scene.copiesOf(2), holders);
+  const epoch = cluster.state.gcEpoch + 2;
+  await cluster.until(() => cluster.state.gcEpoch === epoch);
+  cluster.lose(gateway, messageType.mapWrite);
+  const write = cluster.disk.askWrite(gateway, 2, "twice", grainBytes);
+  const hits = () => holders.filter((brick) => cluster.node(brick).store.counters.dedupHits > 0);
+  await cluster.until(() => hits().length === holders.length);
+  assert.ok(cluster.state.gc!.marked < epoch);
+  await swept(cluster, epoch);
+  cluster.lose(null);
+  assert.equal(await cluster.answerTo(write), "good");
+  assert.ok(!isTooOld(epoch, cluster.state.gcEpoch));
+  assert.deepEqual(await cluster.disk.readEverywhere(2), new Set(["twice"]));
+  assert.deepEqual(copiesOf(cluster, 2), holders);
 });
 
 test("GC keeps the chunks of map entries that are logged but not yet committed", async () => {
-  const scene = await ClusterScene.begin({ bricks: 4, gcEveryMs });
-  const { primary, members } = scene.shard();
+  const cluster = await SimCluster.start({ bricks: 4, gcEveryMs, shardCount: 1 });
+  const { primary, members } = cluster.shard();
   const backup = members.find((brick) => brick !== primary)!;
   // Find data whose chunk is placed only on bricks without a replica of the shard.
   const texts = Array.from({ length: 100 }, (_, at) => `pending ${at}`);
   const apart = (text: string) =>
-    scene.holdersFor(text, grainBytes).every((brick) => !members.includes(brick));
+    repairPlacement(cluster.state, 2)
+      .order(keyOf(text, grainBytes))
+      .slice(0, 2)
+      .every((brick) => !members.includes(brick));
   const text = texts.find(apart)!;
-  await scene.write(primary, 9, "first");
-  scene.lose(backup, messageType.mapReplica);
-  const write = scene.ask(primary, 1, text, grainBytes);
-  await scene.run(50);
-  const { gcEpoch } = scene.state;
-  await epochs(scene, () => scene.state.gcEpoch > gcEpoch + 3);
-  scene.lose(null);
-  assert.equal(await scene.answerTo(write), "good");
-  assert.equal(scene.copiesOf(1).length, 2);
+  await cluster.disk.writeText(primary, 9, "first");
+  cluster.lose(backup, messageType.mapReplica);
+  const write = cluster.disk.askWrite(primary, 1, text, grainBytes);
+  await cluster.run(50);
+  const { gcEpoch } = cluster.state;
+  await collectUntil(cluster, () => cluster.state.gcEpoch > gcEpoch + 3);
+  cluster.lose(null);
+  assert.equal(await cluster.answerTo(write), "good");
+  assert.equal(copiesOf(cluster, 1).length, 2);
 });
 
 test("chunks of an unfinished cross-shard write are kept for any number of GC epochs", async () => {
-  const scene = await ClusterScene.begin({ bricks: 4, shardCount: 2, gcEveryMs });
+  const cluster = await SimCluster.start({ bricks: 4, shardCount: 2, gcEveryMs });
   // The first grain past a shard boundary.
   const grain = grainsPerShardRun;
-  const second = shardOf(scene.state.volumes[volumeName]!, grain);
-  const gateway = scene.otherThan(scene.shard(second).primary);
-  await scene.write(gateway, 1, "first");
-  const { network } = scene.cluster.world;
+  const second = shardOf(cluster.state.volumes[volumeName]!, grain);
+  const gateway = cluster.otherThan(cluster.shard(second).primary);
+  await cluster.disk.writeText(gateway, 1, "first");
+  const { network } = cluster.world;
   network.filter = (from, _to, { type, reply, body }) => {
     if (from !== gateway || reply || type !== messageType.mapGroup) return true;
     return decodeMapGroup(Buffer.concat(body as Buffer[]))!.shard !== second;
@@ -117,26 +106,25 @@ test("chunks of an unfinished cross-shard write are kept for any number of GC ep
   for (let at = 0; at < data.length; at += 1) data[at] = at % 251;
   const fromBytes = (grain - 1) * grainBytes;
   const results: boolean[] = [];
-  const volume = scene.cluster.volumeAt(gateway)!;
+  const volume = cluster.volumeAt(gateway)!;
   void volume.writeAtomic(fromBytes, [data]).then(({ ok }) => results.push(ok));
-  await scene.run(100);
-  const { gcEpoch } = scene.state;
-  await epochs(scene, () => scene.state.gcEpoch > gcEpoch + 4);
-  await swept(scene, gcEpoch + 3);
+  await cluster.run(100);
+  const { gcEpoch } = cluster.state;
+  await collectUntil(cluster, () => cluster.state.gcEpoch > gcEpoch + 4);
+  await swept(cluster, gcEpoch + 3);
   assert.deepEqual(results, []);
   // For several GC epochs, only the first shard's pending write has referenced the chunks.
   const key = chunkKey(data.subarray(grainBytes));
-  const having = () =>
-    scene.cluster.bricks.filter((brick) => scene.node(brick).store.chunks.has(key));
+  const having = () => bricksWith(cluster, key);
   assert.equal(having().length, 2);
   network.filter = null;
-  await scene.until(() => results.length > 0);
+  await cluster.until(() => results.length > 0);
   assert.deepEqual(results, [true]);
-  const after = scene.state.gcEpoch;
-  await epochs(scene, () => scene.state.gcEpoch > after + 4);
-  for (const brick of scene.cluster.bricks) {
-    const read = await scene.cluster.world.complete(
-      scene.cluster.volumeAt(brick)!.read(fromBytes, data.length),
+  const after = cluster.state.gcEpoch;
+  await collectUntil(cluster, () => cluster.state.gcEpoch > after + 4);
+  for (const brick of cluster.bricks) {
+    const read = await cluster.world.complete(
+      cluster.volumeAt(brick)!.read(fromBytes, data.length),
     );
     assert.ok(read.ok && Buffer.concat(read.buffers).equals(data), `through brick ${brick}`);
   }
@@ -144,36 +132,36 @@ test("chunks of an unfinished cross-shard write are kept for any number of GC ep
 });
 
 test("an epoch in which a named brick restarts keeps a copy that no record names", async () => {
-  const scene = await ClusterScene.begin({ bricks: 4, gcEveryMs });
-  const { primary, members } = scene.shard();
-  await scene.write(primary, 1, "stray", grainBytes);
-  const holders = scene.copiesOf(1);
+  const cluster = await SimCluster.start({ bricks: 4, gcEveryMs, shardCount: 1 });
+  const { primary, members } = cluster.shard();
+  await cluster.disk.writeText(primary, 1, "stray", grainBytes);
+  const holders = copiesOf(cluster, 1);
   const unnamed = holders.find((brick) => brick !== primary)!;
-  const lacking = scene.otherThan(...holders, ...members);
-  const writtenIn = scene.state.gcEpoch;
-  await epochs(scene, () => scene.state.gcEpoch > writtenIn + 2);
-  await scene.until(() => scene.state.gc.marked === scene.state.gcEpoch);
-  const { map, gc } = scene.node(primary);
-  const { branch } = scene.state.volumes[volumeName]!;
+  const lacking = cluster.otherThan(...holders, ...members);
+  const writtenIn = cluster.state.gcEpoch;
+  await collectUntil(cluster, () => cluster.state.gcEpoch > writtenIn + 2);
+  await cluster.until(() => cluster.state.gc.marked === cluster.state.gcEpoch);
+  const { map, gc } = cluster.node(primary);
+  const { branch } = cluster.state.volumes[volumeName]!;
   const chunk = { generation: 0, grain: 1, key: keyOf("stray", grainBytes) };
   const wrong = holders.map((brick) => (brick === unnamed ? lacking : brick));
-  const epoch = scene.state.gcEpoch + 1;
+  const epoch = cluster.state.gcEpoch + 1;
   const hints = [{ ...chunk, holders: wrong }];
   assert.ok(proposeHints(map.led()[0]!, { branch, hints }, epoch - 1));
   // The brick answers wrongly, and loses its marks before it can check them.
   const { walks } = gc.counters;
-  scene.lose(primary, messageType.chunkMark);
-  await epochs(scene, () => scene.state.gcEpoch === epoch);
-  scene.lose(null);
-  await scene.until(() => gc.counters.walks > walks);
-  scene.kill(lacking);
+  cluster.lose(primary, messageType.chunkMark);
+  await collectUntil(cluster, () => cluster.state.gcEpoch === epoch);
+  cluster.lose(null);
+  await cluster.until(() => gc.counters.walks > walks);
+  cluster.kill(lacking);
   assert.equal(gc.counters.broadcasts, 0);
-  await scene.start(lacking);
-  await scene.until(() => scene.state.gc.marked >= epoch);
-  assert.deepEqual([scene.state.gc.marked, gc.counters.walks], [epoch, walks + 2]);
-  await scene.until(() => scene.node(unnamed).gc.sweptEpoch >= epoch);
+  await cluster.boot(lacking);
+  await cluster.until(() => cluster.state.gc.marked >= epoch);
+  assert.deepEqual([cluster.state.gc.marked, gc.counters.walks], [epoch, walks + 2]);
+  await cluster.until(() => cluster.node(unnamed).gc.sweptEpoch >= epoch);
   assert.ok(gc.counters.corrections > 0);
-  assert.deepEqual(scene.copiesOf(1), holders);
+  assert.deepEqual(copiesOf(cluster, 1), holders);
 });
 
 /** Marks the three records of a shard on brick 1, one every 400 ms. */

@@ -5,8 +5,16 @@ import { MiB } from "../../../brick/sizes.ts";
 import { commandRows } from "../../../iscsi/scsi/command-table.ts";
 import { hex } from "../../../iscsi/scsi/testing/commands.ts";
 import { read10, testUnitReady } from "../../../iscsi/testing/initiator.ts";
-import { volumeName as name } from "../sim-cluster.ts";
-import { GrantScene, nextHost, oldHost, textWrite } from "./testing/grant-scene.ts";
+import { volumeName as name, SimCluster } from "../sim-cluster.ts";
+import {
+  allow,
+  connect,
+  deny,
+  nextHost,
+  oldHost,
+  openSession,
+  textWrite,
+} from "./testing/hosts.ts";
 
 /** What a grant's own secret opens, and what a read-only grant forbids. */
 
@@ -14,78 +22,78 @@ const [secret, otherSecret] = ["the first secret", "the second secret"];
 const authenticationFailure = 0x0201;
 
 /** The same host has two volumes, each with another secret. */
-async function withTwoGrants(): Promise<GrantScene> {
-  const grants = await GrantScene.begin();
-  await grants.order((api) => api("POST /v1/volumes", { name: "second", sizeBytes: MiB }));
-  await grants.allow(oldHost, { secret });
-  await grants.allow(oldHost, { name: "second", secret: otherSecret });
-  return grants;
+async function withTwoGrants(): Promise<SimCluster> {
+  const cluster = await SimCluster.start();
+  await cluster.api("POST /v1/volumes", { name: "second", sizeBytes: MiB });
+  await allow(cluster, oldHost, { secret });
+  await allow(cluster, oldHost, { name: "second", secret: otherSecret });
+  return cluster;
 }
 
 test("a grant's secret opens only its volume, and is demanded even if that is open to all", async () => {
-  const grants = await withTwoGrants();
+  const cluster = await withTwoGrants();
   const hosts = "the host's secret";
-  await grants.order((api) => api("POST /v1/hosts", { name: oldHost, chap: { secret: hosts } }));
-  await grants.allow("everyone", {});
+  await cluster.api("POST /v1/hosts", { name: oldHost, chap: { secret: hosts } });
+  await allow(cluster, "everyone", {});
   for (const wrong of [null, otherSecret, hosts]) {
-    assert.equal(await grants.connect(1, oldHost).logIn(wrong), authenticationFailure);
+    assert.equal(await connect(cluster, 1, oldHost).logIn(wrong), authenticationFailure);
   }
-  await grants.session(1, oldHost, secret);
-  await grants.session(1, oldHost, otherSecret, "second");
+  await openSession(cluster, 1, oldHost, secret);
+  await openSession(cluster, 1, oldHost, otherSecret, "second");
   assert.deepEqual(
-    grants.connect(1, oldHost).connection.portalGroup.authority.targets(oldHost),
+    connect(cluster, 1, oldHost).connection.portalGroup.authority.targets(oldHost),
     [],
   );
 });
 
 test("the failing logins of a fenced host do not delay those to its other volumes", async () => {
-  const grants = await withTwoGrants();
-  await grants.deny(oldHost);
+  const cluster = await withTwoGrants();
+  await deny(cluster, oldHost);
   for (let count = 0; count < 10; count += 1) {
-    assert.equal(await grants.connect(1, oldHost).logIn(secret), authenticationFailure);
+    assert.equal(await connect(cluster, 1, oldHost).logIn(secret), authenticationFailure);
   }
-  const { clock } = grants.scene.cluster.world;
+  const { clock } = cluster.world;
   for (const volume of ["second", "gone"]) {
     const startMs = clock.nowMs;
-    await grants.connect(1, oldHost, volume).logIn(otherSecret);
+    await connect(cluster, 1, oldHost, volume).logIn(otherSecret);
     assert.ok(clock.nowMs - startMs < 100, volume);
   }
 });
 
 test("secrets of grants survive a rotation, and so do sessions", async () => {
-  const grants = await withTwoGrants();
-  const session = await grants.session(1, oldHost, secret);
-  await grants.order((api) => api("POST /v1/secret/rotate"));
-  const record = () => secretOf(grants.scene.state);
-  await grants.scene.until(() => record().id !== "" && !isRotating(record()));
-  await grants.allow(oldHost, { secret });
+  const cluster = await withTwoGrants();
+  const session = await openSession(cluster, 1, oldHost, secret);
+  await cluster.api("POST /v1/secret/rotate");
+  const record = () => secretOf(cluster.state);
+  await cluster.until(() => record().id !== "" && !isRotating(record()));
+  await allow(cluster, oldHost, { secret });
   assert.equal(await session.run(testUnitReady), "good");
-  await grants.session(2, oldHost, secret);
-  await grants.session(2, oldHost, otherSecret, "second");
+  await openSession(cluster, 2, oldHost, secret);
+  await openSession(cluster, 2, oldHost, otherSecret, "second");
 });
 
 test("a session that lost its volume by a rename does not get it back under a later grant", async () => {
-  const grants = await GrantScene.begin();
+  const cluster = await SimCluster.start();
   const rename = (name: string, to: string) =>
-    grants.order((api) => api("POST /v1/volumes/{name}/rename", { name, to, force: true }));
-  await grants.allow(oldHost, { secret });
-  const stale = await grants.session(1, oldHost, secret);
+    cluster.api("POST /v1/volumes/{name}/rename", { name, to, force: true });
+  await allow(cluster, oldHost, { secret });
+  const stale = await openSession(cluster, 1, oldHost, secret);
   await rename(name, "aside");
-  await grants.order((api) => api("POST /v1/volumes/{name}/deny", { name: "aside", to: oldHost }));
-  await grants.allow(oldHost, { name: "aside", secret: otherSecret });
+  await cluster.api("POST /v1/volumes/{name}/deny", { name: "aside", to: oldHost });
+  await allow(cluster, oldHost, { name: "aside", secret: otherSecret });
   await rename("aside", name);
-  await grants.scene.run(50);
+  await cluster.run(50);
   assert.ok(stale.isEnded, `it has ${stale.connection.session?.luns.size} units`);
 });
 
 test("an exclusive grant ends the sessions of a new volume, and a plain one keeps its host's", async () => {
   for (const exclusive of [true, false]) {
-    const grants = await GrantScene.begin();
-    const own = await grants.session(1, oldHost, null);
-    const stranger = await grants.session(2, nextHost, null);
-    await grants.order((api) => api("POST /v1/hosts", { name: oldHost }));
-    await grants.allow(oldHost, { exclusive });
-    await grants.scene.run(50);
+    const cluster = await SimCluster.start();
+    const own = await openSession(cluster, 1, oldHost, null);
+    const stranger = await openSession(cluster, 2, nextHost, null);
+    await cluster.api("POST /v1/hosts", { name: oldHost });
+    await allow(cluster, oldHost, { exclusive });
+    await cluster.run(50);
     assert.deepEqual([own.isEnded, stranger.isEnded], [exclusive, true]);
   }
 });
@@ -98,11 +106,11 @@ function copyList(wwn: string): Buffer {
 }
 
 test("a read-only host sees a protected disk, and can neither change it nor block others", async () => {
-  const grants = await GrantScene.begin();
-  await grants.allow(oldHost, { secret, readOnly: true });
-  await grants.allow(nextHost, { secret: otherSecret });
-  const reader = await grants.session(1, oldHost, secret);
-  const writer = await grants.session(1, nextHost, otherSecret);
+  const cluster = await SimCluster.start();
+  await allow(cluster, oldHost, { secret, readOnly: true });
+  await allow(cluster, nextHost, { secret: otherSecret });
+  const reader = await openSession(cluster, 1, oldHost, secret);
+  const writer = await openSession(cluster, 1, nextHost, otherSecret);
   assert.equal(await writer.run(...textWrite(0, "first")), "good");
   for (const [host, writeProtectBit] of [
     [reader, 0x80],
@@ -119,11 +127,11 @@ test("a read-only host sees a protected disk, and can neither change it nor bloc
     const outcome = await reader.run(cdb, row.dataOutBytes && Buffer.alloc(512));
     assert.equal(outcome === "7/27/00", changes.test(row.name), `${row.name}: ${outcome}`);
   }
-  const list = copyList(grants.scene.state.volumes[name]!.wwn);
+  const list = copyList(cluster.state.volumes[name]!.wwn);
   const copy = hex("83 00 0000000000000000 0000004c 0000");
   assert.equal(await reader.run(copy, list), "a/27/00");
   assert.equal(await reader.run(read10(0, 1)), "good");
-  assert.equal(await grants.scene.read(1, 1), "");
+  assert.equal(await cluster.disk.readText(1, 1), "");
   assert.equal(await writer.run(copy, list), "good");
 
   // LOGICAL UNIT RESET and TARGET COLD RESET would end the writer's RESERVE(6) and its session.

@@ -7,8 +7,8 @@ import { decodeReport, encodeReport, judge } from "../../../control/membership/s
 import { askStats } from "../../../control/node/brick-stats.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { cloneMachine, copyDisk, startClone } from "../engine/older-copies.ts";
-import { eventTexts } from "../testing/status-scene.ts";
-import { ClusterScene } from "./testing/cluster-scene.ts";
+import { SimCluster } from "../sim-cluster.ts";
+import { eventTexts } from "../testing/status.ts";
 
 /** Beyond 16 bricks, heartbeats and reports on lineage no longer go to every peer each second. */
 
@@ -16,76 +16,73 @@ const bricks = 20;
 
 /** A cluster at rest, with two bricks that neither vote nor hold a replica. */
 async function withTwoIdle() {
-  const scene = await ClusterScene.begin({ bricks });
-  const { voters } = scene.node(1).control.members();
-  const busy = [...voters, ...scene.shard().members];
-  const [one, other] = scene.cluster.bricks.filter((brick) => !busy.includes(brick));
-  await scene.run(6000);
-  return { scene, voters, one: one!, other: other! };
+  const cluster = await SimCluster.start({ bricks, shardCount: 1 });
+  const { voters } = cluster.node(1).control.members();
+  const busy = [...voters, ...cluster.shard().members];
+  const [one, other] = cluster.bricks.filter((brick) => !busy.includes(brick));
+  await cluster.run(6000);
+  return { cluster, voters, one: one!, other: other! };
 }
 
 /** Whether a request gets its reply. */
-function isAnswered(scene: ClusterScene, from: BrickNumber, to: BrickNumber): Promise<boolean> {
-  return scene.cluster.world.complete(askStats(scene.node(from).calls, to).then(Boolean));
+function isAnswered(cluster: SimCluster, from: BrickNumber, to: BrickNumber): Promise<boolean> {
+  return cluster.world.complete(askStats(cluster.node(from).calls, to).then(Boolean));
 }
 
 test("in a large cluster, an unused link that breaks is reported and gets a detour", async () => {
-  const { scene, one, other } = await withTwoIdle();
-  const { network } = scene.cluster.world;
+  const { cluster, one, other } = await withTwoIdle();
+  const { network } = cluster.world;
   network.set(one, other, { cut: true });
-  await scene.run((bricks / 2) * 1000 + linkReportMsMax);
+  await cluster.run((bricks / 2) * 1000 + linkReportMsMax);
   const ends = `bricks ${one} and ${other}`;
-  assert.deepEqual(eventTexts(scene, "link_broken"), [`${ends} cannot reach each other`]);
-  assert.ok(await isAnswered(scene, one, other));
-  assert.ok(await isAnswered(scene, other, one));
-  scene.heal();
-  await scene.run(5000);
-  assert.deepEqual(eventTexts(scene, "link_restored"), [`${ends} reach each other again`]);
+  assert.deepEqual(eventTexts(cluster, "link_broken"), [`${ends} cannot reach each other`]);
+  assert.ok(await isAnswered(cluster, one, other));
+  assert.ok(await isAnswered(cluster, other, one));
+  cluster.heal();
+  await cluster.run(5000);
+  assert.deepEqual(eventTexts(cluster, "link_restored"), [`${ends} reach each other again`]);
 
   // Few bricks reach both ends, and the leader is not among them.
-  const far = scene.cluster.bricks.filter((brick) => brick !== other && brick % 4 !== 0);
-  await scene.write(other, 0, "before");
+  const far = cluster.bricks.filter((brick) => brick !== other && brick % 4 !== 0);
+  await cluster.disk.writeText(other, 0, "before");
   network.partition([one], [other]);
   network.partition(
     [other],
-    far.filter((brick) => brick !== scene.raftLeader),
+    far.filter((brick) => brick !== cluster.raftLeader),
   );
-  network.partition([one], [scene.raftLeader]);
-  await scene.run(10_000);
-  assert.equal(await scene.read(one, 0), "before");
-  assert.ok(scene.isLeased(one));
+  network.partition([one], [cluster.raftLeader]);
+  await cluster.run(10_000);
+  assert.equal(await cluster.disk.readText(one, 0), "before");
+  assert.ok(cluster.isLeased(one));
 });
 
 test("in a large cluster, a brick reports to the voters and to the peers that it serves", async () => {
-  const { scene, voters, one, other } = await withTwoIdle();
-  const { network } = scene.cluster.world;
+  const { cluster, voters, one, other } = await withTwoIdle();
+  const { network } = cluster.world;
   const told = new Set<BrickNumber>();
   network.filter = (from, to, { type }) => {
     if (from === one && type === messageType.lineage) told.add(to);
     return true;
   };
   for (let round = 0; round < 3; round += 1) {
-    assert.ok(await isAnswered(scene, other, one));
+    assert.ok(await isAnswered(cluster, other, one));
     told.clear();
-    await scene.run(1000);
+    await cluster.run(1000);
     for (const peer of [...voters, other]) assert.ok(told.has(peer), `brick ${peer}`);
     assert.ok(told.size < bricks / 2, `${[...told]}`);
   }
 
-  const copy = copyDisk(scene.cluster, one);
-  await scene.write(one, 0, "new");
-  await scene.run(2000);
-  scene.crash(one);
+  const copy = copyDisk(cluster, one);
+  await cluster.disk.writeText(one, 0, "new");
+  await cluster.run(2000);
+  cluster.crash(one);
   copy.putOn();
-  await scene.start(one);
-  await scene.until(
-    () => scene.cluster.anyNode()!.control.state().bricks[one]!.rolledBack !== undefined,
-  );
+  await cluster.boot(one);
+  await cluster.until(() => cluster.state.bricks[one]!.rolledBack !== undefined);
 });
 
 test("in a large cluster, no peer accepts a clone, however old its last sighting is", async () => {
-  const { scene, one, other } = await withTwoIdle();
-  const { cluster } = scene;
+  const { cluster, one, other } = await withTwoIdle();
   const { network } = cluster.world.machine(bricks + 1).start();
   network.actAs(one);
   const question = encodeReport({ own: null, seen: null, seenAgoMs: null });
@@ -103,10 +100,10 @@ test("in a large cluster, no peer accepts a clone, however old its last sighting
   assert.match(refusal ?? "", /this folder is a copy/);
 
   // The brick itself may still move.
-  scene.crash(one);
+  cluster.crash(one);
   cluster.moveAway();
-  await scene.start(one);
-  await scene.until(() => scene.isLeased(one));
-  await scene.run(2000);
-  assert.ok(await isAnswered(scene, one, other));
+  await cluster.boot(one);
+  await cluster.until(() => cluster.isLeased(one));
+  await cluster.run(2000);
+  assert.ok(await isAnswered(cluster, one, other));
 });

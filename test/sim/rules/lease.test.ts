@@ -1,84 +1,101 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ClusterScene } from "./testing/cluster-scene.ts";
+import { isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { SimCluster } from "../sim-cluster.ts";
 
 /** How long a lease lets a brick act. */
 
+/** Looks every 5 ms, and lists the bricks that hold a lease although they are declared down. */
+function watchLeases(cluster: SimCluster): string[] {
+  const stale: string[] = [];
+  const check = () => {
+    for (const [brick, { control, platform, store }] of cluster.nodes) {
+      const known = cluster.state.bricks[brick];
+      if (known?.boot !== store.superblock.boot || isReachable(known)) continue;
+      const nowMs = platform.clock.nowMs();
+      if (control.leaseValid(nowMs)) stale.push(`brick ${brick} at ${nowMs}`);
+    }
+    cluster.world.after(5, check);
+  };
+  check();
+  return stale;
+}
+
 test("a deposed Raft leader renews no lease, not even its own", async () => {
-  const scene = await ClusterScene.begin();
-  const deposed = scene.raftLeader;
-  await scene.write(deposed, 1, "old");
-  scene.watchLeases();
+  const cluster = await SimCluster.start();
+  const deposed = cluster.raftLeader;
+  await cluster.disk.writeText(deposed, 1, "old");
+  const staleLeases = watchLeases(cluster);
   // Another leader is elected, and the old one does not notice.
-  const other = scene.otherThan(deposed);
-  for (const brick of scene.cluster.bricks) {
-    scene.cluster.world.network.set(brick, deposed, { cut: brick !== deposed });
+  const other = cluster.otherThan(deposed);
+  for (const brick of cluster.bricks) {
+    cluster.world.network.set(brick, deposed, { cut: brick !== deposed });
   }
-  await scene.handOver(other);
-  scene.isolate(deposed);
-  await scene.until(() => scene.isDown(deposed));
-  await scene.write(other, 1, "new");
-  assert.equal(await scene.answerTo(scene.askRead(deposed, 1), 500), null);
-  assert.deepEqual(scene.staleLeases, []);
+  await cluster.handOver(other);
+  cluster.isolate(deposed);
+  await cluster.until(() => cluster.isDown(deposed));
+  await cluster.disk.writeText(other, 1, "new");
+  assert.equal(await cluster.answerTo(cluster.disk.askRead(deposed, 1), 500), null);
+  assert.deepEqual(staleLeases, []);
 });
 
 test("a lease starts when it was requested, not when it was granted", async () => {
-  const scene = await ClusterScene.begin();
-  const leader = scene.raftLeader;
-  const cut = scene.otherThan(leader);
-  scene.watchLeases();
+  const cluster = await SimCluster.start();
+  const leader = cluster.raftLeader;
+  const cut = cluster.otherThan(leader);
+  const staleLeases = watchLeases(cluster);
   // Delay the leader's replies to the brick's keepalives, then drop the keepalives too.
-  scene.hold(leader, cut);
-  await scene.run(800);
-  scene.cluster.world.network.set(cut, leader, { cut: true });
-  await scene.run(1000);
-  scene.hold(leader, cut, false);
-  await scene.until(() => scene.isDown(cut));
-  await scene.run(1000);
-  assert.deepEqual(scene.staleLeases, []);
+  cluster.hold(leader, cut);
+  await cluster.run(800);
+  cluster.world.network.set(cut, leader, { cut: true });
+  await cluster.run(1000);
+  cluster.hold(leader, cut, false);
+  await cluster.until(() => cluster.isDown(cut));
+  await cluster.run(1000);
+  assert.deepEqual(staleLeases, []);
 });
 
 test("a new Raft leader waits one lease before it declares a brick down", async () => {
-  const scene = await ClusterScene.begin({ bricks: 4 });
-  const cut = scene.cluster.bricks.find((brick) => !scene.state.bricks[brick]!.voter)!;
-  scene.watchLeases();
-  await scene.until(() => scene.isLeased(cut, 1990));
-  scene.isolate(cut);
-  await scene.handOver(scene.otherThan(cut, scene.raftLeader));
-  await scene.until(() => scene.isDown(cut));
-  await scene.run(1000);
-  assert.deepEqual(scene.staleLeases, []);
+  const cluster = await SimCluster.start({ bricks: 4 });
+  const cut = cluster.bricks.find((brick) => !cluster.state.bricks[brick]!.voter)!;
+  const staleLeases = watchLeases(cluster);
+  await cluster.until(() => cluster.isLeased(cut, 1990));
+  cluster.isolate(cut);
+  await cluster.handOver(cluster.otherThan(cut, cluster.raftLeader));
+  await cluster.until(() => cluster.isDown(cut));
+  await cluster.run(1000);
+  assert.deepEqual(staleLeases, []);
 });
 
 test("a brick with a slow clock is declared down only after its lease has expired", async () => {
-  const scene = await ClusterScene.begin();
-  const slow = scene.otherThan(scene.raftLeader);
-  scene.watchLeases();
-  scene.cluster.world.machine(slow).clock.setRate(0.953);
-  await scene.until(() => scene.isLeased(slow, 1990));
-  scene.isolate(slow);
-  await scene.until(() => scene.isDown(slow));
-  await scene.run(500);
-  assert.deepEqual(scene.staleLeases, []);
+  const cluster = await SimCluster.start();
+  const slow = cluster.otherThan(cluster.raftLeader);
+  const staleLeases = watchLeases(cluster);
+  cluster.world.machine(slow).clock.setRate(0.953);
+  await cluster.until(() => cluster.isLeased(slow, 1990));
+  cluster.isolate(slow);
+  await cluster.until(() => cluster.isDown(slow));
+  await cluster.run(500);
+  assert.deepEqual(staleLeases, []);
 });
 
 test("a gateway that was frozen past its lease answers no read that was in flight", async () => {
-  const scene = await ClusterScene.begin();
-  const { primary } = scene.shard();
-  const frozen = scene.otherThan(primary, scene.raftLeader);
+  const cluster = await SimCluster.start({ shardCount: 1 });
+  const { primary } = cluster.shard();
+  const frozen = cluster.otherThan(primary, cluster.raftLeader);
   // Equal data shares a chunk, so reading grain 2 puts grain 1's chunk in the gateway's cache.
-  for (const grain of [1, 2]) await scene.write(frozen, grain, "old");
-  await scene.read(frozen, 2);
+  for (const grain of [1, 2]) await cluster.disk.writeText(frozen, grain, "old");
+  await cluster.disk.readText(frozen, 2);
   // The read waits only for the map's reply, which the gateway receives after the freeze.
-  for (const brick of scene.cluster.bricks) scene.hold(brick, frozen);
-  const read = scene.askRead(frozen, 1);
-  await scene.run(5);
-  scene.cluster.world.machine(frozen).freeze(6000);
-  scene.heal();
-  await scene.until(() => scene.isDown(frozen));
-  await scene.write(primary, 1, "new");
+  for (const brick of cluster.bricks) cluster.hold(brick, frozen);
+  const read = cluster.disk.askRead(frozen, 1);
+  await cluster.run(5);
+  cluster.world.machine(frozen).freeze(6000);
+  cluster.heal();
+  await cluster.until(() => cluster.isDown(frozen));
+  await cluster.disk.writeText(primary, 1, "new");
   assert.equal(read.outcome, null);
-  await scene.run(8000);
+  await cluster.run(8000);
   assert.notEqual(read.outcome, "old");
-  assert.deepEqual(await scene.readEverywhere(1), new Set(["new"]));
+  assert.deepEqual(await cluster.disk.readEverywhere(1), new Set(["new"]));
 });

@@ -4,19 +4,19 @@ import { isOutOfSpace } from "../../../brick/cluster/placement/full-bricks.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { MapScene } from "../../testing/map/map-scene.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { shortOfCopies } from "../engine/copies.ts";
-import { volumeName } from "../sim-cluster.ts";
-import { must } from "../testing/status-scene.ts";
-import { ClusterScene } from "./testing/cluster-scene.ts";
+import { SimCluster, volumeName } from "../sim-cluster.ts";
 
 /** Bricks whose file systems other programs have filled. */
 
 const longMs = 40_000;
+const writeEveryMs = sized({ gate: 100, release: 20 });
 const smallBytes = 4096;
 
 /** Fills the disk: files cannot grow or be created, and index batches fail. */
-function fill(scene: ClusterScene, brick: BrickNumber): () => void {
-  const { disk } = scene.cluster.world.machine(brick);
+function fill(cluster: SimCluster, brick: BrickNumber): () => void {
+  const { disk } = cluster.world.machine(brick);
   const { capacityBytes } = disk.dials;
   disk.dials.capacityBytes = disk.usedBytes();
   return () => {
@@ -24,7 +24,7 @@ function fill(scene: ClusterScene, brick: BrickNumber): () => void {
   };
 }
 
-const isFull = (scene: ClusterScene, brick: BrickNumber) => scene.state.bricks[brick]!.full;
+const isFull = (cluster: SimCluster, brick: BrickNumber) => cluster.state.bricks[brick]!.full;
 
 /** Time for a brick to set aside the space that it needs to restart on a full disk. */
 const startupReserveMs = 10_000;
@@ -42,183 +42,185 @@ async function useUpReserve(scene: MapScene, brick: BrickNumber): Promise<void> 
 }
 
 /** Writes for a while; returns the answers other than GOOD. */
-async function writeFor(scene: ClusterScene, portal: BrickNumber, ms: number, texts: string[]) {
-  const { clock } = scene.cluster.world;
+async function writeFor(cluster: SimCluster, portal: BrickNumber, ms: number, texts: string[]) {
+  const { clock } = cluster.world;
   const untilMs = clock.nowMs + ms;
   const refused: (string | null)[] = [];
   for (let count = 0; clock.nowMs < untilMs; count += 1) {
     const grain = count % texts.length;
     const text = `${count} at ${Math.floor(clock.nowMs)}`;
     const lengthBytes = count % 2 === 0 ? grainBytes : smallBytes;
-    const outcome = await scene.answerTo(scene.ask(portal, grain, text, lengthBytes));
+    const outcome = await cluster.answerTo(cluster.disk.askWrite(portal, grain, text, lengthBytes));
     if (outcome === "good") texts[grain] = text;
     else refused.push(outcome);
-    await scene.run(20);
+    await cluster.run(writeEveryMs);
   }
   return refused;
 }
 
-async function checkAll(scene: ClusterScene, portal: BrickNumber, texts: readonly string[]) {
-  for (const [grain, text] of texts.entries()) assert.equal(await scene.read(portal, grain), text);
+async function checkAll(cluster: SimCluster, portal: BrickNumber, texts: readonly string[]) {
+  for (const [grain, text] of texts.entries())
+    assert.equal(await cluster.disk.readText(portal, grain), text);
 }
 
 test("a brick keeps running on a full file system and accepts data once space is freed", async () => {
-  const scene = await ClusterScene.begin({ shardCount: 8 });
+  const cluster = await SimCluster.start({ shardCount: 8 });
   const texts = Array.from({ length: 24 }, () => "");
-  const portal = scene.cluster.bricks[0]!;
-  const victim = scene.otherThan(portal);
-  const boot = () => scene.cluster.world.machine(victim).bootCount;
-  assert.deepEqual(await writeFor(scene, portal, 3_000, texts), []);
+  const portal = cluster.bricks[0]!;
+  const victim = cluster.otherThan(portal);
+  const boot = () => cluster.world.machine(victim).bootCount;
+  assert.deepEqual(await writeFor(cluster, portal, 3_000, texts), []);
   const before = boot();
-  const makeSpace = fill(scene, victim);
+  const makeSpace = fill(cluster, victim);
   // Checkpoint before the brick has noticed that its disk is full.
-  scene.node(victim).store.checkpoint();
+  cluster.node(victim).store.checkpoint();
   // Commands wait while the shards move elsewhere; none is refused.
-  assert.deepEqual(await writeFor(scene, portal, longMs, texts), []);
-  assert.ok(isFull(scene, victim));
-  assert.ok(scene.state.shards.every(({ members }) => !members.includes(victim)));
-  const node = scene.node(victim);
+  assert.deepEqual(await writeFor(cluster, portal, longMs, texts), []);
+  assert.ok(isFull(cluster, victim));
+  assert.ok(cluster.state.shards.every(({ members }) => !members.includes(victim)));
+  const node = cluster.node(victim);
   assert.ok(node.control.leaseValid(node.platform.clock.nowMs()));
   assert.ok(node.store.postponesCheckpoints);
   // The full brick keeps serving reads.
-  await checkAll(scene, victim, texts);
+  await checkAll(cluster, victim, texts);
   makeSpace();
-  await scene.until(() => !isFull(scene, victim) && !node.store.postponesCheckpoints);
-  assert.deepEqual(await writeFor(scene, portal, 3_000, texts), []);
-  await scene.until(() => scene.state.shards.some(({ members }) => members.includes(victim)));
+  await cluster.until(() => !isFull(cluster, victim) && !node.store.postponesCheckpoints);
+  assert.deepEqual(await writeFor(cluster, portal, 3_000, texts), []);
+  await cluster.until(() => cluster.state.shards.some(({ members }) => members.includes(victim)));
   assert.equal(boot(), before);
-  assert.equal(scene.cluster.copiedBytes, 0);
-  scene.crash(...scene.cluster.bricks);
-  await scene.start(...scene.cluster.bricks);
-  await scene.cluster.settled();
-  await checkAll(scene, portal, texts);
+  assert.equal(cluster.copiedBytes, 0);
+  cluster.crash(...cluster.bricks);
+  await cluster.boot(...cluster.bricks);
+  await cluster.settled();
+  await checkAll(cluster, portal, texts);
 });
 
 test("a full file system on one of three bricks does not stop a three-copy volume", async () => {
-  const scene = await ClusterScene.begin({ shardCount: 8 });
-  const { cluster } = scene;
+  const cluster = await SimCluster.start({ shardCount: 8 });
   const triple = { name: "triple", uuid: "33".repeat(16), sizeBytes: 64 * MiB, copies: 3 };
   await cluster.submit({ type: "createVolume", ...triple, degradedWrites: true });
   await cluster.settled();
   const texts = Array.from({ length: 24 }, () => "");
   const portal = cluster.bricks[0]!;
-  const victim = scene.otherThan(portal);
-  const makeSpace = fill(scene, victim);
-  assert.deepEqual(await writeFor(scene, portal, longMs, texts), []);
-  assert.ok(isFull(scene, victim));
+  const victim = cluster.otherThan(portal);
+  const makeSpace = fill(cluster, victim);
+  assert.deepEqual(await writeFor(cluster, portal, longMs, texts), []);
+  assert.ok(isFull(cluster, victim));
   for (const bytes of [smallBytes, grainBytes]) {
     const written = cluster.volumeAt(portal, triple.name)!.write(bytes, [Buffer.alloc(bytes, 3)]);
     assert.deepEqual(await cluster.world.complete(written), { ok: true });
   }
   makeSpace();
-  await scene.until(() => !isFull(scene, victim));
-  await scene.until(() => cluster.isWhole() && shortOfCopies(cluster) === null, 600_000);
-  await checkAll(scene, victim, texts);
+  await cluster.until(() => !isFull(cluster, victim));
+  await cluster.poll(() => cluster.isWhole() && shortOfCopies(cluster) === null, 600_000);
+  await checkAll(cluster, victim, texts);
 });
 
 test("with one file system full and another brick down, writes do not fail as no_space", async () => {
-  const scene = await ClusterScene.begin({ shardCount: 4, copies: 3 });
+  const cluster = await SimCluster.start({ copies: 3 });
   const texts = ["", ""];
-  assert.deepEqual(await writeFor(scene, 1, 500, texts), []);
-  fill(scene, 2);
-  await scene.until(() => isFull(scene, 2));
-  scene.crash(3);
+  assert.deepEqual(await writeFor(cluster, 1, 500, texts), []);
+  fill(cluster, 2);
+  await cluster.until(() => isFull(cluster, 2));
+  cluster.crash(3);
   // Bricks try to free space for a minute before they give up.
-  await scene.run(70_000);
-  assert.equal(await scene.answerTo(scene.ask(1, 2, "new"), 60_000), "fault: unavailable");
-  await scene.start(3);
-  assert.deepEqual(await writeFor(scene, 1, 500, texts), []);
-  await checkAll(scene, 1, texts);
+  await cluster.run(70_000);
+  assert.equal(
+    await cluster.answerTo(cluster.disk.askWrite(1, 2, "new"), 60_000),
+    "fault: unavailable",
+  );
+  await cluster.boot(3);
+  assert.deepEqual(await writeFor(cluster, 1, 500, texts), []);
+  await checkAll(cluster, 1, texts);
 });
 
 test("when all file systems are full, writes are refused and reads continue", async () => {
-  const scene = await ClusterScene.begin({ shardCount: 4 });
+  const cluster = await SimCluster.start();
   const texts = Array.from({ length: 8 }, () => "");
-  const portal = scene.cluster.bricks[0]!;
-  const boots = () =>
-    scene.cluster.bricks.map((brick) => scene.cluster.world.machine(brick).bootCount);
-  assert.deepEqual(await writeFor(scene, portal, 2_000, texts), []);
+  const portal = cluster.bricks[0]!;
+  const boots = () => cluster.bricks.map((brick) => cluster.world.machine(brick).bootCount);
+  assert.deepEqual(await writeFor(cluster, portal, 2_000, texts), []);
   const before = boots();
-  const makeSpace = scene.cluster.bricks.map((brick) => fill(scene, brick));
-  await scene.until(() => scene.cluster.bricks.every((brick) => isFull(scene, brick)));
-  const refused = await writeFor(scene, portal, longMs, texts);
+  const makeSpace = cluster.bricks.map((brick) => fill(cluster, brick));
+  await cluster.until(() => cluster.bricks.every((brick) => isFull(cluster, brick)));
+  const refused = await writeFor(cluster, portal, longMs, texts);
   assert.ok(refused.length > 20);
   assert.deepEqual(new Set(refused), new Set(["fault: no_space"]));
-  await checkAll(scene, portal, texts);
+  await checkAll(cluster, portal, texts);
   for (const make of makeSpace) make();
-  await scene.until(() => scene.cluster.bricks.every((brick) => !isFull(scene, brick)));
-  assert.deepEqual(await writeFor(scene, portal, 2_000, texts), []);
+  await cluster.until(() => cluster.bricks.every((brick) => !isFull(cluster, brick)));
+  assert.deepEqual(await writeFor(cluster, portal, 2_000, texts), []);
   assert.deepEqual(boots(), before);
-  await checkAll(scene, portal, texts);
+  await checkAll(cluster, portal, texts);
 });
 
 test("a gateway sends no write to a shard whose replicas are out of space", async () => {
-  const scene = await ClusterScene.begin({ shardCount: 4, copies: 1 });
+  const cluster = await SimCluster.start({ copies: 1 });
   const texts = Array.from({ length: 8 }, () => "");
-  const [portal, ...others] = scene.cluster.bricks;
-  assert.deepEqual(await writeFor(scene, portal!, 2_000, texts), []);
+  const [portal, ...others] = cluster.bricks;
+  assert.deepEqual(await writeFor(cluster, portal!, 2_000, texts), []);
   // The gateway's brick can still store the chunks, so only the map lacks space.
-  const makeSpace = others.map((brick) => fill(scene, brick));
-  await scene.until(() => others.every((brick) => isOutOfSpace(scene.state.bricks[brick])));
-  await scene.run(1_000);
+  const makeSpace = others.map((brick) => fill(cluster, brick));
+  await cluster.until(() => others.every((brick) => isOutOfSpace(cluster.state.bricks[brick])));
+  await cluster.run(1_000);
   let sent = 0;
-  scene.cluster.world.network.filter = (_from, _to, { type }) => {
+  cluster.world.network.filter = (_from, _to, { type }) => {
     if (type === messageType.mapWrite) sent += 1;
     return true;
   };
-  const waiting = scene.ask(portal!, 0, "waits for space");
-  assert.equal(await scene.answerTo(waiting, 10_000), null);
+  const waiting = cluster.disk.askWrite(portal!, 0, "waits for space");
+  assert.equal(await cluster.answerTo(waiting, 10_000), null);
   assert.equal(sent, 0, "the shard would use up its reserve by logging each refusal");
   for (const make of makeSpace) make();
-  assert.equal(await scene.answerTo(waiting, longMs), "good");
+  assert.equal(await cluster.answerTo(waiting, longMs), "good");
 });
 
 test("when all file systems are full, a volume with a snapshot can still be trimmed", async () => {
-  const scene = await ClusterScene.begin({ shardCount: 4 });
-  const { bricks } = scene.cluster;
-  await scene.write(1, 0, "old", grainBytes);
-  await must(scene, 1, (api) =>
-    api("POST /v1/snapshots", { id: "5a".repeat(16), name: "kept", volumes: [volumeName] }),
-  );
-  for (const brick of bricks) fill(scene, brick);
-  await scene.until(() => bricks.every((brick) => isFull(scene, brick)));
-  assert.equal(await scene.answerTo(scene.askUnmap(1, 0)), "good");
-  assert.equal(await scene.read(1, 0), "");
+  const cluster = await SimCluster.start();
+  const { bricks } = cluster;
+  await cluster.disk.writeText(1, 0, "old", grainBytes);
+  await cluster
+    .at(1)
+    .api("POST /v1/snapshots", { id: "5a".repeat(16), name: "kept", volumes: [volumeName] });
+  for (const brick of bricks) fill(cluster, brick);
+  await cluster.until(() => bricks.every((brick) => isFull(cluster, brick)));
+  assert.equal(await cluster.answerTo(cluster.disk.askUnmap(1, 0)), "good");
+  assert.equal(await cluster.disk.readText(1, 0), "");
 });
 
 test("a brick can restart repeatedly on a full file system without losing data", async () => {
-  const scene = await ClusterScene.begin({ shardCount: 8 });
+  const cluster = await SimCluster.start({ shardCount: 8 });
   const texts = Array.from({ length: 8 }, () => "");
-  const portal = scene.cluster.bricks[0]!;
-  const victim = scene.otherThan(portal);
-  assert.deepEqual(await writeFor(scene, portal, startupReserveMs, texts), []);
-  const makeSpace = fill(scene, victim);
-  await scene.until(() => isFull(scene, victim));
+  const portal = cluster.bricks[0]!;
+  const victim = cluster.otherThan(portal);
+  assert.deepEqual(await writeFor(cluster, portal, startupReserveMs, texts), []);
+  const makeSpace = fill(cluster, victim);
+  await cluster.until(() => isFull(cluster, victim));
   for (let start = 0; start < 3; start += 1) {
-    assert.deepEqual(await writeFor(scene, portal, 1_000, texts), []);
-    scene.crash(victim);
+    assert.deepEqual(await writeFor(cluster, portal, 1_000, texts), []);
+    cluster.crash(victim);
     // Other programs take the space that the process has freed.
-    fill(scene, victim);
+    fill(cluster, victim);
     // Cut the power at several points during start-up.
     for (const cutMs of [3, 10, 30]) {
-      scene.cluster.start(victim);
-      await scene.run(cutMs);
-      scene.cluster.crash(victim);
+      cluster.start(victim);
+      await cluster.run(cutMs);
+      cluster.crash(victim);
     }
-    await scene.start(victim);
-    const { store, control, platform } = scene.node(victim);
+    await cluster.boot(victim);
+    const { store, control, platform } = cluster.node(victim);
     assert.ok(store.isFileSystemFull);
-    await scene.until(() => control.leaseValid(platform.clock.nowMs()));
-    await checkAll(scene, victim, texts);
-    await scene.run(3_000);
+    await cluster.until(() => control.leaseValid(platform.clock.nowMs()));
+    await checkAll(cluster, victim, texts);
+    await cluster.run(3_000);
   }
   makeSpace();
-  await scene.until(() => !isFull(scene, victim));
-  await scene.until(() => scene.state.shards.some(({ members }) => members.includes(victim)));
-  assert.deepEqual(await writeFor(scene, portal, 3_000, texts), []);
-  assert.equal(scene.cluster.copiedBytes, 0);
-  await scene.cluster.settled();
-  await checkAll(scene, portal, texts);
+  await cluster.until(() => !isFull(cluster, victim));
+  await cluster.until(() => cluster.state.shards.some(({ members }) => members.includes(victim)));
+  assert.deepEqual(await writeFor(cluster, portal, 3_000, texts), []);
+  assert.equal(cluster.copiedBytes, 0);
+  await cluster.settled();
+  await checkAll(cluster, portal, texts);
 });
 
 test("a replica with a full log can still join a recovery and become primary", async () => {

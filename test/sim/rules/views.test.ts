@@ -1,171 +1,167 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { defaultTiming } from "../../../control/membership/membership.ts";
 import { TestCluster } from "../../../control/state/testing/test-cluster.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { shortOfCopies } from "../engine/copies.ts";
-import { ClusterScene } from "./testing/cluster-scene.ts";
+import { SimCluster } from "../sim-cluster.ts";
+import { copiesOf } from "../testing/replication.ts";
 
 /** View changes when bricks go down and return. */
 
 test("rolling restarts copy nothing if each is shorter than the map rebuild delay", async () => {
-  const scene = await ClusterScene.begin({ bricks: 4, shardCount: 2 });
+  const cluster = await SimCluster.start({ bricks: 4, shardCount: 2 });
   for (let grain = 0; grain < 6; grain += 1) {
-    await scene.write(1, grain, `small ${grain}`);
-    await scene.write(1, grain + 1024, `large ${grain}`, 64 * 1024);
+    await cluster.disk.writeText(1, grain, `small ${grain}`);
+    await cluster.disk.writeText(1, grain + 1024, `large ${grain}`, 64 * 1024);
   }
-  for (const brick of scene.cluster.bricks) {
-    scene.crash(brick);
-    await scene.until(() => scene.cluster.nodes.size > 0 && scene.isDown(brick));
-    await scene.run(2000);
-    await scene.start(brick);
-    await scene.until(() => !scene.isDown(brick));
+  for (const brick of cluster.bricks) {
+    cluster.crash(brick);
+    await cluster.until(() => cluster.nodes.size > 0 && cluster.isDown(brick));
+    await cluster.run(2000);
+    await cluster.boot(brick);
+    await cluster.until(() => !cluster.isDown(brick));
   }
-  await scene.cluster.settled();
-  assert.equal(scene.transferBytes, 0);
-  assert.equal(scene.cluster.copiedBytes, 0);
+  await cluster.settled();
+  assert.equal(cluster.transferBytes, 0);
+  assert.equal(cluster.copiedBytes, 0);
   for (const grain of [0, 5, 1024, 1029]) {
     const text = `${grain < 1024 ? "small" : "large"} ${grain % 1024}`;
-    assert.deepEqual(await scene.readEverywhere(grain), new Set([text]));
+    assert.deepEqual(await cluster.disk.readEverywhere(grain), new Set([text]));
   }
 });
 
 for (const role of ["primary", "backup replica"]) {
   test(`a ${role} that was away for two minutes catches up on the changes alone`, async () => {
-    const { transferAfterMs } = defaultTiming;
-    const scene = await ClusterScene.begin({ timing: { transferAfterMs } });
-    for (let grain = 0; grain < 100; grain += 1) await scene.write(1, grain, "before");
-    const { members, primary } = scene.shard();
+    const cluster = await SimCluster.start({ shardCount: 1 });
+    for (let grain = 0; grain < 100; grain += 1) await cluster.disk.writeText(1, grain, "before");
+    const { members, primary } = cluster.shard();
     const away = members.find((brick) => (brick === primary) === (role === "primary"))!;
-    scene.crash(away);
-    await scene.until(() => scene.isDown(away));
+    await cluster.takeDown(away);
     const written = [3, 40, 41, 200];
-    for (const grain of written) await scene.write(scene.otherThan(away), grain, "meanwhile");
-    await scene.run(120_000);
-    await scene.start(away);
-    await scene.until(() => scene.cluster.isWhole() && scene.shard().members.includes(away));
-    const nodes = [...scene.cluster.nodes.values()];
+    for (const grain of written)
+      await cluster.disk.writeText(cluster.otherThan(away), grain, "meanwhile");
+    await cluster.run(120_000);
+    await cluster.boot(away);
+    await cluster.until(() => cluster.isWhole() && cluster.shard().members.includes(away));
+    const nodes = [...cluster.nodes.values()];
     const read = nodes.reduce((sum, { map }) => sum + map.counters.transferReadRecords, 0);
     assert.ok(read >= written.length && read <= 2 * written.length, `${read} records were read`);
-    assert.deepEqual(await scene.readEverywhere(40), new Set(["meanwhile"]));
+    assert.deepEqual(await cluster.disk.readEverywhere(40), new Set(["meanwhile"]));
   });
 }
 
 test("a new primary reads its shard once, for both repair and the count of hidden bytes", async () => {
-  const scene = await ClusterScene.begin({ timing: { transferAfterMs: 600_000 } });
+  const cluster = await SimCluster.start({ shardCount: 1 });
   // More than a page of the walk.
   const recordCount = 300;
-  for (let grain = 0; grain < recordCount; grain += 1) await scene.write(1, grain, "before");
-  await scene.run(5000);
-  const { members, primary } = scene.shard();
-  const { table } = scene.node(members.find((brick) => brick !== primary)!).map;
+  for (let grain = 0; grain < recordCount; grain += 1)
+    await cluster.disk.writeText(1, grain, "before");
+  await cluster.run(5000);
+  const { members, primary } = cluster.shard();
+  const { table } = cluster.node(members.find((brick) => brick !== primary)!).map;
   const before = table.scannedCount;
-  scene.crash(primary);
-  await scene.until(() => scene.isDown(primary));
-  await scene.run(10_000);
+  await cluster.takeDown(primary);
+  await cluster.run(10_000);
   assert.equal(table.scannedCount - before, recordCount);
 });
 
 test("while a brick is down, new writes still get all their copies immediately", async () => {
-  const scene = await ClusterScene.begin();
-  const { members, primary } = scene.shard();
+  const cluster = await SimCluster.start({ shardCount: 1 });
+  const { members, primary } = cluster.shard();
   const away = members.find((brick) => brick !== primary)!;
-  const leader = scene.otherThan(away);
-  await scene.write(leader, 1, "before");
-  scene.crash(away);
-  await scene.until(() => scene.isDown(away));
-  await scene.write(leader, 2, "small");
-  await scene.write(leader, 3, "large", 64 * 1024);
-  const { members: now, candidates } = scene.shard();
+  const leader = cluster.otherThan(away);
+  await cluster.disk.writeText(leader, 1, "before");
+  await cluster.takeDown(away);
+  await cluster.disk.writeText(leader, 2, "small");
+  await cluster.disk.writeText(leader, 3, "large", 64 * 1024);
+  const { members: now, candidates } = cluster.shard();
   assert.equal([...now, ...candidates].length, 2);
-  for (const grain of [2, 3]) assert.equal(scene.copiesOf(grain).length, 2);
+  for (const grain of [2, 3]) assert.equal(copiesOf(cluster, grain).length, 2);
 });
 
 test("a stale backup replica never leads; the shard is unavailable, not empty", async () => {
-  const scene = await ClusterScene.begin({ bricks: 5 });
-  const { members, primary } = scene.shard();
+  const cluster = await SimCluster.start({ bricks: 5, shardCount: 1 });
+  const { members, primary } = cluster.shard();
   const stale = members.find((brick) => brick !== primary)!;
-  await scene.write(primary, 1, "old");
-  scene.crash(stale);
-  await scene.until(() => scene.shard().candidates.length === 1);
-  const [candidate] = scene.shard().candidates;
-  await scene.write(primary, 1, "new");
-  const portal = scene.otherThan(...members, candidate!);
+  await cluster.disk.writeText(primary, 1, "old");
+  cluster.crash(stale);
+  await cluster.until(() => cluster.shard().candidates.length === 1);
+  const [candidate] = cluster.shard().candidates;
+  await cluster.disk.writeText(primary, 1, "new");
+  const portal = cluster.otherThan(...members, candidate!);
   // Stop the only complete replica. Neither the joining replica nor the stale one may lead.
-  scene.crash(primary);
-  await scene.until(() => scene.isDown(primary));
-  await scene.run(3000);
-  const byCandidate = await scene.answerTo(scene.askRead(portal, 1));
-  scene.crash(candidate!);
-  await scene.start(stale);
-  await scene.until(() => !scene.isDown(stale));
-  await scene.run(3000);
-  const byStale = await scene.answerTo(scene.askRead(portal, 1));
+  await cluster.takeDown(primary);
+  await cluster.run(3000);
+  const byCandidate = await cluster.answerTo(cluster.disk.askRead(portal, 1));
+  cluster.crash(candidate!);
+  await cluster.boot(stale);
+  await cluster.until(() => !cluster.isDown(stale));
+  await cluster.run(3000);
+  const byStale = await cluster.answerTo(cluster.disk.askRead(portal, 1));
   for (const outcome of [byCandidate, byStale]) {
     assert.ok(outcome === null || outcome === "fault: unavailable", `${outcome}`);
   }
-  await scene.start(candidate!);
-  assert.equal(await scene.read(portal, 1), "new");
+  await cluster.boot(candidate!);
+  assert.equal(await cluster.disk.readText(portal, 1), "new");
 });
 
 test("a primary steps down once it has joined the recovery for a newer view", async () => {
-  const scene = await ClusterScene.begin();
-  const { primary, view } = scene.shard();
-  const portal = scene.otherThan(primary);
-  await scene.write(portal, 1, "before");
+  const cluster = await SimCluster.start({ shardCount: 1 });
+  const { primary, view } = cluster.shard();
+  const portal = cluster.otherThan(primary);
+  await cluster.disk.writeText(portal, 1, "before");
   // Send the request that a recovery sends when it finds no complete replica.
-  await scene.cluster.world.complete(scene.node(primary).map.report(0, view + 1));
-  await scene.until(() => scene.shard().view > view);
-  assert.equal(await scene.read(portal, 1), "before");
+  await cluster.world.complete(cluster.node(primary).map.report(0, view + 1));
+  await cluster.until(() => cluster.shard().view > view);
+  assert.equal(await cluster.disk.readText(portal, 1), "before");
 });
 
 test("a shard recovery does not start the map rebuild before its delay has passed", async () => {
-  const scene = await ClusterScene.begin({ bricks: 4 });
-  const { primary, members } = scene.shard();
+  const cluster = await SimCluster.start({ bricks: 4, shardCount: 1 });
+  const { primary, members } = cluster.shard();
   const back = members.find((brick) => brick !== primary)!;
-  const portal = scene.otherThan(...members);
+  const portal = cluster.otherThan(...members);
   // Write through the primary. Using another brick would move the still empty shard there.
-  for (let grain = 0; grain < 6; grain += 1) await scene.write(primary, grain, `before ${grain}`);
-  scene.crash(back);
-  await scene.until(() => scene.shard().candidates.length === 1);
-  await scene.write(primary, 1, "on the stand-in");
+  for (let grain = 0; grain < 6; grain += 1)
+    await cluster.disk.writeText(primary, grain, `before ${grain}`);
+  cluster.crash(back);
+  await cluster.until(() => cluster.shard().candidates.length === 1);
+  await cluster.disk.writeText(primary, 1, "on the stand-in");
   // The only complete replica stops just as the other one returns. Together, the returning replica
   // and its temporary replacement have all writes.
-  await scene.start(back);
-  await scene.until(() => !scene.isDown(back));
-  assert.deepEqual(scene.shard().members, [primary]);
-  scene.crash(primary);
-  await scene.until(() => scene.isDown(primary) && scene.shard().primary !== primary);
-  assert.equal(await scene.read(portal, 1), "on the stand-in");
-  await scene.write(portal, 2, "after the recovery");
-  await scene.run(5000);
-  assert.equal(scene.transferBytes, 0);
-  await scene.start(primary);
-  await scene.back(primary);
-  assert.deepEqual(await scene.readEverywhere(2), new Set(["after the recovery"]));
+  await cluster.boot(back);
+  await cluster.until(() => !cluster.isDown(back));
+  assert.deepEqual(cluster.shard().members, [primary]);
+  cluster.crash(primary);
+  await cluster.until(() => cluster.isDown(primary) && cluster.shard().primary !== primary);
+  assert.equal(await cluster.disk.readText(portal, 1), "on the stand-in");
+  await cluster.disk.writeText(portal, 2, "after the recovery");
+  await cluster.run(5000);
+  assert.equal(cluster.transferBytes, 0);
+  await cluster.bringBack(primary);
+  assert.deepEqual(await cluster.disk.readEverywhere(2), new Set(["after the recovery"]));
 });
 
 test("a recovery continues when the request to merge logs is lost", async () => {
-  const scene = await ClusterScene.begin({ bricks: 4 });
-  const { primary, members } = scene.shard();
+  const cluster = await SimCluster.start({ bricks: 4, shardCount: 1 });
+  const { primary, members } = cluster.shard();
   const back = members.find((brick) => brick !== primary)!;
-  const others = scene.cluster.bricks.filter((brick) => !members.includes(brick));
-  const leader = others.find((brick) => scene.state.bricks[brick]!.voter)!;
-  if (scene.raftLeader !== leader) await scene.handOver(leader);
-  await scene.write(leader, 1, "before");
-  scene.crash(back);
-  await scene.until(() => scene.shard().candidates.length === 1);
-  await scene.write(leader, 1, "on the stand-in");
-  await scene.start(back);
-  await scene.until(() => !scene.isDown(back));
-  scene.lose(leader, messageType.shardMerge);
-  scene.crash(primary);
-  await scene.until(() => scene.isDown(primary));
-  await scene.run(2000);
-  assert.equal(scene.shard().primary, primary);
-  scene.lose(null);
-  await scene.until(() => scene.shard().primary !== primary, 10_000);
-  assert.equal(await scene.read(leader, 1), "on the stand-in");
+  const others = cluster.bricks.filter((brick) => !members.includes(brick));
+  const leader = others.find((brick) => cluster.state.bricks[brick]!.voter)!;
+  if (cluster.raftLeader !== leader) await cluster.handOver(leader);
+  await cluster.disk.writeText(leader, 1, "before");
+  cluster.crash(back);
+  await cluster.until(() => cluster.shard().candidates.length === 1);
+  await cluster.disk.writeText(leader, 1, "on the stand-in");
+  await cluster.boot(back);
+  await cluster.until(() => !cluster.isDown(back));
+  cluster.lose(leader, messageType.shardMerge);
+  await cluster.takeDown(primary);
+  await cluster.run(2000);
+  assert.equal(cluster.shard().primary, primary);
+  cluster.lose(null);
+  await cluster.until(() => cluster.shard().primary !== primary, 10_000);
+  assert.equal(await cluster.disk.readText(leader, 1), "on the stand-in");
 });
 
 test("a view change does not restart the delay before a map rebuild", () => {
@@ -197,43 +193,47 @@ test("a view change does not restart the delay before a map rebuild", () => {
 });
 
 test("a brick that returns after many GC epochs serves current data and no unmapped data", async () => {
-  const scene = await ClusterScene.begin({ bricks: 4, gcEveryMs: 200 });
-  const { primary: portal, members } = scene.shard();
+  const cluster = await SimCluster.start({ bricks: 4, gcEveryMs: 200, shardCount: 1 });
+  const { primary: portal, members } = cluster.shard();
   const away = members.find((brick) => brick !== portal)!;
   for (let grain = 0; grain < 6; grain += 1) {
-    await scene.write(portal, grain, `before ${grain}`, grain % 2 === 0 ? 4096 : 64 * 1024);
+    await cluster.disk.writeText(
+      portal,
+      grain,
+      `before ${grain}`,
+      grain % 2 === 0 ? 4096 : 64 * 1024,
+    );
   }
-  scene.crash(away);
-  await scene.until(() => scene.shard().candidates.length === 1);
-  const { gcEpoch } = scene.state;
-  const [other] = scene.shard().candidates;
-  await scene.unmap(portal, 0);
-  await scene.unmap(portal, 1);
-  await scene.write(portal, 2, "meanwhile 2", 64 * 1024);
-  scene.crash(other!);
-  await scene.until(() => scene.isDown(other!));
-  await scene.write(portal, 3, "meanwhile 3");
-  await scene.start(other!);
-  await scene.until(() => !scene.isDown(other!));
-  for (let round = 0; scene.state.gcEpoch < gcEpoch + 4; round += 1) {
-    await scene.write(portal, 9, `garbage ${round}`, 64 * 1024);
-    await scene.run(200);
+  cluster.crash(away);
+  await cluster.until(() => cluster.shard().candidates.length === 1);
+  const { gcEpoch } = cluster.state;
+  const [other] = cluster.shard().candidates;
+  await cluster.disk.unmapText(portal, 0);
+  await cluster.disk.unmapText(portal, 1);
+  await cluster.disk.writeText(portal, 2, "meanwhile 2", 64 * 1024);
+  await cluster.takeDown(other!);
+  await cluster.disk.writeText(portal, 3, "meanwhile 3");
+  await cluster.boot(other!);
+  await cluster.until(() => !cluster.isDown(other!));
+  for (let round = 0; cluster.state.gcEpoch < gcEpoch + 4; round += 1) {
+    await cluster.disk.writeText(portal, 9, `garbage ${round}`, 64 * 1024);
+    await cluster.run(200);
   }
-  await scene.start(away);
-  await scene.back(away);
-  const epochs = scene.state.gcEpoch + 4;
-  for (let round = 0; scene.state.gcEpoch < epochs; round += 1) {
-    await scene.write(portal, 9, `more ${round}`, 64 * 1024);
-    await scene.run(200);
+  await cluster.bringBack(away);
+  const epochs = cluster.state.gcEpoch + 4;
+  for (let round = 0; cluster.state.gcEpoch < epochs; round += 1) {
+    await cluster.disk.writeText(portal, 9, `more ${round}`, 64 * 1024);
+    await cluster.run(200);
   }
-  assert.equal(shortOfCopies(scene.cluster), null);
-  assert.equal(scene.cluster.copiedBytes, 0);
+  assert.equal(shortOfCopies(cluster), null);
+  assert.equal(cluster.copiedBytes, 0);
   // Make the returned brick primary, then read through a gateway with an empty cache.
-  const { primary: last } = scene.shard();
-  if (last !== away) scene.crash(last);
-  await scene.until(() => scene.shard().primary === away);
-  if (last !== portal) scene.crash(portal);
-  await scene.start(portal);
+  const { primary: last } = cluster.shard();
+  if (last !== away) cluster.crash(last);
+  await cluster.until(() => cluster.shard().primary === away);
+  if (last !== portal) cluster.crash(portal);
+  await cluster.boot(portal);
   const texts = ["", "", "meanwhile 2", "meanwhile 3", "before 4", "before 5"];
-  for (const [grain, text] of texts.entries()) assert.equal(await scene.read(portal, grain), text);
+  for (const [grain, text] of texts.entries())
+    assert.equal(await cluster.disk.readText(portal, grain), text);
 });

@@ -11,14 +11,16 @@ import { Gc } from "../../../brick/upkeep/gc/gc.ts";
 import { UnreadRecords } from "../../../brick/upkeep/gc/unread-records.ts";
 import { projectBytes } from "../../../control/node/project-space.ts";
 import { originsMax } from "../../../control/state/snapshots/clone-commands.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { pause } from "../engine/scene.ts";
+import { seedDefault } from "../engine/sim-bricks.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { CloneChain, type Taken } from "../testing/clone-chain.ts";
 import { apiAt } from "../testing/sim-api.ts";
 
 /** A longer run: `SEEDS=2,3,5 CLONES=200`. A seed also chooses encryption, and a code or a pin. */
-const seeds = (process.env.SEEDS ?? "1").split(",").map(Number);
-const cloneCount = Number(process.env.CLONES ?? 50);
+const seeds = (process.env.SEEDS ?? `${seedDefault}`).split(",").map(Number);
+const cloneCount = Number(process.env.CLONES ?? sized({ gate: 30, release: 50 }));
 const gcEveryMs = 500;
 
 function recordsOf({ cluster }: CloneChain) {
@@ -53,7 +55,7 @@ function leftOver(chain: CloneChain): string | null {
 
 async function collectGarbage(chain: CloneChain): Promise<void> {
   for (let waits = 0; waits < 240 && leftOver(chain) !== null; waits += 1) {
-    await chain.cluster.world.runFor(gcEveryMs);
+    await chain.cluster.run(gcEveryMs);
   }
   assert.equal(leftOver(chain), null);
 }
@@ -85,10 +87,12 @@ async function keepCrashing(chain: CloneChain, isOver: () => boolean): Promise<n
   let count = 0;
   while (!isOver()) {
     await pause(chain, prng.between(1, 100));
-    if (!cluster.isWhole() || !prng.chance(chain.state.flattenings ? 0.08 : 0.002)) continue;
+    // The first flattening is always hit.
+    const chance = chain.state.flattenings ? (count === 0 ? 1 : 0.08) : 0.002;
+    if (!cluster.isWhole() || !prng.chance(chance)) continue;
     if (chain.state.flattenings) count += 1;
     const bricks = prng.chance(0.15) ? cluster.bricks : [prng.pick(cluster.bricks)];
-    for (const brick of bricks) cluster.crash(brick);
+    cluster.crash(...bricks);
     await pause(chain, prng.between(100, 4000));
     for (const brick of bricks) cluster.start(brick);
     await pause(chain, 2000);
@@ -144,9 +148,7 @@ async function runChain(seed: number): Promise<void> {
   if (ids.length > 0) await cluster.submit({ type: "deleteSnapshots", ids, why: "asked" });
   await collectGarbage(chain);
   // After a restart, nothing is read from a cache.
-  for (const brick of cluster.bricks) cluster.crash(brick);
-  for (const brick of cluster.bricks) cluster.start(brick);
-  await cluster.settled();
+  await cluster.reboot(...cluster.bricks);
   await chain.run(chain.verify());
 }
 
@@ -158,21 +160,21 @@ test("a chain that outruns flattening waits at the limit, and then goes on", asy
   const chain = await CloneChain.begin({});
   const held = t.mock.method(Gc.prototype, "isMarking", () => true);
   const taken = await chain.run(lengthen(chain, originsMax));
-  const status = await chain.run(apiAt(chain.cluster.nodes.get(1)!)("GET /v1/jobs", {}));
+  const status = await chain.run(apiAt(chain.cluster.node(1))("GET /v1/jobs", {}));
   assert.deepEqual(status.ok && status.value.items.map(({ kind, what }) => [kind, what]), [
     ["flatten", `flattening the chain of clones of volume ${chain.tip}: 0 of 2 shards done`],
   ]);
   const deepest = await chain.run(chain.snapshot());
   const cloning = chain.clone(deepest);
-  await chain.cluster.world.runFor(2000);
+  await chain.cluster.run(2000);
   assert.ok(chain.waitCount > 0);
   held.mock.restore();
   await chain.run(cloning);
-  await chain.cluster.world.runUntil(() => isFlat(chain));
+  await chain.cluster.until(() => isFlat(chain));
   const { branchNext } = chain.state;
   chain.waitCount = 0;
   for (let count = 0; count < 3; count += 1) await chain.run(chain.clone(deepest));
-  await chain.cluster.world.runFor(2000);
+  await chain.cluster.run(2000);
   assert.deepEqual([chain.waitCount, chain.state.branchNext], [0, branchNext + 3]);
   await chain.run(chain.verify());
   for (const at of [5, 12, 13, 40]) await chain.run(chain.verifySnapshot(taken[at]!));
@@ -188,8 +190,8 @@ test("a backup reads on through a flattening, and finds no more changes because 
   await chain.run(lengthen(chain, flattenFromCount));
   await destroyAncestors(chain);
   const older = await chain.run(chain.snapshot());
-  await cluster.world.runFor(500);
-  const node = cluster.nodes.get(1)!;
+  await cluster.run(500);
+  const node = cluster.node(1);
   const reader = chain.open(node, older)!;
   held.mock.restore();
   await collectGarbage(chain);
@@ -203,7 +205,7 @@ test("a backup reads on through a flattening, and finds no more changes because 
   );
   await chain.run(chain.put(chain.tip, grains[3]!, Buffer.alloc(grainBytes, 7)));
   const newer = await chain.run(chain.snapshot());
-  await cluster.world.runFor(500);
+  await cluster.run(500);
   const states = grains.map((_, at) => (at === 3 ? grainState.changed : grainState.same));
   assert.deepEqual(await look(chain.open(node, newer, older.id)!), states);
 });
@@ -214,11 +216,11 @@ test("a half-merged branch follows a drain and a raise of copies, and is counted
   const held = t.mock.method(Gc.prototype, "isMarking", ({ shard }: Replica) => shard === 1);
   await chain.run(lengthen(chain, flattenFromCount));
   await destroyAncestors(chain);
-  await cluster.world.runUntil(() => chain.state.flattenings?.[0]?.shardsLeft.length === 1);
+  await cluster.until(() => chain.state.flattenings?.[0]?.shardsLeft.length === 1);
   const name = chain.tip;
   await cluster.submit({ type: "protectVolume", name, copies: 3 });
   await chain.run(chain.call((api) => api("POST /v1/bricks/{number}/drain", { number: 1 })));
-  await cluster.world.runUntil(() => {
+  await cluster.until(() => {
     const { bricks, volumes } = chain.state;
     return !bricks[1]!.moving && volumes[name]!.copiesMade === undefined;
   }, 120_000);
@@ -228,9 +230,9 @@ test("a half-merged branch follows a drain and a raise of copies, and is counted
   await collectGarbage(chain);
   await chain.run(chain.verify());
   // Space is counted once a minute.
-  await cluster.world.runFor(61_000);
+  await cluster.run(61_000);
   const dataBytes = chain.grains.length * grainBytes;
-  const shown = await chain.run(apiAt(cluster.nodes.get(2)!)("GET /v1/volumes/{name}", { name }));
+  const shown = await chain.run(apiAt(cluster.node(2))("GET /v1/volumes/{name}", { name }));
   assert.equal(shown.ok && shown.value.usedBytes, dataBytes);
   const owned = {
     ...chain.state,
@@ -252,13 +254,13 @@ test("nothing is merged in a shard during its pass of marks", async (t) => {
   const { promise: released, resolve: release } = Promise.withResolvers<boolean>();
   const held = t.mock.method(UnreadRecords.prototype, "isRead", () => released);
   await chain.run(chain.destroy(volumeName));
-  await cluster.world.runUntil(() => held.mock.callCount() > 0);
+  await cluster.until(() => held.mock.callCount() > 0);
   await chain.run(lengthen(chain, 1));
-  await cluster.world.runFor(3000);
+  await cluster.run(3000);
   const merged = chain.state.flattenings?.[0]?.branch;
   assert.ok(merged && recordsOf(chain).every(({ branch }) => ownBranch(branch) !== merged));
   held.mock.restore();
   release(true);
-  await cluster.world.runUntil(() => isFlat(chain));
+  await cluster.until(() => isFlat(chain));
   await chain.run(chain.verify());
 });

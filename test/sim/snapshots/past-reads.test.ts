@@ -7,8 +7,8 @@ import { grainBytes, MiB, sectorBytes, TiB } from "../../../brick/sizes.ts";
 import { ChunkReader } from "../../../brick/volume/chunks/chunk-reader.ts";
 import type { SnapshotReader } from "../../../brick/volume/snapshot/snapshot-reader.ts";
 import { messageType } from "../../formats/message-table.ts";
-import { keepDoing, patiently, pause, type Scene } from "../engine/scene.ts";
-import { SimCluster, volumeName } from "../sim-cluster.ts";
+import { keepDoing, patiently, pause, workUntil } from "../engine/scene.ts";
+import { SimCluster, someSeeds, volumeName } from "../sim-cluster.ts";
 import { apiAt } from "../testing/sim-api.ts";
 
 /** Snapshots are read at every brick, while hosts write, bricks restart and primaries move. */
@@ -30,11 +30,8 @@ interface Taken {
   readonly writtenIn: ReadonlyMap<number, number>;
 }
 
-async function create(seed: number, sizeBytes = volumeBytes): Promise<SimCluster> {
-  const sizes = { shardCount: 8, shardSpan: 2, volumeBytes: sizeBytes, copies: 2 };
-  const cluster = new SimCluster({ seed, bricks: 3, ...sizes, encrypt: seed % 2 === 0 });
-  await cluster.create();
-  return cluster;
+function create(seed: number, sizeBytes = volumeBytes): Promise<SimCluster> {
+  return SimCluster.start({ seed, volumeBytes: sizeBytes, encrypt: seed % 2 === 0 });
 }
 
 async function takeSnapshot(cluster: SimCluster, round: number): Promise<string> {
@@ -109,21 +106,14 @@ async function examine(reader: SnapshotReader, taken: Taken, older: Taken | null
   assert.equal(await reader.confirm(), true);
 }
 
-for (const seed of [1, 2]) {
+for (const seed of someSeeds(2)) {
   test(`seed ${seed}: snapshots read correctly at every brick during writes and crashes`, async () => {
     const cluster = await create(seed);
     const { world, nodes } = cluster;
     const prng = new Prng(seed);
     const all = await takeRounds(cluster, prng);
-    const endMs = world.clock.nowMs + troubleMs;
-    const scene: Scene = {
-      cluster,
-      working: () => world.clock.nowMs < endMs,
-      calm: () => false,
-      violation: assert.fail,
-      fault: () => {},
-    };
     let examined = 0;
+    const scene = workUntil(cluster, troubleMs, () => examined > 20);
     const read = async () => {
       const brick = prng.pick([0, ...nodes.keys()]);
       const taken = prng.pick(all);
@@ -157,7 +147,6 @@ for (const seed of [1, 2]) {
       keepDoing(scene, prng.fork(), 6000, crash),
     ];
     await world.complete(Promise.all(work), 20 * troubleMs);
-    assert.ok(examined > 20, `only ${examined} snapshots were read`);
   });
 }
 
@@ -170,7 +159,7 @@ test("a backup program can update its copy from the changes between two snapshot
   const cluster = await create(4);
   const { world } = cluster;
   const all = await takeRounds(cluster, new Prng(4));
-  const api = apiAt(cluster.nodes.get(2)!);
+  const api = apiAt(cluster.node(2));
   const readAt = (name: string, offset: number, length: number) =>
     api("GET /v1/snapshots/{name}/data", { name, offset, length });
   const copy = new Map<number, Buffer>();
@@ -212,7 +201,7 @@ test("a snapshot read retries a missing chunk before it reports the data as lost
   const holder = cluster.volumeHolder(volumeName);
   const other = cluster.bricks.find((brick) => brick !== holder)!;
   const choice = { snapshot: taken!.id, volume: volumeUuid, older: "" };
-  const reader = cluster.nodes.get(other)!.volumes.openSnapshot(choice)!;
+  const reader = cluster.node(other).volumes.openSnapshot(choice)!;
   const [grain, held] = [...taken!.held].find(([, bytes]) => bytes.some((byte) => byte !== 0))!;
   const { fetch } = ChunkReader.prototype;
   const faults: ("lost" | "away")[] = [];
@@ -237,7 +226,7 @@ test("a snapshot read fails its final check if the snapshot was deleted meanwhil
   const { world } = cluster;
   const [taken] = await takeRounds(cluster, new Prng(3));
   const choice = { snapshot: taken!.id, volume: volumeUuid, older: "" };
-  const reader = cluster.nodes.get(3)!.volumes.openSnapshot(choice)!;
+  const reader = cluster.node(3).volumes.openSnapshot(choice)!;
   await world.complete(examine(reader, taken!, null));
   // Brick 3 is partitioned, so it does not learn of the deletion.
   world.network.partition([3], [1, 2]);
@@ -249,7 +238,7 @@ test("a snapshot read fails its final check if the snapshot was deleted meanwhil
   await cluster.settled();
   assert.equal(await world.complete(reader.confirm()), false);
   await assert.rejects(world.complete(reader.read([0])), { code: "deleted" });
-  assert.equal(cluster.nodes.get(3)!.volumes.openSnapshot(choice), null);
+  assert.equal(cluster.node(3).volumes.openSnapshot(choice), null);
 });
 
 test("the data and changes of a nearly empty 1 TiB volume are found with few requests", async () => {
@@ -290,7 +279,7 @@ test("the data and changes of a nearly empty 1 TiB volume are found with few req
   }
   assert.ok(requestCount > 0 && requestCount < 500, `${requestCount} requests`);
   const choice = { snapshot: ids[1]!, volume: volumeUuid, older: ids[0]! };
-  const reader = cluster.nodes.get(1)!.volumes.openSnapshot(choice)!;
+  const reader = cluster.node(1).volumes.openSnapshot(choice)!;
   const look = async (isFull: boolean) => [...(await world.complete(reader.look(1024, 2, isFull)))];
   assert.deepEqual(await look(false), [grainState.same, grainState.same]);
   assert.deepEqual(await look(true), [grainState.changed, grainState.empty]);

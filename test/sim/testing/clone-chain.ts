@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
-import { grainBytes, MiB, sectorBytes, sectorsPerGrain } from "../../../brick/sizes.ts";
+import { grainBytes, sectorBytes, sectorsPerGrain } from "../../../brick/sizes.ts";
 import type { SnapshotReader } from "../../../brick/volume/snapshot/snapshot-reader.ts";
 import type { Volume } from "../../../brick/volume/volume.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
@@ -38,18 +38,15 @@ export class CloneChain {
   #state = emptyClusterState;
   #lastFault = "";
 
-  private constructor(options: SimClusterOptions, grainCount: number) {
-    this.cluster = new SimCluster(options);
+  private constructor(cluster: SimCluster, grainCount: number) {
+    this.cluster = cluster;
     this.prng = new Prng(this.cluster.options.seed);
     this.grains = Array.from({ length: grainCount }, (_, at) => 1024 - grainCount / 2 + at);
     this.volumes.set(volumeName, new Map());
   }
 
-  static async begin(options: Partial<SimClusterOptions>, grainCount = 16): Promise<CloneChain> {
-    const usual = { seed: 1, bricks: 3, shardCount: 2, volumeBytes: 128 * MiB, copies: 2 };
-    const chain = new CloneChain({ ...usual, ...options }, grainCount);
-    await chain.cluster.create();
-    return chain;
+  static async begin(options: SimClusterOptions, grainCount = 16): Promise<CloneChain> {
+    return new CloneChain(await SimCluster.start({ shardCount: 2, ...options }), grainCount);
   }
 
   /** The newest state of any brick. While none runs, it is the one that was seen last. */

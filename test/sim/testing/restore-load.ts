@@ -126,7 +126,7 @@ export class RestoreLoad {
   async rollback(prng: Prng): Promise<void> {
     if (this.snapshots.length === 0) return;
     const { name, content } = prng.pick(this.snapshots);
-    const branch = () => this.#scene.cluster.anyNode()!.control.state().volumes[this.#name]!.branch;
+    const branch = () => this.#scene.cluster.state.volumes[this.#name]!.branch;
     await this.#betweenCommands(async (api, brick) => {
       const before = branch();
       const back = api("POST /v1/volumes/{name}/rollback", {

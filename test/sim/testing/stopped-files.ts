@@ -1,8 +1,10 @@
 import { DiskError } from "../../../brick/platform/platform.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import type { StoppedFiles } from "../../../brick/rescue/stopped-disk.ts";
+import { StoppedBricks } from "../../../tools/endisk/rescue/stopped-bricks.ts";
 import type { SimDiskStore } from "../platform/sim-disk.ts";
 import { openSimKv, SimKvStore } from "../platform/sim-kv.ts";
+import type { SimCluster } from "../sim-cluster.ts";
 
 /** The files of a stopped simulated machine. Paths that begin with `lost` appear to be missing. */
 export function stoppedFiles(disk: SimDiskStore, lost: string | null = null): StoppedFiles {
@@ -40,4 +42,17 @@ export function stoppedFiles(disk: SimDiskStore, lost: string | null = null): St
     },
     emptyKv: async () => openKv(new SimKvStore()),
   };
+}
+
+/** Opens the disks of stopped bricks as `endisk rescue` does. `lost` is as for `stoppedFiles`. */
+export function openStopped(
+  cluster: SimCluster,
+  bricks = cluster.bricks,
+  lost: string | null = null,
+): Promise<StoppedBricks> {
+  const stopped = bricks.map((brick) => ({
+    files: stoppedFiles(cluster.world.machine(brick).disk, lost),
+    identity: null,
+  }));
+  return StoppedBricks.open({ log: () => {} }, stopped);
 }

@@ -6,42 +6,47 @@ import type { RebalanceMode } from "../../../brick/cluster/records/settings.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import { decodeChunkCopy } from "../../../brick/upkeep/repair/copy-messages.ts";
 import { messageType } from "../../formats/message-table.ts";
-import type { SimClusterOptions } from "../sim-cluster.ts";
-import { RepairScene } from "../testing/repair-scene.ts";
+import type { SimCluster, SimClusterOptions } from "../sim-cluster.ts";
+import {
+  bricksWith,
+  extentsOf,
+  hasTwoCopies,
+  isRepairIdle,
+  repairCounters,
+  startWithData,
+} from "../testing/replication.ts";
 
 /** Three small bricks in the given rebalance mode, filled past the rebalancing threshold. */
-async function filledScene(
-  seed: number,
+async function startFilled(
   mode: RebalanceMode,
-  options: Partial<SimClusterOptions> = {},
-): Promise<RepairScene> {
-  const scene = new RepairScene(seed, { bricks: 3, gcEveryMs: 500, ...options });
-  await scene.begin();
-  if (mode !== "idle") await scene.cluster.submit({ type: "setRebalance", mode });
+  options: SimClusterOptions = {},
+): Promise<SimCluster> {
+  const cluster = await startWithData({ bricks: 3, gcEveryMs: 500, ...options });
+  if (mode !== "idle") await cluster.submit({ type: "setRebalance", mode });
   // The first brick has a copy of everything.
-  await scene.fill(1, 1000);
-  const used = () => Object.values(scene.state.bricks).every((brick) => brick.usedBytes > 24 * MiB);
-  await scene.cluster.world.runUntil(used);
-  return scene;
+  await cluster.disk.fill(1000);
+  const used = () =>
+    Object.values(cluster.state.bricks).every((brick) => brick.usedBytes > 24 * MiB);
+  await cluster.until(used);
+  return cluster;
 }
 
-function sharesOf(scene: RepairScene): Map<BrickNumber, number> {
+function sharesOf(cluster: SimCluster): Map<BrickNumber, number> {
   const bytes = new Map<BrickNumber, number>();
-  for (const { holders, chunkSectors } of scene.extents()) {
+  for (const { holders, chunkSectors } of extentsOf(cluster)) {
     for (const holder of holders) bytes.set(holder, (bytes.get(holder) ?? 0) + chunkSectors * 512);
   }
   return bytes;
 }
 
 /** Runs until no brick is still receiving its share of the data. */
-async function grown(scene: RepairScene): Promise<void> {
-  const isOver = () => Object.values(scene.state.bricks).every((brick) => !brick.rebalancing);
-  await scene.cluster.world.runUntil(isOver, 3_600_000);
+async function grown(cluster: SimCluster): Promise<void> {
+  const isOver = () => Object.values(cluster.state.bricks).every((brick) => !brick.rebalancing);
+  await cluster.until(isOver, 3_600_000);
 }
 
 test("a new brick gets its share of chunks, and each chunk moves only once", async () => {
-  const scene = await filledScene(41, "idle");
-  const { cluster } = scene;
+  const cluster = await startFilled("idle");
   const moved = new Map<string, number>();
   cluster.world.network.filter = (_from, _to, { type, reply, body }) => {
     if (type !== messageType.chunkCopy || reply) return true;
@@ -53,79 +58,75 @@ test("a new brick gets its share of chunks, and each chunk moves only once", asy
     return true;
   };
   const added = await cluster.join();
-  assert.equal(brickOf(scene.state, added)!.rebalancing, true);
-  await grown(scene);
-  await cluster.world.runFor(60_000);
-  const { repairBytes, rebalanceBytes } = scene.counters();
+  assert.equal(brickOf(cluster.state, added)!.rebalancing, true);
+  await grown(cluster);
+  await cluster.run(60_000);
+  const { repairBytes, rebalanceBytes } = repairCounters(cluster);
   assert.equal(repairBytes, 0);
   assert.ok(rebalanceBytes > 10 * MiB, `${rebalanceBytes} bytes moved`);
   for (const [name, times] of moved) assert.equal(times, 1, `${name} was moved ${times} times`);
-  const shares = sharesOf(scene);
+  const shares = sharesOf(cluster);
   const all = [...shares.values()].reduce((sum, share) => sum + share, 0);
   assert.ok(shares.get(added)! > all / 4 - 0.1 * all, `${shares.get(added)} of ${all} bytes`);
   // The old copies of moved chunks are gone.
-  const there = (key: Buffer) =>
-    [...cluster.nodes.values()].filter(({ store }) => store.chunks.has(key));
-  const isSwept = () => [...scene.extents()].every(({ key }) => there(key).length === 2);
-  await cluster.world.runUntil(isSwept, 600_000);
+  const isSwept = () =>
+    extentsOf(cluster).every(({ key }) => bricksWith(cluster, key).length === 2);
+  await cluster.poll(isSwept, 600_000);
   const before = cluster.copiedBytes;
   for (const brick of [added, 1, 2]) {
-    await scene.crashForGood(brick);
-    cluster.start(brick);
-    await cluster.settled();
+    await cluster.takeDown(brick);
+    await cluster.bringBack(brick);
   }
-  await cluster.world.runFor(60_000);
+  await cluster.run(60_000);
   assert.equal(cluster.copiedBytes, before, "reboots move nothing");
-  await scene.readBack(added);
+  await cluster.disk.verify({ through: added });
 });
 
 test("rebalancing runs under load if set to on, only without load if idle, never if off", async () => {
   for (const mode of ["idle", "off", "on"] as const) {
-    const scene = await filledScene(42, mode);
-    const { cluster } = scene;
+    const cluster = await startFilled(mode);
     await cluster.join();
     const endMs = cluster.world.clock.nowMs + 20_000;
     while (cluster.world.clock.nowMs < endMs) {
-      await scene.write(1);
-      await cluster.world.runFor(5000);
+      await cluster.disk.scatter();
+      await cluster.run(5000);
     }
     const whileBusy = cluster.copiedBytes;
     if (mode === "on") assert.ok(whileBusy > 0);
     else assert.equal(whileBusy, 0);
-    await cluster.world.runFor(30_000);
+    await cluster.run(30_000);
     if (mode === "off") assert.equal(cluster.copiedBytes, 0);
     else assert.ok(cluster.copiedBytes > 0);
   }
 });
 
 test("rebalancing keeps the copies of a chunk in different failure domains", async () => {
-  const scene = await filledScene(43, "idle", { domains: ["a", "b", "c", "a"] });
-  const added = await scene.cluster.join();
-  await grown(scene);
-  for (const { holders } of scene.extents()) {
-    assert.ok(domainCount(scene.state, holders) >= 2, `all of ${holders} fail together`);
+  const cluster = await startFilled("idle", { domains: ["a", "b", "c", "a"] });
+  const added = await cluster.join();
+  await grown(cluster);
+  for (const { holders } of extentsOf(cluster)) {
+    assert.ok(domainCount(cluster.state, holders) >= 2, `all of ${holders} fail together`);
   }
-  assert.ok((sharesOf(scene).get(added) ?? 0) > 0);
+  assert.ok((sharesOf(cluster).get(added) ?? 0) > 0);
 });
 
 test("a spare stays empty until a brick is declared lost, then takes its data", async () => {
-  const scene = await filledScene(44, "idle");
-  const { cluster } = scene;
+  const cluster = await startFilled("idle");
   const spare = await cluster.join({ spare: true });
-  await cluster.world.runUntil(() => cluster.volumeAt(spare) !== undefined);
-  await scene.write(spare);
-  await cluster.world.runFor(30_000);
+  await cluster.until(() => cluster.volumeAt(spare) !== undefined);
+  await cluster.disk.scatter({ through: spare });
+  await cluster.run(30_000);
   assert.equal(cluster.copiedBytes, 0);
-  assert.equal(sharesOf(scene).get(spare), undefined);
-  assert.ok(scene.state.shards.every(({ members }) => !members.includes(spare)));
+  assert.equal(sharesOf(cluster).get(spare), undefined);
+  assert.ok(cluster.state.shards.every(({ members }) => !members.includes(spare)));
   const lost = 3;
-  await scene.crashForGood(lost);
-  await cluster.world.runFor(60_000);
+  await cluster.takeDown(lost);
+  await cluster.run(60_000);
   assert.equal(cluster.copiedBytes, 0, "it is only away");
   await cluster.submit({ type: "brickFailed", number: lost });
-  await cluster.world.runUntil(() => scene.isEmptied() && scene.isInOrder(), 600_000);
-  assert.ok(isReachable(brickOf(scene.state, spare)) && !brickOf(scene.state, spare)!.spare);
-  assert.ok(sharesOf(scene).get(spare)! > 0);
+  await cluster.poll(() => isRepairIdle(cluster) && hasTwoCopies(cluster), 600_000);
+  assert.ok(isReachable(brickOf(cluster.state, spare)) && !brickOf(cluster.state, spare)!.spare);
+  assert.ok(sharesOf(cluster).get(spare)! > 0);
   cluster.crash(1);
-  await scene.readBack(spare);
+  await cluster.disk.verify({ through: spare });
 });

@@ -4,7 +4,7 @@ import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { blockBytes } from "../engine/ballast.ts";
 import { pause } from "../engine/scene.ts";
 import { volumeName } from "../sim-cluster.ts";
-import { SpaceScene } from "../testing/space-scene.ts";
+import { startSmall } from "../testing/filling-host.ts";
 
 /**
  * Writes are never refused while the data fits, however long a nearly full cluster is overwritten.
@@ -15,90 +15,86 @@ import { SpaceScene } from "../testing/space-scene.ts";
 const commandMsMax = 5000;
 
 test("a nearly full cluster accepts small overwrites without long waits", async () => {
-  const space = await SpaceScene.begin();
-  await space.fill(space.blocksFor(0.76));
-  await space.overwrite(space.filledCount / 2);
-  assert.ok(space.volume.slowestMs < commandMsMax, `${space.volume.slowestMs} ms`);
-  await space.check();
+  const { host } = await startSmall();
+  await host.append(host.blocksFor(0.76));
+  await host.overwrite(host.filledCount / 2);
+  assert.ok(host.slowestMs < commandMsMax, `${host.slowestMs} ms`);
+  await host.verify();
 });
 
 test("a nearly full cluster accepts mixed-size overwrites of an encrypted volume", async () => {
-  const space = await SpaceScene.begin({ encrypt: true });
-  await space.fill(space.blocksFor(0.76));
-  await space.overwrite(space.filledCount, 12);
-  assert.ok(space.volume.slowestMs < commandMsMax, `${space.volume.slowestMs} ms`);
-  await space.check();
+  const { host } = await startSmall({ encrypt: true });
+  await host.append(host.blocksFor(0.76));
+  await host.overwrite(host.filledCount, 12);
+  assert.ok(host.slowestMs < commandMsMax, `${host.slowestMs} ms`);
+  await host.verify();
 });
 
 test("gateways learn at once that a brick is short of space", async () => {
-  const space = await SpaceScene.begin();
-  const { scene } = space;
-  const untoldMs = new Map(scene.cluster.bricks.map((brick) => [brick, 0]));
-  const isTold = (brick: number) => scene.state.bricks[brick]!.pressure?.short === true;
+  const { cluster, host } = await startSmall();
+  const untoldMs = new Map(cluster.bricks.map((brick) => [brick, 0]));
+  const isTold = (brick: number) => cluster.state.bricks[brick]!.pressure?.short === true;
   const watch = () => {
     for (const [brick, ms] of untoldMs) {
-      if (scene.node(brick).store.gauge.isShort() && !isTold(brick)) untoldMs.set(brick, ms + 1);
+      if (cluster.node(brick).store.gauge.isShort() && !isTold(brick)) untoldMs.set(brick, ms + 1);
     }
-    scene.cluster.world.after(1, watch);
+    cluster.world.after(1, watch);
   };
   watch();
-  await space.fill(space.blocksFor(0.79));
-  await scene.until(() => scene.cluster.bricks.every(isTold));
+  await host.append(host.blocksFor(0.79));
+  await cluster.until(() => cluster.bricks.every(isTold));
   assert.ok(Math.max(...untoldMs.values()) < 40, `${[...untoldMs.values()]} ms`);
 });
 
 test("a nearly full cluster accepts overwrites of a volume that always has a snapshot", async () => {
-  const space = await SpaceScene.begin();
-  await space.fill(space.blocksFor(0.68));
-  let content = space.volume.content();
-  await space.snapshot("s0");
+  const { cluster, host } = await startSmall();
+  await host.append(host.blocksFor(0.68));
+  let content = host.content();
+  await cluster.snapshot("s0");
   for (let round = 1; round <= 8; round += 1) {
-    await space.overwrite(space.filledCount / 10, 4);
+    await host.overwrite(host.filledCount / 10, 4);
     if (round === 8) break;
-    content = space.volume.content();
-    await space.snapshot(`s${round}`);
-    await space.ask((api) => api("POST /v1/snapshots/{name}/delete", { name: `s${round - 1}` }));
+    content = host.content();
+    await cluster.snapshot(`s${round}`);
+    await cluster.api("POST /v1/snapshots/{name}/delete", { name: `s${round - 1}` });
   }
   const from = { name: volumeName, snapshot: "s7" };
-  await space.ask((api) =>
-    api("POST /v1/volumes/{name}/clone", { ...from, as: "before", readOnly: true }),
-  );
-  await space.check("before", content);
-  await space.check();
+  await cluster.api("POST /v1/volumes/{name}/clone", { ...from, as: "before", readOnly: true });
+  await host.verify("before", content);
+  await host.verify();
 });
 
 test("a nearly full cluster accepts overwrites although the journal would not fit", async () => {
-  const space = await SpaceScene.begin();
-  await space.fill(space.blocksFor(0.68));
+  const { cluster, host } = await startSmall();
+  await host.append(host.blocksFor(0.68));
   const rule = { windowSeconds: 3600, everySeconds: 1 };
-  await space.ask((api) => api("POST /v1/volumes/{name}/journal", { name: volumeName, ...rule }));
-  await space.overwrite(space.filledCount, 8);
-  await space.check();
+  await cluster.api("POST /v1/volumes/{name}/journal", { name: volumeName, ...rule });
+  await host.overwrite(host.filledCount, 8);
+  await host.verify();
 });
 
 test("a nearly full cluster accepts overwrites after a rollback's snapshots are deleted", async () => {
-  const space = await SpaceScene.begin();
-  await space.fill(space.blocksFor(0.72));
-  await space.snapshot("before");
+  const { cluster, host } = await startSmall();
+  await host.append(host.blocksFor(0.72));
+  await cluster.snapshot("before");
   const to = { name: volumeName, snapshot: "before", force: true };
-  const { undo } = await space.ask((api) => api("POST /v1/volumes/{name}/rollback", to));
+  const { undo } = await cluster.api("POST /v1/volumes/{name}/rollback", to);
   for (const name of ["before", undo!]) {
-    await space.ask((api) => api("POST /v1/snapshots/{name}/delete", { name }));
+    await cluster.api("POST /v1/snapshots/{name}/delete", { name });
   }
-  await space.overwrite(space.filledCount * 0.8, 4);
-  await space.check();
+  await host.overwrite(host.filledCount * 0.8, 4);
+  await host.verify();
 });
 
 test("overwrites stay fast while copy offload keeps dropping references to live chunks", async () => {
-  const space = await SpaceScene.begin();
-  const { cluster } = space.scene;
+  const { cluster, host } = await startSmall();
   const uuid = "e1".repeat(16);
   await cluster.addVolume("other", uuid);
-  await space.scene.until(() => cluster.volumeAt(1, "other") !== undefined);
+  await cluster.until(() => cluster.volumeAt(1, "other") !== undefined);
   const other = cluster.volumeAt(1, "other")!;
   const patterns = [1, 2].flatMap((byte) => Array(16).fill(Buffer.alloc(grainBytes, byte)));
-  assert.ok((await space.complete(other.write(0, patterns))).ok);
-  await space.fill(space.blocksFor(0.7));
+  assert.ok((await host.complete(other.write(0, patterns))).ok);
+  await host.append(host.blocksFor(0.7));
   let isDone = false;
   const copyInTurn = async () => {
     for (let copy = 0; !isDone; copy += 1) {
@@ -108,64 +104,61 @@ test("overwrites stay fast while copy offload keeps dropping references to live 
     }
   };
   const copying = copyInTurn();
-  await space.overwrite(space.filledCount / 2, 4);
+  await host.overwrite(host.filledCount / 2, 4);
   isDone = true;
-  await space.complete(copying);
-  assert.ok(space.volume.slowestMs < commandMsMax, `${space.volume.slowestMs} ms`);
+  await host.complete(copying);
+  assert.ok(host.slowestMs < commandMsMax, `${host.slowestMs} ms`);
 });
 
 test("rewriting identical data is not counted as garbage", async () => {
-  const space = await SpaceScene.begin();
-  const volume = space.scene.cluster.volumeAt(1)!;
-  const write = (byte: number) => space.complete(volume.write(0, [Buffer.alloc(grainBytes, byte)]));
-  const releasedBytes = () => space.sum(({ map }) => map.counters.releasedBytes);
+  const { cluster, host } = await startSmall();
+  const volume = cluster.volumeAt(1)!;
+  const write = (byte: number) => host.complete(volume.write(0, [Buffer.alloc(grainBytes, byte)]));
+  const releasedBytes = () => cluster.sum(({ map }) => map.counters.releasedBytes);
   for (let time = 0; time < 10; time += 1) assert.ok((await write(1)).ok);
-  await space.scene.run(1000);
+  await cluster.run(1000);
   assert.equal(releasedBytes(), 0);
   assert.ok((await write(2)).ok);
-  await space.scene.run(1000);
+  await cluster.run(1000);
   assert.equal(releasedBytes(), 2 * grainBytes);
 });
 
 test("with ample space, partly overwritten chunks count as reclaimable but are not split", async () => {
   const never = { chunksMin: 1000, wasteSectorsMin: 1000 };
-  const space = await SpaceScene.begin({ defragOptions: never });
-  await space.fill(space.blocksFor(0.25));
-  const grainCount = space.filledCount / 16;
+  const { cluster, host } = await startSmall({ defragOptions: never });
+  await host.append(host.blocksFor(0.25));
+  const grainCount = host.filledCount / 16;
   for (let grain = 0; grain < grainCount; grain += 1) {
-    await space.complete(space.volume.write({ first: 16 * grain, count: 8 }));
+    await host.complete(host.write({ first: 16 * grain, count: 8 }));
   }
-  await space.scene.run(700_000);
-  const { hiddenBytes, reclaimableBytes, usedBytes } = (
-    await space.ask((api) => api("GET /v1/status"))
-  ).space;
-  const writtenBytes = 2 * space.filledCount * blockBytes;
+  await cluster.run(700_000);
+  const { hiddenBytes, reclaimableBytes, usedBytes } = (await cluster.api("GET /v1/status")).space;
+  const writtenBytes = 2 * host.filledCount * blockBytes;
   assert.ok(Math.abs(hiddenBytes - writtenBytes / 2) < MiB, `${hiddenBytes} hidden`);
   assert.ok(reclaimableBytes >= hiddenBytes);
   assert.ok(Math.abs(usedBytes - writtenBytes) < MiB, `${usedBytes} used`);
   assert.equal(
-    space.sum(({ splitter }) => splitter.counters.grains),
+    cluster.sum(({ splitter }) => splitter.counters.grains),
     0,
   );
 });
 
 test("partly overwritten chunks that a copy shares are not split, as that would cost space", async () => {
-  const space = await SpaceScene.begin();
-  const { cluster } = space.scene;
-  await space.fill(space.blocksFor(0.68));
-  const content = space.volume.content();
+  const { cluster, host } = await startSmall();
+  await host.append(host.blocksFor(0.68));
+  const content = host.content();
   await cluster.addVolume("copy", "c0".repeat(16));
-  await space.scene.until(() => cluster.volumeAt(1, "copy") !== undefined);
-  const { uuid } = space.scene.state.volumes[volumeName]!;
-  for (let offsetBytes = 0; offsetBytes < space.filledCount * blockBytes; offsetBytes += MiB) {
+  await cluster.until(() => cluster.volumeAt(1, "copy") !== undefined);
+  const { uuid } = cluster.state.volumes[volumeName]!;
+  for (let offsetBytes = 0; offsetBytes < host.filledCount * blockBytes; offsetBytes += MiB) {
     const copied = cluster.volumeAt(1, "copy")!.copyFrom({ uuid, offsetBytes }, offsetBytes, MiB);
-    assert.ok((await space.complete(copied)).ok);
+    assert.ok((await host.complete(copied)).ok);
   }
-  await space.overwrite(space.filledCount / 8);
-  await space.scene.run(60_000);
+  await host.overwrite(host.filledCount / 8);
+  await cluster.run(60_000);
   assert.equal(
-    space.sum(({ splitter }) => splitter.counters.grains),
+    cluster.sum(({ splitter }) => splitter.counters.grains),
     0,
   );
-  await space.check("copy", content);
+  await host.verify("copy", content);
 });

@@ -5,11 +5,16 @@ import { brickOf, isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { decodeChunkCopy } from "../../../brick/upkeep/repair/copy-messages.ts";
-import { defaultTiming } from "../../../control/membership/membership.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { measureRepair } from "../scaling/repair-run.ts";
-import { slowCopies } from "../sim-cluster.ts";
-import { RepairScene } from "../testing/repair-scene.ts";
+import { type SimCluster, slowCopies } from "../sim-cluster.ts";
+import {
+  extentsOf,
+  hasTwoCopies,
+  isRepairIdle,
+  repairCounters,
+  startWithData,
+} from "../testing/replication.ts";
 
 /** A plausible speed for disks and for the link between two bricks. */
 const hardwareBytesPerSecond = 120 * MiB;
@@ -17,7 +22,7 @@ const hardwareBytesPerSecond = 120 * MiB;
 /** What one step copies at the rate of the slow tests, 2 MiB/s. */
 const stepBytes = 128 * KiB + chunkBytesMax;
 
-function modelHardware({ cluster }: RepairScene): void {
+function modelHardware(cluster: SimCluster): void {
   const { world } = cluster;
   const bricks = [...cluster.nodes.keys()];
   world.network.setAll(bricks, { bytesPerSecond: hardwareBytesPerSecond });
@@ -28,18 +33,18 @@ function modelHardware({ cluster }: RepairScene): void {
 
 /** Runs eight writers with short pauses until `until` holds, and returns their latencies. */
 async function writeLatencies(
-  scene: RepairScene,
+  cluster: SimCluster,
   through: BrickNumber,
   until: () => boolean,
 ): Promise<number[]> {
-  const { world } = scene.cluster;
+  const { world } = cluster;
   const prng = new Prng(9);
   const tookMs: number[] = [];
   const writer = async (offsetBytes: number) => {
     while (!until()) {
       const beganMs = world.clock.nowMs;
       const data = prng.fill(Buffer.alloc(prng.pick([4 * KiB, 16 * KiB, 64 * KiB])));
-      const done = await scene.cluster.volumeAt(through)!.write(offsetBytes, [data]);
+      const done = await cluster.volumeAt(through)!.write(offsetBytes, [data]);
       assert.deepEqual(done, { ok: true });
       tookMs.push(world.clock.nowMs - beganMs);
       await new Promise<void>((resolve) => world.after(prng.unit() * 4, resolve));
@@ -56,27 +61,25 @@ function percentile(values: readonly number[], share: number): number {
   return sorted[Math.floor(sorted.length * share)]!;
 }
 
-async function lose(scene: RepairScene, brick: BrickNumber): Promise<void> {
-  await scene.crashForGood(brick);
-  await scene.cluster.submit({ type: "brickFailed", number: brick });
+async function lose(cluster: SimCluster, brick: BrickNumber): Promise<void> {
+  await cluster.takeDown(brick);
+  await cluster.submit({ type: "brickFailed", number: brick });
 }
 
 test("rebuilding a lost brick at most doubles the p99 write latency", async () => {
-  const scene = new RepairScene(21, { bricks: 4 });
-  await scene.begin();
-  await scene.fill(1, 1600);
-  modelHardware(scene);
-  const { cluster } = scene;
-  const dead = scene.nonVoter();
-  await scene.crashForGood(dead);
+  const cluster = await startWithData();
+  await cluster.disk.fill(1600);
+  modelHardware(cluster);
+  const dead = cluster.nonVoter;
+  await cluster.takeDown(dead);
   // By now the views have settled, and no more chunks are copied.
-  await cluster.world.runFor(90_000);
+  await cluster.run(90_000);
   const endMs = cluster.world.clock.nowMs + 5000;
-  const before = await writeLatencies(scene, 1, () => cluster.world.clock.nowMs >= endMs);
+  const before = await writeLatencies(cluster, 1, () => cluster.world.clock.nowMs >= endMs);
   assert.equal(cluster.copiedBytes, 0);
   await cluster.submit({ type: "brickFailed", number: dead });
-  const during = await writeLatencies(scene, 1, () => scene.isEmptied());
-  const { repairBytes } = scene.counters();
+  const during = await writeLatencies(cluster, 1, () => isRepairIdle(cluster));
+  const { repairBytes } = repairCounters(cluster);
   assert.ok(repairBytes > 20 * MiB, `${repairBytes} bytes`);
   assert.ok(before.length > 1000 && during.length > 200, `${before.length}, ${during.length}`);
   const [p99Before, p99During] = [percentile(before, 0.99), percentile(during, 0.99)];
@@ -97,16 +100,14 @@ test("on an idle cluster, repair runs at the speed of the disks, also in small c
 
 test("while hosts are busy, a larger share of time makes a rebuild faster", async () => {
   const rebuildMs = async (backgroundPercent: number) => {
-    const scene = new RepairScene(27, { bricks: 4 });
-    await scene.begin();
-    await scene.fill(1, 800);
-    modelHardware(scene);
-    await scene.cluster.submit({ type: "setSettings", backgroundPercent });
-    await lose(scene, scene.nonVoter());
-    const { cluster } = scene;
-    await writeLatencies(scene, 1, () => cluster.copiedBytes > MiB);
+    const cluster = await startWithData();
+    await cluster.disk.fill(800);
+    modelHardware(cluster);
+    await cluster.submit({ type: "setSettings", backgroundPercent });
+    await lose(cluster, cluster.nonVoter);
+    await writeLatencies(cluster, 1, () => cluster.copiedBytes > MiB);
     const sinceMs = cluster.world.clock.nowMs;
-    await writeLatencies(scene, 1, () => cluster.copiedBytes > 9 * MiB);
+    await writeLatencies(cluster, 1, () => cluster.copiedBytes > 9 * MiB);
     return cluster.world.clock.nowMs - sinceMs;
   };
   const [slowMs, fastMs] = [await rebuildMs(10), await rebuildMs(50)];
@@ -114,45 +115,41 @@ test("while hosts are busy, a larger share of time makes a rebuild faster", asyn
 });
 
 test("a brick counts as lost after the time that the operator has set", async () => {
-  const scene = new RepairScene(28, { bricks: 4, timing: defaultTiming });
-  await scene.begin();
-  await scene.cluster.submit({ type: "setSettings", lostAfterSeconds: 600 });
-  const dead = scene.nonVoter();
-  await scene.crashForGood(dead);
-  await scene.cluster.world.runFor(590_000);
-  assert.equal(brickOf(scene.state, dead)!.status, "down");
-  await scene.cluster.world.runFor(20_000);
-  assert.equal(brickOf(scene.state, dead)!.status, "failed");
+  const cluster = await startWithData();
+  await cluster.submit({ type: "setSettings", lostAfterSeconds: 600 });
+  const dead = cluster.nonVoter;
+  await cluster.takeDown(dead);
+  await cluster.run(590_000);
+  assert.equal(brickOf(cluster.state, dead)!.status, "down");
+  await cluster.run(20_000);
+  assert.equal(brickOf(cluster.state, dead)!.status, "failed");
 });
 
 test("a reboot of five minutes does not copy the map to another brick", async () => {
-  const scene = new RepairScene(26, { bricks: 3, timing: defaultTiming });
-  await scene.begin();
-  const { shards } = scene.state;
-  const used = [...new Set([...scene.extents()].map(({ replica }) => replica.shard))];
-  await scene.crashForGood(shards[used[0]!]!.members.find((brick) => brick !== 1)!);
-  await scene.cluster.world.runFor(5 * 60_000);
+  const cluster = await startWithData({ bricks: 3 });
+  const { shards } = cluster.state;
+  const used = [...new Set(extentsOf(cluster).map(({ replica }) => replica.shard))];
+  await cluster.takeDown(shards[used[0]!]!.members.find((brick) => brick !== 1)!);
+  await cluster.run(5 * 60_000);
   for (const number of used) {
-    const { members, candidates, transfer } = scene.state.shards[number]!;
+    const { members, candidates, transfer } = cluster.state.shards[number]!;
     assert.deepEqual([members.length, candidates.length, transfer], [1, 1, false]);
   }
 });
 
 test("no brick receives repair copies faster than the rate limit", async () => {
   const copyBytesPerSecondMax = 2 * MiB;
-  const scene = new RepairScene(22, { bricks: 4, copyBytesPerSecondMax });
-  await scene.begin();
-  await scene.fill(1, 400);
-  const { cluster } = scene;
-  await lose(scene, scene.nonVoter());
+  const cluster = await startWithData({ copyBytesPerSecondMax });
+  await cluster.disk.fill(400);
+  await lose(cluster, cluster.nonVoter);
   const seen = new Map<BrickNumber, { atMs: number; bytes: number }[]>();
-  while (!scene.isEmptied()) {
+  while (!isRepairIdle(cluster)) {
     for (const { number, store } of cluster.nodes.values()) {
       const samples = seen.get(number) ?? [];
       samples.push({ atMs: cluster.world.clock.nowMs, bytes: store.counters.chunkBytesWritten });
       seen.set(number, samples);
     }
-    await cluster.world.runFor(20);
+    await cluster.run(20);
   }
   let most = 0;
   for (const samples of seen.values()) {
@@ -166,38 +163,35 @@ test("no brick receives repair copies faster than the rate limit", async () => {
     }
   }
   assert.ok(most > 3 * MiB, `${most} bytes at most`);
-  await scene.readBack(1);
+  await cluster.disk.verify();
 });
 
 test("the map names no copy that a slow brick has put off", async () => {
-  const scene = new RepairScene(29, { bricks: 4, copyBytesPerSecondMax: slowCopies });
-  await scene.begin();
-  await scene.fill(1, 100);
-  const { nodes, world } = scene.cluster;
-  await lose(scene, scene.nonVoter());
-  while (!scene.isEmptied()) {
-    for (const { key, holders } of scene.extents()) {
+  const cluster = await startWithData({ copyBytesPerSecondMax: slowCopies });
+  await cluster.disk.fill(100);
+  const { nodes, world } = cluster;
+  await lose(cluster, cluster.nonVoter);
+  while (!isRepairIdle(cluster)) {
+    for (const { key, holders } of extentsOf(cluster)) {
       for (const brick of holders) assert.notEqual(nodes.get(brick)?.store.chunks.has(key), false);
     }
     await world.runFor(100);
   }
-  await scene.readBack(1);
+  await cluster.disk.verify();
 });
 
 test("chunks with one copy left are copied before those with two", async () => {
-  const scene = new RepairScene(23, { bricks: 7, copies: 3 });
-  await scene.begin();
-  await scene.fill(1, 200);
-  const { cluster } = scene;
-  const [first, second] = Object.values(scene.state.bricks).filter(({ voter }) => !voter);
+  const cluster = await startWithData({ bricks: 7, copies: 3 });
+  await cluster.disk.fill(200);
+  const [first, second] = Object.values(cluster.state.bricks).filter(({ voter }) => !voter);
   const lost = [first!.number, second!.number];
   const left = new Map<string, number>();
-  for (const { key, holders } of scene.extents()) {
+  for (const { key, holders } of extentsOf(cluster)) {
     const living = holders.filter((brick) => !lost.includes(brick)).length;
     left.set(key.toString("hex"), living);
   }
-  for (const brick of lost) await scene.crashForGood(brick);
-  await cluster.world.runFor(90_000);
+  for (const brick of lost) await cluster.takeDown(brick);
+  await cluster.run(90_000);
   const asked = new Map<BrickNumber, number[]>();
   cluster.world.network.filter = (from, _to, { type, reply, body }) => {
     if (type === messageType.chunkCopy && !reply) {
@@ -211,7 +205,7 @@ test("chunks with one copy left are copied before those with two", async () => {
   const { control } = cluster.anyNode()!;
   const given = lost.map((number) => control.submit({ type: "brickFailed", number }));
   await cluster.world.complete(Promise.all(given));
-  await cluster.world.runUntil(() => scene.isEmptied() && scene.isInOrder(), 300_000);
+  await cluster.poll(() => isRepairIdle(cluster) && hasTwoCopies(cluster), 300_000);
   let both = 0;
   for (const order of asked.values()) {
     const firstWithTwo = order.indexOf(2);
@@ -230,36 +224,33 @@ test("chunks with one copy left are copied before those with two", async () => {
 
 test("repair resumes without starting over when a primary or the leader crashes", async () => {
   const copyBytesPerSecondMax = 2 * MiB;
-  const scene = new RepairScene(24, { bricks: 6, copyBytesPerSecondMax });
-  await scene.begin();
-  await scene.fill(1, 400);
-  const { cluster } = scene;
-  const dead = scene.nonVoter();
+  const cluster = await startWithData({ bricks: 6, copyBytesPerSecondMax });
+  await cluster.disk.fill(400);
+  const dead = cluster.nonVoter;
   let missingBytes = 0;
-  for (const { key, holders, chunkSectors } of scene.extents()) {
+  for (const { key, holders, chunkSectors } of extentsOf(cluster)) {
     assert.ok(key.length > 0);
     if (holders.includes(dead)) missingBytes += chunkSectors * 512;
   }
-  await lose(scene, dead);
-  await cluster.world.runUntil(() => cluster.copiedBytes > missingBytes / 8, 120_000);
+  await lose(cluster, dead);
+  await cluster.until(() => cluster.copiedBytes > missingBytes / 8, 120_000);
   // Crash the primary of most shards, which makes most copies, and then the Raft leader.
   const leads = (brick: BrickNumber) =>
-    scene.state.shards.filter(({ primary }) => primary === brick).length;
+    cluster.state.shards.filter(({ primary }) => primary === brick).length;
   const busiest = [...cluster.nodes.keys()].sort((a, b) => leads(b) - leads(a))[0]!;
   const leader = cluster.anyNode()!.control.leader();
   for (const brick of new Set([busiest, leader])) {
-    assert.ok(!scene.isEmptied());
-    cluster.crash(brick);
-    await cluster.world.runUntil(() => !isReachable(brickOf(scene.state, brick)));
+    assert.ok(!isRepairIdle(cluster));
+    await cluster.takeDown(brick);
     cluster.start(brick);
-    await cluster.world.runUntil(
-      () => cluster.nodes.has(brick) && isReachable(brickOf(scene.state, brick)),
+    await cluster.until(
+      () => cluster.nodes.has(brick) && isReachable(brickOf(cluster.state, brick)),
     );
   }
-  await cluster.world.runUntil(() => scene.isEmptied() && scene.isInOrder(), 300_000);
+  await cluster.poll(() => isRepairIdle(cluster) && hasTwoCopies(cluster), 300_000);
   // Copies in flight when a brick died may have been made twice.
   const onTheWay = 2 * 2 * 8 * chunkBytesMax;
   const most = missingBytes + onTheWay;
   assert.ok(cluster.copiedBytes <= most, `${cluster.copiedBytes} bytes copied; ${most} at most`);
-  await scene.readBack(busiest);
+  await cluster.disk.verify({ through: busiest });
 });

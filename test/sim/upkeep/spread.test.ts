@@ -3,8 +3,9 @@ import { test } from "node:test";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
-import { choosePortal, keepDoing, patiently, type Scene } from "../engine/scene.ts";
-import { SimCluster, volumeName } from "../sim-cluster.ts";
+import { choosePortal, keepDoing, patiently, type Scene, workUntil } from "../engine/scene.ts";
+import { seedDefault } from "../engine/sim-bricks.ts";
+import { SimCluster, slowScrub, volumeName } from "../sim-cluster.ts";
 
 /**
  * Backup replicas spread evenly (control/planning/replica-balancer.ts) while volumes are in use.
@@ -120,10 +121,11 @@ function dutiesOf(state: ClusterState, brick: BrickNumber): { backs: number; lea
 }
 
 test("backup replicas spread to six joining bricks under load; reboots move nothing", async () => {
-  const seed = 71;
+  const seed = seedDefault;
   const cluster = new SimCluster({
     seed,
     bricks: 2,
+    healOptions: slowScrub,
     shardCount: volumeCount * span,
     shardSpan: span,
     volumeBytes: 256 * MiB,
@@ -131,17 +133,10 @@ test("backup replicas spread to six joining bricks under load; reboots move noth
     timing: { transferAfterMs: transferMs, stableAfterMs: transferMs },
   });
   const { world } = cluster;
-  const state = () => cluster.anyNode()!.control.state();
-  const wrong: string[] = [];
-  let working = true;
-  const scene: Scene = {
-    cluster,
-    working: () => working,
-    calm: () => true,
-    violation: (what) => wrong.push(what),
-    fault: () => {},
-  };
+  const state = () => cluster.state;
   await cluster.create();
+  let working = true;
+  const scene = workUntil(cluster, 0, () => !working);
   const names = [volumeName];
   for (let at = 1; at < volumeCount; at += 1) {
     names.push(`made${at}`);
@@ -223,7 +218,10 @@ test("backup replicas spread to six joining bricks under load; reboots move noth
   working = false;
   await world.complete(work);
   for (const load of loads) await world.complete(load.verify(), 600_000);
-  assert.deepEqual([...wrong, ...loads.flatMap((load) => load.wrong)], []);
+  assert.deepEqual(
+    loads.flatMap((load) => load.wrong),
+    [],
+  );
   assert.ok(loads.every(({ operations }) => operations > 100));
   assert.equal(cluster.copiedBytes, 0, "no chunk is copied");
 });

@@ -25,16 +25,12 @@ async function fill(cluster: SimCluster, prng: Prng): Promise<void> {
 }
 
 test("bricks sized 1:2:4:8 fill to 95 % of usable capacity without moving chunks", async () => {
-  const cluster = new SimCluster({
-    seed: 81,
+  const cluster = await SimCluster.start({
     bricks: 4,
     capacitiesBytes: [1, 2, 4, 8].map((size) => size * 16 * MiB),
-    shardCount: 4,
-    volumeBytes: 256 * MiB,
     copies,
     gcEveryMs: 500,
   });
-  await cluster.create();
   const spaces = () => [...cluster.nodes.values()].map(({ store }) => store.space());
   const usedBytes = () => spaces().reduce((sum, space) => sum + space.usedBytes, 0);
   const usedBefore = usedBytes();
@@ -50,11 +46,10 @@ test("bricks sized 1:2:4:8 fill to 95 % of usable capacity without moving chunks
   assert.deepEqual(corrections(), [0, 0, 0, 0]);
   for (const brick of cluster.bricks) {
     cluster.crash(brick);
-    await cluster.world.runFor(10_000);
-    cluster.start(brick);
-    await cluster.settled();
+    await cluster.run(10_000);
+    await cluster.bringBack(brick);
   }
-  await cluster.world.runFor(60_000);
+  await cluster.run(60_000);
   assert.deepEqual(corrections(), [0, 0, 0, 0]);
   assert.equal(cluster.copiedBytes, 0);
 });

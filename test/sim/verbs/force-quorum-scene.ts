@@ -10,7 +10,7 @@ import { type Told, VerbScene } from "./verb-scene.ts";
 
 export interface Outage {
   readonly name: string;
-  readonly cluster: Partial<SimClusterOptions>;
+  readonly cluster: SimClusterOptions;
   readonly lost: readonly BrickNumber[];
 }
 
@@ -26,7 +26,7 @@ async function afterOutage({ cluster: options, lost }: Outage, seed: number) {
   const scene = await VerbScene.begin(seed, options);
   const { cluster, load } = scene;
   load.begin(scene.gateway);
-  await cluster.world.runFor(1000);
+  await cluster.run(1000);
   for (const brick of lost) cluster.dismiss(brick);
   scene.subject = cluster.bricks[0]!;
   scene.asked = cluster.bricks.at(-1)!;
@@ -54,10 +54,10 @@ export async function forceWithCrash(outage: Outage, seed: number, crash: Crash 
     if (line.startsWith("the quorum is forced")) steps ??= new Steps(scene, crash);
   };
   const told: Told = await cluster.world.complete(first, 120_000);
-  await cluster.world.runFor(1000);
+  await cluster.run(1000);
   steps?.end();
   const counted = steps?.of("all") ?? 0;
-  await scene.until(() => cluster.bricks.every((brick) => cluster.nodes.has(brick)));
+  await scene.cluster.until(() => cluster.bricks.every((brick) => cluster.nodes.has(brick)));
   const wrong = async () => {
     if (told?.ok && !isForced()) return "it was answered, but is not done";
     const again = await force(scene, lost);

@@ -43,7 +43,7 @@ export class Operator {
   /** `gateway`: the brick that serves all volumes. */
   constructor(cluster: SimCluster, bricks: Record<"asked" | "gateway" | "absent", BrickNumber>) {
     this.#cluster = cluster;
-    this.#node = cluster.nodes.get(bricks.asked)!;
+    this.#node = cluster.node(bricks.asked);
     this.#gateway = bricks.gateway;
     this.absent = bricks.absent;
   }
@@ -243,7 +243,7 @@ export async function beginOperating(seed: number, role: (typeof roles)[number],
     if (store.pauseMs > 0) await pause({ cluster }, store.pauseMs);
   };
   const backupWorker = () => new MemoryWorker(repositories, step);
-  const sizes = { bricks: 3, shardCount: 4, volumeBytes: 64 * MiB, copies: 2 };
+  const sizes = { volumeBytes: 64 * MiB };
   const link = new SimSiteNetwork(new SimClock(), new Prng(seed));
   const siteOf = (number: number) => ({
     clock: link.clock,
@@ -252,8 +252,7 @@ export async function beginOperating(seed: number, role: (typeof roles)[number],
       link.plug(`${number}`, owner, `10.${number}.0.${owner.brick}:3290`),
   });
   const site = otherSites > 0 && { site: siteOf(0) };
-  const cluster: SimCluster = new SimCluster({ seed, ...sizes, backupWorker, ...site });
-  await cluster.create();
+  const cluster: SimCluster = await SimCluster.start({ seed, ...sizes, backupWorker, ...site });
   const others = Array.from({ length: otherSites }, (_, at) => {
     const alone = { ...sizes, bricks: 1, shardCount: 1, copies: 1 };
     return new SimCluster({ seed: seed + at + 1, ...alone, site: siteOf(at + 1) });
@@ -265,8 +264,6 @@ export async function beginOperating(seed: number, role: (typeof roles)[number],
   for (const { calls } of cluster.nodes.values()) {
     serveActivity(calls, { meter: new TrafficMeter(), hosts: () => [] });
   }
-  const voters = () => Object.values(cluster.anyNode()!.control.state().bricks);
-  await cluster.world.runUntil(() => voters().every(({ voter }) => voter));
   const leader = cluster.anyNode()!.control.leader();
   const [gateway, other] = cluster.bricks.filter((brick) => brick !== leader) as [number, number];
   const absent = [leader, gateway, other][roles.indexOf(role)]!;

@@ -27,7 +27,7 @@ async function beginProject(otherSites = 0) {
   const scene = await beginOperating(1, "another brick", otherSites);
   await scene.order("POST /v1/projects", { name: project });
   await scene.order("POST /v1/api-tokens", { name: "tenant", role: "operator", project });
-  const node = scene.cluster.nodes.get(scene.asked)!;
+  const node = scene.cluster.node(scene.asked);
   const ask = <Name extends RouteName>(route: Name, ...fields: FieldsOf<Name>) =>
     scene.world.complete(tenantAt(node)(route, ...fields));
   const must = async <Name extends RouteName>(route: Name, ...fields: FieldsOf<Name>) => {

@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
 import { mock, test } from "node:test";
 import { MiB } from "../../../brick/sizes.ts";
-import { ClusterScene } from "../rules/testing/cluster-scene.ts";
-import { volumeName } from "../sim-cluster.ts";
+import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { apiAt } from "../testing/sim-api.ts";
 import { beginOperating } from "./operator.ts";
 
@@ -15,7 +14,7 @@ test("a renamed volume keeps its WWN, access, snapshots, schedules and backups",
   await order("POST /v1/schedules", { volumes, keep });
   await order("POST /v1/volumes/{name}/journal", { name, windowSeconds: 3600 });
   await order("POST /v1/backup-schedules", { volumes, repository, keep });
-  await world.runUntil(() => cluster.anyNode()!.control.state().backedUp.length === 1);
+  await world.runUntil(() => cluster.state.backedUp.length === 1);
   const before = await order("GET /v1/volumes/{name}", { name });
 
   const rename = ["POST /v1/volumes/{name}/rename", { name, to: "db" }] as const;
@@ -58,26 +57,25 @@ test("a renamed volume keeps its WWN, access, snapshots, schedules and backups",
 });
 
 test("a shrink in flight does not affect another volume that takes over the name", async () => {
-  const scene = await ClusterScene.begin();
-  const { cluster } = scene;
-  const [first, next] = [scene.state.volumes[volumeName]!, "1".repeat(32)];
+  const cluster = await SimCluster.start();
+  const [first, next] = [cluster.state.volumes[volumeName]!, "1".repeat(32)];
   await cluster.addVolume("next", next);
-  const asked = scene.otherThan(scene.raftLeader);
-  await scene.write(asked, 100, "tail");
+  const asked = cluster.otherThan(cluster.raftLeader);
+  await cluster.disk.writeText(asked, 100, "tail");
   // The shrink unmaps the tail first. Hold it there while the names change.
-  const volume = scene.node(asked).volumes.open(volumeName)!;
+  const volume = cluster.node(asked).volumes.open(volumeName)!;
   const unmapped = Promise.withResolvers<{ ok: true }>();
   const unmap = mock.method(volume, "unmap", () => unmapped.promise);
-  const shrunk = apiAt(scene.node(asked))("POST /v1/volumes/{name}/resize", {
+  const shrunk = apiAt(cluster.node(asked))("POST /v1/volumes/{name}/resize", {
     name: volumeName,
     sizeBytes: MiB,
     shrink: true,
   });
-  await scene.until(() => unmap.mock.callCount() > 0);
+  await cluster.until(() => unmap.mock.callCount() > 0);
   await cluster.submit({ type: "renameVolume", uuid: first.uuid, name: "old", sessions: [] });
   await cluster.submit({ type: "renameVolume", uuid: next, name: volumeName, sessions: [] });
   unmapped.resolve({ ok: true });
   const reply = await cluster.world.complete(shrunk);
-  assert.equal(scene.state.volumes[volumeName]!.sizeBytes, first.sizeBytes);
+  assert.equal(cluster.state.volumes[volumeName]!.sizeBytes, first.sizeBytes);
   assert.match(reply.ok ? "" : reply.fault.message, /another volume has that name now/);
 });

@@ -19,7 +19,7 @@ export function restoreVerb(): Verb {
       }
     },
     ask: async ({ cluster, asked }) => {
-      const made = await cluster.nodes.get(asked)!.control.submit({
+      const made = await cluster.node(asked).control.submit({
         type: "createVolume",
         name: spareName,
         uuid: "6".repeat(32),

@@ -1,20 +1,21 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { isRotating, secretOf } from "../../../brick/cluster/records/secret-record.ts";
 import { secretIdOf } from "../../../brick/crypt/cluster-secrets.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { secretHandoverMessage } from "../../../control/node/secret-rotation.ts";
 import { resealedMax } from "../../../control/state/bricks/secret-commands.ts";
 import { messageType } from "../../formats/message-table.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { firstSecret } from "../engine/secret-files.ts";
+import { seedDefault } from "../engine/sim-bricks.ts";
 import { addSealedSecrets, countOpened, rotationEffect } from "./rotation-verb.ts";
 import { VerbScene } from "./verb-scene.ts";
 
 /** Rotations of the cluster's secret while bricks are down, join, leave or cannot write. */
 
 async function begin(bricks = 3, hosts = 1) {
-  const scene = await VerbScene.begin(1, { bricks, timing: {} });
+  const scene = await VerbScene.begin(seedDefault, { bricks, timing: {} });
   await addSealedSecrets(scene, hosts);
   const { cluster } = scene;
   const record = () => secretOf(scene.state);
@@ -23,13 +24,10 @@ async function begin(bricks = 3, hosts = 1) {
     rotate: (without: BrickNumber[] = []) =>
       scene.order((api) => api("POST /v1/secret/rotate", { without })),
     finished: async () => {
-      await scene.until(() => record().id !== "" && !isRotating(record()));
-      await cluster.world.runFor(1000);
+      await scene.cluster.until(() => record().id !== "" && !isRotating(record()));
+      await cluster.run(1000);
     },
-    stop: async (brick: BrickNumber) => {
-      cluster.crash(brick);
-      await scene.until(() => !isReachable(scene.state.bricks[brick]));
-    },
+
     /** The problems of the secret in the status, each as its code and what is being done. */
     problems: async () => {
       const status = await cluster.world.complete(scene.asking((api) => api("GET /v1/status")));
@@ -66,9 +64,9 @@ test("sealed secrets open at every step of a rotation, and afterwards not with t
 });
 
 test("a brick that was left out is refused, until it gets a copy of the secret", async () => {
-  const { scene, cluster, world, files, record, rotate, finished, stop, problems } = await begin();
+  const { scene, cluster, world, files, record, rotate, finished, problems } = await begin();
   const absent = scene.gateway;
-  await stop(absent);
+  await scene.cluster.takeDown(absent);
   const refused = await scene.ask((api) => api("POST /v1/secret/rotate"));
   assert.match(JSON.stringify(refused), new RegExp(`is down; .*--without ${absent}`));
   await rotate([absent]);
@@ -76,14 +74,14 @@ test("a brick that was left out is refused, until it gets a copy of the secret",
   cluster.start(absent);
   await world.runFor(20_000);
   assert.equal(scene.state.bricks[absent]!.status, "down");
-  assert.equal(secretOf(cluster.nodes.get(absent)!.control.loggedState()).id, "");
+  assert.equal(secretOf(cluster.node(absent).control.loggedState()).id, "");
   assert.match(await problems(), /^secret_missing/);
   // The copy needs no quorum: it brings the quorum back.
   cluster.crash(scene.leader);
   cluster.crash(absent);
   files.give(absent, files.of(scene.asked).secret);
   cluster.start(absent);
-  await scene.until(() => record().leftOut.length === 0);
+  await scene.cluster.until(() => record().leftOut.length === 0);
   cluster.start(scene.leader);
   await scene.calm();
   assert.equal(rotationEffect(scene), "whole");
@@ -94,14 +92,14 @@ test("a brick that was left out is refused, until it gets a copy of the secret",
 
 for (const fate of ["removed", "left out"]) {
   test(`a secret that reached a brick which is then ${fate} never comes into force`, async () => {
-    const { scene, cluster, files, record, rotate, finished, stop, problems } = await begin();
+    const { scene, cluster, files, record, rotate, finished, problems } = await begin();
     const stolen = scene.gateway;
     files.failing.add(scene.asked);
     await rotate();
-    await scene.until(() => files.of(stolen).nextSecret !== null);
-    await cluster.world.runFor(3000);
+    await scene.cluster.until(() => files.of(stolen).nextSecret !== null);
+    await cluster.run(3000);
     assert.equal(record().id, "", "a brick cannot store it");
-    await stop(stolen);
+    await scene.cluster.takeDown(stolen);
     assert.match(await problems(), /^rotation_unfinished: step 1 .* is down/);
     files.failing.clear();
     if (fate === "left out") await rotate([stolen]);
@@ -112,7 +110,7 @@ for (const fate of ["removed", "left out"]) {
     if (fate === "removed") return;
     files.give(stolen, files.of(scene.asked).secret);
     cluster.start(stolen);
-    await scene.until(() => record().leftOut.length === 0);
+    await scene.cluster.until(() => record().leftOut.length === 0);
     assert.equal(files.of(stolen).nextSecret, null, "it does not go on accepting that secret");
   });
 }
@@ -121,8 +119,8 @@ test("a brick that joins during a rotation gets the new secret", async () => {
   const { scene, cluster, files, rotate, finished } = await begin();
   files.failing.add(scene.asked);
   await rotate();
-  await scene.until(() => files.of(scene.gateway).nextSecret !== null);
-  await cluster.world.runFor(1000);
+  await scene.cluster.until(() => files.of(scene.gateway).nextSecret !== null);
+  await cluster.run(1000);
   await cluster.join();
   files.failing.clear();
   await finished();
@@ -134,7 +132,7 @@ test("a rotation is unfinished while a brick still accepts the old secret", asyn
   const { scene, cluster, world, files, record, rotate, finished, problems } = await begin();
   const slow = scene.gateway;
   await rotate();
-  await scene.until(() => record().id !== "");
+  await scene.cluster.until(() => record().id !== "");
   files.failing.add(slow);
   await world.runFor(5000);
   assert.match(await problems(), new RegExp(`step 2 of 3: waiting for brick ${slow} `));
@@ -147,7 +145,7 @@ test("a rotation is unfinished while a brick still accepts the old secret", asyn
 });
 
 test("a power cut of all bricks at each write of a secret's file leaves them a common secret", async () => {
-  for (let step = 1; step <= 18; step += 1) {
+  for (let step = 1; step <= 18; step += sized({ gate: 5, release: 1 })) {
     const { scene, cluster, world, rotate, finished } = await begin();
     let steps = 0;
     world.onChange = (_brick, change) => {
@@ -156,7 +154,7 @@ test("a power cut of all bricks at each write of a secret's file leaves them a c
       for (const brick of cluster.bricks) world.after(100, () => cluster.start(brick));
     };
     await rotate();
-    await scene.until(() => steps >= step && cluster.nodes.size === 3);
+    await scene.cluster.until(() => steps >= step && cluster.nodes.size === 3);
     await finished();
     assert.equal(rotationEffect(scene), "whole", `step ${step}`);
   }
@@ -182,7 +180,7 @@ test("a late handover of an earlier draw does not replace the secret that comes 
   assert.notEqual(secretIdOf(stored!), first);
   const answers: string[] = [];
   for (const body of again) {
-    const { calls } = cluster.nodes.get(scene.leader)!;
+    const { calls } = cluster.node(scene.leader);
     calls.call(target, secretHandoverMessage, [body], 1000, (reply) => {
       answers.push(reply.ok ? String(reply.body) : "");
     });
@@ -196,9 +194,9 @@ test("after a forced quorum the survivor finishes the rotation", async () => {
   const { scene, cluster, files, rotate, finished } = await begin();
   const lost = [scene.leader, scene.gateway];
   await rotate();
-  await scene.until(() => files.of(scene.asked).nextSecret !== null);
+  await scene.cluster.until(() => files.of(scene.asked).nextSecret !== null);
   for (const brick of lost) cluster.dismiss(brick);
-  await cluster.world.runFor(5000);
+  await cluster.run(5000);
   await scene.order((api) => api("POST /v1/force-quorum", { lost, acceptLoss: true }));
   await finished();
   assert.equal(rotationEffect(scene), "whole");
@@ -206,9 +204,9 @@ test("after a forced quorum the survivor finishes the rotation", async () => {
 });
 
 test("status advises a rotation after a brick was removed as lost, until there is one", async () => {
-  const { scene, rotate, finished, stop, problems } = await begin();
+  const { scene, rotate, finished, problems } = await begin();
   const number = scene.gateway;
-  await stop(number);
+  await scene.cluster.takeDown(number);
   assert.equal(await problems(), "");
   await scene.order((api) => api("POST /v1/bricks/{number}/remove", { number, lost: true }));
   assert.match(await problems(), /^secret_exposed/);

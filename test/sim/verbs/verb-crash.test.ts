@@ -1,11 +1,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sized } from "../../tiers/run-size.ts";
+import { seedDefault } from "../engine/sim-bricks.ts";
 import { type Crash, countSteps, crashAt, crashesOf, type Role } from "./verb-crash.ts";
 import { verbNames } from "./verbs.ts";
 
 /** A sample of `npm run crash:verbs`: a few power cuts per command, more for risky commands. */
 
-const seed = 1;
+const seed = seedDefault;
+/** The gate tries only every so many of the commands and of the chosen power cuts. */
+const every = sized({ gate: { command: 6, cut: 3 }, release: { command: 1, cut: 1 } });
+const sample = <T>(all: readonly T[], stride: number) => all.filter((_, at) => at % stride === 0);
 /** Commands that are a single change of the cluster state. */
 const changes = [
   "host add",
@@ -55,7 +60,7 @@ const others = verbNames.filter((name) => !changes.includes(name) && !delicate.i
 async function cut(name: string, choose: (crashes: Crash[]) => Crash[]): Promise<void> {
   const crashes = choose(crashesOf(await countSteps(name, seed), 1));
   assert.ok(crashes.length > 0, name);
-  for (const crash of crashes) {
+  for (const crash of sample(crashes, every.cut)) {
     const found = await crashAt(name, seed, crash);
     assert.equal(found, null, `${name}, ${crash.role} at step ${crash.step}`);
   }
@@ -77,7 +82,7 @@ test("a change confirmed to the operator survives any power cut", async () => {
 });
 
 test("a command with a single state change takes effect completely or not at all", async () => {
-  for (const name of changes) await cut(name, some(1));
+  for (const name of sample(changes, every.command)) await cut(name, some(1));
 });
 
 test("an interrupted volume delete leaves the volume in place or restorable", async () => {
@@ -109,5 +114,5 @@ test("a rotation of the secret finishes after a power cut", async () => {
 });
 
 test("all remaining commands complete or have no effect after a power cut", async () => {
-  for (const name of others) await cut(name, some(2));
+  for (const name of sample(others, every.command)) await cut(name, some(2));
 });

@@ -75,7 +75,7 @@ export class Steps {
   #cutPower({ role, step }: Crash): void {
     const { cluster } = this.#scene;
     const bricks = role === "all" ? [...cluster.bricks] : [this.#scene[role]];
-    for (const brick of bricks) cluster.crash(brick);
+    cluster.crash(...bricks);
     cluster.world.after(outagesMs[step % outagesMs.length]!, () => {
       for (const brick of bricks) cluster.start(brick);
     });
@@ -93,12 +93,12 @@ async function begin(verb: Verb, seed: number): Promise<VerbScene> {
 /** Waits until all bricks run and background work is complete. Returns a violation or null. */
 async function rest(scene: VerbScene, verb: Verb): Promise<string | null> {
   const running = () => scene.cluster.bricks.every((brick) => scene.cluster.nodes.has(brick));
-  await scene.until(running, startedMsMax);
+  await scene.cluster.until(running, startedMsMax);
   const { clock } = scene.cluster.world;
   const untilMs = clock.nowMs + settleMsMax;
   const isBusy = () => verb.isInFlight?.(scene) && clock.nowMs < untilMs;
   for (;;) {
-    while (isBusy()) await scene.cluster.world.runFor(100);
+    while (isBusy()) await scene.cluster.run(100);
     const found = await scene.settled();
     // A command that was cut off may commit only while the cluster settles.
     if (found !== null || !isBusy()) return found;
@@ -148,7 +148,7 @@ async function cutAndCheck(scene: VerbScene, verb: Verb, steps: Steps): Promise<
     .then((answer) => {
       told = answer;
     });
-  await scene.until(() => told !== undefined && steps.cut !== null, 2 * settleMsMax);
+  await scene.cluster.until(() => told !== undefined && steps.cut !== null, 2 * settleMsMax);
   const first =
     (await rest(scene, verb)) ?? promised(verb, scene, told!) ?? (await checkData(scene, verb));
   if (first !== null) return first;

@@ -46,7 +46,7 @@ export class VerbLoad {
       for (let tries = 0; !piece.landed; tries += 1) {
         if (tries >= triesMax) throw new Error(`volume ${volume} cannot be written`);
         await this.#write(through, piece);
-        if (!piece.landed) await this.#cluster.world.runFor(tryAgainMs);
+        if (!piece.landed) await this.#cluster.run(tryAgainMs);
       }
     }
   }
@@ -70,7 +70,7 @@ export class VerbLoad {
 
   async end(): Promise<void> {
     this.#working = false;
-    await this.#cluster.world.runUntil(() => !this.#writing, 2 * patienceMs);
+    await this.#cluster.until(() => !this.#writing, 2 * patienceMs);
   }
 
   #next(through: BrickNumber): void {

@@ -33,7 +33,7 @@ export function disorder(cluster: SimCluster): string | null {
  * brick has been removed.
  */
 export function copiesAmiss(cluster: SimCluster): string | null {
-  const { bricks } = cluster.anyNode()!.control.state();
+  const { bricks } = cluster.state;
   const lost = [...cluster.gone.keys()].filter((brick) => bricks[brick]?.status === "down");
   return lost.length > 0 ? null : shortOfCopies(cluster);
 }
@@ -129,7 +129,7 @@ function keysAmiss(cluster: SimCluster, state: ClusterState): string | null {
 /** No brick may run a map replica that the cluster state does not assign to it. */
 function replicasAmiss(cluster: SimCluster, state: ClusterState): string | null {
   for (const { number } of present(cluster, state)) {
-    for (const { shard, role, view } of cluster.nodes.get(number)!.map.replicas()) {
+    for (const { shard, role, view } of cluster.node(number).map.replicas()) {
       const { members, candidates } = state.shards[shard]!;
       const isGiven = [...members, ...candidates].includes(number);
       if (view !== null && role.is !== "idle" && !isGiven) {

@@ -37,45 +37,27 @@ export class VerbScene {
   /** The brick that the command acts on (for example, drains), if any. */
   subject: BrickNumber = 0;
 
-  private constructor(options: SimClusterOptions) {
-    this.cluster = new SimCluster(options);
+  private constructor(cluster: SimCluster) {
+    this.cluster = cluster;
     this.load = new VerbLoad(this.cluster);
     this.#prng = new Prng(this.cluster.options.seed + 0.375 * 2 ** 32);
   }
 
-  static async begin(seed: number, options: Partial<SimClusterOptions> = {}): Promise<VerbScene> {
-    const sizes = { seed, bricks: 3, shardCount: 4, volumeBytes: 128 * MiB, copies: 2 };
+  static async begin(seed: number, options: SimClusterOptions = {}): Promise<VerbScene> {
     // Short delays, so that a lost brick's map replicas are soon rebuilt elsewhere.
     const timing = { transferAfterMs: 3_000, stableAfterMs: 3_000 };
-    const scene = new VerbScene({ ...sizes, timing, ...options });
-    const { cluster } = scene;
-    await cluster.create();
-    await scene.until(() => scene.#raftLeader() !== 0);
-    scene.leader = scene.#raftLeader();
-    scene.gateway = scene.otherThan(scene.leader);
-    scene.asked = scene.otherThan(scene.leader, scene.gateway);
+    const cluster = await SimCluster.start({ seed, volumeBytes: 128 * MiB, timing, ...options });
+    const scene = new VerbScene(cluster);
+    scene.leader = cluster.raftLeader;
+    scene.gateway = scene.cluster.otherThan(scene.leader);
+    scene.asked = scene.cluster.otherThan(scene.leader, scene.gateway);
     await scene.load.fill(scene.gateway, volumeName);
     await scene.calm();
     return scene;
   }
 
   get state(): ClusterState {
-    return this.cluster.anyNode()!.control.state();
-  }
-
-  otherThan(...bricks: readonly BrickNumber[]): BrickNumber {
-    return this.cluster.bricks.find((brick) => !bricks.includes(brick))!;
-  }
-
-  #raftLeader(): BrickNumber {
-    for (const [brick, { control }] of this.cluster.nodes) {
-      if (control.leader() === brick) return brick;
-    }
-    return 0;
-  }
-
-  until(holds: () => boolean, limitMs = 60_000): Promise<void> {
-    return this.cluster.world.runUntil(holds, limitMs);
+    return this.cluster.state;
   }
 
   /** Waits until all background work is complete and the shards' views have stopped changing. */
@@ -86,9 +68,9 @@ export class VerbScene {
       const views = this.state.shards.reduce((sum, { view }) => sum + view, 0);
       if (views === before) break;
       before = views;
-      await this.cluster.world.runFor(calmMs);
+      await this.cluster.run(calmMs);
     }
-    this.leader = this.#raftLeader();
+    this.leader = this.cluster.raftLeader;
   }
 
   /**
@@ -104,7 +86,7 @@ export class VerbScene {
         found = copiesAmiss(this.cluster);
       }
       if (found === null || clock.nowMs >= endMs) return found;
-      await this.cluster.world.runFor(lookEveryMs);
+      await this.cluster.run(lookEveryMs);
     }
   }
 
@@ -124,7 +106,7 @@ export class VerbScene {
       const wrong = told?.ok === true ? told.value.health.problems : null;
       if (wrong !== null && isHealthy(wrong)) return null;
       if (clock.nowMs >= endMs) return `status says ${JSON.stringify(wrong)}`;
-      await this.cluster.world.runFor(askAgainMs);
+      await this.cluster.run(askAgainMs);
     }
   }
 
@@ -145,7 +127,7 @@ export class VerbScene {
     for (let asks = 0; asks < asksMax; asks += 1) {
       told = await this.#answerTo(this.asking(ask));
       if (told !== null && (told.ok || told.fault.code !== "unavailable")) return told;
-      await this.cluster.world.runFor(askAgainMs);
+      await this.cluster.run(askAgainMs);
     }
     return told;
   }

@@ -13,7 +13,7 @@ export type Effect = "absent" | "begun" | "whole" | { readonly half: string };
 
 export interface Verb {
   readonly name: string;
-  readonly cluster?: Partial<SimClusterOptions>;
+  readonly cluster?: SimClusterOptions;
   /** Prepares the cluster before the command. */
   prepare?(scene: VerbScene): Promise<void>;
   ask(scene: VerbScene, api: Api): Promise<AdminReply<unknown>>;

@@ -268,7 +268,7 @@ const volumes: readonly Verb[] = [
       await scene.order((api) =>
         api("POST /v1/volumes/{name}/pin", { name: volumeName, brick: scene.asked }),
       );
-      await scene.until(() => missingOnPin(scene.cluster) === null);
+      await scene.cluster.until(() => missingOnPin(scene.cluster) === null);
       await scene.calm();
     },
     ask: (_scene, api) => api("POST /v1/volumes/{name}/pin", { name: volumeName }),
@@ -336,7 +336,7 @@ function joins(name: string, role: { spare: boolean; witness?: true }): Verb {
     // Like `endisk brick --join`: the new brick runs once it has its number.
     ask: async ({ subject, cluster, asked }) => {
       const details = { ...cluster.factsOf(subject), ...role };
-      const told = await joiningAt(cluster.nodes.get(asked)!).join(tokenId, details, "10.0.0.9");
+      const told = await joiningAt(cluster.node(asked)).join(tokenId, details, "10.0.0.9");
       if (told.ok && told.value.number !== subject) throw new Error("the brick has two numbers");
       if (told.ok && !cluster.bricks.includes(subject)) cluster.admit(subject);
       return told;
@@ -417,9 +417,9 @@ function isRemoved({ state, subject }: VerbScene): Effect {
 
 /** Loses a brick's machine and all its data. */
 async function lose(scene: VerbScene): Promise<void> {
-  scene.subject = scene.otherThan(scene.leader, scene.gateway, scene.asked);
+  scene.subject = scene.cluster.otherThan(scene.leader, scene.gateway, scene.asked);
   scene.cluster.dismiss(scene.subject);
-  await scene.until(() => !isReachable(scene.state.bricks[scene.subject]));
+  await scene.cluster.until(() => !isReachable(scene.state.bricks[scene.subject]));
   await scene.calm();
 }
 

@@ -3,74 +3,79 @@ import { test } from "node:test";
 import { fragmentName } from "../../../brick/chunk/fragment.ts";
 import { proposeHints } from "../../../brick/map/replica/upkeep-changes.ts";
 import { partsOf } from "../../../brick/map/table/stored-parts.ts";
-import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
+import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { fittingHints } from "../../../brick/upkeep/walk/fitting-hints.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { misplacedFragment, readExtents } from "../engine/code-watch.ts";
-import { CodeScene } from "../testing/code-scene.ts";
-import { apiAt } from "../testing/sim-api.ts";
+import type { SimCluster } from "../sim-cluster.ts";
+import {
+  askToProtect,
+  formsOf,
+  liveExtents,
+  passEpochs,
+  protect,
+  startForCodes,
+  untilSwept,
+  untilWhole,
+  verifyAll,
+} from "../testing/codes.ts";
+import { healthAt } from "../testing/status.ts";
 
 /**
  * What keeps the fragments of coded chunks: marks, repair, healing, rebalancing and loss checks.
  */
 
-async function lose({ scene, cluster }: CodeScene, brick: BrickNumber): Promise<void> {
+async function lose(cluster: SimCluster, brick: BrickNumber): Promise<void> {
   cluster.dismiss(brick);
-  await scene.until(() => scene.isDown(brick));
+  await cluster.until(() => cluster.isDown(brick));
   await cluster.submit({ type: "brickFailed", number: brick });
 }
 
 /** The share of the chunks that have a fragment on the brick. */
-function shareOn({ extents }: CodeScene, brick: BrickNumber): number {
+function shareOn(cluster: SimCluster, brick: BrickNumber): number {
+  const extents = liveExtents(cluster);
   return extents.filter(({ holders }) => holders.includes(brick)).length / extents.length;
 }
 
-async function healthOf({ cluster }: CodeScene) {
-  const reply = await cluster.world.complete(apiAt(cluster.anyNode()!)("GET /v1/status"));
-  assert.ok(reply.ok);
-  return reply.value.health;
-}
-
 /** Starts coding, and keeps the first rewrite from committing. Returns its grain. */
-async function holdRewrite(codes: CodeScene): Promise<number> {
-  const { scene } = codes;
-  const { primary, members } = scene.shard();
-  const replica = scene.node(primary).map.log.get(0)!;
+async function holdRewrite(cluster: SimCluster): Promise<number> {
+  const { primary, members } = cluster.shard();
+  const replica = cluster.node(primary).map.log.get(0)!;
   const rewrite = () => [...replica.pending.values()].find(({ kind }) => kind === "rewrite");
-  await codes.ask({ dataFragments: 4 });
-  await scene.until(() => rewrite() !== undefined);
-  scene.lose(members.find((brick) => brick !== primary)!, messageType.mapReplica);
+  await askToProtect(cluster, { dataFragments: 4 });
+  await cluster.until(() => rewrite() !== undefined);
+  cluster.lose(members.find((brick) => brick !== primary)!, messageType.mapReplica);
   return rewrite()!.grain;
 }
 
 test("garbage collection keeps parity fragments", async () => {
-  const codes = await CodeScene.begin();
-  await codes.protect({ dataFragments: 4 });
-  await codes.passEpochs(5);
-  assert.equal(misplacedFragment(codes.cluster), null);
+  const cluster = await startForCodes();
+  await protect(cluster, { dataFragments: 4 });
+  await passEpochs(cluster, 5);
+  assert.equal(misplacedFragment(cluster), null);
 });
 
 test("garbage collection keeps the fragments of a rewrite in flight", async () => {
-  const codes = await CodeScene.begin();
-  await holdRewrite(codes);
-  await codes.passEpochs(4);
-  const { nodes } = codes.cluster;
-  codes.scene.lose(null);
-  await codes.scene.until(() => codes.forms.includes("4 of 5"));
-  assert.equal(misplacedFragment(codes.cluster), null);
+  const cluster = await startForCodes();
+  await holdRewrite(cluster);
+  await passEpochs(cluster, 4);
+  const { nodes } = cluster;
+  cluster.lose(null);
+  await cluster.until(() => formsOf(cluster).includes("4 of 5"));
+  assert.equal(misplacedFragment(cluster), null);
   assert.ok([...nodes.values()].every(({ heal }) => heal.counters.healBytes === 0));
 });
 
 test("a write after a snapshot waits for the rewrite of its grain", async () => {
-  const codes = await CodeScene.begin();
-  await codes.snapshot("monday");
-  await codes.write(20 * grainBytes);
-  const grain = await holdRewrite(codes);
-  const write = codes.scene.ask(1, grain, "newer", grainBytes);
-  await codes.scene.run(20);
-  codes.scene.lose(null);
-  assert.equal(await codes.scene.answerTo(write), "good");
-  const past = [...readExtents(codes.cluster)].filter(({ generation }) => generation > 0);
+  const cluster = await startForCodes();
+  await cluster.clone("monday");
+  await cluster.disk.write(20 * grainBytes, 4 * KiB);
+  const grain = await holdRewrite(cluster);
+  const write = cluster.disk.askWrite(1, grain, "newer", grainBytes);
+  await cluster.run(20);
+  cluster.lose(null);
+  assert.equal(await cluster.answerTo(write), "good");
+  const past = [...readExtents(cluster)].filter(({ generation }) => generation > 0);
   assert.deepEqual(
     past.map(({ extent }) => extent.dataFragments),
     [4],
@@ -78,93 +83,93 @@ test("a write after a snapshot waits for the rewrite of its grain", async () => 
 });
 
 test("the fragments of a lost brick are rebuilt, also parity and those of snapshots", async () => {
-  const codes = await CodeScene.begin();
-  await codes.snapshot("monday");
-  await codes.write(0, 8 * grainBytes);
-  await codes.protect({ dataFragments: 2 });
-  await codes.swept();
-  await lose(codes, 2);
-  await codes.whole();
-  await codes.swept();
-  await codes.check();
+  const cluster = await startForCodes();
+  await cluster.clone("monday");
+  await cluster.disk.write(0, 8 * grainBytes);
+  await protect(cluster, { dataFragments: 2 });
+  await untilSwept(cluster);
+  await lose(cluster, 2);
+  await untilWhole(cluster);
+  await untilSwept(cluster);
+  await verifyAll(cluster);
 });
 
 test("with exactly k + m bricks, a lost brick's fragments wait for a new brick", async () => {
-  const codes = await CodeScene.begin();
-  await codes.protect({ dataFragments: 4 });
-  await codes.swept();
-  await lose(codes, 5);
-  await codes.scene.run(10_000);
-  assert.notEqual((await healthOf(codes)).state, "ok");
-  assert.equal(misplacedFragment(codes.cluster), null);
-  await codes.check();
-  await codes.cluster.join();
-  await codes.whole();
+  const cluster = await startForCodes();
+  await protect(cluster, { dataFragments: 4 });
+  await untilSwept(cluster);
+  await lose(cluster, 5);
+  await cluster.run(10_000);
+  assert.notEqual((await healthAt(cluster)).state, "ok");
+  assert.equal(misplacedFragment(cluster), null);
+  await verifyAll(cluster);
+  await cluster.join();
+  await untilWhole(cluster);
 });
 
 test("a drained brick gives its fragments away", async () => {
-  const codes = await CodeScene.begin({ bricks: 4 });
-  await codes.protect({ dataFragments: 2 });
-  await codes.cluster.submit({ type: "drainBrick", number: 3, drain: true });
-  await codes.until(() => codes.extents.length > 0 && shareOn(codes, 3) === 0);
-  await codes.whole();
-  await codes.check();
+  const cluster = await startForCodes({ bricks: 4 });
+  await protect(cluster, { dataFragments: 2 });
+  await cluster.submit({ type: "drainBrick", number: 3, drain: true });
+  await cluster.poll(() => liveExtents(cluster).length > 0 && shareOn(cluster, 3) === 0);
+  await untilWhole(cluster);
+  await verifyAll(cluster);
 });
 
 test("a new brick gets its share of the fragments", async () => {
-  const codes = await CodeScene.begin({ bricks: 3, capacityBytes: 64 * MiB });
-  for (let at = 1; at <= 24; at += 1) await codes.write(at * MiB, MiB);
-  await codes.protect({ dataFragments: 2 });
-  await codes.swept();
-  const added = await codes.cluster.join();
-  await codes.until(() => codes.extents.length > 0 && shareOn(codes, added) > 0.4);
-  await codes.whole();
-  await codes.check();
+  const cluster = await startForCodes({ bricks: 3, capacityBytes: 64 * MiB });
+  for (let at = 1; at <= 24; at += 1) await cluster.disk.write(at * MiB, MiB);
+  await protect(cluster, { dataFragments: 2 });
+  await untilSwept(cluster);
+  const added = await cluster.join();
+  await cluster.poll(() => liveExtents(cluster).length > 0 && shareOn(cluster, added) > 0.4);
+  await untilWhole(cluster);
+  await verifyAll(cluster);
 });
 
 test("a brick rebuilds a damaged fragment without the map", async () => {
-  const codes = await CodeScene.begin();
-  await codes.protect({ dataFragments: 4 });
-  await codes.swept();
+  const cluster = await startForCodes();
+  await protect(cluster, { dataFragments: 4 });
+  await untilSwept(cluster);
   // The map's walk must not be what finds the fragments missing.
-  codes.cluster.world.network.filter = (_from, _to, { type }) => type !== messageType.chunkHeal;
-  for (const [at, extent] of codes.extents.entries()) {
+  cluster.world.network.filter = (_from, _to, { type }) => type !== messageType.chunkHeal;
+  for (const [at, extent] of liveExtents(cluster).entries()) {
     const { key, holders } = partsOf(extent)[at % 5]!;
-    const { store, heal } = codes.scene.node(holders[0]!);
+    const { store, heal } = cluster.node(holders[0]!);
     store.chunks.drop(key);
     heal.noteDamaged(key);
   }
-  await codes.scene.run(1000);
-  assert.equal(misplacedFragment(codes.cluster), null);
+  await cluster.run(1000);
+  assert.equal(misplacedFragment(cluster), null);
 });
 
 test("marks find a fragment that is gone, and a loss check finds a chunk with fewer than k", async () => {
-  const codes = await CodeScene.begin();
-  await codes.protect({ dataFragments: 4 });
-  await codes.swept();
-  const [first, second] = codes.extents.map(partsOf);
+  const cluster = await startForCodes();
+  await protect(cluster, { dataFragments: 4 });
+  await untilSwept(cluster);
+  const [first, second] = liveExtents(cluster).map(partsOf);
   const drop = ({ key, holders }: { key: Buffer; holders: readonly BrickNumber[] }) =>
-    codes.scene.node(holders[0]!).store.chunks.drop(key);
+    cluster.node(holders[0]!).store.chunks.drop(key);
   drop(first![4]!);
-  await codes.passEpochs(2);
-  await codes.whole();
+  await passEpochs(cluster, 2);
+  await untilWhole(cluster);
   const isLost = async () =>
-    (await healthOf(codes)).problems.some(({ code }) => code === "data_lost");
+    (await healthAt(cluster)).problems.some(({ code }) => code === "data_lost");
   assert.ok(!(await isLost()));
   for (const part of second!.slice(0, 2)) drop(part);
-  await codes.passEpochs(2);
-  await codes.scene.run(3000);
+  await passEpochs(cluster, 2);
+  await cluster.run(3000);
   assert.ok(await isLost());
-  await codes.write(grainBytes, grainBytes);
-  await codes.scene.run(12_000);
+  await cluster.disk.write(grainBytes, grainBytes);
+  await cluster.run(12_000);
   assert.ok(!(await isLost()));
 });
 
 test("a rehint may not crowd a brick or a failure domain, and entries in flight count", async () => {
-  const codes = await CodeScene.begin({ domains: ["a", "a", "b", "c", "d"] });
-  await codes.protect({ dataFragments: 2 });
-  const { state } = codes.scene;
-  const { replica, branch, grain, generation, extent } = [...readExtents(codes.cluster)].find(
+  const cluster = await startForCodes({ domains: ["a", "a", "b", "c", "d"] });
+  await protect(cluster, { dataFragments: 2 });
+  const { state } = cluster;
+  const { replica, branch, grain, generation, extent } = [...readExtents(cluster)].find(
     ({ extent: { holders } }) => holders[0]! <= 2,
   )!;
   const { key, holders } = extent;
@@ -183,14 +188,13 @@ test("a rehint may not crowd a brick or a failure domain, and entries in flight 
 });
 
 test("repair moves no fragment onto a brick that has got another one meanwhile", async () => {
-  const codes = await CodeScene.begin({ bricks: 4 });
-  await codes.protect({ dataFragments: 2 });
-  const { scene, cluster } = codes;
-  const { primary } = scene.shard();
+  const cluster = await startForCodes({ bricks: 4 });
+  await protect(cluster, { dataFragments: 2 });
+  const { primary } = cluster.shard();
   const { replica, branch, grain, generation, extent } = [...readExtents(cluster)].find(
     ({ extent: { holders } }) => holders[0] !== primary,
   )!;
-  const free = scene.otherThan(...extent.holders);
+  const free = cluster.otherThan(...extent.holders);
   const entry = { branch, grain, generation } as never;
   const moves = [0, 1].map((index) => {
     const { key, holders } = partsOf(extent)[index]!;
@@ -199,7 +203,7 @@ test("repair moves no fragment onto a brick that has got another one meanwhile",
   });
   const page = { replica, mayGoOn: () => true } as never;
   const work = { urgency: "repair", moved: () => {} } as const;
-  await cluster.world.complete(scene.node(primary).repair.mover.move(page, moves, work));
+  await cluster.world.complete(cluster.node(primary).repair.mover.move(page, moves, work));
   assert.equal(misplacedFragment(cluster), null);
   const [moved] = [...readExtents(cluster)].filter((found) => found.grain === grain);
   assert.deepEqual(moved!.extent.holders, extent.holders.with(0, free));
@@ -207,19 +211,17 @@ test("repair moves no fragment onto a brick that has got another one meanwhile",
 
 test("status does not call coded data safe while m + 1 bricks of two domains are down", async () => {
   const domains = ["a", "a", "b", "b", "c", "c", "d", "d", "e"];
-  const codes = await CodeScene.begin({ bricks: 9, copies: 3, domains });
-  await codes.protect({ dataFragments: 4 });
-  const { scene } = codes;
-  const { members } = scene.shard();
+  const cluster = await startForCodes({ bricks: 9, copies: 3, domains });
+  await protect(cluster, { dataFragments: 4 });
+  const { members } = cluster.shard();
   const pair = [
     [1, 2],
     [3, 4],
     [5, 6],
     [7, 8],
   ].find((bricks) => !bricks.some((brick) => members.includes(brick)))!;
-  const away = [...pair, scene.otherThan(...members, ...pair)];
-  scene.crash(...away);
-  await scene.until(() => away.every((brick) => scene.isDown(brick)));
-  await scene.run(3000);
-  assert.equal((await healthOf(codes)).dataIsSafe, false);
+  const away = [...pair, cluster.otherThan(...members, ...pair)];
+  await cluster.takeDown(...away);
+  await cluster.run(3000);
+  assert.equal((await healthAt(cluster)).dataIsSafe, false);
 });

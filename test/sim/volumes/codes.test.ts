@@ -4,7 +4,6 @@ import { decodeChunkPut } from "../../../brick/chunk/chunk-messages.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { rewriteChunksMax } from "../../../brick/upkeep/rewrite/code-plan.ts";
 import type { Command } from "../../../control/state/commands.ts";
-import { StoppedBricks } from "../../../tools/endisk/rescue/stopped-bricks.ts";
 import { messageType } from "../../formats/message-table.ts";
 import {
   isCodingDone,
@@ -13,81 +12,86 @@ import {
   reportedCounts,
 } from "../engine/code-watch.ts";
 import { missingOnPin } from "../engine/copies.ts";
-import { volumeName } from "../sim-cluster.ts";
-import { CodeScene, grainCount } from "../testing/code-scene.ts";
-import { stoppedFiles } from "../testing/stopped-files.ts";
+import { type SimCluster, volumeName } from "../sim-cluster.ts";
+import {
+  askToProtect,
+  dataBytes,
+  formsOf,
+  grainCount,
+  passEpochs,
+  protect,
+  startForCodes,
+  untilSwept,
+  untilWhole,
+  verifyAll,
+} from "../testing/codes.ts";
+import { openStopped } from "../testing/stopped-files.ts";
 
 /** How cold data get their form. `code-upkeep.test.ts` has what keeps their fragments. */
 
-const dataBytes = grainCount * grainBytes;
-
-function countsOf({ cluster, scene }: CodeScene) {
-  return reportedCounts(cluster).branches.get(scene.state.volumes[volumeName]!.branch)!;
+function countsOf(cluster: SimCluster) {
+  return reportedCounts(cluster).branches.get(cluster.state.volumes[volumeName]!.branch)!;
 }
 
 test("a 4+2 volume with snapshots takes 1.6 times its data, and upkeep then ends", async () => {
   const timing = { gcEveryMs: 200, gcUrgentEveryMs: 200 };
-  const codes = await CodeScene.begin({ bricks: 6, copies: 3, capacityBytes: 64 * MiB, timing });
-  const { scene, cluster } = codes;
-  await codes.snapshot("monday");
-  await codes.write(0, 4 * grainBytes);
+  const cluster = await startForCodes({ bricks: 6, copies: 3, capacityBytes: 64 * MiB, timing });
+  await cluster.clone("monday");
+  await cluster.disk.write(0, 4 * grainBytes);
   // Only the snapshot has this grain now.
-  await scene.unmap(1, 5);
-  codes.images.get(volumeName)!.fill(0, 5 * grainBytes, 6 * grainBytes);
-  await codes.passEpochs(3);
-  await scene.run(5000);
-  await codes.protect({ dataFragments: 4 });
-  assert.deepEqual(codes.forms, ["4 of 6"]);
-  await codes.swept();
+  await cluster.disk.unmapText(1, 5);
+  await passEpochs(cluster, 3);
+  await cluster.run(5000);
+  await protect(cluster, { dataFragments: 4 });
+  assert.deepEqual(formsOf(cluster), ["4 of 6"]);
+  await untilSwept(cluster);
   const readBytes = dataBytes + 4 * grainBytes;
-  assert.ok(codes.storedBytes <= 1.6 * readBytes, `${codes.storedBytes / readBytes}`);
-  const { storedBytes } = codes;
+  assert.ok(cluster.storedBytes <= 1.6 * readBytes, `${cluster.storedBytes / readBytes}`);
+  const { storedBytes } = cluster;
   const done = { waitingBytes: 0, dueBytes: 0, codedBytes: readBytes, dataBytes: readBytes };
-  assert.deepEqual(countsOf(codes), { ...done, storedBytes });
+  assert.deepEqual(countsOf(cluster), { ...done, storedBytes });
   const ops = () => [...readExtents(cluster)].map(({ value }) => value.op);
   const before = ops();
-  await scene.run(5000);
-  const { gcEpoch } = scene.state;
-  await scene.run(5000);
-  assert.equal(scene.state.gcEpoch, gcEpoch);
-  await codes.passEpochs(4);
+  await cluster.run(5000);
+  const { gcEpoch } = cluster.state;
+  await cluster.run(5000);
+  assert.equal(cluster.state.gcEpoch, gcEpoch);
+  await passEpochs(cluster, 4);
   assert.deepEqual(ops(), before);
-  assert.equal(codes.storedBytes, storedBytes);
-  await codes.check();
+  assert.equal(cluster.storedBytes, storedBytes);
+  await verifyAll(cluster);
 });
 
 test("every volume and snapshot reads right without any m bricks, and reboots copy nothing", async () => {
-  const codes = await CodeScene.begin({ bricks: 6, copies: 3 });
-  const { scene, cluster } = codes;
-  await codes.snapshot("monday");
-  await codes.write(3 * grainBytes + 8 * KiB);
-  await codes.protect({ dataFragments: 4 });
-  await codes.swept();
+  const cluster = await startForCodes({ bricks: 6, copies: 3 });
+  await cluster.clone("monday");
+  await cluster.disk.write(3 * grainBytes + 8 * KiB, 4 * KiB);
+  await protect(cluster, { dataFragments: 4 });
+  await untilSwept(cluster);
   for (const away of [
     [1, 2],
     [3, 4],
     [5, 6],
   ]) {
-    scene.crash(...away);
-    await scene.until(() => away.every((brick) => scene.isDown(brick)));
-    await codes.check();
-    await scene.start(...away);
-    await codes.whole();
+    await cluster.takeDown(...away);
+    await verifyAll(cluster);
+    await cluster.boot(...away);
+    await untilWhole(cluster);
   }
-  await codes.passEpochs(2);
+  await passEpochs(cluster, 2);
   assert.equal(cluster.copiedBytes, 0);
   assert.ok([...cluster.nodes.values()].every(({ heal }) => heal.counters.healBytes === 0));
   cluster.world.crashAll();
-  const stopped = [1, 3, 4, 6].map((brick) => {
-    return { files: stoppedFiles(cluster.world.machine(brick).disk, null), identity: null };
-  });
-  const opened = await StoppedBricks.open({ log: () => {} }, stopped);
+  const opened = await openStopped(cluster, [1, 3, 4, 6]);
   for (const record of opened.volumes) {
     const volume = opened.volume(record);
     const parts = [];
     for (const grain of volume.lookup(0, grainCount)) parts.push(...(await volume.read(grain)));
     const bytes = Buffer.concat(parts.map(({ content }) => content as Buffer));
-    assert.ok(bytes.equals(codes.images.get(record.name)!), `rescued ${record.name}`);
+    assert.ok(
+      bytes.equals(cluster.disks.get(record.name)!.expected(0, dataBytes)),
+      `rescued ${record.name}`,
+    );
   }
 });
 
@@ -95,9 +99,9 @@ test("data go from code to code and back to copies", () => goThroughCodes(false)
 test("encrypted data go from code to code and back to copies", () => goThroughCodes(true));
 
 async function goThroughCodes(encrypt: boolean): Promise<void> {
-  const codes = await CodeScene.begin({ bricks: 6, encrypt });
-  await codes.snapshot("monday");
-  await codes.write(grainBytes + 4 * KiB, 12 * KiB);
+  const cluster = await startForCodes({ bricks: 6, encrypt });
+  await cluster.clone("monday");
+  await cluster.disk.write(grainBytes + 4 * KiB, 12 * KiB);
   for (const [copies, dataFragments] of [
     [2, 2],
     [2, 4],
@@ -106,44 +110,43 @@ async function goThroughCodes(encrypt: boolean): Promise<void> {
     [3, 2],
     [2, 1],
   ] as const) {
-    await codes.protect({ copies, dataFragments });
-    await codes.whole();
-    assert.deepEqual(codes.forms, [`${dataFragments} of ${dataFragments + copies - 1}`]);
-    await codes.check();
+    await protect(cluster, { copies, dataFragments });
+    await untilWhole(cluster);
+    assert.deepEqual(formsOf(cluster), [`${dataFragments} of ${dataFragments + copies - 1}`]);
+    await verifyAll(cluster);
   }
-  await codes.swept();
-  await codes.cluster.destroyVolume("monday");
-  const ids = codes.scene.state.snapshots.map(({ id }) => id);
-  await codes.cluster.submit({ type: "deleteSnapshots", ids, why: "asked" });
-  codes.images.delete("monday");
-  await codes.protect({ dataFragments: 4 });
-  await codes.cluster.destroyVolume(volumeName);
-  await codes.until(() => codes.storedBytes === 0);
+  await untilSwept(cluster);
+  await cluster.destroyVolume("monday");
+  const ids = cluster.state.snapshots.map(({ id }) => id);
+  await cluster.submit({ type: "deleteSnapshots", ids, why: "asked" });
+  cluster.disks.delete("monday");
+  await protect(cluster, { dataFragments: 4 });
+  await cluster.destroyVolume(volumeName);
+  await cluster.poll(() => cluster.storedBytes === 0);
 }
 
 test("data are coded once they are cold, and new writes stay in copies", async () => {
-  const codes = await CodeScene.begin({ defragOptions: { coldAfterMs: 10_000 } });
-  await codes.protect({ dataFragments: 2, now: false });
-  assert.deepEqual(codes.forms, ["1 of 2"]);
-  assert.equal(countsOf(codes).waitingBytes, dataBytes);
+  const cluster = await startForCodes({ defragOptions: { coldAfterMs: 10_000 } });
+  await protect(cluster, { dataFragments: 2, now: false });
+  assert.deepEqual(formsOf(cluster), ["1 of 2"]);
+  assert.equal(countsOf(cluster).waitingBytes, dataBytes);
   for (let second = 0; second < 25; second += 1) {
-    await codes.write(0, grainBytes);
-    await codes.scene.run(1000);
+    await cluster.disk.write(0, grainBytes);
+    await cluster.run(1000);
   }
-  const inCopies = [...readExtents(codes.cluster)].filter(({ extent }) => !extent.dataFragments);
+  const inCopies = [...readExtents(cluster)].filter(({ extent }) => !extent.dataFragments);
   assert.deepEqual(
     inCopies.map(({ grain }) => grain),
     [0],
   );
-  await codes.until(() => codes.forms.join() === "2 of 3");
-  await codes.check();
+  await cluster.poll(() => formsOf(cluster).join() === "2 of 3");
+  await verifyAll(cluster);
 });
 
 test("other volumes neither restart the scans, nor repeat a request to code all data", async () => {
-  const codes = await CodeScene.begin({ defragOptions: { coldAfterMs: 3_600_000 } });
-  const { cluster, scene } = codes;
-  await codes.protect({ dataFragments: 2 });
-  await codes.write(0, grainBytes);
+  const cluster = await startForCodes({ defragOptions: { coldAfterMs: 3_600_000 } });
+  await protect(cluster, { dataFragments: 2 });
+  await cluster.disk.write(0, grainBytes);
   const name = "other";
   const coded = { copies: 2, dataFragments: 2, degradedWrites: true, sizeBytes: MiB } as const;
   const scanned = () => [...cluster.nodes.values()].flatMap(({ coder }) => coder.progress().shards);
@@ -155,98 +158,92 @@ test("other volumes neither restart the scans, nor repeat a request to code all 
   };
   assert.ok(!(await restarts({ type: "createVolume", name, uuid: "7".repeat(32), ...coded })));
   assert.ok(await restarts({ type: "protectVolume", name, now: true }));
-  await scene.run(5000);
+  await cluster.run(5000);
   assert.ok(isCodingDone(cluster));
-  assert.deepEqual(codes.forms, ["1 of 2", "2 of 3"]);
+  assert.deepEqual(formsOf(cluster), ["1 of 2", "2 of 3"]);
 });
 
 test("small writes under a snapshot are packed and coded, and the snapshot keeps its data", async () => {
-  const codes = await CodeScene.begin();
+  const cluster = await startForCodes();
   const scatter = async (everyBytes: number) => {
-    for (let at = 0; at < 2 * grainBytes; at += everyBytes) await codes.write(at);
+    for (let at = 0; at < 2 * grainBytes; at += everyBytes) await cluster.disk.write(at, 4 * KiB);
   };
   await scatter(4 * KiB);
-  await codes.snapshot("monday");
+  await cluster.clone("monday");
   await scatter(16 * KiB);
-  await codes.write(2 * grainBytes, 512);
-  await codes.protect({ dataFragments: 4 });
+  await cluster.disk.write(2 * grainBytes, 512);
+  await protect(cluster, { dataFragments: 4 });
   // A chunk below 4 KiB stays in copies.
-  assert.deepEqual(codes.forms, ["1 of 2", "4 of 5"]);
-  const present = [...readExtents(codes.cluster)].filter(({ generation }) => generation === 0);
+  assert.deepEqual(formsOf(cluster), ["1 of 2", "4 of 5"]);
+  const present = [...readExtents(cluster)].filter(({ generation }) => generation === 0);
   assert.equal(present.filter(({ grain }) => grain < 2).length, 2);
-  await codes.check();
+  await verifyAll(cluster);
   // The first write after a snapshot must still set the rewritten record aside.
-  await codes.write(5 * grainBytes);
-  await codes.check();
+  await cluster.disk.write(5 * grainBytes, 4 * KiB);
+  await verifyAll(cluster);
 });
 
 test("a grain with many versions is coded in several rewrites of bounded size", async () => {
-  const codes = await CodeScene.begin();
+  const cluster = await startForCodes();
   for (let version = 0; version < rewriteChunksMax; version += 1) {
-    await codes.snapshot(`version-${version}`);
-    await codes.write(0, grainBytes);
+    await cluster.clone(`version-${version}`);
+    await cluster.disk.write(0, grainBytes);
   }
-  await codes.protect({ dataFragments: 2 });
-  assert.deepEqual(codes.forms, ["2 of 3"]);
-  const rewrites = [...codes.cluster.nodes.values()].map(({ coder }) => coder.counters.grains);
+  await protect(cluster, { dataFragments: 2 });
+  assert.deepEqual(formsOf(cluster), ["2 of 3"]);
+  const rewrites = [...cluster.nodes.values()].map(({ coder }) => coder.counters.grains);
   assert.equal(Math.max(...rewrites), grainCount + 1);
-  await codes.check();
+  await verifyAll(cluster);
 });
 
 test("a chunk that begins before its grain is coded", async () => {
-  const codes = await CodeScene.begin();
-  const { cluster, scene } = codes;
-  const source = { uuid: scene.state.volumes[volumeName]!.uuid, offsetBytes: 8 * KiB };
+  const cluster = await startForCodes();
+  const source = { uuid: cluster.state.volumes[volumeName]!.uuid, offsetBytes: 8 * KiB };
   const copy = cluster.volumeAt(1)!.copyFrom(source, 4 * grainBytes, 2 * grainBytes);
   assert.deepEqual(await cluster.world.complete(copy), { ok: true });
-  const image = codes.images.get(volumeName)!;
-  image.copy(image, 4 * grainBytes, 8 * KiB, 8 * KiB + 2 * grainBytes);
-  await codes.protect({ dataFragments: 2 });
-  assert.deepEqual(codes.forms, ["2 of 3"]);
-  await codes.check();
+  cluster.disk.remember(4 * grainBytes, cluster.disk.expected(source.offsetBytes, 2 * grainBytes));
+  await protect(cluster, { dataFragments: 2 });
+  assert.deepEqual(formsOf(cluster), ["2 of 3"]);
+  await verifyAll(cluster);
 });
 
 test("data stay in copies until every fragment is stored, parity too", async () => {
-  const codes = await CodeScene.begin({ bricks: 3 });
-  const { scene, cluster } = codes;
+  const cluster = await startForCodes({ bricks: 3 });
   const { network } = cluster.world;
   // The last byte of a name ends with the fragment's index.
   network.filter = (_from, _to, { type, reply, body }) => {
     if (type !== messageType.chunkPut || reply) return true;
     return decodeChunkPut([Buffer.concat(body as Buffer[])])!.key[31]! % 16 < 2;
   };
-  await codes.ask({ dataFragments: 2 });
-  await scene.run(12_000);
+  await askToProtect(cluster, { dataFragments: 2 });
+  await cluster.run(12_000);
   assert.equal(misplacedFragment(cluster), null);
-  assert.ok(countsOf(codes).dueBytes > dataBytes / 2);
+  assert.ok(countsOf(cluster).dueBytes > dataBytes / 2);
   network.filter = null;
-  await codes.until(() => isCodingDone(cluster));
-  assert.deepEqual(codes.forms, ["2 of 3"]);
+  await cluster.poll(() => isCodingDone(cluster));
+  assert.deepEqual(formsOf(cluster), ["2 of 3"]);
 });
 
 test("coding waits while fewer than k + m bricks are up", async () => {
-  const codes = await CodeScene.begin({ defragOptions: { coldAfterMs: 2000 } });
-  const { scene, cluster } = codes;
-  const away = scene.otherThan(...scene.shard().members);
-  scene.crash(away);
-  await scene.until(() => scene.isDown(away));
-  const { storedBytes } = codes;
-  await codes.ask({ dataFragments: 4 });
-  await scene.run(5000);
-  assert.ok(!isCodingDone(cluster) && codes.storedBytes <= storedBytes);
-  await scene.start(away);
-  await codes.until(() => isCodingDone(cluster));
-  assert.deepEqual(codes.forms, ["4 of 5"]);
+  const cluster = await startForCodes({ defragOptions: { coldAfterMs: 2000 } });
+  const away = cluster.otherThan(...cluster.shard().members);
+  await cluster.takeDown(away);
+  const { storedBytes } = cluster;
+  await askToProtect(cluster, { dataFragments: 4 });
+  await cluster.run(5000);
+  assert.ok(!isCodingDone(cluster) && cluster.storedBytes <= storedBytes);
+  await cluster.boot(away);
+  await cluster.poll(() => isCodingDone(cluster));
+  assert.deepEqual(formsOf(cluster), ["4 of 5"]);
 });
 
 test("what a pinned copy keeps goes back to copies", async () => {
-  const codes = await CodeScene.begin();
-  await codes.protect({ dataFragments: 4 });
-  await codes.snapshot("monday");
-  const { cluster } = codes;
+  const cluster = await startForCodes();
+  await protect(cluster, { dataFragments: 4 });
+  await cluster.clone("monday");
   await cluster.submit({ type: "protectVolume", name: "monday", dataFragments: 1 });
   await cluster.submit({ type: "pinVolume", name: "monday", brick: 4 });
-  await codes.until(() => missingOnPin(cluster) === null);
-  assert.deepEqual(codes.forms, ["1 of 2"]);
-  await codes.check();
+  await cluster.poll(() => missingOnPin(cluster) === null);
+  assert.deepEqual(formsOf(cluster), ["1 of 2"]);
+  await verifyAll(cluster);
 });

@@ -3,35 +3,32 @@ import { test } from "node:test";
 import { compressChunk } from "../../../brick/chunk/compression.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
-import { StoppedBricks } from "../../../tools/endisk/rescue/stopped-bricks.ts";
 import { reportedCounts } from "../engine/code-watch.ts";
-import { volumeName } from "../sim-cluster.ts";
-import { CodeScene, grainCount } from "../testing/code-scene.ts";
-import { stoppedFiles } from "../testing/stopped-files.ts";
+import { type SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
+import {
+  dataBytes,
+  grainCount,
+  liveExtents,
+  namedBytes,
+  protect,
+  startForCodes,
+  untilSwept,
+  untilWhole,
+  verifyAll,
+} from "../testing/codes.ts";
+import { openStopped } from "../testing/stopped-files.ts";
 
 /** Compression of cold data, with and without an erasure code. */
-
-const volumeBytes = grainCount * grainBytes;
 
 /** Bytes that shrink to a little more than `share` of their length. */
 function textOf(seed: number, lengthBytes = grainBytes, share = 1 / 4): Buffer {
   return Buffer.alloc(lengthBytes, new Prng(seed).fill(Buffer.alloc(lengthBytes * share)));
 }
 
-async function withText(options: Parameters<typeof CodeScene.begin>[0] = {}): Promise<CodeScene> {
-  const codes = await CodeScene.begin(options);
-  for (let at = 0; at < grainCount; at += 1) await codes.put(at * grainBytes, textOf(at));
-  return codes;
-}
-
-function volumeOf({ cluster }: CodeScene) {
-  return cluster.volumeAt(cluster.anyNode()!.number)!;
-}
-
-async function checkPart(codes: CodeScene, atBytes: number, lengthBytes: number): Promise<void> {
-  const read = await codes.cluster.world.complete(volumeOf(codes).read(atBytes, lengthBytes));
-  const wanted = codes.images.get(volumeName)!.subarray(atBytes, atBytes + lengthBytes);
-  assert.ok(read.ok && Buffer.concat(read.buffers).equals(wanted), `at byte ${atBytes}`);
+async function withText(options: SimClusterOptions = {}): Promise<SimCluster> {
+  const cluster = await startForCodes(options);
+  for (let at = 0; at < grainCount; at += 1) await cluster.disk.write(at * grainBytes, textOf(at));
+  return cluster;
 }
 
 for (const [dataFragments, timesMax] of [
@@ -39,58 +36,59 @@ for (const [dataFragments, timesMax] of [
   [4, 0.34],
 ] as const) {
   test(`with k ${dataFragments}, compression frees what the bricks report as saved`, async () => {
-    const codes = await withText();
-    await codes.protect({ dataFragments, compress: true });
-    await codes.swept();
-    assert.ok(codes.storedBytes <= timesMax * volumeBytes, `${codes.storedBytes} are stored`);
-    const [counts] = reportedCounts(codes.cluster).branches.values();
-    assert.deepEqual([counts!.dataBytes, counts!.storedBytes], [volumeBytes, codes.storedBytes]);
-    await codes.check();
-    for (const atBytes of [0, 20 * KiB, 62 * KiB]) await checkPart(codes, atBytes, 4 * KiB);
+    const cluster = await withText();
+    await protect(cluster, { dataFragments, compress: true });
+    await untilSwept(cluster);
+    assert.ok(cluster.storedBytes <= timesMax * dataBytes, `${cluster.storedBytes} are stored`);
+    const [counts] = reportedCounts(cluster).branches.values();
+    assert.deepEqual([counts!.dataBytes, counts!.storedBytes], [dataBytes, cluster.storedBytes]);
+    await verifyAll(cluster);
+    for (const atBytes of [0, 20 * KiB, 62 * KiB]) await cluster.disk.verifyRange(atBytes, 4 * KiB);
   });
 }
 
 test("compressed data read right under snapshots, overwrites, repair and other codes", async () => {
-  const codes = await withText({ bricks: 6 });
-  await codes.snapshot("before");
-  await codes.put(grainBytes + 512, textOf(20, 8 * KiB));
-  await codes.protect({ dataFragments: 4, compress: true });
-  await codes.snapshot("after");
-  await codes.write(3 * grainBytes - 1024, 3 * KiB);
-  for (let at = 0; at < 9; at += 1) await codes.put((128 + 2 * at) * 2 * KiB, textOf(at, 4 * KiB));
-  await codes.check();
-  await codes.protect({ dataFragments: 2 });
-  codes.cluster.dismiss(6);
-  await codes.check();
-  await codes.scene.until(() => codes.scene.isDown(6));
-  await codes.cluster.submit({ type: "brickFailed", number: 6 });
-  await codes.whole();
-  await codes.protect({ dataFragments: 1, compress: false });
-  assert.ok(codes.namedBytes < volumeBytes, "a change of the code has expanded the data");
-  await codes.until(() => codes.storedBytes <= codes.namedBytes);
-  await codes.check();
+  const cluster = await withText({ bricks: 6 });
+  await cluster.clone("before");
+  await cluster.disk.write(grainBytes + 512, textOf(20, 8 * KiB));
+  await protect(cluster, { dataFragments: 4, compress: true });
+  await cluster.clone("after");
+  await cluster.disk.write(3 * grainBytes - 1024, 3 * KiB);
+  for (let at = 0; at < 9; at += 1)
+    await cluster.disk.write((128 + 2 * at) * 2 * KiB, textOf(at, 4 * KiB));
+  await verifyAll(cluster);
+  await protect(cluster, { dataFragments: 2 });
+  cluster.dismiss(6);
+  await verifyAll(cluster);
+  await cluster.until(() => cluster.isDown(6));
+  await cluster.submit({ type: "brickFailed", number: 6 });
+  await untilWhole(cluster);
+  await protect(cluster, { dataFragments: 1, compress: false });
+  assert.ok(namedBytes(cluster) < dataBytes, "a change of the code has expanded the data");
+  await cluster.poll(() => cluster.storedBytes <= namedBytes(cluster));
+  await verifyAll(cluster);
 });
 
 test("EXTENDED COPY carries the bytes of compressed chunks", async () => {
-  const codes = await withText();
-  await codes.protect({ compress: true });
-  const source = { uuid: codes.scene.state.volumes[volumeName]!.uuid, offsetBytes: 512 };
-  const copying = volumeOf(codes).copyFrom(source, 8 * grainBytes, 2 * grainBytes);
-  assert.deepEqual(await codes.cluster.world.complete(copying), { ok: true });
-  const image = codes.images.get(volumeName)!;
-  image.copy(image, 8 * grainBytes, 512, 512 + 2 * grainBytes);
-  await codes.check();
+  const cluster = await withText();
+  await protect(cluster, { compress: true });
+  const source = { uuid: cluster.state.volumes[volumeName]!.uuid, offsetBytes: 512 };
+  const copying = (await cluster.disk.open()).copyFrom(source, 8 * grainBytes, 2 * grainBytes);
+  assert.deepEqual(await cluster.world.complete(copying), { ok: true });
+  cluster.disk.remember(8 * grainBytes, cluster.disk.expected(source.offsetBytes, 2 * grainBytes));
+  await verifyAll(cluster);
 });
 
 test("data that hardly shrink are tried once, and stay as and where they are", async () => {
-  const codes = await CodeScene.begin();
-  await codes.put(0, textOf(1, grainBytes, 7 / 8));
-  const places = () => codes.extents.map(({ key, holders }) => [key.join(), holders.toSorted()]);
+  const cluster = await startForCodes();
+  await cluster.disk.write(0, textOf(1, grainBytes, 7 / 8));
+  const places = () =>
+    liveExtents(cluster).map(({ key, holders }) => [key.join(), holders.toSorted()]);
   const before = places();
-  await codes.protect({ compress: true });
-  await codes.protect({ compress: true });
+  await protect(cluster, { compress: true });
+  await protect(cluster, { compress: true });
   assert.deepEqual(places(), before);
-  const nodes = [...codes.cluster.nodes.values()];
+  const nodes = [...cluster.nodes.values()];
   const triedCount = nodes.reduce((sum, { coder }) => sum + coder.counters.grains, 0);
   assert.equal(triedCount, grainCount);
   const releasedBytes = Math.max(...nodes.map(({ map }) => map.counters.releasedBytes));
@@ -98,38 +96,38 @@ test("data that hardly shrink are tried once, and stay as and where they are", a
 });
 
 test("a host that writes the very bytes of a compressed chunk reads them back", async () => {
-  const codes = await CodeScene.begin({ memory: { chunkCacheBytes: 4 * MiB } });
+  const cluster = await startForCodes({ memory: { chunkCacheBytes: 4 * MiB } });
   const text = textOf(1, grainBytes, 5 / 8);
-  await codes.put(0, text);
-  await codes.protect({ compress: true });
-  await checkPart(codes, 0, 4 * KiB);
+  await cluster.disk.write(0, text);
+  await protect(cluster, { compress: true });
+  await cluster.disk.verifyRange(0, 4 * KiB);
   // The grain now names one key twice, at the same position.
   const twin = compressChunk(text)!;
-  await codes.put(0, twin);
-  assert.ok(codes.extents[0]!.key.equals(codes.extents[1]!.key));
+  await cluster.disk.write(0, twin);
+  assert.ok(liveExtents(cluster)[0]!.key.equals(liveExtents(cluster)[1]!.key));
   for (const dataFragments of [1, 2] as const) {
-    await codes.protect({ dataFragments });
-    await checkPart(codes, 0, twin.length);
-    await checkPart(codes, twin.length, 4 * KiB);
-    await codes.check();
+    await protect(cluster, { dataFragments });
+    await cluster.disk.verifyRange(0, twin.length);
+    await cluster.disk.verifyRange(twin.length, 4 * KiB);
+    await verifyAll(cluster);
   }
 });
 
 test("rescue reads coded and compressed data without one of the bricks", async () => {
-  const codes = await withText();
-  await codes.write(grainBytes, grainBytes);
-  await codes.protect({ dataFragments: 4, compress: true });
-  await codes.swept();
-  const { world, bricks } = codes.cluster;
+  const cluster = await withText();
+  await cluster.disk.write(grainBytes, grainBytes);
+  await protect(cluster, { dataFragments: 4, compress: true });
+  await untilSwept(cluster);
+  const { world, bricks } = cluster;
   world.crashAll();
   for (const away of bricks) {
-    const stopped = bricks
-      .filter((brick) => brick !== away)
-      .map((brick) => ({ files: stoppedFiles(world.machine(brick).disk, null), identity: null }));
-    const opened = await StoppedBricks.open({ log: () => {} }, stopped);
+    const opened = await openStopped(
+      cluster,
+      bricks.filter((brick) => brick !== away),
+    );
     const volume = opened.volume(opened.volumes[0]!);
     const runs = await Promise.all(volume.lookup(0, grainCount).map((grain) => volume.read(grain)));
     const found = Buffer.concat(runs.flat().map(({ content }) => Buffer.from(content as Buffer)));
-    assert.ok(found.equals(codes.images.get(volumeName)!), `without brick ${away}`);
+    assert.ok(found.equals(cluster.disk.expected(0, dataBytes)), `without brick ${away}`);
   }
 });

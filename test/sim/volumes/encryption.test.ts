@@ -1,35 +1,17 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { keyPutMessage, sealKey } from "../../../brick/crypt/key-messages.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
-import { grainBytes, MiB } from "../../../brick/sizes.ts";
+import { grainBytes } from "../../../brick/sizes.ts";
 import { messageType } from "../../formats/message-table.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 
 /** Keys of encrypted volumes while bricks crash, stay down and lose files. */
 
 const canary = Buffer.from("canary-of-an-encrypted-volume-".repeat(18)).subarray(0, 512);
 const minuteMs = 60_000;
-const readTriesMax = 5;
-
-async function encrypted(seed: number, bricks = 3): Promise<SimCluster> {
-  const cluster = new SimCluster({
-    seed,
-    bricks,
-    shardCount: 4,
-    volumeBytes: 64 * MiB,
-    copies: 2,
-    encrypt: true,
-  });
-  await cluster.create();
-  return cluster;
-}
-
-function record(cluster: SimCluster): VolumeRecord {
-  return cluster.anyNode()!.control.state().volumes[volumeName]!;
-}
 
 function keyFiles(cluster: SimCluster, brick: BrickNumber): string[] {
   return cluster.world
@@ -42,20 +24,8 @@ function nameOf(domain: number): string {
   return `keys/${String(domain).padStart(5, "0")}.key`;
 }
 
-async function write(cluster: SimCluster, brick: BrickNumber, at: number, bytes: Buffer) {
-  const written = cluster.volumeAt(brick)!.write(at, [bytes]);
-  assert.deepEqual(await cluster.world.complete(written, 2 * minuteMs), { ok: true });
-}
-
-/** Retries while no brick can serve the volume. */
-async function read(cluster: SimCluster, brick: BrickNumber, at: number, lengthBytes: number) {
-  for (let tries = 0; tries < readTriesMax; tries += 1) {
-    const asked = cluster.volumeAt(brick)!.read(at, lengthBytes);
-    const found = await cluster.world.complete(asked, 2 * minuteMs);
-    if (found.ok) return Buffer.concat(found.buffers);
-    assert.equal(found.fault.code, "unavailable");
-  }
-  return assert.fail("it cannot be read");
+function read({ disk }: SimCluster, through: BrickNumber, at: number, lengthBytes: number) {
+  return disk.read(at, lengthBytes, { through, retry: true });
 }
 
 function startErase(cluster: SimCluster, brick: BrickNumber) {
@@ -70,15 +40,15 @@ function startErase(cluster: SimCluster, brick: BrickNumber) {
 }
 
 function isErasing(cluster: SimCluster): boolean {
-  const { units } = cluster.anyNode()!.control.state();
-  return units?.[record(cluster).uuid]?.sanitize !== null;
+  const { units } = cluster.state;
+  return units?.[cluster.disk.record.uuid]?.sanitize !== null;
 }
 
 /** Waits until every brick runs and knows that the erase is complete. */
 async function eraseEnded(cluster: SimCluster): Promise<void> {
-  await cluster.world.runUntil(() => {
+  await cluster.until(() => {
     if (cluster.anyNode() === undefined || isErasing(cluster)) return false;
-    const { version } = cluster.anyNode()!.control.state();
+    const { version } = cluster.state;
     return cluster.bricks.every((brick) => {
       const state = cluster.nodes.get(brick)?.control.state();
       return state !== undefined && state.version >= version;
@@ -87,11 +57,11 @@ async function eraseEnded(cluster: SimCluster): Promise<void> {
 }
 
 test("an encrypted volume reads back, and no brick's files hold its plaintext", async () => {
-  const cluster = await encrypted(1);
+  const cluster = await SimCluster.start({ encrypt: true });
   const places = [0, 3 * 512, grainBytes - 512, 5 * grainBytes];
-  for (const at of places) await write(cluster, 1, at, canary);
+  for (const at of places) await cluster.disk.write(at, canary);
   const large = Buffer.concat(Array.from({ length: 256 }, () => canary));
-  await write(cluster, 2, 16 * grainBytes, large);
+  await cluster.disk.write(16 * grainBytes, large, { through: 2 });
   for (const brick of cluster.bricks) {
     for (const at of places) assert.deepEqual(await read(cluster, brick, at, 512), canary);
     assert.deepEqual(await read(cluster, brick, 16 * grainBytes, large.length), large);
@@ -110,11 +80,11 @@ test("an encrypted volume reads back, and no brick's files hold its plaintext", 
 });
 
 test("a brick that joins late or lost its keyring gets the keys from its peers", async () => {
-  const cluster = await encrypted(2);
-  await write(cluster, 1, 0, canary);
-  const { keyDomain } = record(cluster);
+  const cluster = await SimCluster.start({ encrypt: true });
+  await cluster.disk.write(0, canary);
+  const { keyDomain } = cluster.disk.record;
   const joined = await cluster.join();
-  await cluster.world.runUntil(() => keyFiles(cluster, joined).length === 1, minuteMs);
+  await cluster.until(() => keyFiles(cluster, joined).length === 1);
   assert.deepEqual(await read(cluster, joined, 0, 512), canary);
   cluster.crash(2);
   const { disk } = cluster.world.machine(2);
@@ -122,14 +92,14 @@ test("a brick that joins late or lost its keyring gets the keys from its peers",
   disk.file(nameOf(keyDomain!))!.flipBit(8 * 40);
   cluster.start(2);
   const healed = () => cluster.nodes.get(2)?.keys.keyring.keyCount === 1;
-  await cluster.world.runUntil(() => healed() && cluster.volumeAt(2) !== undefined, minuteMs);
-  assert.equal(cluster.nodes.get(2)!.keys.keyring.damagedFiles, 1);
+  await cluster.until(() => healed() && cluster.volumeAt(2) !== undefined);
+  assert.equal(cluster.node(2).keys.keyring.damagedFiles, 1);
   assert.deepEqual(await read(cluster, 2, 0, 512), canary);
 });
 
 test("a brick reports a key that stays missing, and reports its arrival", async () => {
-  const cluster = await encrypted(7);
-  const { keyDomain } = record(cluster);
+  const cluster = await SimCluster.start({ encrypt: true });
+  const { keyDomain } = cluster.disk.record;
   cluster.crash(2);
   cluster.world
     .machine(2)
@@ -142,12 +112,12 @@ test("a brick reports a key that stays missing, and reports its arrival", async 
     return records.filter(({ kind }) => kind.startsWith("key_")).map(({ kind }) => kind);
   };
   cluster.start(2);
-  await cluster.world.runUntil(() => kinds().length > 0, minuteMs);
+  await cluster.until(() => kinds().length > 0);
   assert.deepEqual(kinds(), ["key_missing"]);
-  const names = cluster.nodes.get(2)!.keys.lackingVolumes.map(({ name }) => name);
+  const names = cluster.node(2).keys.lackingVolumes.map(({ name }) => name);
   assert.deepEqual(names, [volumeName]);
   network.filter = null;
-  await cluster.world.runUntil(() => kinds().length > 1, minuteMs);
+  await cluster.until(() => kinds().length > 1);
   assert.deepEqual(kinds(), ["key_missing", "key_found"]);
   // The key arrives soon, so the brick reports nothing.
   network.filter = (_from, to, { type, reply }) => reply || to === 3 || type !== messageType.keyGet;
@@ -157,22 +127,22 @@ test("a brick reports a key that stays missing, and reports its arrival", async 
     .disk.file(nameOf(keyDomain!))!
     .flipBit(8 * 40);
   cluster.start(3);
-  await cluster.world.runUntil(() => cluster.nodes.get(3) !== undefined, minuteMs);
-  await cluster.world.runFor(4000);
+  await cluster.until(() => cluster.nodes.get(3) !== undefined);
+  await cluster.run(4000);
   network.filter = null;
-  await cluster.world.runUntil(() => cluster.nodes.get(3)?.keys.keyring.keyCount === 1, minuteMs);
-  await cluster.world.runFor(10_000);
+  await cluster.until(() => cluster.nodes.get(3)?.keys.keyring.keyCount === 1);
+  await cluster.run(10_000);
   assert.equal(kinds().length, 2);
 });
 
 test("a removed brick destroys its keys, even if it dies meanwhile", async () => {
   for (const dies of [false, true]) {
-    const cluster = await encrypted(8, 4);
-    await write(cluster, 1, 0, canary);
-    const state = () => cluster.nodes.get(1)!.control.state();
+    const cluster = await SimCluster.start({ bricks: 4, encrypt: true });
+    await cluster.disk.write(0, canary);
+    const state = () => cluster.node(1).control.state();
     const leaving = 4;
     await cluster.submit({ type: "drainBrick", number: leaving, drain: true });
-    await cluster.world.runUntil(() => {
+    await cluster.until(() => {
       const { bricks, shards, attachments } = state();
       const holds = shards.some(({ primary, members, candidates }) =>
         [primary, ...members, ...candidates].includes(leaving),
@@ -188,8 +158,8 @@ test("a removed brick destroys its keys, even if it dies meanwhile", async () =>
       cluster.crash(leaving);
       cluster.start(leaving);
     }
-    await cluster.world.runUntil(() => keyFiles(cluster, leaving).length === 0, minuteMs);
-    await cluster.world.runFor(10_000);
+    await cluster.until(() => keyFiles(cluster, leaving).length === 0);
+    await cluster.run(10_000);
     assert.deepEqual(keyFiles(cluster, leaving), []);
     for (const brick of [1, 2, 3]) assert.equal(keyFiles(cluster, brick).length, 1);
     assert.deepEqual(await read(cluster, 2, 0, 512), canary);
@@ -197,24 +167,24 @@ test("a removed brick destroys its keys, even if it dies meanwhile", async () =>
 });
 
 test("a brick that was removed while down destroys its keys when it returns", async () => {
-  for (const away of ["off", "cut off"]) {
-    const cluster = await encrypted(9, 4);
-    await write(cluster, 1, 0, canary);
+  for (const away of sized({ gate: ["off"], release: ["off", "cut off"] })) {
+    const cluster = await SimCluster.start({ bricks: 4, encrypt: true });
+    await cluster.disk.write(0, canary);
     const { network } = cluster.world;
-    const state = () => cluster.nodes.get(1)!.control.state();
+    const state = () => cluster.node(1).control.state();
     const lost = 4;
     if (away === "off") cluster.crash(lost);
     else network.partition([lost], [1, 2, 3]);
-    await cluster.world.runUntil(() => !isReachable(state().bricks[lost]), minuteMs);
-    await cluster.world.runFor(2 * minuteMs);
+    await cluster.until(() => !isReachable(state().bricks[lost]));
+    await cluster.run(2 * minuteMs);
     await cluster.submit({ type: "removeBrick", number: lost, drained: false, force: true });
     // Wait until the other bricks have forgotten the removed brick as a peer.
-    await cluster.world.runFor(2 * minuteMs);
+    await cluster.run(2 * minuteMs);
     assert.equal(keyFiles(cluster, lost).length, 1);
     if (away === "off") cluster.start(lost);
     else network.heal();
-    await cluster.world.runUntil(() => keyFiles(cluster, lost).length === 0, minuteMs);
-    await cluster.world.runFor(10_000);
+    await cluster.until(() => keyFiles(cluster, lost).length === 0);
+    await cluster.run(10_000);
     assert.deepEqual(keyFiles(cluster, lost), []);
     for (const brick of [1, 2, 3]) assert.equal(keyFiles(cluster, brick).length, 1);
     assert.deepEqual(await read(cluster, 2, 0, 512), canary);
@@ -222,35 +192,34 @@ test("a brick that was removed while down destroys its keys when it returns", as
 });
 
 test("a cryptographic erase destroys the key on every brick; the volume stays usable", async () => {
-  const cluster = await encrypted(3);
-  await write(cluster, 1, 0, canary);
-  const old = record(cluster).keyDomain!;
+  const cluster = await SimCluster.start({ encrypt: true });
+  await cluster.disk.write(0, canary);
+  const old = cluster.disk.record.keyDomain!;
   assert.ok((await cluster.world.complete(startErase(cluster, 1), minuteMs)).ok);
   await eraseEnded(cluster);
-  const { keyDomain } = record(cluster);
+  const { keyDomain } = cluster.disk.record;
   assert.notEqual(keyDomain, old);
   for (const brick of cluster.bricks) {
     assert.deepEqual(keyFiles(cluster, brick), [nameOf(keyDomain!)]);
   }
   assert.deepEqual(await read(cluster, 1, 0, 512), Buffer.alloc(512));
-  await write(cluster, 1, 512, canary);
+  await cluster.disk.write(512, canary);
   assert.deepEqual(await read(cluster, 2, 512, 512), canary);
   assert.deepEqual(await read(cluster, 2, 0, 512), Buffer.alloc(512));
 });
 
 test("an erase is complete only once an absent brick has destroyed the key as well", async () => {
-  const cluster = await encrypted(4);
-  await write(cluster, 1, 0, canary);
-  const old = record(cluster).keyDomain!;
+  const cluster = await SimCluster.start({ encrypt: true });
+  await cluster.disk.write(0, canary);
+  const old = cluster.disk.record.keyDomain!;
   cluster.crash(3);
-  await cluster.world.runUntil(() => {
-    const { bricks } = cluster.anyNode()!.control.state();
+  await cluster.until(() => {
+    const { bricks } = cluster.state;
     return !isReachable(bricks["3"]);
-  }, minuteMs);
+  });
   assert.ok((await cluster.world.complete(startErase(cluster, 1), minuteMs)).ok);
-  await cluster.world.runUntil(() => record(cluster).keyDomain !== old, minuteMs);
-  const waitMs = cluster.world.clock.nowMs + minuteMs;
-  await cluster.world.runUntil(() => cluster.world.clock.nowMs >= waitMs, 2 * minuteMs);
+  await cluster.until(() => cluster.disk.record.keyDomain !== old);
+  await cluster.run(minuteMs);
   assert.ok(isErasing(cluster));
   assert.ok(keyFiles(cluster, 3).includes(nameOf(old)));
   assert.ok(!keyFiles(cluster, 1).includes(nameOf(old)));
@@ -260,20 +229,20 @@ test("an erase is complete only once an absent brick has destroyed the key as we
 });
 
 test("an erase interrupted by a crash completes", async () => {
-  for (const afterMs of [0, 1, 2, 5, 10, 20, 40, 80, 160, 320, 640]) {
-    const cluster = await encrypted(100 + afterMs);
-    await write(cluster, 1, 0, canary);
-    const old = record(cluster).keyDomain!;
+  for (const afterMs of sized({
+    gate: [2, 20, 160],
+    release: [0, 1, 2, 5, 10, 20, 40, 80, 160, 320, 640],
+  })) {
+    const cluster = await SimCluster.start({ encrypt: true });
+    await cluster.disk.write(0, canary);
+    const old = cluster.disk.record.keyDomain!;
     const holder = cluster.volumeHolder(volumeName)!;
     const other = cluster.bricks.find((brick) => brick !== holder)!;
     startErase(cluster, holder);
-    const atMs = cluster.world.clock.nowMs + afterMs;
-    await cluster.world.runUntil(() => cluster.world.clock.nowMs >= atMs, minuteMs);
+    await cluster.run(afterMs);
     cluster.crash(holder);
-    const backMs = cluster.world.clock.nowMs + 2_000;
-    await cluster.world.runUntil(() => cluster.world.clock.nowMs >= backMs, minuteMs);
-    cluster.start(holder);
-    await cluster.settled();
+    await cluster.run(2_000);
+    await cluster.bringBack(holder);
     await cluster.world.complete(startErase(cluster, other), minuteMs);
     await eraseEnded(cluster);
     for (const brick of cluster.bricks) {
@@ -284,37 +253,34 @@ test("an erase interrupted by a crash completes", async () => {
 });
 
 test("a crash while a volume's key is created leaves either a usable volume or no key", async () => {
-  for (const afterMs of [0, 1, 3, 6, 12, 25, 50, 100]) {
-    const cluster = await encrypted(200 + afterMs);
-    const first = record(cluster).keyDomain!;
+  for (const afterMs of sized({ gate: [12], release: [0, 1, 3, 6, 12, 25, 50, 100] })) {
+    const cluster = await SimCluster.start({ encrypt: true });
+    const first = cluster.disk.record.keyDomain!;
     const uuid = "0f".repeat(16);
-    const made = cluster.nodes.get(1)!.keys.make(uuid, 2);
-    const atMs = cluster.world.clock.nowMs + afterMs;
-    await cluster.world.runUntil(() => cluster.world.clock.nowMs >= atMs, minuteMs);
+    const made = cluster.node(1).keys.make(uuid, 2);
+    await cluster.run(afterMs);
     cluster.crash(1);
     void made;
-    const overMs = cluster.world.clock.nowMs + 3 * minuteMs;
-    cluster.start(1);
-    await cluster.settled();
-    await cluster.world.runUntil(() => cluster.world.clock.nowMs >= overMs, 4 * minuteMs);
+    await cluster.bringBack(1);
+    await cluster.run(3 * minuteMs);
     for (const brick of cluster.bricks) {
       assert.deepEqual(keyFiles(cluster, brick), [nameOf(first)], `after ${afterMs} ms`);
     }
-    await write(cluster, 2, 0, canary);
+    await cluster.disk.write(0, canary, { through: 2 });
     assert.deepEqual(await read(cluster, 1, 0, 512), canary);
   }
 });
 
 test("a brick rejects a received key that does not match its recorded check value", async () => {
-  const cluster = await encrypted(6);
+  const cluster = await SimCluster.start({ encrypt: true });
   const uuid = "0e".repeat(16);
   const check = "00".repeat(16);
   const domain = await cluster.submit({ type: "reserveKeyDomain", uuid, check });
-  const { clusterId } = cluster.anyNode()!.control.state();
+  const { clusterId } = cluster.state;
   const address = { clusterId, domain, to: 2 };
   const secret = Buffer.alloc(32, 7);
   const sealed = sealKey(secret, address, Buffer.from(canary.subarray(0, 64)), Buffer.alloc(12));
-  const { calls } = cluster.nodes.get(1)!;
+  const { calls } = cluster.node(1);
   const reply = calls.request(2, keyPutMessage, { domain, sealed });
   const answered = await cluster.world.complete(reply, 2 * minuteMs);
   assert.equal(answered, false);
@@ -322,10 +288,7 @@ test("a brick rejects a received key that does not match its recorded check valu
 });
 
 test("a destroyed volume's key is gone everywhere", async () => {
-  const cluster = await encrypted(5);
+  const cluster = await SimCluster.start({ encrypt: true });
   await cluster.destroyVolume(volumeName);
-  await cluster.world.runUntil(
-    () => cluster.bricks.every((brick) => keyFiles(cluster, brick).length === 0),
-    minuteMs,
-  );
+  await cluster.until(() => cluster.bricks.every((brick) => keyFiles(cluster, brick).length === 0));
 });

@@ -1,13 +1,18 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isReachable } from "../../../brick/cluster/cluster-state.ts";
-import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
+import { grainBytes } from "../../../brick/sizes.ts";
 import { pinnedCopyOf } from "../../../control/health/volumes/pinned-copy.ts";
 import { brickStats } from "../../../control/node/brick-stats.ts";
 import { missingOnPin } from "../engine/copies.ts";
-import { slowCopies, volumeName } from "../sim-cluster.ts";
-import { RepairScene } from "../testing/repair-scene.ts";
-import { RescueScene } from "../testing/rescue-scene.ts";
+import {
+  SimCluster,
+  type SimClusterOptions,
+  slowCopies,
+  someSeeds,
+  volumeName,
+} from "../sim-cluster.ts";
+import { extentsOf, hasLeftViews, startWithData } from "../testing/replication.ts";
+import { RescueLoad, untilJoined } from "../testing/rescue-load.ts";
 
 /**
  * A volume with a pinned copy can be rescued from that one disk (brick/cluster/placement/pins.ts).
@@ -16,118 +21,94 @@ import { RescueScene } from "../testing/rescue-scene.ts";
 const timing = { transferAfterMs: 1_000, stableAfterMs: 1_000 };
 const completeMsMax = 300_000;
 
-class PinScene extends RescueScene {
-  readonly pin = 4;
+const pin = 4;
 
-  constructor(seed: number, options: Partial<ConstructorParameters<typeof RescueScene>[1]> = {}) {
-    super(seed, { bricks: 4, copies: 2, timing, ...options });
-  }
-
-  get state() {
-    return this.cluster.anyNode()!.control.state();
-  }
-
-  /** The state of the pinned copy, as `endisk volume show` reports it. */
-  get copy() {
-    const { nodes } = this.cluster;
-    const stats = new Map([...nodes].map(([number, node]) => [number, brickStats(node)]));
-    return pinnedCopyOf({ state: this.state, stats }, this.state.volumes[volumeName]!)!;
-  }
-
-  async beginWithPin(): Promise<void> {
-    await this.begin();
-    await this.written(100);
-    await this.cluster.submit({ type: "pinVolume", name: volumeName, brick: this.pin });
-    await this.complete();
-  }
-
-  async complete(): Promise<void> {
-    const { world } = this.cluster;
-    const endMs = world.clock.nowMs + completeMsMax;
-    while (!this.copy.complete) {
-      assert.ok(world.clock.nowMs < endMs, JSON.stringify(this.copy));
-      await world.runFor(100);
-    }
-  }
-
-  /** Stops the pinned brick and waits until its shards are fully replicated without it. */
-  async replacePin(): Promise<void> {
-    await this.stop(this.pin);
-    const isWhole = () => {
-      const { shards, volumes } = this.state;
-      return volumes[volumeName]!.shards.every((number) => {
-        const { members, candidates, chain } = shards[number]!;
-        const isSettled = candidates.length === 0 && chain.length === 0;
-        return isSettled && members.length === 2 && !members.includes(this.pin);
-      });
-    };
-    await this.cluster.world.runUntil(isWhole, completeMsMax);
-  }
-
-  async stop(brick: BrickNumber): Promise<void> {
-    this.cluster.crash(brick);
-    await this.cluster.world.runUntil(() => !isReachable(this.state.bricks[brick]));
-  }
+/** The state of the pinned copy, as `endisk volume show` reports it. */
+function pinnedCopy(cluster: SimCluster) {
+  const { nodes } = cluster;
+  const stats = new Map([...nodes].map(([number, node]) => [number, brickStats(node)]));
+  return pinnedCopyOf({ state: cluster.state, stats }, cluster.state.volumes[volumeName]!)!;
 }
 
-function isCopyingIn({ cluster }: RepairScene): boolean {
+function untilComplete(cluster: SimCluster): Promise<void> {
+  return cluster.poll(() => pinnedCopy(cluster).complete, completeMsMax);
+}
+
+/** A volume in use, whose pinned copy is complete. */
+async function startPinned(options: SimClusterOptions = {}) {
+  const cluster = await SimCluster.start({ bricks: 4, timing, ...options });
+  const load = new RescueLoad(cluster);
+  await load.written(100);
+  await cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
+  await untilComplete(cluster);
+  return { cluster, load };
+}
+
+/** Stops the pinned brick and waits until its shards are fully replicated without it. */
+async function replacePin(cluster: SimCluster): Promise<void> {
+  await cluster.takeDown(pin);
+  const isWhole = () => {
+    const { shards, volumes } = cluster.state;
+    return volumes[volumeName]!.shards.every((number) => {
+      const { members, candidates, chain } = shards[number]!;
+      const isSettled = candidates.length === 0 && chain.length === 0;
+      return isSettled && members.length === 2 && !members.includes(pin);
+    });
+  };
+  await cluster.until(isWhole, completeMsMax);
+}
+
+function isCopyingIn(cluster: SimCluster): boolean {
   return [...cluster.nodes.values()].some(({ pins }) => pins.bytesPerSecond() > 0);
 }
 
-for (const seed of [1, 2, 3]) {
+for (const seed of someSeeds(3)) {
   test(`the pinned brick's disk has every acknowledged sector, seed ${seed}`, async () => {
-    const scene = new PinScene(seed);
-    await scene.beginWithPin();
-    await scene.pass(1_000 + 37 * seed);
-    scene.end();
-    await scene.rescue([scene.pin]);
-    scene.check();
+    const { cluster, load } = await startPinned({ seed });
+    await cluster.run(1_000 + 37 * seed);
+    load.end();
+    await load.rescue([pin]);
+    load.check();
   });
 }
 
 test("a newly pinned brick fetches the existing data, and surplus copies are dropped", async () => {
-  const scene = new RepairScene(41, { gcEveryMs: 500 });
-  await scene.begin();
-  await scene.fill(1, 60);
-  const { cluster } = scene;
-  const pin = 4;
-  const isCopying = () => isCopyingIn(scene);
+  const cluster = await startWithData({ gcEveryMs: 500 });
+  await cluster.disk.fill(60);
+  const isCopying = () => isCopyingIn(cluster);
   await cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
-  await cluster.world.runUntil(isCopying, completeMsMax);
-  await cluster.world.runUntil(() => missingOnPin(cluster) === null, completeMsMax);
+  await cluster.until(isCopying, completeMsMax);
+  await cluster.poll(() => missingOnPin(cluster) === null, completeMsMax);
   assert.ok(cluster.fetchedBytes > 0);
-  await cluster.world.runFor(1000);
+  await cluster.run(1000);
   assert.ok(
     !isCopying(),
     "the next pinned brick would seem to get its copy at the speed of this one",
   );
   const isTrimmed = () => {
-    const all = [...scene.extents()];
+    const all = extentsOf(cluster);
     assert.ok(all.every(({ holders }) => holders.includes(pin) && holders.length >= 2));
     return all.every(({ holders }) => holders.length === 2);
   };
-  await cluster.world.runUntil(isTrimmed, completeMsMax);
+  await cluster.until(isTrimmed, completeMsMax);
   assert.equal(cluster.copiedBytes, 0);
-  await scene.readBack(pin);
+  await cluster.disk.verify({ through: pin });
 });
 
 test("a pinned brick that was down for long learns what was unmapped meanwhile", async () => {
-  const scene = new RepairScene(42, { timing });
-  await scene.begin();
-  const { cluster } = scene;
-  const pin = 4;
+  const cluster = await startWithData({ timing });
   const isOnPin = () => missingOnPin(cluster) === null;
   await cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
-  await cluster.world.runUntil(isOnPin, completeMsMax);
-  await scene.crashForGood(pin);
-  await cluster.world.runUntil(() => scene.hasLeftViews(pin), completeMsMax);
+  await cluster.poll(isOnPin, completeMsMax);
+  await cluster.takeDown(pin);
+  await cluster.until(() => hasLeftViews(cluster, pin), completeMsMax);
   const grain = 80;
   const done = cluster.volumeAt(1)!.unmap(grain * grainBytes, grainBytes);
   assert.deepEqual(await cluster.world.complete(done), { ok: true });
   cluster.start(pin);
-  const isBack = () => cluster.isWhole() && !scene.hasLeftViews(pin) && isOnPin();
-  await cluster.world.runUntil(isBack, completeMsMax);
-  const { map } = cluster.nodes.get(pin)!;
+  const isBack = () => cluster.isWhole() && !hasLeftViews(cluster, pin) && isOnPin();
+  await cluster.poll(isBack, completeMsMax);
+  const { map } = cluster.node(pin);
   const records = [...map.replicas()].flatMap(({ shard, metadata }) => {
     return map.table.scan("base", shard, metadata.incarnation, null, 100_000).entries;
   });
@@ -137,13 +118,10 @@ test("a pinned brick that was down for long learns what was unmapped meanwhile",
 });
 
 test("chunks that a newly pinned brick already has count as progress, without a fetch", async () => {
-  const scene = new RepairScene(42);
-  await scene.begin();
-  const { cluster } = scene;
+  const cluster = await startWithData();
   const { nodes, world } = cluster;
-  const pin = 4;
   const { chunks } = nodes.get(pin)!.store;
-  for (const { key, holders } of [...scene.extents()]) {
+  for (const { key, holders } of extentsOf(cluster)) {
     if (chunks.has(key)) continue;
     const read = await world.complete(nodes.get(holders[0]!)!.store.chunks.read(key));
     assert.ok(read.ok);
@@ -152,78 +130,75 @@ test("chunks that a newly pinned brick already has count as progress, without a 
     await world.complete(put);
   }
   await cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
-  await world.runUntil(() => isCopyingIn(scene), completeMsMax);
-  await world.runUntil(() => missingOnPin(cluster) === null, completeMsMax);
+  await world.runUntil(() => isCopyingIn(cluster), completeMsMax);
+  await cluster.poll(() => missingOnPin(cluster) === null, completeMsMax);
   assert.equal(cluster.fetchedBytes, 0);
 });
 
 test("writes continue while the pinned brick is down, and it catches up afterwards", async () => {
-  const scene = new PinScene(11);
-  await scene.beginWithPin();
-  const before = scene.cluster.fetchedBytes;
-  await scene.stop(scene.pin);
-  await scene.written(300);
-  assert.equal(scene.copy.complete, false);
-  assert.match(scene.copy.waitsFor ?? "", /^brick 4 must be up/);
-  scene.cluster.start(scene.pin);
-  await scene.complete();
-  assert.ok(scene.cluster.fetchedBytes > before);
-  assert.equal(scene.cluster.copiedBytes, 0, "these are no lost copies");
-  await scene.written(100);
-  scene.end();
-  await scene.rescue([scene.pin]);
-  scene.check();
+  const { cluster, load } = await startPinned();
+  const before = cluster.fetchedBytes;
+  await cluster.takeDown(pin);
+  await load.written(300);
+  // The load may overwrite all that the brick misses before it is fetched, but not this grain.
+  await cluster.disk.write(100 * grainBytes, grainBytes, { retry: true });
+  assert.equal(pinnedCopy(cluster).complete, false);
+  assert.match(pinnedCopy(cluster).waitsFor ?? "", /^brick 4 must be up/);
+  cluster.start(pin);
+  await untilComplete(cluster);
+  assert.ok(cluster.fetchedBytes > before);
+  assert.equal(cluster.copiedBytes, 0, "these are no lost copies");
+  await load.written(100);
+  load.end();
+  await load.rescue([pin]);
+  load.check();
 });
 
 test("the reboot of another brick copies nothing to the pinned brick", async () => {
-  const scene = new PinScene(21);
-  await scene.beginWithPin();
-  const before = scene.cluster.fetchedBytes;
+  const { cluster, load } = await startPinned();
+  const before = cluster.fetchedBytes;
   for (const brick of [1, 2, 3]) {
-    await scene.stop(brick);
-    await scene.written(100);
-    scene.cluster.start(brick);
-    await scene.cluster.settled();
-    await scene.complete();
+    await cluster.takeDown(brick);
+    await load.written(100);
+    await cluster.bringBack(brick);
+    await untilComplete(cluster);
   }
-  assert.equal(scene.cluster.fetchedBytes, before);
-  assert.equal(scene.cluster.copiedBytes, 0);
-  scene.end();
-  await scene.rescue([scene.pin]);
-  scene.check();
+  assert.equal(cluster.fetchedBytes, before);
+  assert.equal(cluster.copiedBytes, 0);
+  load.end();
+  await load.rescue([pin]);
+  load.check();
 });
 
 test("a pinned brick keeps its old data even if the others are lost while it catches up", async () => {
-  const scene = new PinScene(31, { copyBytesPerSecondMax: slowCopies });
-  await scene.beginWithPin();
-  const left = scene.histories.tick();
-  await scene.replacePin();
-  await scene.written(50);
-  scene.cluster.start(scene.pin);
-  await scene.untilJoined();
-  await scene.pass(200);
-  assert.equal(scene.copy.complete, false);
-  scene.end();
+  const { cluster, load } = await startPinned({ copyBytesPerSecondMax: slowCopies });
+  const left = load.histories.tick();
+  await replacePin(cluster);
+  await load.written(50);
+  cluster.start(pin);
+  await untilJoined(cluster);
+  await cluster.run(200);
+  assert.equal(pinnedCopy(cluster).complete, false);
+  load.end();
   // Only data written while the pinned brick was down may be missing.
   const unchanged = (sector: number) => {
-    const last = scene.histories.lastWrite(sector);
+    const last = load.histories.lastWrite(sector);
     return last === undefined || last.end < left ? left : null;
   };
-  await scene.rescue([scene.pin], unchanged);
-  scene.check();
+  await load.rescue([pin], unchanged);
+  load.check();
 });
 
 test("a pinned brick has all data after several long outages", async () => {
-  const scene = new PinScene(51);
-  await scene.beginWithPin();
+  const { cluster, load } = await startPinned();
   for (let absences = 0; absences < 2; absences += 1) {
-    await scene.replacePin();
-    assert.ok(scene.state.shards.some(({ awaited }) => awaited !== undefined));
-    await scene.written(100);
-    scene.cluster.start(scene.pin);
-    await scene.complete();
+    await replacePin(cluster);
+    assert.ok(cluster.state.shards.some(({ awaited }) => awaited !== undefined));
+    await load.written(100);
+    cluster.start(pin);
+    await untilComplete(cluster);
   }
-  scene.end();
-  await scene.rescue([scene.pin]);
-  scene.check();
+  load.end();
+  await load.rescue([pin]);
+  load.check();
 });

@@ -143,9 +143,7 @@ test("every command that a message or a document recommends exists, with its opt
 });
 
 test("the times and ids in a snapshot list can be used to select those snapshots", async () => {
-  const sizes = { seed: 1, bricks: 1, shardCount: 2, volumeBytes: 64 * MiB, copies: 1 };
-  const cluster = new SimCluster(sizes);
-  await cluster.create();
+  const cluster = await SimCluster.start({ bricks: 1, copies: 1 });
   const operator = new Operator(cluster, { asked: 1, gateway: 1, absent: 0 });
   const order = <Name extends RouteName>(route: Name, ...fields: FieldsOf<Name>) =>
     cluster.world.complete(operator.order(route, ...fields));

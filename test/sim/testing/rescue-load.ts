@@ -1,37 +1,30 @@
 import assert from "node:assert/strict";
-import { type ShardRecord, shardOf } from "../../../brick/cluster/cluster-state.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainsToRunEnd } from "../../../brick/rescue/stopped-volume.ts";
-import { type BrickNumber, MiB, sectorBytes, sectorsPerGrain } from "../../../brick/sizes.ts";
-import { type Freshness, StoppedBricks } from "../../../tools/endisk/rescue/stopped-bricks.ts";
+import { type BrickNumber, sectorBytes, sectorsPerGrain } from "../../../brick/sizes.ts";
+import type { Freshness, StoppedBricks } from "../../../tools/endisk/rescue/stopped-bricks.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { Client } from "../engine/client.ts";
 import { Histories } from "../engine/histories.ts";
-import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
-import { stoppedFiles } from "./stopped-files.ts";
+import type { SimCluster } from "../sim-cluster.ts";
+import { openStopped } from "./stopped-files.ts";
 
-type RescueOptions = Partial<SimClusterOptions> & Pick<SimClusterOptions, "bricks" | "copies">;
-
-const volumeBytes = 128 * MiB;
 const workingSetSectors = 24 * sectorsPerGrain;
 const clientCount = 3;
+const pauseMsMax = sized({ gate: 40, release: 5 });
 const repairMs = 3_000;
 
-/** Runs a workload, then checks what can be rescued from the disks of some stopped bricks. */
-export class RescueScene {
-  readonly cluster: SimCluster;
+/** Hosts that keep writing. What a rescue finds is held to their history. */
+export class RescueLoad {
+  readonly #cluster: SimCluster;
   readonly histories = new Histories();
-  readonly #prng: Prng;
   #writes = 0;
   #isWorking = true;
 
-  constructor(seed: number, options: RescueOptions) {
-    this.cluster = new SimCluster({ shardCount: 4, volumeBytes, ...options, seed });
-    this.#prng = new Prng(seed + 31);
-  }
-
-  async begin(): Promise<void> {
-    await this.cluster.create();
-    for (let left = clientCount; left > 0; left -= 1) void this.#work(this.#prng.fork());
+  constructor(cluster: SimCluster) {
+    this.#cluster = cluster;
+    const prng = new Prng(cluster.options.seed + 31);
+    for (let left = clientCount; left > 0; left -= 1) void this.#work(prng.fork());
   }
 
   async #work(prng: Prng): Promise<void> {
@@ -39,51 +32,32 @@ export class RescueScene {
     const onAcknowledged = () => {
       this.#writes += 1;
     };
-    const options = { sectors: workingSetSectors, pauseMsMax: 5, onAcknowledged };
+    const options = { sectors: workingSetSectors, pauseMsMax, onAcknowledged };
     const client = new Client(prng, this.histories, { ...options, onViolation });
     while (this.#isWorking) {
-      const volume = this.cluster.volumeAt(prng.pick([...this.cluster.nodes.keys()]));
-      const end = new Promise((resolve) => this.cluster.world.after(3_000, () => resolve(null)));
+      const volume = this.#cluster.volumeAt(prng.pick([...this.#cluster.nodes.keys()]));
+      const end = new Promise((resolve) => this.#cluster.world.after(3_000, () => resolve(null)));
       if (volume !== undefined) await Promise.race([client.operate(volume), end]);
       else await end;
     }
   }
 
-  async pass(ms: number): Promise<void> {
-    await this.cluster.world.runFor(ms);
-  }
-
   /** Waits until `count` more writes are acknowledged. */
   async written(count: number): Promise<void> {
     const wanted = this.#writes + count;
-    await this.cluster.world.runUntil(() => this.#writes >= wanted, 60_000);
+    await this.#cluster.until(() => this.#writes >= wanted, 60_000);
   }
 
   /** Stops the workload, and gives the bricks time to make the copies that one of them missed. */
   async repair(): Promise<void> {
     this.#isWorking = false;
-    await this.pass(repairMs);
+    await this.#cluster.run(repairMs);
   }
 
   /** The whole cluster loses power, for good. */
   end(): void {
     this.#isWorking = false;
-    this.cluster.world.crashAll();
-  }
-
-  /** The shard that maps the workload's sectors. */
-  get shard(): ShardRecord {
-    const state = this.cluster.anyNode()!.control.state();
-    return state.shards[shardOf(state.volumes[volumeName]!, 0)]!;
-  }
-
-  /** Waits for a joining replica, which has new writes but no older data. Returns its brick. */
-  async untilJoined(): Promise<BrickNumber> {
-    await this.cluster.world.runUntil(() => this.shard.candidates.length > 0);
-    const [joined] = this.shard.candidates;
-    // Let the new view reach every brick.
-    await this.pass(20);
-    return joined!;
+    this.#cluster.world.crashAll();
   }
 
   /** When the sector's last write completed. Null if it began before `tick` or was unmapped. */
@@ -91,15 +65,6 @@ export class RescueScene {
     if (this.histories.mayBeUnmapped(sector)) return null;
     const last = this.histories.lastWrite(sector);
     return last !== undefined && last.tag !== 0 && last.start > tick ? last.end : null;
-  }
-
-  /** The disks of these bricks, without the files or stores whose paths begin with `lost`. */
-  async open(bricks: readonly BrickNumber[], lost: string | null = null): Promise<StoppedBricks> {
-    const stopped = bricks.map((brick) => {
-      const { disk } = this.cluster.world.machine(brick);
-      return { files: stoppedFiles(disk, lost), identity: null };
-    });
-    return StoppedBricks.open({ log: () => {} }, stopped);
   }
 
   /**
@@ -111,7 +76,7 @@ export class RescueScene {
     knownAt: (sector: number) => number | null = () => Number.POSITIVE_INFINITY,
     lost: string | null = null,
   ): Promise<Freshness["code"]> {
-    const opened = await this.open(bricks, lost);
+    const opened = await openStopped(this.#cluster, bricks, lost);
     const missing = await this.#read(opened, (sector) => knownAt(sector) ?? 0);
     for (const sector of missing) {
       assert.equal(knownAt(sector), null, `sector ${sector} is missing`);
@@ -124,7 +89,7 @@ export class RescueScene {
    * unless the rescue reports the volume as incomplete.
    */
   async checkFreshness(bricks: readonly BrickNumber[], lost: string | null = null) {
-    const opened = await this.open(bricks, lost);
+    const opened = await openStopped(this.#cluster, bricks, lost);
     const { code } = opened.freshnessOf(opened.volume(opened.volumes[0]!));
     const missing = await this.#read(opened, () =>
       code === "incomplete" ? 0 : Number.POSITIVE_INFINITY,
@@ -164,4 +129,13 @@ export class RescueScene {
     const { sector, anomaly } = found;
     assert.fail(`${JSON.stringify(anomaly)}\n${this.histories.describe(sector)}`);
   }
+}
+
+/** Waits for a joining replica, which has new writes but no older data. Returns its brick. */
+export async function untilJoined(cluster: SimCluster): Promise<BrickNumber> {
+  await cluster.until(() => cluster.shard().candidates.length > 0);
+  const [joined] = cluster.shard().candidates;
+  // Let the new view reach every brick.
+  await cluster.run(20);
+  return joined!;
 }

@@ -2,8 +2,7 @@ import assert from "node:assert/strict";
 import { targetNameOf } from "../../../../brick/logical-unit/target-name.ts";
 import { Prng } from "../../../../brick/platform/prng.ts";
 import type { BrickNumber } from "../../../../brick/sizes.ts";
-import type { AdminReply } from "../../../../control/api/api.ts";
-import type { Api, InputOf } from "../../../../control/api/client/api-call.ts";
+import type { InputOf } from "../../../../control/api/client/api-call.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
 import { followAuthority } from "../../../../iscsi/follow-authority.ts";
 import { chapResponse, decodeBinary, encodeBinary } from "../../../../iscsi/login/chap.ts";
@@ -20,123 +19,113 @@ import {
 import { loginResponse, taskManagementRequest } from "../../../../iscsi/wire/pdu.ts";
 import type { TextPair } from "../../../../iscsi/wire/text-keys.ts";
 import { ClusterAuthority } from "../../../../tools/endisk/server/authority.ts";
-import { type SimClusterOptions, volumeName } from "../../sim-cluster.ts";
-import { apiAt } from "../../testing/sim-api.ts";
-import { ClusterScene } from "./cluster-scene.ts";
+import { textBytes } from "../../engine/known-disk.ts";
+import { type SimCluster, volumeName } from "../../sim-cluster.ts";
 
 export const oldHost = "iqn.2026-11.endisk.host:old";
 export const nextHost = "iqn.2026-11.endisk.host:next";
 
 type Terms = Omit<InputOf<"POST /v1/volumes/{name}/allow">, "name" | "to"> & { name?: string };
 
-/** A simulated cluster whose bricks have the product's iSCSI portals and access control. */
-export class GrantScene {
-  scene!: ClusterScene;
-  /** Called as soon as a brick has a new state, before its portal has looked at its sessions. */
-  onState: (brick: BrickNumber) => void = () => {};
-  readonly #portals = new WeakMap<BrickNode, PortalGroup & { authority: ClusterAuthority }>();
-  #sessionCount = 0;
+// Hosts that log in to the product's iSCSI portals, and the operator who grants them access.
 
-  static async begin(options: Partial<SimClusterOptions> = {}): Promise<GrantScene> {
-    const grants = new GrantScene();
-    grants.scene = await ClusterScene.begin({
-      ...options,
-      onState: (brick, state) => {
-        const node = grants.scene?.cluster.nodes.get(brick);
-        if (node !== undefined) grants.#portals.get(node)?.authority.onState(state);
-        grants.onState(brick);
-      },
-    });
-    return grants;
-  }
+export function allow(cluster: SimCluster, to: string, terms: Terms, at = cluster.raftLeader) {
+  return cluster.at(at).api("POST /v1/volumes/{name}/allow", { name: volumeName, to, ...terms });
+}
 
-  api(at: BrickNumber): Api {
-    return apiAt(this.scene.node(at));
-  }
-
-  async order<Value>(call: (api: Api) => Promise<AdminReply<Value>>, at = this.scene.raftLeader) {
-    const reply = await this.scene.cluster.world.complete(call(this.api(at)));
-    assert.ok(reply.ok, JSON.stringify(reply));
-    return reply.value;
-  }
-
-  allow(to: string, terms: Terms, at?: BrickNumber) {
-    const fields = { name: volumeName, to, ...terms };
-    return this.order((api) => api("POST /v1/volumes/{name}/allow", fields), at);
-  }
-
-  /** Starts a deny. Its outcome becomes "ok" or the code of the refusal. */
-  askDeny(to: string, at = this.scene.raftLeader, name = volumeName) {
-    const asked: { outcome: string | null } = { outcome: null };
-    this.api(at)("POST /v1/volumes/{name}/deny", { name, to }).then((reply) => {
+/** Starts a deny. Its outcome becomes "ok" or the code of the refusal. */
+export function askDeny(
+  cluster: SimCluster,
+  to: string,
+  at = cluster.raftLeader,
+  name = volumeName,
+) {
+  const asked: { outcome: string | null } = { outcome: null };
+  cluster
+    .at(at)
+    .send("POST /v1/volumes/{name}/deny", { name, to })
+    .then((reply) => {
       asked.outcome = reply.ok ? "ok" : reply.fault.code;
     });
-    return asked;
-  }
+  return asked;
+}
 
-  async deny(to: string, at?: BrickNumber): Promise<void> {
-    assert.equal(await this.scene.answerTo(this.askDeny(to, at), 20_000), "ok");
-  }
+export async function deny(cluster: SimCluster, to: string, at?: BrickNumber): Promise<void> {
+  assert.equal(await cluster.answerTo(askDeny(cluster, to, at), 20_000), "ok");
+}
 
-  connect(brick: BrickNumber, host: string, volume = volumeName): SimHost {
-    this.#sessionCount += 1;
-    const portal = this.#portalOf(this.scene.node(brick));
-    return new SimHost(this.scene, portal, { host, volume, isid: this.#sessionCount });
-  }
+export function connect(
+  cluster: SimCluster,
+  brick: BrickNumber,
+  host: string,
+  volume = volumeName,
+): SimHost {
+  const node = cluster.node(brick);
+  const portal = portals.get(node) ?? { group: openPortal(cluster, node), sessionCount: 0 };
+  portals.set(node, portal);
+  return new SimHost(cluster, portal.group, { host, volume, isid: (portal.sessionCount += 1) });
+}
 
-  /** Logs in, and clears the unit attention of a new session. */
-  async session(brick: BrickNumber, host: string, secret: string | null, volume = volumeName) {
-    const session = this.connect(brick, host, volume);
-    assert.equal(await session.logIn(secret), 0);
-    assert.equal(await session.run(testUnitReady), "6/29/00");
-    return session;
-  }
+/** Logs in, and clears the unit attention of a new session. */
+export async function openSession(
+  cluster: SimCluster,
+  brick: BrickNumber,
+  host: string,
+  secret: string | null,
+  volume = volumeName,
+) {
+  const session = connect(cluster, brick, host, volume);
+  assert.equal(await session.logIn(secret), 0);
+  assert.equal(await session.run(testUnitReady), "6/29/00");
+  return session;
+}
 
-  /** All portals count as loopback portals, where the rules are weakest. */
-  #portalOf(node: BrickNode): PortalGroup {
-    const known = this.#portals.get(node);
-    if (known !== undefined) return known;
-    const { control, secrets, number } = node;
-    const authority = new ClusterAuthority({
-      self: number,
-      state: () => control.state(),
-      isStateKnown: () => control.isStateKnown(),
-      refresh: (withinMs) => control.refresh(withinMs),
-      secrets,
-      loopback: true,
-      log: () => {},
-    });
-    const prng = new Prng(number);
-    const portal = makePortalGroup({
-      directory: node.volumes,
-      authority,
-      tag: number,
-      announce: "192.0.2.1:3260",
-      clock: node.platform.clock,
-      log: () => {},
-      metrics: null,
-      secretBytes: (lengthBytes) => prng.fill(Buffer.alloc(lengthBytes)),
-    });
-    followAuthority(portal);
-    this.#portals.set(node, Object.assign(portal, { authority }));
-    return portal;
-  }
+const portals = new WeakMap<BrickNode, { group: PortalGroup; sessionCount: number }>();
+
+/** All portals count as loopback portals, where the rules are weakest. */
+function openPortal(cluster: SimCluster, node: BrickNode): PortalGroup {
+  const { control, secrets, number } = node;
+  const authority = new ClusterAuthority({
+    self: number,
+    state: () => control.state(),
+    isStateKnown: () => control.isStateKnown(),
+    refresh: (withinMs) => control.refresh(withinMs),
+    secrets,
+    loopback: true,
+    log: () => {},
+  });
+  const prng = new Prng(number);
+  const portal = makePortalGroup({
+    directory: node.volumes,
+    authority,
+    tag: number,
+    announce: "192.0.2.1:3260",
+    clock: node.platform.clock,
+    log: () => {},
+    metrics: null,
+    secretBytes: (lengthBytes) => prng.fill(Buffer.alloc(lengthBytes)),
+  });
+  followAuthority(portal);
+  cluster.stateListeners.push((brick, state) => {
+    if (cluster.nodes.get(brick) === node) authority.onState(state);
+  });
+  return portal;
 }
 
 /** One connection of a host. What it sends to a frozen brick waits there, as in a socket. */
-export class SimHost extends TestInitiator {
-  readonly #scene: ClusterScene;
+class SimHost extends TestInitiator {
+  readonly #cluster: SimCluster;
   readonly #who: { host: string; volume: string; isid: number };
   /** The answer to the last `run`. */
   answer: Answer | null = null;
 
   constructor(
-    scene: ClusterScene,
+    cluster: SimCluster,
     portal: PortalGroup,
     who: { host: string; volume: string; isid: number },
   ) {
     super(portal);
-    this.#scene = scene;
+    this.#cluster = cluster;
     this.#who = who;
   }
 
@@ -210,7 +199,7 @@ export class SimHost extends TestInitiator {
 
   async #nextAnswer(): Promise<Answer> {
     const answers: Answer[] = [];
-    await this.#scene.until(() => answers.push(...this.takeAnswers()) > 0);
+    await this.#cluster.until(() => answers.push(...this.takeAnswers()) > 0);
     return answers[0]!;
   }
 }
@@ -219,9 +208,7 @@ function statusOf({ values }: Answer): number {
   return (values.statusClass << 8) | values.statusDetail;
 }
 
-/** The CDB and data of a write that `ClusterScene.read` returns as this text. */
+/** The CDB and data of a write that `KnownDisk.readText` returns as this text. */
 export function textWrite(grain: number, text: string): [Buffer, Buffer] {
-  const data = Buffer.alloc(512);
-  data.writeUInt8(data.write(text, 1));
-  return [write10(grain * 128, 1), data];
+  return [write10(grain * 128, 1), textBytes(text, 512)];
 }
