@@ -16,7 +16,7 @@ export const backupMutants: readonly Mutant[] = [
         "a backup that is published just after its blocks were listed for removal keeps them",
     },
   ]),
-  ...inFile("test/sim/backups/backup-history.test.ts", [
+  ...inFile("test/sim/backups/backup-history.long.test.ts", [
     {
       name: "a backup is published without another look at the removal lists",
       file: "brick/backup/backup-run.ts",

@@ -21,6 +21,8 @@ export const deletionMutants: readonly Mutant[] = [
       instead: "[]",
       scenario: "a deleted volume survives garbage collection and the loss of a brick",
     },
+  ]),
+  ...inFile("test/sim/upkeep/full-cluster.long.test.ts", [
     {
       name: "deleted volumes are kept while writes are refused",
       file: "control/state/volumes/deletion-commands.ts",

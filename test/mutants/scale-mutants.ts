@@ -105,7 +105,7 @@ export const scaleMutants: readonly Mutant[] = [
       scenario: "a brick that crashes every day and takes no writes still completes its scrub",
     },
   ]),
-  ...inFile("test/sim/upkeep/repair-pace.test.ts", [
+  ...inFile("test/sim/upkeep/repair-pace.long.test.ts", [
     {
       name: "scale: repair gives way to its own writes",
       file: "brick/store/store.ts",

@@ -47,7 +47,7 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "a second pass covers the doubted bricks' records, and all under a new primary",
     },
   ]),
-  ...inFile("test/sim/upkeep/gc-race.test.ts", [
+  ...inFile("test/sim/upkeep/gc-race.long.test.ts", [
     {
       name: "marks: a check passes although a marked chunk is missing",
       file: "brick/store/upkeep/marks.ts",
@@ -84,7 +84,7 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "no operation that races with garbage collection loses a chunk",
     },
   ]),
-  ...inFile("test/sim/upkeep/overwrite.test.ts", [
+  ...inFile("test/sim/upkeep/overwrite.long.test.ts", [
     {
       name: "space: chunks are never split",
       file: "brick/upkeep/rewrite/split-rule.ts",
@@ -116,7 +116,7 @@ export const spaceMutants: readonly Mutant[] = [
         "partly overwritten chunks that a copy shares are not split, as that would cost space",
     },
   ]),
-  ...inFile("test/sim/upkeep/full-cluster.test.ts", [
+  ...inFile("test/sim/upkeep/full-cluster.long.test.ts", [
     {
       name: "space: a deleted snapshot waits for the next garbage",
       file: "brick/upkeep/gc/gc.ts",
@@ -190,7 +190,7 @@ export const spaceMutants: readonly Mutant[] = [
         "the last backup's snapshot is deleted when writes need space; a full backup follows",
     },
   ]),
-  ...inFile("test/sim/upkeep/overwrite.test.ts", [
+  ...inFile("test/sim/upkeep/overwrite.long.test.ts", [
     {
       name: "space: the news of a shortage waits for the leader's next check",
       file: "control/membership/membership.ts",
@@ -227,7 +227,7 @@ export const spaceMutants: readonly Mutant[] = [
         "low space destroys deleted volumes only after ten minutes, or if writes are blocked",
     },
   ]),
-  ...inFile("test/sim/upkeep/overwrite.test.ts", [
+  ...inFile("test/sim/upkeep/overwrite.long.test.ts", [
     {
       name: "space: garbage that no sweep finds stops all splits",
       file: "brick/cluster/space-pressure.ts",
@@ -243,7 +243,7 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "rewriting identical data is not counted as garbage",
     },
   ]),
-  ...inFile("test/sim/upkeep/full-cluster.test.ts", [
+  ...inFile("test/sim/upkeep/full-cluster.long.test.ts", [
     {
       name: "space: deleted volumes go one by one while writes wait",
       file: "control/state/volumes/deletion-commands.ts",

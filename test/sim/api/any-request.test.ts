@@ -28,7 +28,7 @@ const seeds = process.env.SEED
   ? [Number(process.env.SEED)]
   : sized({ gate: [1], release: [1, 2, 1_882_098_932, 686_374_247] });
 const more = Number(process.env.REQUEST_SEEDS ?? 0);
-const requests = 150;
+const requests = sized({ gate: 30, release: 150 });
 const answerMsMax = 60_000;
 
 /** Sends random Raft commands, API requests and SCSI commands to random bricks of a cluster. */

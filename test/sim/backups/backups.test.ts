@@ -10,6 +10,7 @@ import { workerBrickOf } from "../../../brick/cluster/worker-brick.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
 import { timeOf } from "../../../control/api/resources/fields.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { Ballast } from "../engine/ballast.ts";
 import { KnownDisk } from "../engine/known-disk.ts";
 import { pause } from "../engine/scene.ts";
@@ -156,7 +157,7 @@ for (const seed of someSeeds(3)) {
     await cluster.api("POST /v1/backup-schedules", rule);
     const prng = new Prng(seed);
     store.stepMsMax = 4 * second;
-    const periods = 5;
+    const periods = sized({ gate: 2, release: 5 });
     for (let period = 1; period <= periods; period += 1) {
       // Crash the brick that runs the backup, or any brick, at a random time in the run.
       await cluster.run(6 * second * prng.unit());

@@ -200,8 +200,11 @@ for (const seed of someSeeds(2)) {
     assert.doesNotMatch(await problemsOf(site), /repository_altered/);
     const counts = { restored: 0, failed: 0 };
     let problems = "";
-    for (const [round, lieChance] of [0.02, 0.05, 0.05, 0.1, 0.1, 0.3].entries()) {
-      store.lieChance = lieChance;
+    const lieChances = [0.02, 0.05, 0.05, 0.1, 0.1, 0.3];
+    const hasTriedAll = () => store.told.size === lieKinds.length && counts.failed > 0;
+    for (let round = 0; round < lieChances.length || !hasTriedAll(); round += 1) {
+      assert.ok(round < 100, `only these lies were told: ${[...store.told]}`);
+      store.lieChance = lieChances[round] ?? 0.3;
       await write(site);
       await backUp(site);
       problems += await problemsOf(site);

@@ -239,7 +239,7 @@ for (const encrypt of [false, true]) {
   });
 }
 
-const runMs = sized({ gate: 20_000, release: 60_000 });
+const runMs = sized({ gate: 12_000, release: 60_000 });
 
 for (const seed of someSeeds(2)) {
   test(`seed ${seed}: hosts and snapshots see correct data despite faults in a restore`, async () => {
@@ -248,9 +248,9 @@ for (const seed of someSeeds(2)) {
     const hasTriedAll = (): boolean => {
       const { reads, writes, unmaps, rollbacks, unanswered } = load.counts;
       return (
-        Math.min(reads, writes, unmaps) > 50 &&
+        Math.min(reads, writes, unmaps) > sized({ gate: 10, release: 50 }) &&
         Math.min(rollbacks, unanswered) > 0 &&
-        load.snapshots.length > 2
+        load.snapshots.length > sized({ gate: 1, release: 2 })
       );
     };
     const host = workUntil(cluster, runMs, hasTriedAll);

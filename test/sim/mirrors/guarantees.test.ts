@@ -1,16 +1,17 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isSynchronous } from "../../../brick/cluster/records/mirrors.ts";
+import { isSynchronous, type MirrorMode } from "../../../brick/cluster/records/mirrors.ts";
 import { sessionMessage } from "../../../brick/mirror/mirror-session.ts";
 import { KiB, MiB } from "../../../brick/sizes.ts";
 import { messageType } from "../../formats/message-table.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { allModes, logSector, MirrorScene, name, small } from "./testing/mirror-scene.ts";
 
 /** What each mode promises about answered writes. `failOver` holds the result to that promise. */
 
 const busy = { hosts: 4, pauseMsMax: 20 };
 
-for (const mode of allModes) {
+for (const mode of sized<MirrorMode[]>({ gate: ["async", "network-sync"], release: allModes })) {
   test(`${mode}: the primary site is lost under load, while packets are lost`, async () => {
     const scene = await MirrorScene.begin(mode);
     const { sites, bern, oslo } = scene;

@@ -6,8 +6,10 @@ import {
   memoryIdentity,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
 import { flattenFromCount } from "../../../brick/cluster/flattening.ts";
+import type { MirrorMode } from "../../../brick/cluster/records/mirrors.ts";
 import { sessionMessage } from "../../../brick/mirror/mirror-session.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { logSector, MirrorScene, small } from "./testing/mirror-scene.ts";
 import type { SimSite } from "./testing/two-sites.ts";
 
@@ -133,7 +135,10 @@ test("after a rollback the secondary gets the older data, and the mirror is prot
   await scene.checkEqual();
 });
 
-for (const mode of ["async", "remote-sync"] as const) {
+for (const mode of sized<MirrorMode[]>({
+  gate: ["remote-sync"],
+  release: ["async", "remote-sync"],
+})) {
   test(`${mode}: the sites stay equal while the primary's chain of rollbacks is flattened`, async () => {
     const scene = await MirrorScene.begin(mode, {}, small);
     const { bern } = scene;

@@ -36,8 +36,9 @@ test("two portals together get the volume's bandwidth", async () => {
   await serveAt(cluster, cluster.disk, 1);
   await cluster.submit({ type: "limitVolume", name: volumeName, bytesPerSecond: 8 * MiB });
   const loads = [1, 2].map((portal) => greedyHost(cluster, { portal, depth: 8, bytes: 512 * KiB }));
-  await cluster.run(60_000);
-  assertWithin5Percent(((loads[0]!.done + loads[1]!.done) * 512 * KiB) / 60, 8 * MiB);
+  const seconds = sized({ gate: 30, release: 60 });
+  await cluster.run(1000 * seconds);
+  assertWithin5Percent(((loads[0]!.done + loads[1]!.done) * 512 * KiB) / seconds, 8 * MiB);
   assert.deepEqual([...loads[0]!.faults, ...loads[1]!.faults], []);
 });
 

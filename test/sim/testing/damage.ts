@@ -35,7 +35,7 @@ interface UsedFile {
 
 /** Starts a cluster with known data, whose files a test can damage. */
 export async function startForDamage(options: SimClusterOptions = {}): Promise<SimCluster> {
-  // With two volumes' worth of shards, each brick leads some and backs up others.
+  // The volume moves only its own two shards to its gateway, so other bricks lead shards too.
   const cluster = await SimCluster.start({
     shardCount: 4,
     gcEveryMs: 3000,

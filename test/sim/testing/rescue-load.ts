@@ -6,12 +6,14 @@ import type { Freshness, StoppedBricks } from "../../../tools/endisk/rescue/stop
 import { sized } from "../../tiers/run-size.ts";
 import { Client } from "../engine/client.ts";
 import { Histories } from "../engine/histories.ts";
+import { pause } from "../engine/scene.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 import { openStopped } from "./stopped-files.ts";
 
 const workingSetSectors = 24 * sectorsPerGrain;
 const clientCount = 3;
-const pauseMsMax = sized({ gate: 40, release: 5 });
+/** A host's pause between two commands. */
+const pauseMs = sized({ gate: 15, release: 0 });
 const repairMs = 3_000;
 
 /** Hosts that keep writing. What a rescue finds is held to their history. */
@@ -32,13 +34,14 @@ export class RescueLoad {
     const onAcknowledged = () => {
       this.#writes += 1;
     };
-    const options = { sectors: workingSetSectors, pauseMsMax, onAcknowledged };
+    const options = { sectors: workingSetSectors, pauseMsMax: pauseMs, onAcknowledged };
     const client = new Client(prng, this.histories, { ...options, onViolation });
     while (this.#isWorking) {
       const volume = this.#cluster.volumeAt(prng.pick([...this.#cluster.nodes.keys()]));
       const end = new Promise((resolve) => this.#cluster.world.after(3_000, () => resolve(null)));
       if (volume !== undefined) await Promise.race([client.operate(volume), end]);
       else await end;
+      if (pauseMs > 0) await pause({ cluster: this.#cluster }, pauseMs);
     }
   }
 

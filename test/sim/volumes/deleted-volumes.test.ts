@@ -1,7 +1,5 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Prng } from "../../../brick/platform/prng.ts";
-import { MiB } from "../../../brick/sizes.ts";
 import { hostsReturnMs } from "../../../control/node/volume-users.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { collectUntil, hasTwoCopies, isRepairIdle, startWithData } from "../testing/replication.ts";
@@ -32,32 +30,6 @@ test("a deleted volume survives garbage collection and the loss of a brick", asy
   await cluster.takeDown(cluster.state.shards[0]!.primary);
   await cluster.submit({ type: "restoreVolume", uuid, name: volumeName });
   await cluster.disk.verify();
-});
-
-/** Writes unique data, and pauses after each MiB. */
-async function write(cluster: SimCluster, volume: string, mebibytes: number): Promise<void> {
-  const prng = new Prng(mebibytes);
-  for (let at = 0; at < mebibytes; at += 1) {
-    const data = prng.fill(Buffer.alloc(MiB));
-    const done = cluster.volumeAt(1, volume)!.write(at * MiB, [data]);
-    assert.deepEqual(await cluster.world.complete(done), { ok: true }, `${volume}, ${at} MiB`);
-    await cluster.run(800);
-  }
-}
-
-test("deleted volumes are destroyed before a write is refused for lack of space", async () => {
-  const cluster = await SimCluster.start({ gcEveryMs, capacityBytes: 64 * MiB });
-  await write(cluster, volumeName, 30);
-  const uuid = await remove(cluster);
-  await cluster.addVolume("next", "9".repeat(32));
-  // Three bricks of 64 MiB cannot hold two copies of both volumes.
-  await write(cluster, "next", 60);
-  assert.equal(cluster.state.deleted![uuid], undefined);
-  const events = cluster
-    .anyNode()!
-    .control.events()
-    .records.map(({ text }) => text);
-  assert.ok(events.some((text) => text.includes("because the bricks are nearly full")));
 });
 
 /** Kills brick 3, then starts to delete the volume. */

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { pinnedCopyOf } from "../../../control/health/volumes/pinned-copy.ts";
 import { brickStats } from "../../../control/node/brick-stats.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { missingOnPin } from "../engine/copies.ts";
 import {
   SimCluster,
@@ -22,6 +23,7 @@ const timing = { transferAfterMs: 1_000, stableAfterMs: 1_000 };
 const completeMsMax = 300_000;
 
 const pin = 4;
+const writeCount = sized({ gate: 30, release: 100 });
 
 /** The state of the pinned copy, as `endisk volume show` reports it. */
 function pinnedCopy(cluster: SimCluster) {
@@ -38,7 +40,7 @@ function untilComplete(cluster: SimCluster): Promise<void> {
 async function startPinned(options: SimClusterOptions = {}) {
   const cluster = await SimCluster.start({ bricks: 4, timing, ...options });
   const load = new RescueLoad(cluster);
-  await load.written(100);
+  await load.written(writeCount);
   await cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
   await untilComplete(cluster);
   return { cluster, load };
@@ -139,7 +141,7 @@ test("writes continue while the pinned brick is down, and it catches up afterwar
   const { cluster, load } = await startPinned();
   const before = cluster.fetchedBytes;
   await cluster.takeDown(pin);
-  await load.written(300);
+  await load.written(3 * writeCount);
   // The load may overwrite all that the brick misses before it is fetched, but not this grain.
   await cluster.disk.write(100 * grainBytes, grainBytes, { retry: true });
   assert.equal(pinnedCopy(cluster).complete, false);
@@ -148,7 +150,7 @@ test("writes continue while the pinned brick is down, and it catches up afterwar
   await untilComplete(cluster);
   assert.ok(cluster.fetchedBytes > before);
   assert.equal(cluster.copiedBytes, 0, "these are no lost copies");
-  await load.written(100);
+  await load.written(writeCount);
   load.end();
   await load.rescue([pin]);
   load.check();
@@ -159,7 +161,7 @@ test("the reboot of another brick copies nothing to the pinned brick", async () 
   const before = cluster.fetchedBytes;
   for (const brick of [1, 2, 3]) {
     await cluster.takeDown(brick);
-    await load.written(100);
+    await load.written(writeCount);
     await cluster.bringBack(brick);
     await untilComplete(cluster);
   }
@@ -194,7 +196,7 @@ test("a pinned brick has all data after several long outages", async () => {
   for (let absences = 0; absences < 2; absences += 1) {
     await replacePin(cluster);
     assert.ok(cluster.state.shards.some(({ awaited }) => awaited !== undefined));
-    await load.written(100);
+    await load.written(writeCount);
     cluster.start(pin);
     await untilComplete(cluster);
   }

@@ -2,11 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isCheckDue, markSourceOf, sweepBefore } from "../../../brick/cluster/epochs.ts";
 import { planGc } from "../../../control/planning/gc-planner.ts";
-import { sized } from "../../tiers/run-size.ts";
 import { GcRace, type RaceRules, rightRules } from "./gc-race.ts";
 
 test("no operation that races with garbage collection loses a chunk", async () => {
-  for (const seed of sized({ gate: [1], release: [1, 2, 3] })) {
+  for (const seed of [1, 2, 3]) {
     const report = await new GcRace(seed).run(150_000);
     assert.equal(report.violation, null, `seed ${seed}`);
     // Check that the races under test did occur.

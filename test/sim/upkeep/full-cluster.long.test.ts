@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isSpaceExhausted } from "../../../brick/cluster/placement/full-bricks.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { isGarbageUncounted } from "../../../control/state/bricks/free-space.ts";
 import { Ballast, blockBytes } from "../engine/ballast.ts";
-import { type SimCluster, volumeName } from "../sim-cluster.ts";
+import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { type FillingHost, startSmall } from "../testing/filling-host.ts";
 
 /** A cluster that is full of live data, and the ways to free space in it. */
@@ -227,4 +228,31 @@ test("deleted volumes and journals are kept if a power cut only hid reclaimable 
   assert.deepEqual(Object.keys(cluster.state.deleted), [uuid]);
   assert.equal(cluster.state.journalSpaceFreed, undefined);
   assert.equal(isGarbageUncounted(cluster.state), false);
+});
+
+/** Writes unique data, and pauses after each MiB. */
+async function writeSlowly(cluster: SimCluster, volume: string, mebibytes: number): Promise<void> {
+  const prng = new Prng(mebibytes);
+  for (let at = 0; at < mebibytes; at += 1) {
+    const data = prng.fill(Buffer.alloc(MiB));
+    const done = cluster.volumeAt(1, volume)!.write(at * MiB, [data]);
+    assert.deepEqual(await cluster.world.complete(done), { ok: true }, `${volume}, ${at} MiB`);
+    await cluster.run(200);
+  }
+}
+
+test("deleted volumes are destroyed before a write is refused for lack of space", async () => {
+  const cluster = await SimCluster.start({ gcEveryMs: 500 });
+  await writeSlowly(cluster, volumeName, 120);
+  const { uuid } = cluster.disk.record;
+  await cluster.submit({ type: "deleteVolume", uuid, keepMs: 86_400_000, sessions: [] });
+  await cluster.addVolume("next", "9".repeat(32));
+  // Three bricks of 256 MiB cannot hold two copies of both volumes.
+  await writeSlowly(cluster, "next", 240);
+  assert.equal(cluster.state.deleted![uuid], undefined);
+  const events = cluster
+    .anyNode()!
+    .control.events()
+    .records.map(({ text }) => text);
+  assert.ok(events.some((text) => text.includes("because the bricks are nearly full")));
 });

@@ -1,14 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { sized } from "../../tiers/run-size.ts";
 import { runBackupHistory } from "./backup-history.ts";
 
 test("no backup loses data while two clusters write to a repository and two machines prune it", async () => {
-  for (
-    let seed = 1;
-    seed <= Number(process.env.SEEDS ?? sized({ gate: 1, release: 4 }));
-    seed += 1
-  ) {
+  for (let seed = 1; seed <= Number(process.env.SEEDS ?? 4); seed += 1) {
     const { loss, backups, kills, freedBytes } = await runBackupHistory(seed, 60);
     if (process.env.SEEDS) console.log(seed, { loss, backups, kills, freedBytes });
     assert.equal(loss, null, `seed ${seed}`);
