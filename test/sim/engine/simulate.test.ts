@@ -1,12 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sized } from "../../tiers/run-size.ts";
-import { dialGroups } from "./fault-dials.ts";
+import { type DialGroup, dialGroups } from "./fault-dials.ts";
 import { simulate } from "./simulate.ts";
 
-for (const dials of sized({ gate: [dialGroups], release: [[], dialGroups] })) {
+for (const dials of sized<(readonly DialGroup[])[]>({
+  gate: [["network", "clock"]],
+  release: [[], dialGroups],
+})) {
   test(`a run is determined by its seed (${dials.length} fault groups)`, async () => {
-    const hours = sized({ gate: 0.003, release: 0.01 });
+    const hours = sized({ gate: 0.002, release: 0.01 });
     const options = { seed: 4, bricks: 3, hours, clients: 3, pauseMsMax: 400, dials };
     const first = await simulate(options);
     assert.equal(first.violation, null);
