@@ -7,7 +7,7 @@ export const operatorMutants: readonly Mutant[] = [
     file: "control/api/volumes/volume-use.ts",
     text: "clusterTimeMs - brick.downSinceMs < hostsReturnMs",
     instead: "clusterTimeMs > 0",
-    caughtBy: ["test/sim/verbs/brick-down.test.ts"],
+    caughtBy: ["test/sim/verbs/brick-down.long.test.ts"],
   },
   ...inFile("tools/endisk/client/find-cluster.test.ts", [
     {

@@ -2,12 +2,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { FeatureLevels } from "../../../brick/rpc/feature-level.ts";
 import { grainBytes, KiB } from "../../../brick/sizes.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { nextBuild, previousBuild } from "./next-build.ts";
 
 const pieceBytes = 4 * KiB;
 /** Number of grains that are rewritten continuously, in small pieces. */
 const grains = 4;
+const pauseMs = sized({ gate: 100, release: 20 });
 
 /** Starts three bricks of one build. A brick gets its entry of `builds` at its next start. */
 async function startWith(build: FeatureLevels) {
@@ -23,7 +25,11 @@ async function startWith(build: FeatureLevels) {
 
 /** Writes through any running brick, for at least this long. Fails if hosts are not served. */
 async function writeFor({ disk, world }: SimCluster, ms: number): Promise<void> {
-  for (const endMs = world.clock.nowMs + ms; world.clock.nowMs < endMs; await world.runFor(20)) {
+  for (
+    const endMs = world.clock.nowMs + ms;
+    world.clock.nowMs < endMs;
+    await world.runFor(pauseMs)
+  ) {
     const piece = world.prng.between(0, (grains * grainBytes) / pieceBytes - 1);
     await disk.write(piece * pieceBytes, pieceBytes, { retry: true });
   }
@@ -69,7 +75,7 @@ test("a rolling upgrade under load enables new features once all bricks have the
   await cluster.until(() => compacted() > before && understood.length > 0, 120_000);
   assert.ok(understood.every(Boolean));
   // Garbage collection gets the time to delete what defragmentation has replaced.
-  await cluster.run(5000);
+  await cluster.run(sized({ gate: 5000, release: 35_000 }));
   await cluster.disk.verify();
 });
 

@@ -150,7 +150,7 @@ async function runWithCut(verb: Verb, victim: SiteName, step: number): Promise<n
 }
 
 for (const [command, verb] of Object.entries(verbs)) {
-  for (const victim of ["bern", "oslo"] as const) {
+  for (const victim of sized<SiteName[]>({ gate: [verb.at], release: ["bern", "oslo"] })) {
     test(`mirror ${command} is whole or absent after a power cut in ${victim}`, async (t) => {
       const stepCount = await runWithCut(verb, victim, 0);
       const stride = Math.ceil(stepCount / cutsMax);

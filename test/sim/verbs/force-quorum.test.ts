@@ -4,6 +4,7 @@ import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { ExpelledError } from "../../../control/membership/expulsion.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { sized } from "../../tiers/run-size.ts";
+import { KnownDisk } from "../engine/known-disk.ts";
 import { copyDisk, isKnownToBeOld } from "../engine/older-copies.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { eventTexts, problemsAt, untilProblems } from "../testing/status.ts";
@@ -129,7 +130,8 @@ test("after force-quorum, a new volume does not inherit the data of a forgotten 
   const cluster = await SimCluster.start({ bricks: 2 });
   await cluster.run(2000);
   cluster.lose(1, messageType.raft);
-  await (await cluster.volume("unseen")).write(0, 512);
+  await cluster.addVolume("unseen", "1".repeat(32));
+  await new KnownDisk(cluster, "unseen").write(0, 512);
   cluster.dismiss(1);
   await forceAt(cluster, 2, [1]);
   await (await cluster.volume("fresh")).verifyRange(0, 512);

@@ -9,8 +9,9 @@ import { verbNames } from "./verbs.ts";
 
 const seed = seedDefault;
 /** The gate tries only every so many of the commands and of the chosen power cuts. */
-const every = sized({ gate: { command: 6, cut: 3 }, release: { command: 1, cut: 1 } });
-const sample = <T>(all: readonly T[], stride: number) => all.filter((_, at) => at % stride === 0);
+const every = sized({ gate: { command: 16, cut: 6 }, release: { command: 1, cut: 1 } });
+const sample = <T>(all: readonly T[], stride: number) =>
+  all.filter((_, at) => at % stride === Math.floor(all.length / 2) % stride);
 /** Commands that are a single change of the cluster state. */
 const changes = [
   "host add",

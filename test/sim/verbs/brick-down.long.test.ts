@@ -3,7 +3,6 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MiB } from "../../../brick/sizes.ts";
 import type { RouteName } from "../../../control/api/client/api-call.ts";
-import { sized } from "../../tiers/run-size.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 import {
   type Example,
@@ -47,10 +46,7 @@ async function inRealTime<Reply>({ world }: SimCluster, asked: Promise<Reply>): 
 }
 
 for (const role of roles) {
-  for (const fate of sized({
-    gate: [role === "the leader" ? "killed" : "frozen"],
-    release: ["killed", "frozen"],
-  })) {
+  for (const fate of ["killed", "frozen"]) {
     test(`every route works while ${role} is ${fate}`, async () => {
       const scene = await beginOperating(1 + roles.indexOf(role), role, 2 * exampleSites);
       const { cluster, operator } = scene;
