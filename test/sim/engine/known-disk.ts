@@ -14,7 +14,7 @@ const retryAfterMs = 100;
 const attemptsMax = 100;
 const queueDepth = 8;
 /** `scatter` writes this many pieces, this far apart, and so reaches four shards. */
-export const scattered = { count: 48, everyGrains: 80 };
+const scattered = { count: 48, everyGrains: 80 };
 
 /** The outcome of a command; null while it is in flight, or if its brick has stopped. */
 export interface Asked {

@@ -127,7 +127,8 @@ test("force-quorum does not reuse a snapshot generation that the surviving Raft 
 });
 
 test("after force-quorum, a new volume does not inherit the data of a forgotten volume", async () => {
-  const cluster = await SimCluster.start({ bricks: 2 });
+  // All volumes share one shard, so brick 2 gets the data of a volume that it never hears of.
+  const cluster = await SimCluster.start({ bricks: 2, shardCount: 1 });
   await cluster.run(2000);
   cluster.lose(1, messageType.raft);
   await cluster.addVolume("unseen", "1".repeat(32));
