@@ -3,6 +3,7 @@ import net from "node:net";
 import { type TestContext, test } from "node:test";
 import type { Clock } from "../brick/platform/platform.ts";
 import { Prng } from "../brick/platform/prng.ts";
+import { waitFor } from "../test/harness/wait-io.ts";
 import { startPortal } from "./portal.ts";
 import { type ConnectionLimits, connectionLimitsDefault } from "./session/connection-limits.ts";
 import { TestAuthority } from "./testing/authority.ts";
@@ -220,7 +221,7 @@ test("an initiator that trickles single bytes times out like a silent one", asyn
     await new Promise((resolve) => setTimeout(resolve, 2));
     clock.advance(1000);
   }
-  await new Promise((resolve) => setTimeout(resolve, 50));
+  await waitFor("a timeout", () => portal.sessions().length < 2);
   assert.equal(portal.sessions().length, 1);
   await slow.closed;
 });

@@ -4,6 +4,7 @@ import net from "node:net";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createSecureContext, TLSSocket } from "node:tls";
+import { waitFor } from "../../test/harness/wait-io.ts";
 import type { Message } from "../platform/platform.ts";
 import { KiB, MiB } from "../sizes.ts";
 import { encodeFrameHeader, frameHeaderBytes } from "./frame.ts";
@@ -132,12 +133,7 @@ async function open(
   return { dialer, accepter, middle, arrived, log, send };
 }
 
-async function until(holds: () => boolean): Promise<void> {
-  for (let round = 0; !holds(); round += 1) {
-    assert.ok(round < 1000, "it did not come to pass");
-    await sleep(5);
-  }
-}
+const until = (holds: () => boolean) => waitFor(String(holds), holds);
 
 test("an eavesdropper can read messages only if encryption is off", async (t) => {
   for (const encrypt of [true, false]) {

@@ -5,6 +5,7 @@ import net from "node:net";
 import { type TestContext, test } from "node:test";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { LinkProxy } from "../../test/harness/link-proxy-io.ts";
+import { waitFor } from "../../test/harness/wait-io.ts";
 import { siteMessageBytesMax, siteSilenceMsMax } from "../platform/site-network.ts";
 import { parseAddress } from "../rpc/address.ts";
 import { Connection } from "../rpc/connection-io.ts";
@@ -13,13 +14,7 @@ import { strangersMax } from "../rpc/network-io.ts";
 import { connectionsPerSiteMax, RealSiteNetwork } from "./site-network-io.ts";
 import { heardAt, listening, pairing, testSiteNetwork } from "./testing/site-network-suite.ts";
 
-const hangMsMax = 60_000;
-
-async function until(holds: () => boolean): Promise<void> {
-  for (const endMs = performance.now() + hangMsMax; !holds(); await sleep(5)) {
-    assert.ok(performance.now() < endMs, `it never came true: ${holds}`);
-  }
-}
+const until = (holds: () => boolean) => waitFor(String(holds), holds);
 
 /** `far.address` is that of a proxy, unless `listen` is given. `direct` is the port itself. */
 async function begin(context: TestContext, listen?: string) {
@@ -127,7 +122,7 @@ test("a flood of callers evicts only itself, not a site that is in its handshake
   const { direct, link, connect } = await beginListening(context);
   link.delayMs = 200;
   const connecting = connect();
-  await sleep(50);
+  await until(() => link.carried.tcpBytes > 0);
   const flood = Array.from({ length: 4 * strangersMax }, (_, at) =>
     rawTo(direct, `127.0.9.${1 + (at % 200)}`),
   );

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { connect, createServer, type Socket } from "node:net";
 import { test } from "node:test";
+import { hangMsMax } from "../../test/harness/wait-io.ts";
 import { volumesMax } from "../state/volumes/volume-commands.ts";
 import { refresh, replyOf } from "./admin/refusal.ts";
 import type { JoinDetails } from "./api.ts";
@@ -184,11 +185,12 @@ test("the client fails over from an address where nothing listens", async () => 
   });
 });
 
-test("a change goes to the next brick only if the first has certainly done nothing", async () => {
+test("a change goes to the next brick only if the first has certainly done nothing", async (t) => {
   await withServer((first, failing) =>
     withServer(async (second, other) => {
       const options = { addresses: [first, second], secret };
-      const said = async (beforeSubmit: () => Promise<void>, api = apiClient(options)) => {
+      const said = async (beforeSubmit: () => Promise<void>) => {
+        const api = apiClient(options);
         Object.assign(failing, { beforeSubmit, hasQuorum: true });
         const reply = await api("POST /v1/volumes", disk1);
         assert.deepEqual(other.submitted, []);
@@ -199,9 +201,9 @@ test("a change goes to the next brick only if the first has certainly done nothi
         failing.hasQuorum = false;
       };
       assert.match(await said(loseQuorum), uncertain);
-      // The deadline includes the handshake, which a busy machine must be able to finish.
-      const hasty = apiClient({ ...options, deadlineMs: 1000 });
-      assert.match(await said(() => new Promise(() => {}), hasty), uncertain);
+      const deadline = new AbortController();
+      t.mock.method(AbortSignal, "timeout", () => deadline.signal, { times: 1 });
+      assert.match(await said(() => new Promise(() => deadline.abort())), uncertain);
       assert.match(await said(async () => {}), /it exists/);
       await loseQuorum();
       assert.ok((await apiClient(options)("POST /v1/volumes", disk1)).ok);
@@ -220,11 +222,11 @@ test("a no-quorum error is passed on without the client's own connection errors 
 });
 
 test("another service, a broken connection and a timeout each get their own message", async () => {
-  const said = async (serve: (socket: Socket) => void) => {
+  const said = async (serve: (socket: Socket) => void, deadlineMs = hangMsMax) => {
     const server = createServer(serve);
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     const { port } = server.address() as { port: number };
-    const api = apiClient({ addresses: [`127.0.0.1:${port}`], secret, deadlineMs: 500 });
+    const api = apiClient({ addresses: [`127.0.0.1:${port}`], secret, deadlineMs });
     const reply = await api("GET /v1/volumes");
     server.close();
     assert.equal(!reply.ok && reply.fault.code, "unavailable");
@@ -237,7 +239,7 @@ test("another service, a broken connection and a timeout each get their own mess
   );
   assert.equal(await said((socket) => socket.destroy()), "the connection broke");
   assert.equal(
-    await said((socket) => socket.setTimeout(2000, () => socket.destroy())),
+    await said((socket) => socket.resume().on("error", () => {}), 100),
     "no answer in time",
   );
 });

@@ -4,6 +4,7 @@ import { createServer, request as httpsRequest } from "node:https";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import { TLSSocket } from "node:tls";
+import { hangMsMax } from "../../test/harness/wait-io.ts";
 import { listenApiFront } from "./api-front-io.ts";
 import { sendWithSecret } from "./client/http-client-io.ts";
 import { exporterBytes, exporterLabel, memberProof, proofHeader } from "./member-key.ts";
@@ -46,7 +47,7 @@ async function withFront(
 }
 
 async function call(port: number, clusterSecret: Buffer): Promise<string> {
-  const wanted = { method: "GET", path: "/", body: "", by: "", timeoutMs: 5000 } as const;
+  const wanted = { method: "GET", path: "/", body: "", by: "", timeoutMs: hangMsMax } as const;
   const address = `127.0.0.1:${port}`;
   const reply = await sendWithSecret({ ...wanted, address, clusterSecret });
   return reply.body;

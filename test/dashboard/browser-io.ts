@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { type Browser, type BrowserContext, chromium, type Page } from "playwright-core";
+import { hangMsMax } from "../harness/wait-io.ts";
 
 /** Runs a headless Chromium, which contacts only the page's own server. */
 
@@ -43,6 +44,7 @@ export async function visit(
     permissions: ["clipboard-read", "clipboard-write"],
     ignoreHTTPSErrors: true,
   });
+  context.setDefaultTimeout(hangMsMax);
   const page = await context.newPage();
   const texts: string[] = [];
   page.on("pageerror", (error) => texts.push(String(error.stack)));

@@ -27,7 +27,6 @@ const button = (name: string) => page.getByRole("button", { name, exact: true })
 before(async () => {
   [browser] = await Promise.all([launchBrowser(), cluster.start()]);
   ({ page } = await visit(browser, desk));
-  page.setDefaultTimeout(60_000);
 });
 after(async () => {
   for (const { pid } of started) end(pid!);
@@ -181,8 +180,6 @@ test("an admin makes a project and its user, who manages that project and sees n
 test("a volume is created, attached with the copied commands, and shown as connected", async () => {
   await page.goto(at(1, "/create-volume"));
   await page.getByLabel("Name", { exact: true }).fill("projects");
-  // Keep the volume small: a later test backs it up, which takes time in proportion to its size.
-  await page.getByLabel("Unit").selectOption("GiB");
   await page.getByLabel("A new host").check();
   await button("QEMU").click();
   await page.getByLabel("Its name").fill("vm1");

@@ -13,6 +13,7 @@ import {
   type SampleServer,
   serveSample,
 } from "../../control/dashboard/testing/sample-server-io.ts";
+import { sized } from "../tiers/run-size.ts";
 import {
   countChanges,
   desk,
@@ -43,6 +44,12 @@ const places = [
   "/nowhere",
 ] as const;
 
+/** The gate looks at every page on a desk, and at the fullest ones on a phone. */
+const phonePlaces = sized<readonly string[]>({
+  gate: ["/", "/volumes/postgres-main", "/backups"],
+  release: places,
+});
+
 const sentBytesMax = 300 * 1024;
 /** A table of 100 volumes has fewer elements than this, and one of 1,000 has more. */
 const elementsMax = 5000;
@@ -72,7 +79,7 @@ async function accessibilityFaults(page: Page): Promise<string[]> {
 for (const [name, view] of Object.entries({ desk, phone })) {
   test(`every page is accessible, fits the screen and has no layout shift (${name})`, async () => {
     const { page, context, faults } = await visit(browser, view);
-    for (const place of places) {
+    for (const place of view === phone ? phonePlaces : places) {
       await page.goto(`${server.url}${place}`);
       await isShown(page);
       assert.deepEqual(await accessibilityFaults(page), [], place);
@@ -93,7 +100,7 @@ test("no page shifts on a phone, whichever of its lists arrives first", async ()
   const { page, context } = await visit(browser, phone);
   const held: Route[] = [];
   await page.route(/\/v1\/(?!live|session)/, (route) => void held.push(route));
-  for (const place of places) {
+  for (const place of phonePlaces) {
     for (const order of ["shift", "pop"] as const) {
       held.length = 0;
       await page.goto(`${server.url}${place}`);

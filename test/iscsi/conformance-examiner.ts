@@ -10,6 +10,22 @@ const examiner = "iscsi-test-cu";
 /** The suite has no timeout of its own. On a busy machine some tests take a minute. */
 const testMsMax = 240_000;
 
+/**
+ * The groups that repeat a command of 16 bytes in a shorter form, which differs only in decoding.
+ * The gate runs them against a volume in memory, and all others against a cluster.
+ */
+export const shortForms = [
+  "Prefetch10",
+  "Read12",
+  "Verify10",
+  "Verify12",
+  "Write10",
+  "Write12",
+  "WriteSame10",
+  "WriteVerify10",
+  "WriteVerify12",
+];
+
 export type Verdict =
   | { result: "passed" }
   /** The suite skipped the test, and printed `reason`. */

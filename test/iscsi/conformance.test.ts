@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { examine, testNames, type Verdict } from "./conformance-examiner.ts";
+import { isRelease } from "../tiers/run-size.ts";
+import { examine, shortForms, testNames, type Verdict } from "./conformance-examiner.ts";
 import { openWire } from "./conformance-wire.ts";
 
 /**
@@ -75,7 +76,12 @@ const plainLanes = lanes.filter((volume) => volume !== encryptedLane);
 const cluster = new RealCluster({
   volumes: [...plainLanes, unwrittenVolume].map((volume) => `${volume}:32GiB`),
 });
-const names = testNames();
+const allNames = testNames();
+/** The two single tests take a fifth of the time of all others. */
+const notInGate = [...shortForms, "GetLBAStatus.UnmapSingle", "OrWrite.Verify"];
+const names = allNames.filter(
+  (name) => isRelease || !notInGate.some((start) => name.startsWith(start)),
+);
 const families = Map.groupBy(names, (name) => name.slice(0, name.indexOf(".")));
 const verdicts = new Map<string, Verdict>();
 
@@ -105,10 +111,10 @@ function* chain<T>(first: Iterable<T>, shared: IterableIterator<T>): Generator<T
 }
 
 test("every test named in the skip and failure tables exists in libiscsi", () => {
-  assert.ok(names.length >= namesMin, `${names.length} tests`);
+  assert.ok(allNames.length >= namesMin, `${allNames.length} tests`);
   const named = [...Object.keys(skips), ...Object.keys(examinerErrs), wantsUnwritten];
   assert.deepEqual(
-    named.filter((name) => !verdicts.has(name)),
+    named.filter((name) => !allNames.includes(name)),
     [],
   );
 });

@@ -5,6 +5,7 @@ import { connectionLimitsDefault } from "../../iscsi/session/connection-limits.t
 import { TestAuthority } from "../../iscsi/testing/authority.ts";
 import { MemoryVolume, memoryDirectory } from "../../iscsi/testing/memory-volume.ts";
 import { Initiator } from "../harness/load/initiator-io.ts";
+import { hangMsMax } from "../harness/wait-io.ts";
 
 /** Opens a portal with many volumes. A hypervisor logs in to hundreds of them at once. */
 
@@ -35,7 +36,13 @@ async function open(context: TestContext, options: { count: number; sessions?: n
 function connect(portal: Portal, target: string | null, isid = 1): Promise<Initiator> {
   const colon = portal.address.lastIndexOf(":");
   const host = portal.address.slice(0, colon);
-  return Initiator.connect({ host, port: Number(portal.address.slice(colon + 1)), target, isid });
+  return Initiator.connect({
+    host,
+    port: Number(portal.address.slice(colon + 1)),
+    target,
+    isid,
+    loginMsMax: hangMsMax,
+  });
 }
 
 async function discover(portal: Portal): Promise<string[]> {

@@ -7,6 +7,8 @@ import { startPortal } from "../../iscsi/portal.ts";
 import { TestAuthority } from "../../iscsi/testing/authority.ts";
 import { MemoryVolume, memoryDirectory } from "../../iscsi/testing/memory-volume.ts";
 import { Initiator } from "../harness/load/initiator-io.ts";
+import { sized } from "../tiers/run-size.ts";
+import { shortForms } from "./conformance-examiner.ts";
 
 /** Common initiators against the target. Tests are skipped if a program is not installed. */
 
@@ -149,7 +151,7 @@ const families = [
   "iSCSIResiduals",
 ];
 
-for (const family of families) {
+for (const family of sized({ gate: shortForms, release: families })) {
   const skip = missing("iscsi-test-cu");
   test(`iscsi-test-cu ${family}`, { skip }, async (context) => {
     const url = `${await openDisk(context)}/${target}/0`;

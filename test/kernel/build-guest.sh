@@ -1,5 +1,5 @@
 #!/bin/sh
-# build-guest.sh DIR: makes DIR/vmlinuz and DIR/initrd.gz, a Linux guest without a disk that knows
+# build-guest.sh DIR: makes DIR/vmlinuz and DIR/initrd, a Linux guest without a disk that knows
 # iSCSI: Debian's cloud kernel (downloaded and unpacked, not installed), busybox, open-iscsi,
 # multipath-tools, SQLite, and the programs of ext4 and XFS from this machine; the exerciser and
 # the scenarios from here. DIR keeps the kernel for the next time.
@@ -8,6 +8,9 @@ PATH=$PATH:/usr/sbin:/sbin
 here=$(dirname "$(readlink -f "$0")")
 mkdir -p "$1"
 dir=$(readlink -f "$1")
+# Two tests may build at the same time.
+exec 9>"$dir/lock"
+flock 9
 
 if [ ! -s "$dir/vmlinuz" ]; then
   package=$(apt-cache depends --important linux-image-cloud-amd64 | sed -n 's/.*Depends: *//p' | head -n 1)
@@ -93,4 +96,5 @@ CONF
 cp "$here/guest/init.sh" "$root/init"
 chmod 755 "$root/init"
 cp "$here"/guest/*.sh "$root/scenarios/"
-(cd "$root" && find . | busybox cpio -o -H newc 2>/dev/null | gzip -1) >"$dir/initrd.gz"
+(cd "$root" && find . | busybox cpio -o -H newc 2>/dev/null) >"$dir/initrd.next"
+mv "$dir/initrd.next" "$dir/initrd"

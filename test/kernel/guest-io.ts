@@ -1,13 +1,19 @@
+import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
+import type { TestContext } from "node:test";
 import { fileURLToPath } from "node:url";
+import { type RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 import { runTool } from "../harness/run-tool-io.ts";
+import { sized } from "../tiers/run-size.ts";
 
 /** A Linux guest under QEMU without acceleration, which runs scenarios from test/kernel/guest/. */
 
 const cacheFolder = fileURLToPath(new URL("../../.cache/kernel-guest", import.meta.url));
 const buildScript = fileURLToPath(new URL("build-guest.sh", import.meta.url));
-const buildMsMax = 120_000;
+const buildMsMax = 600_000;
+/** The limit for a guest that hangs. On an idle machine a run takes a minute or two. */
+const lastsMsMax = 900_000;
 const linesMax = 400;
 
 export interface Guest {
@@ -15,11 +21,8 @@ export interface Guest {
   scenarios: readonly string[];
   /** "HOST:PORT" of portals 1, 2, ... on this machine's loopback. */
   portals: readonly string[];
-  /** Prefix of all target names. */
-  targets: string;
   /** Further settings of the scenarios, by name. */
   settings?: Readonly<Record<string, string>>;
-  lastsMsMax: number;
   /** Handles a request from the guest, such as "kill 2". */
   asked?: (words: readonly string[]) => void;
 }
@@ -51,9 +54,9 @@ export function runGuest(guest: Guest): Promise<GuestRun> {
       if (lines.length > linesMax) lines.shift();
     };
     const timer = setTimeout(() => {
-      say(`[not done within ${guest.lastsMsMax} ms: ended]`);
+      say(`[not done within ${lastsMsMax} ms: ended]`);
       qemu.kill("SIGKILL");
-    }, guest.lastsMsMax);
+    }, lastsMsMax);
     createInterface({ input: qemu.stderr }).on("line", say);
     createInterface({ input: qemu.stdout }).on("line", (line) => {
       say(line);
@@ -79,15 +82,26 @@ function qemuArgs(guest: Guest): string[] {
     // The address of the host's loopback in QEMU's user network.
     host: "10.0.2.2",
     ports: ports.join(","),
-    targets: guest.targets,
+    targets: targetOf(""),
+    ...sized({ gate: { files: 4, operations: 600 }, release: { files: 16, operations: 4000 } }),
     ...guest.settings,
   };
   const words = Object.entries(settings).map(([name, value]) => `end.${name}=${value}`);
   return [
     ...["-machine", "q35,accel=tcg", "-cpu", "max", "-m", "768", "-smp", "1"],
     ...["-nodefaults", "-nographic", "-no-reboot", "-serial", "stdio"],
-    ...["-kernel", `${cacheFolder}/vmlinuz`, "-initrd", `${cacheFolder}/initrd.gz`],
+    ...["-kernel", `${cacheFolder}/vmlinuz`, "-initrd", `${cacheFolder}/initrd`],
     ...["-netdev", "user,id=net0", "-device", "virtio-net-pci,netdev=net0,romfile="],
-    ...["-append", `console=ttyS0 quiet panic=-1 ${words.join(" ")}`],
+    ...["-append", `console=ttyS0 quiet mitigations=off panic=-1 ${words.join(" ")}`],
   ];
+}
+
+export function assertDone(context: TestContext, run: GuestRun): void {
+  for (const step of run.steps) context.diagnostic(step);
+  assert.ok(run.done, run.console);
+}
+
+export function guestOf(cluster: RealCluster, scenarios: readonly string[]): Guest {
+  const portals = [1, 2, 3].map((number) => cluster.portal(number));
+  return { scenarios, portals };
 }

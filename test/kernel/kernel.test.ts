@@ -1,34 +1,27 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { after, before, describe, type TestContext, test } from "node:test";
+import { after, before, test } from "node:test";
 import { writePrivateFile } from "../../control/api/api-secret-io.ts";
-import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
-import { RealSites } from "../harness/real-sites-io.ts";
-import { buildGuest, type Guest, type GuestRun, runGuest } from "./guest-io.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
+import { sized } from "../tiers/run-size.ts";
+import { assertDone, buildGuest, guestOf, runGuest } from "./guest-io.ts";
 
 /** The Linux kernel's initiator, in a guest, against portals of real clusters. */
 
-const targets = targetOf("");
-/** On an idle machine each boot takes about a minute. */
-const lastsMsMax = 400_000;
-const snapshotRounds = 3;
-const roundMsMax = 120_000;
-const triesMax = 10;
+const cluster = new RealCluster({
+  restart: false,
+  volumes: [
+    `disk0:${sized({ gate: 1, release: 128 })}GiB`,
+    `disk1:${sized({ gate: 1, release: 16 })}GiB`,
+    "locked:1GiB",
+  ],
+});
 
-before(() => buildGuest());
-
-function assertDone(context: TestContext, run: GuestRun): void {
-  for (const step of run.steps) context.diagnostic(step);
-  assert.ok(run.done, run.console);
-}
-
-function guestOf(cluster: RealCluster, scenarios: readonly string[]): Guest {
-  const portals = [1, 2, 3].map((number) => cluster.portal(number));
-  return { scenarios, portals, targets, lastsMsMax };
-}
+before(() => Promise.all([buildGuest(), cluster.start()]));
+after(() => cluster.dispose());
 
 /** Restricts the volume "locked" to one initiator with CHAP. Returns the secrets for the guest. */
-async function lockVolume(cluster: RealCluster): Promise<Record<string, string>> {
+async function lockVolume(): Promise<Record<string, string>> {
   const known = "iqn.2026-11.endisk.test:known";
   const settings = { secret: "guest-secret-000", "target-secret": "disks-secret-000" };
   const files = Object.entries(settings).map(([name, secret]) => {
@@ -43,125 +36,18 @@ async function lockVolume(cluster: RealCluster): Promise<Record<string, string>>
   return settings;
 }
 
-describe("a cluster whose bricks are started again when they die", () => {
-  const cluster = new RealCluster({ volumes: ["disk0:128GiB", "disk1:16GiB", "locked:1GiB"] });
-  before(() => cluster.start());
-  after(() => cluster.dispose());
-
-  test("ext4 and XFS work through three portals, and CHAP protects a volume", async (context) => {
-    const settings = await lockVolume(cluster);
-    // Refused logins come last, because the kernel logs them as errors.
-    const guest = guestOf(cluster, ["portals", "access"]);
-    assertDone(context, await runGuest({ ...guest, settings }));
+test("ext4 and XFS work at three portals, CHAP protects, and multipath fails over", async (context) => {
+  const done: string[] = [];
+  const run = await runGuest({
+    // The first scenario allows no error in the kernel's log, and the others cause some.
+    ...guestOf(cluster, ["portals", "access", "multipath"]),
+    settings: await lockVolume(),
+    asked: ([verb, number]) => {
+      done.push(verb!);
+      if (verb === "kill") cluster.kill(Number(number));
+      else cluster.restartBrick(Number(number));
+    },
   });
-
-  test("a file system in use survives the crash of its portal's brick", async (context) => {
-    const killed: number[] = [];
-    const run = await runGuest({
-      ...guestOf(cluster, ["brick-death"]),
-      asked: ([verb, number]) => {
-        assert.equal(verb, "kill");
-        killed.push(Number(number));
-        cluster.kill(Number(number));
-      },
-    });
-    assertDone(context, run);
-    assert.deepEqual(killed, [2]);
-  });
-});
-
-describe("a database on two volumes, in use", () => {
-  const cluster = new RealCluster({ volumes: ["first:4GiB", "second:4GiB"] });
-  before(() => cluster.start());
-  after(() => cluster.dispose());
-
-  test("a snapshot of two volumes is consistent across both, even if a brick crashes", async (context) => {
-    const failures: unknown[] = [];
-    const run = await runGuest({
-      ...guestOf(cluster, ["snapshots"]),
-      settings: { rounds: String(snapshotRounds) },
-      lastsMsMax: lastsMsMax + snapshotRounds * roundMsMax,
-      asked: ([verb, round]) => {
-        const done = verb === "snapshot" ? copyBoth(cluster, round!) : dropCopies(cluster, round!);
-        done.catch((error) => failures.push(error));
-      },
-    });
-    assert.deepEqual(failures, []);
-    assertDone(context, run);
-  });
-});
-
-/** Takes a snapshot of both volumes and clones it. Every second round first kills a brick. */
-async function copyBoth(cluster: RealCluster, round: string): Promise<void> {
-  if (Number(round) % 2 === 0) cluster.kill(1 + (Number(round) % 3));
-  const name = `round-${round}`;
-  await insist(cluster, "snapshot", "create", name, "--volume", "first", "second");
-  for (const volume of ["first", "second"]) {
-    await insist(cluster, "volume", "clone", volume, `${volume}-${round}`, "--from", name);
-  }
-}
-
-async function dropCopies(cluster: RealCluster, round: string): Promise<void> {
-  for (const volume of ["first", "second"]) {
-    await insist(cluster, "volume", "delete", `${volume}-${round}`, "--force", "--now");
-  }
-  await insist(cluster, "snapshot", "delete", `round-${round}`);
-}
-
-/** Runs an `endisk` command, and retries it while the cluster is unavailable after a crash. */
-async function insist(cluster: RealCluster, ...args: string[]): Promise<void> {
-  for (let tries = 1; ; tries += 1) {
-    try {
-      await cluster.endisk(...args);
-      return;
-    } catch (error) {
-      if (tries === triesMax || !/: exit 3: |try again/.test(String(error))) throw error;
-    }
-  }
-}
-
-describe("a database on a file system that spans two mirrored volumes", () => {
-  const volumes = ["first:256MiB", "second:32MiB"];
-  const sites = new RealSites({ bricks: 2, volumes, delayMs: 10, lossChance: 0.01 });
-  const { bern, oslo } = sites;
-  before(() => sites.start());
-  after(() => sites.dispose());
-
-  test("it opens clean at the secondary, with every commit, after its site is lost", async (context) => {
-    await sites.pair();
-    const mirror = ["--volume", "first", "second", "--to", "oslo", "--mode", "network-sync"];
-    await bern.endisk("mirror", "create", "db", ...mirror, "--rate", "20MiB", "--strict", "--wait");
-    const failures: unknown[] = [];
-    const disaster = async () => {
-      await bern.killAll(sites.bricks);
-      await oslo.endisk("mirror", "failover", "db", "--force");
-      await oslo.endisk("volume", "create", "failed-over", "--size", "1MiB");
-    };
-    const run = await runGuest({
-      ...{ scenarios: ["mirror"], portals: [bern.portal(1), oslo.portal(1)], targets, lastsMsMax },
-      asked: () => void disaster().catch((error) => failures.push(error)),
-    });
-    assert.deepEqual(failures, []);
-    assertDone(context, run);
-  });
-});
-
-describe("a cluster whose bricks stay dead until they are started", () => {
-  const cluster = new RealCluster({ restart: false, volumes: ["disk0:16GiB"] });
-  before(() => cluster.start());
-  after(() => cluster.dispose());
-
-  test("dm-multipath fails over to the other portal", async (context) => {
-    const done: string[] = [];
-    const run = await runGuest({
-      ...guestOf(cluster, ["multipath"]),
-      asked: ([verb, number]) => {
-        done.push(verb!);
-        if (verb === "kill") cluster.kill(Number(number));
-        else cluster.restartBrick(Number(number));
-      },
-    });
-    assertDone(context, run);
-    assert.deepEqual(done, ["kill", "start"]);
-  });
+  assertDone(context, run);
+  assert.deepEqual(done, ["kill", "start"]);
 });

@@ -44,7 +44,7 @@ export const csiMutants: readonly Mutant[] = [
       scenario: "a publication does not return with a volume that an admin has undeleted",
     },
   ]),
-  ...inFile("test/csi/interrupted.test.ts", [
+  ...inFile("test/csi/interrupted.long.test.ts", [
     {
       name: "csi: the access version of an allow or deny is ignored",
       file: "control/state/hosts/access-commands.ts",

@@ -6,7 +6,6 @@ import net from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { describe, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import {
   memoryBytesDefault,
   memoryParts,
@@ -20,6 +19,7 @@ import { parseAddress } from "../../brick/rpc/address.ts";
 import { encodeRefusal, handshakeRecordBytes } from "../../brick/rpc/handshake.ts";
 import { openNetwork, type RealNetwork, strangersMax } from "../../brick/rpc/network-io.ts";
 import { MiB } from "../../brick/sizes.ts";
+import { waitFor } from "../harness/wait-io.ts";
 import { examineDisk, examineNetwork, messageOf } from "./platform-suite.ts";
 
 for (const [name, memory] of [
@@ -115,12 +115,7 @@ function openBrick(
   return openNetwork({ ...usual, ...options, self, log: () => {} });
 }
 
-async function until(holds: () => boolean): Promise<void> {
-  for (let round = 0; !holds(); round += 1) {
-    assert.ok(round < 2000, "it did not come to pass");
-    await sleep(5);
-  }
-}
+const until = (holds: () => boolean) => waitFor(String(holds), holds);
 
 const openPair = async (encrypt: boolean) => {
   const a = await openBrick(1, { encrypt });

@@ -2,9 +2,10 @@ import assert from "node:assert/strict";
 import { chmodSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { runEndisk } from "../harness/endisk-io.ts";
+import { runClient, runEndisk } from "../harness/endisk-io.ts";
 import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 import { runTool } from "../harness/run-tool-io.ts";
+import { waitFor } from "../harness/wait-io.ts";
 
 /**
  * Tests access control with libiscsi's tools, at a portal that is not bound to loopback. Also
@@ -13,6 +14,7 @@ import { runTool } from "../harness/run-tool-io.ts";
 
 const cluster = new RealCluster({
   bricks: 2,
+  capacity: "256MiB",
   portalHost: "0.0.0.0",
   volumes: ["disk0:1GiB", "disk1:1GiB"],
 });
@@ -28,7 +30,7 @@ after(() => cluster.dispose());
 
 async function endisk(args: readonly string[], input?: string) {
   const given = [...args, "--data", cluster.data];
-  const result = await runEndisk(given, input === undefined ? {} : { input });
+  const result = await (input === undefined ? runClient(given) : runEndisk(given, { input }));
   printed.push(result.output);
   return result;
 }
@@ -238,21 +240,18 @@ test("no secret appears in files, logs, command lines, metrics or output", async
 
 test("the command line of a running `host add` does not contain the secret", async () => {
   const file = secretFile("host-again", secrets.host);
-  const running = endisk(["host", "add", host, "--replace", ...md5, "--secret-file", file]);
-  let seen = 0;
-  let ended = false;
-  running.finally(() => {
-    ended = true;
+  const args = ["host", "add", host, "--replace", ...md5, "--secret-file", file];
+  // Frozen bricks keep the command running until its command line has been read.
+  for (const brick of [1, 2]) cluster.signal(brick, "SIGSTOP");
+  const running = runEndisk([...args, "--data", cluster.data]);
+  await waitFor("the command", () => {
+    const lines = commandLines().join("\n");
+    assert.equal(lines.includes(secrets.host), false);
+    return lines.includes(`endisk.js\0host\0add\0${host}`);
+  }).finally(() => {
+    for (const brick of [1, 2]) cluster.signal(brick, "SIGCONT");
   });
-  while (!ended) {
-    for (const line of commandLines()) {
-      assert.equal(line.includes(secrets.host), false, line);
-      if (line.includes(`host\0add\0${host}`)) seen += 1;
-    }
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
   assert.equal((await running).code, 0);
-  assert.ok(seen > 0, "its command line was checked");
 });
 
 /** The secret as plain text, hex and base64. */

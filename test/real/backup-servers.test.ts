@@ -7,7 +7,7 @@ import { endProcess } from "../harness/end-process-io.ts";
 import { runEndisk } from "../harness/endisk-io.ts";
 import { openBackupServerProcess } from "../harness/open-backup-server-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
+import { qemuIo } from "../harness/run-tool-io.ts";
 
 /**
  * A cluster backs a volume up to four backup servers. Then the cluster and two servers are lost.
@@ -31,11 +31,7 @@ after(async () => {
 });
 
 test("a volume is restored after the cluster and two of four backup servers are lost", async () => {
-  const { code, output } = await runTool("qemu-io", [
-    ...["-f", "raw", "-c", "write -P 7 1M 3M", "-c", "write -P 9 40M 1M"],
-    cluster.url(1),
-  ]);
-  assert.equal(code, 0, output);
+  await qemuIo(cluster.url(1), "write -P 7 1M 3M", "write -P 9 40M 1M");
   const place = ["--access-tokens", at("tokens.txt"), "--recovery-file", at("recovery.txt")];
   await cluster.endisk("repository", "create", "offsite", ...place);
   await cluster.endisk("repository", "test", "offsite");
@@ -49,10 +45,5 @@ test("a volume is restored after the cluster and two of four backup servers are 
   const restore = ["backup", "restore", digest, ...recoveryFile, "--to", at("disk0.img")];
   const restored = await runEndisk(restore);
   assert.equal(restored.code, 0, restored.output);
-  const compared = await runTool("qemu-io", [
-    ...["-f", "raw", "-c", "read -P 7 1M 3M", "-c", "read -P 9 40M 1M", "-c", "read -P 0 4M 36M"],
-    at("disk0.img"),
-  ]);
-  assert.equal(compared.code, 0, compared.output);
-  assert.doesNotMatch(compared.output, /failed/i);
+  await qemuIo(at("disk0.img"), "read -P 7 1M 3M", "read -P 9 40M 1M", "read -P 0 4M 36M");
 });

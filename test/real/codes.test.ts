@@ -6,6 +6,7 @@ import { MiB } from "../../brick/sizes.ts";
 import { endiskPath } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { run } from "../harness/run-tool-io.ts";
+import { sized } from "../tiers/run-size.ts";
 
 /** A file system of this machine's libraries, with a snapshot, in code 4+2 on six real bricks. */
 
@@ -41,8 +42,7 @@ async function waitForSpace(ratio: number): Promise<string> {
     found = (chunks.bytes + chunks.overheadBytes) / (usedBytes + MiB);
     return found <= ratio;
   };
-  await cluster.waitFor("less space", isSmall).catch(() => {});
-  assert.ok(found <= ratio, `the bricks store ${found} times the data`);
+  await cluster.waitFor("less space", isSmall, { found: () => `${found} times the data` });
   return `the bricks store ${found.toFixed(2)} times the data`;
 }
 
@@ -82,26 +82,26 @@ test("with compression it takes at most 0.8 times its data", async (t) => {
 
 test("it checks clean without two bricks, whichever fragments they have", async () => {
   // Each chunk has another order of bricks, so one pair meets every pattern of lost fragments.
-  for (const pair of [
-    [1, 2],
-    [4, 6],
-  ]) {
+  let dead: number[] = [];
+  for (const pair of [...sized({ gate: [], release: [[4, 6]] }), [1, 5]]) {
+    for (const brick of dead) cluster.restartBrick(brick);
+    for (const brick of dead) await cluster.waitHealthy(brick);
+    await cluster.waitFullyReplicated();
+    dead = pair;
     for (const brick of pair) cluster.kill(brick);
     const url = cluster.url(bricks.find((brick) => !pair.includes(brick))!, name);
     await run("qemu-img", "convert", "-f", "raw", "-O", "raw", url, at("read.img"));
     await assertClean("read.img");
-    for (const brick of pair) cluster.restartBrick(brick);
-    for (const brick of pair) await cluster.waitHealthy(brick);
-    await cluster.waitFullyReplicated();
   }
 });
 
 test("rescue gives the volume and its snapshot back from four folders", async () => {
-  await cluster.killAll(bricks);
+  const survivors = [2, 3, 4, 6];
+  await cluster.killAll(survivors);
   const rescue = [
     "rescue",
     name,
-    ...[2, 3, 4, 6].flatMap((brick) => ["--data", cluster.brickFolder(brick)]),
+    ...survivors.flatMap((brick) => ["--data", cluster.brickFolder(brick)]),
   ];
   await run(endiskPath, ...rescue, "--to", at("rescued.img"));
   await assertClean("rescued.img");

@@ -11,12 +11,14 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { isDeepStrictEqual } from "node:util";
 import type { RouteName } from "../../control/api/client/api-call.ts";
 import { routes } from "../../control/api/http/routes.ts";
 import type { Job } from "../../control/api/resources/cluster-resources.ts";
-import { runEndisk } from "../harness/endisk-io.ts";
+import { runClient, runEndisk } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
+import { qemuIo } from "../harness/run-tool-io.ts";
+import { isRelease } from "../tiers/run-size.ts";
 
 /** Tests the `endisk` executable: its output, error messages and exit codes. */
 
@@ -26,7 +28,8 @@ before(() => cluster.start());
 after(() => cluster.dispose());
 
 function endisk(...args: string[]) {
-  return runEndisk(args);
+  const runsBricks = /^(?:up|init|brick --data)\b/.test(args.join(" "));
+  return runsBricks ? runEndisk(args) : runClient(args);
 }
 
 test("every command has help", async () => {
@@ -72,7 +75,7 @@ test("every command has help", async () => {
     ["discovery", "chap", "clear"],
   ];
   for (const command of commands) {
-    const { code, output } = await endisk(...command, "--help");
+    const { code, output } = await runClient([...command, "--help"]);
     assert.equal(code, 0, output);
     assert.match(output, new RegExp(`^Usage: endisk ${command.join(" ")}`), command.join(" "));
   }
@@ -209,66 +212,73 @@ test("a command exits with code 3 if the data folder has no cluster", async () =
   assert.equal(code, 3, output);
 });
 
-test("an operating system error is reported in one line, with a fitting exit code", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "endisk-refused-"));
-  const file = join(folder, "file");
-  writeFileSync(file, "");
-  const data = ["--data", join(folder, "data"), "--bricks", "1"];
-  const [free, other] = [cluster.api(6), cluster.api(7)];
-  const missing = "203.0.113.1:3260";
-  try {
-    for (const [args, expected, exit] of [
-      [["up", "--data", file], /file that is not a directory/, 2],
-      [["brick", "--data", file], /file that is not a directory/, 2],
-      [
-        ["up", ...data, "--api", free, "--portal", missing],
-        /^endisk: 203\.0\.113\.1:3260 is not/,
-        2,
-      ],
-      [
-        ["up", ...data, "--api", missing, "--portal", free],
-        /^endisk: 203\.0\.113\.1:3260 is not/,
-        2,
-      ],
-      [["status", "--data", cluster.data, "--api", other], /: nothing listens there: start /, 3],
-    ] as const) {
-      const { code, output } = await endisk(...args);
-      assert.equal(code, exit, `${args.join(" ")}: ${output}`);
-      assert.match(output, expected);
-      assert.equal(output.trim().split("\n").length, 1, output);
+if (isRelease) {
+  test("an operating system error is reported in one line, with a fitting exit code", async () => {
+    const folder = mkdtempSync(join(tmpdir(), "endisk-refused-"));
+    const file = join(folder, "file");
+    writeFileSync(file, "");
+    const data = ["--data", join(folder, "data"), "--bricks", "1"];
+    const [free, other] = [cluster.api(6), cluster.api(7)];
+    const missing = "203.0.113.1:3260";
+    try {
+      for (const [args, expected, exit] of [
+        [["up", "--data", file], /file that is not a directory/, 2],
+        [["brick", "--data", file], /file that is not a directory/, 2],
+        [
+          ["up", ...data, "--api", free, "--portal", missing],
+          /^endisk: 203\.0\.113\.1:3260 is not/,
+          2,
+        ],
+        [
+          ["up", ...data, "--api", missing, "--portal", free],
+          /^endisk: 203\.0\.113\.1:3260 is not/,
+          2,
+        ],
+        [["status", "--data", cluster.data, "--api", other], /: nothing listens there: start /, 3],
+      ] as const) {
+        const { code, output } = await endisk(...args);
+        assert.equal(code, exit, `${args.join(" ")}: ${output}`);
+        assert.match(output, expected);
+        assert.equal(output.trim().split("\n").length, 1, output);
+      }
+    } finally {
+      rmSync(folder, { recursive: true });
     }
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
-});
+  });
 
-test("`endisk up` exits at once with the reason if no brick can start", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "endisk-none-"));
-  try {
-    const data = ["--data", join(folder, "data"), "--bricks", "1", "--capacity", "256MiB"];
-    const addresses = ["--portal", cluster.portal(8), "--api", cluster.api(8)];
-    const missing = join(folder, "no.key");
-    const { code, output } = await endisk(
-      "up",
-      ...data,
-      ...addresses,
-      "--master-key-file",
-      missing,
-    );
-    assert.equal(code, 1, output);
-    assert.match(output, /^brick 1: endisk: --master-key-file .*no\.key does not exist$/m);
-    assert.match(output, /^endisk: no brick is left running/m);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
-});
+  test("`endisk up` exits at once with the reason if no brick can start", async () => {
+    const folder = mkdtempSync(join(tmpdir(), "endisk-none-"));
+    try {
+      const data = ["--data", join(folder, "data"), "--bricks", "1", "--capacity", "256MiB"];
+      const addresses = [
+        "--portal",
+        cluster.portal(8),
+        "--api",
+        cluster.api(8),
+        "--listen",
+        cluster.listen(8),
+      ];
+      const missing = join(folder, "no.key");
+      const { code, output } = await endisk(
+        "up",
+        ...data,
+        ...addresses,
+        "--master-key-file",
+        missing,
+      );
+      assert.equal(code, 1, output);
+      assert.match(output, /^brick 1: endisk: --master-key-file .*no\.key does not exist$/m);
+      assert.match(output, /^endisk: no brick is left running/m);
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
+  });
+}
 
 /** Creates a volume with some data and a repository, both of this name, and makes one backup. */
 async function backUpNewVolume(name: string): Promise<void> {
   await cluster.endisk("volume", "create", name, "--size", "64MiB", "--copies", "1");
-  const write = ["-f", "raw", "-c", "write -P 7 0 1M", cluster.url(1, name)];
-  const { code, output } = await runTool("qemu-io", write);
-  assert.equal(code, 0, output);
+  await qemuIo(cluster.url(1, name), "write -P 7 0 1M");
   mkdirSync(join(cluster.folder, name));
   await cluster.endisk("repository", "create", name, "--at", join(cluster.folder, name));
   await cluster.endisk("backup", "create", name, "--to", name);
@@ -282,7 +292,7 @@ function parseSteady(json: string) {
   return JSON.parse(json, (key, value) => (movingField.test(key) ? typeof value : value));
 }
 
-test("with --json, every list and show command prints exactly the HTTP API's reply", async (t) => {
+test("with --json, every list and show command prints exactly the HTTP API's reply", async () => {
   // 1. Create one resource of each kind, so that no list is empty.
   const host = "iqn.2026-12.example:host1";
   await backUpNewVolume("db");
@@ -340,22 +350,19 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
   ];
   const headers = { authorization: `Bearer ${token}` };
   for (const [command, route, path = route.slice("GET ".length)] of listings) {
-    const compare = async () => {
-      const { code, output } = await endisk(
-        ...command.split(" "),
-        "--json",
-        "--data",
-        cluster.data,
-      );
+    const read = async () =>
+      parseSteady(await (await fetch(`http://${cluster.api(1)}${path}`, { headers })).text());
+    // A schedule or garbage collection may change the state while the command runs.
+    await cluster.waitFor(`a steady reply to ${route}`, async () => {
+      const reply = await read();
+      const { code, output } = await cluster.tryEndisk(...command.split(" "), "--json");
       // The only brick can never stop.
       assert.equal(code, command.includes("can-stop") ? 8 : 0, output);
-      const printed = parseSteady(output);
-      const reply = await fetch(`http://${cluster.api(1)}${path}`, { headers });
-      assert.deepEqual(printed, parseSteady(await reply.text()));
-      assert.notEqual(printed.items?.length, 0, command);
-    };
-    // A schedule or garbage collection may change the state between the two reads.
-    await t.waitFor(compare, { timeout: 60_000 });
+      if (!isDeepStrictEqual(await read(), reply)) return false;
+      assert.deepEqual(parseSteady(output), reply);
+      assert.notEqual(reply.items?.length, 0, command);
+      return true;
+    });
   }
 
   // 3. The audit log is printed as one line for each entry, and grows when it is read.

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { DeletedVolume } from "../../control/api/resources/cluster-resources.ts";
-import { runEndisk } from "../harness/endisk-io.ts";
 import { type CommandResult, Initiator, transferCdb } from "../harness/load/initiator-io.ts";
 import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 
@@ -18,7 +17,7 @@ after(() => cluster.dispose());
 
 /** Runs the command, checks its exit code and returns its output. */
 async function endisk(exit: number, ...args: string[]): Promise<string> {
-  const { code, output } = await runEndisk([...args, "--data", cluster.data]);
+  const { code, output } = await cluster.tryEndisk(...args);
   assert.equal(code, exit, `${args.join(" ")}: ${output}`);
   return output;
 }

@@ -3,6 +3,7 @@ import { after, test } from "node:test";
 import { MiB } from "../../brick/sizes.ts";
 import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
 import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
+import { sized } from "../tiers/run-size.ts";
 
 const cluster = new RealCluster({ bricks: 2, volumes: ["disk0:1GiB"], capacity: "512MiB" });
 after(() => cluster.dispose());
@@ -18,7 +19,7 @@ test("after force-quorum, the survivor of two bricks serves, and a new brick can
     seed: 44,
   });
   load.start();
-  assert.ok(await load.progress(500));
+  assert.ok(await load.progress(sized({ gate: 100, release: 500 })));
   assert.deepEqual((await load.stop()).violations, []);
   await cluster.killAll([1]);
 
@@ -26,8 +27,7 @@ test("after force-quorum, the survivor of two bricks serves, and a new brick can
   assert.deepEqual(await load.verify(cluster.portal(2)), []);
 
   cluster.restartBrick(1);
-  const stopped = () => cluster.lines.some((line) => /brick 1 was given up by/.test(line));
-  await cluster.waitFor("the old voter stops", () => stopped());
+  await cluster.waitForLine(/brick 1 was given up by/);
 
   await cluster.startBrick(3, 2);
   await cluster.waitHealthy(3);

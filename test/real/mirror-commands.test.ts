@@ -1,21 +1,24 @@
 import assert from "node:assert/strict";
-import { after, test } from "node:test";
+import { readFileSync, rmSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
 import { routes } from "../../control/api/http/routes.ts";
 import { runEndisk } from "../harness/endisk-io.ts";
 import type { RealCluster } from "../harness/real-cluster-io.ts";
 import { RealSites } from "../harness/real-sites-io.ts";
 
-/** What `endisk mirror` prints and how it ends, at two real sites of one brick each. */
+/** What `endisk site` and `endisk mirror` print, at two real sites of one brick each. */
 
 const volumes = ["data:16MiB", "log:16MiB"];
 const sites = new RealSites({ bricks: 1, delayMs: 0, lossChance: 0, restart: false, volumes });
 const { bern, oslo } = sites;
+before(() => sites.start());
 after(() => sites.dispose());
 
 const mirror = (site: RealCluster, line: string) => site.endisk("mirror", ...line.split(" "));
 
 async function refused(site: RealCluster, line: string, exit: number, expected: RegExp) {
-  const { code, output } = await runEndisk(["mirror", ...line.split(" "), "--data", site.data]);
+  const { code, output } = await site.tryEndisk("mirror", ...line.split(" "));
   assert.match(output, expected);
   assert.equal(code, exit, line);
 }
@@ -44,8 +47,44 @@ async function compareListings(site: RealCluster) {
   }
 }
 
+test("an operator pairs two clusters, changes the site, and removes it", async () => {
+  const file = join(oslo.folder, "oslo.token");
+  await oslo.endisk("site", "token", "--out", file);
+  assert.equal(statSync(file).mode & 0o777, 0o600);
+  await assert.rejects(oslo.endisk("site", "token", "--out", file), /exists: delete it/);
+  await assert.rejects(oslo.endisk("site", "add", "self", "--token-file", file), /with itself/);
+  assert.match(
+    await bern.endisk("site", "add", "oslo", "--token-file", file),
+    /paired with site oslo/,
+  );
+  assert.match(
+    await oslo.endisk("site", "list"),
+    /^site-[0-9a-f]{6} +yes +0 +none +yes +127\.0\.0\.2:/m,
+  );
+  const changes = ["--name", "north", "--quota", "1GiB", "--no-takeover"];
+  assert.match(
+    await bern.endisk("site", "set", "oslo", ...changes),
+    /^north .* 1(\.0+)? ?GiB +no /m,
+  );
+
+  const secretPart = readFileSync(file, "utf8").slice(80, 120);
+  for (const cluster of [bern, oslo]) {
+    const records = [
+      await cluster.callApi("GET /v1/audit"),
+      await cluster.callApi("GET /v1/events"),
+    ];
+    assert.match(JSON.stringify(records), /POST \/v1\/site.*site_paired/);
+    assert.ok(!JSON.stringify([records, cluster.lines]).includes(secretPart));
+  }
+
+  await bern.endisk("site", "remove", "north");
+  assert.match(await oslo.endisk("site", "list"), / no .*does not know this pairing/s);
+  await assert.rejects(bern.endisk("site", "add", "oslo", "--token-file", file), /wrong or used/);
+  await oslo.endisk("site", "remove", (await oslo.callApi("GET /v1/sites")).items[0]!.name);
+  rmSync(file);
+});
+
 test("the commands of mirrors wait for their result, and say what an operator must know", async () => {
-  await sites.start();
   await sites.pair();
   const create = "create db --volume data --volume log --to oslo";
   await refused(bern, `${create} --fec 8`, 2, /--fec "8" is not R,C/);

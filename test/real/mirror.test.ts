@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { after, before, type TestContext, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import {
   isSynchronous,
   type MirrorMode,
@@ -11,19 +10,22 @@ import type { Mirror } from "../../control/api/resources/mirror-resources.ts";
 import { TimedWrites, writeBytes } from "../harness/load/timed-writes-io.ts";
 import type { RealCluster } from "../harness/real-cluster-io.ts";
 import { RealSites } from "../harness/real-sites-io.ts";
+import { sized } from "../tiers/run-size.ts";
 
 /** One mirror between two real clusters loses its primary site in each mode, and fails back. */
 
-const volumeBytes = 16 * MiB;
-const loadMs = 2500;
-const failoverMsMax = 30_000;
+const volumeBytes = sized({ gate: 8, release: 16 }) * MiB;
+const modes = sized<MirrorMode[]>({
+  gate: ["async", "network-sync"],
+  release: Object.keys(mirrorModes) as MirrorMode[],
+});
 /** What a resync may send besides the differences: hashes, headers and keepalives. */
 const overheadBytesMax = MiB;
 /** Repair packets, and the headers of packets. */
 const fecFactor = 1.6;
 
 const sites = new RealSites({
-  bricks: 2,
+  bricks: sized({ gate: 1, release: 2 }),
   capacity: "1GiB",
   volumes: [`data:${volumeBytes}`, `log:${volumeBytes}`],
   delayMs: 25,
@@ -44,7 +46,6 @@ after(() => sites.dispose());
 async function waitUntil(site: RealCluster, holds: (mirror: Mirror) => boolean): Promise<Mirror> {
   let last: Mirror | undefined;
   const isSo = async () => {
-    await sleep(100);
     last = await site.callApi("GET /v1/mirrors/{name}", { name: "db" });
     return holds(last);
   };
@@ -65,13 +66,14 @@ async function loseBern(mode: MirrorMode): Promise<number> {
   const options = mode === "async" ? ["--every", "5s"] : ["--rate", "20MiB"];
   await bern.endisk("mirror", "set", "db", "--mode", mode, ...options, "--wait");
   const writing = load.write(bern.portal(1), { bytesPerSecond: 2_000_000 });
-  const beganMs = Date.now();
-  await sleep(loadMs);
+  await load.progress(150);
+  const halfwayMs = Date.now();
+  await load.progress(150);
   // The promise of a mode that is not synchronous is the lag that status shows.
   const mirror = await waitUntil(bern, (now) =>
-    isSynchronous(mode) ? now.protected === true : syncedMsOf(now) > beganMs + loadMs / 2,
+    isSynchronous(mode) ? now.protected === true : syncedMsOf(now) > halfwayMs,
   );
-  await sleep(100);
+  await load.progress(12);
   await bern.killAll(sites.bricks);
   await writing;
   return isSynchronous(mode) ? Infinity : syncedMsOf(mirror);
@@ -82,6 +84,7 @@ async function failOver(context: TestContext, safeBeforeMs: number): Promise<num
   const beganMs = performance.now();
   await oslo.endisk("mirror", "failover", "db", "--force");
   const { writes, missing } = await load.survey(oslo.portal(1));
+  // test/sim/mirrors/guarantees.test.ts limits this time.
   const tookMs = Math.round(performance.now() - beganMs);
   const lost = missing.filter(({ answeredMs }) => answeredMs !== null);
   context.diagnostic(`${lost.length} of ${writes.length} writes lost; all read after ${tookMs} ms`);
@@ -90,9 +93,8 @@ async function failOver(context: TestContext, safeBeforeMs: number): Promise<num
     lost.filter(({ answeredMs }) => answeredMs! < safeBeforeMs),
     [],
   );
-  assert.ok(tookMs <= failoverMsMax, `the failover took ${tookMs} ms`);
   const count = 32;
-  await load.write(oslo.portal(2), { count });
+  await load.write(oslo.portal(sites.bricks.length), { count });
   return (missing.length + count) * writeBytes;
 }
 
@@ -112,7 +114,7 @@ async function failBack(context: TestContext, differingBytes: number): Promise<v
   await waitUntil(oslo, ({ role }) => role === "secondary");
 }
 
-for (const mode of Object.keys(mirrorModes) as MirrorMode[]) {
+for (const mode of modes) {
   test(`${mode}: a lost site loses no more than promised, and gets only differences back`, async (context) => {
     const packetBytesBefore = link.carried.udpBytes;
     const safeBeforeMs = await loseBern(mode);

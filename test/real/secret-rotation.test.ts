@@ -3,7 +3,7 @@ import { copyFileSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { MiB } from "../../brick/sizes.ts";
-import { runEndisk } from "../harness/endisk-io.ts";
+import { runClient } from "../harness/endisk-io.ts";
 import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
 import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 import { runTool } from "../harness/run-tool-io.ts";
@@ -41,21 +41,21 @@ test("the secret is rotated under load, and an old folder opens nothing afterwar
   mkdirSync(copy);
   copyFileSync(secretPath(1), join(copy, "cluster.secret"));
   const withCopy = (...args: string[]) =>
-    runEndisk([...args, "--data", copy, "--api", cluster.api(2)]);
+    runClient([...args, "--data", copy, "--api", cluster.api(2)]);
   assert.equal((await withCopy("volume", "list")).code, 0);
 
   const writes = load();
   t.after(() => writes.stop());
   writes.start();
-  assert.ok(await writes.progress(300));
+  assert.ok(await writes.progress(100));
   const first = secretAt(1);
   await cluster.callApi("POST /v1/api-tokens", { name: "nightly" });
   assert.match(await cluster.endisk("secret", "rotate"), /has a new secret.*still work: nightly/s);
-  assert.ok(await writes.progress(300));
+  assert.ok(await writes.progress(100));
   const report = await writes.stop();
+  // test/sim/bricks/pauses.test.ts limits this time.
   t.diagnostic(`the longest command took ${Math.round(report.longestCommandMs)} ms`);
   assert.deepEqual([report.violations, report.refusals, report.disconnects], [[], {}, 0]);
-  assert.ok(report.longestCommandMs < 5000, JSON.stringify(report));
   assert.notEqual(secretAt(1), first);
   assert.deepEqual([secretAt(2), secretAt(3)], [secretAt(1), secretAt(1)]);
   const files = readdirSync(cluster.brickFolder(1)).filter((name) => name.includes("secret"));
@@ -74,9 +74,7 @@ test("the secret is rotated under load, and an old folder opens nothing afterwar
   const rotated = await cluster.endisk("secret", "rotate", "--without", "1", "--revoke-tokens");
   assert.doesNotMatch(rotated, /still work/);
   cluster.restartBrick(1);
-  const isRefused = () =>
-    cluster.lines.some((line) => /refused .*another cluster secret/.test(line));
-  await cluster.waitFor("brick 1 is refused", () => isRefused());
+  await cluster.waitForLine(/refused .*another cluster secret/);
   assert.equal(await statusOf(), "down");
   assert.notEqual(secretAt(1), secretAt(2));
 

@@ -1,7 +1,5 @@
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { once } from "node:events";
 import fs from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -16,7 +14,8 @@ import { importImage } from "../../tools/endisk/transfer/import-io.ts";
 import type { TransferDeps } from "../../tools/endisk/transfer/transfer-io.ts";
 import { endiskPath } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { run } from "../harness/run-tool-io.ts";
+import { run, startTool } from "../harness/run-tool-io.ts";
+import { isRelease } from "../tiers/run-size.ts";
 
 /** Imports and exports with the real `qemu-img`. Most calls skip the start of a new process. */
 
@@ -80,7 +79,7 @@ test("an image goes in and out in every format, and stays identical and sparse",
     assert.equal(mode & 0o777, 0o600);
   }
   const options = ["--encrypt", "--size", "300MiB", "--copies", "3"];
-  await cluster.endisk("volume", "import", "last", at(file), ...options);
+  await run(endiskPath, "volume", "import", "last", at(file), ...options, "--data", cluster.data);
   await run(
     "qemu-img",
     "compare",
@@ -203,18 +202,14 @@ async function frozenImport() {
     fs.writeFileSync(at("large.raw"), Buffer.alloc(96 * MiB, "endisk"));
   }
   const args = ["volume", "import", "slow", at("large.raw"), "--data", cluster.data];
-  const child = spawn(endiskPath, args, { stdio: ["ignore", "ignore", "pipe"] });
-  let output = "";
-  child.stderr.on("data", (text) => {
-    output += text;
-  });
-  await cluster.waitFor("progress", () => /import: [1-9]/.test(output), { found: () => output });
+  const { process: child, untilSaid, ended } = startTool(endiskPath, args);
+  await untilSaid(/import: [1-9]/);
   const pid = Number(fs.readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8"));
   process.kill(pid, "SIGSTOP");
   const isGone = async () => !fs.existsSync(`/proc/${pid}/fd/3`);
   const end = async (signal: NodeJS.Signals) => {
     child.kill(signal);
-    await once(child, "close");
+    const { output } = await ended;
     await cluster.waitFor("the end of qemu-img", isGone);
     return output;
   };
@@ -263,22 +258,24 @@ test("an import whose brick stays down gives up, and cleans up at another brick"
   assert.deepEqual(await temporaries(), []);
 });
 
-test("an import that fills the cluster says so and removes its volume, also with a brick down", async (t) => {
-  const small = new RealCluster({ bricks: 3, restart: false, capacity: "256MiB" });
-  t.after(() => small.dispose());
-  await small.start();
-  const file = join(small.folder, "unique.raw");
-  fs.writeFileSync(file, randomBytes(512 * MiB));
-  const notes: string[] = [];
-  const there: TransferDeps = {
-    ...deps,
-    ask: (route, ...fields) => ask({ data: small.data }, route, ...fields),
-    note: (text) => notes.push(text),
-  };
-  const request = { file, format: null, sizeBytes: null, volume: { name: "large" } };
-  small.kill(3);
-  await assertFails(importImage(there, request), 5, /does not fit: the cluster is full/);
-  assert.match(notes.join(), /takes 512MiB.*may not fit/);
-  const { items } = await small.callApi("GET /v1/volumes");
-  assert.ok(!items.some(({ name }) => /large/.test(name)));
-});
+if (isRelease) {
+  test("an import that fills the cluster says so and removes its volume, also with a brick down", async (t) => {
+    const small = new RealCluster({ bricks: 3, restart: false, capacity: "256MiB" });
+    t.after(() => small.dispose());
+    await small.start();
+    const file = join(small.folder, "unique.raw");
+    fs.writeFileSync(file, randomBytes(512 * MiB));
+    const notes: string[] = [];
+    const there: TransferDeps = {
+      ...deps,
+      ask: (route, ...fields) => ask({ data: small.data }, route, ...fields),
+      note: (text) => notes.push(text),
+    };
+    const request = { file, format: null, sizeBytes: null, volume: { name: "large" } };
+    small.kill(3);
+    await assertFails(importImage(there, request), 5, /does not fit: the cluster is full/);
+    assert.match(notes.join(), /takes 512MiB.*may not fit/);
+    const { items } = await small.callApi("GET /v1/volumes");
+    assert.ok(!items.some(({ name }) => /large/.test(name)));
+  });
+}

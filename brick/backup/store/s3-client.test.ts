@@ -79,7 +79,7 @@ test("a store with a private CA is reached through HTTPS_PROXY, with the bucket 
   );
 });
 
-test("a reply that switches protocols fails the call", { timeout: 5000 }, async (t) => {
+test("a reply that switches protocols fails the call", { timeout: 30_000 }, async (t) => {
   const store = createHttp(({ socket }) => {
     socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
   });

@@ -5,12 +5,14 @@ import type { AddressInfo } from "node:net";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { waitFor } from "../../../test/harness/wait-io.ts";
 import type { Live } from "../resources/cluster-resources.ts";
 import { LiveStream, unsentBytesMax, watchersMax } from "./live-io.ts";
 
 /** A live stream of a counter instead of a cluster, with an HTTP server for it. */
 class Scene {
   looks = 0;
+  readers = 0;
   readonly refused = new Set<string>();
   readonly #stream = new LiveStream(
     async () => {
@@ -21,6 +23,10 @@ class Scene {
     5,
   );
   readonly #server = createServer(({ url = "", headers }, reply) => {
+    this.readers += 1;
+    reply.on("close", () => {
+      this.readers -= 1;
+    });
     const takesGzip = headers["accept-encoding"]?.includes("gzip") === true;
     this.#stream.add(reply, { account: url, takesGzip, isAllowed: () => !this.refused.has(url) });
   });
@@ -72,7 +78,7 @@ test("the cluster is polled once for all readers, and not at all without readers
     // Each client got 20 updates, so fewer than 40 polls shows that the clients shared them.
     assert.ok(scene.looks < 40, `${scene.looks} looks`);
     assert.equal(read.flat().length, 60);
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await waitFor("the end of all streams", () => scene.readers === 0);
     const before = scene.looks;
     await new Promise((resolve) => setTimeout(resolve, 50));
     assert.equal(scene.looks, before);

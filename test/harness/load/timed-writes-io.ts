@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { KiB, MiB } from "../../../brick/sizes.ts";
 import { targetOf } from "../real-cluster-io.ts";
+import { waitFor } from "../wait-io.ts";
 import { ConnectionLost, Initiator } from "./initiator-io.ts";
 import { readTag, taggedSectorBytes, tagSectors } from "./sector-tags.ts";
 
@@ -46,6 +47,13 @@ export class TimedWrites {
 
   get placeCount(): number {
     return this.#held.length / sectorsPerWrite;
+  }
+
+  /** Waits until this many more writes have been answered. */
+  async progress(count: number): Promise<void> {
+    const answered = () => this.#writes.filter(({ answeredMs }) => answeredMs !== null).length;
+    const goal = answered() + count;
+    await waitFor(`${count} more writes`, () => answered() >= goal);
   }
 
   /** Writes `count` times, or until the portal is lost. */

@@ -24,8 +24,9 @@ fill() {
   for n in $(seq "$1"); do
     dd if=/dev/urandom of="/mnt/large/$n" bs=64k count=16 2>/dev/null || return 1
   done
+  read -r now </proc/uptime
   for n in $(seq 200); do
-    echo "small file $n, written $(cat /proc/uptime)" >"/mnt/small/$n" || return 1
+    echo "small file $n, written $now" >"/mnt/small/$n" || return 1
   done
   sum_files
 }
@@ -41,7 +42,7 @@ verify() {
 remove_half() {
   for n in $(seq 1 2 "$1"); do rm "/mnt/large/$n" || return 1; done
   sync
-  (cd /mnt && for path in $(find . -type f); do grep " $path\$" /tmp/sums; done) >/tmp/sums-left
+  grep -v '/large/[0-9]*[13579]$' /tmp/sums >/tmp/sums-left
 }
 
 # exercise OPERATIONS SEED ASKED: every byte read is checked; a third of the way in, the console is

@@ -15,6 +15,8 @@ for word in $(cat /proc/cmdline); do
     end.host=*) host=${word#*=} ;;
     end.ports=*) ports=$(echo "${word#*=}" | tr , ' ') ;;
     end.targets=*) targets=${word#*=} ;;
+    end.files=*) files=${word#*=} ;;
+    end.operations=*) operations=${word#*=} ;;
     end.rounds=*) rounds=${word#*=} ;;
     end.secret=*) secret=${word#*=} ;;
     end.target-secret=*) target_secret=${word#*=} ;;
@@ -36,10 +38,9 @@ step() {
   echo "GUEST ok $name ($(cut -d' ' -f1 /proc/uptime) s)"
 }
 
-# until_true SECONDS COMMAND...
+# until_true COMMAND...: fails only if that hangs for minutes.
 until_true() {
-  ends=$(($(cut -d. -f1 /proc/uptime) + $1))
-  shift
+  ends=$(($(cut -d. -f1 /proc/uptime) + 150))
   until "$@"; do
     [ "$(cut -d. -f1 /proc/uptime)" -lt "$ends" ] || return 1
     usleep 200000
@@ -61,7 +62,7 @@ no_session() {
 }
 
 start_iscsid() {
-  iscsid && until_true 20 no_session
+  iscsid && until_true no_session
 }
 
 . /scenarios/initiator.sh

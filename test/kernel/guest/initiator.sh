@@ -54,13 +54,13 @@ login() {
   portal=$1
   before=$(disks | wc -l)
   add_node "$@" && node "$portal" --login || return 1
-  until_true 10 disk_count_is $((before + 1)) && until_true 10 disk_is_ready || return 1
+  until_true disk_count_is $((before + 1)) && until_true disk_is_ready || return 1
   device=/dev/$disk
 }
 
 logout() {
   before=$(disks | wc -l)
-  node "$1" --logout && until_true 10 disk_count_is $((before - 1)) && node "$1" -o delete
+  node "$1" --logout && until_true disk_count_is $((before - 1)) && node "$1" -o delete
 }
 
 session_is_up() {

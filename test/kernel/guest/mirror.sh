@@ -19,7 +19,7 @@ make_spanning_database() {
 lose_site() {
   for session in /sys/class/iscsi_session/*; do echo 1 >"$session/recovery_tmo"; done
   echo "GUEST asks disaster" >/dev/console
-  until_true 90 [ -e /tmp/stopped ]
+  until_true [ -e /tmp/stopped ]
 }
 
 # A secondary answers NOT READY, so the guest waits for a volume that the test makes last.
@@ -35,7 +35,7 @@ open_at_secondary() {
 
 step "mirror: a database on two volumes" make_spanning_database
 write_database &
-step "mirror: the database is in use" until_true 90 has_committed 5
+step "mirror: the database is in use" until_true has_committed 5
 step "mirror: the primary site is lost" lose_site
-step "mirror: the other site takes over" until_true 90 has_failed_over
+step "mirror: the other site takes over" until_true has_failed_over
 step "mirror: the database opens there" open_at_secondary

@@ -1,6 +1,6 @@
 # One disk through two portals under dm-multipath, with priorities from REPORT TARGET PORT GROUPS:
 # the brick of the path in use dies and stays away; I/O goes on through the other path.
-iqn=${targets}disk0
+iqn=${targets}disk1
 
 # No udevd runs here: multipathd finds in udev's records that the disks are ready for use.
 record_disks() {
@@ -26,7 +26,7 @@ paths_are() {
 start_multipathd() {
   record_disks
   DM_DISABLE_UDEV=1 multipathd -d -v2 >/tmp/multipathd.log 2>&1 &
-  until_true 30 paths_are 2 "active ready" || return 1
+  until_true paths_are 2 "active ready" || return 1
   device=/dev/mapper/mpatha
   [ -b "$device" ]
 }
@@ -52,18 +52,18 @@ for number in 1 2; do
     node.session.timeo.replacement_timeout=3
 done
 step "multipath: multipathd joins both paths" start_multipathd
-step "multipath: one path is better than the other" until_true 20 priorities_differ
+step "multipath: one path is better than the other" until_true priorities_differ
 step "multipath: which path is in use" portal_in_use
 step "multipath: mkfs" make_fs xfs
 step "multipath: mount" mount -t xfs "$device" /mnt
-step "multipath: write files" fill 16
-step "multipath: 4,000 verified operations while the path's brick dies" \
-  exercise 4000 3 "kill $in_use"
-step "multipath: one path is left" until_true 30 paths_are 1 "active ready"
+step "multipath: write files" fill "$files"
+step "multipath: $operations verified operations while the path's brick dies" \
+  exercise "$operations" 3 "kill $in_use"
+step "multipath: one path is left" until_true paths_are 1 "active ready"
 step "multipath: earlier files are as written" verify /tmp/sums
 step "multipath: sum all files" sum_files
 echo "GUEST asks start $in_use"
-step "multipath: both paths are up again" until_true 60 paths_are 2 "active ready"
+step "multipath: both paths are up again" until_true paths_are 2 "active ready"
 step "multipath: remount" remount xfs
 step "multipath: all files are as written" verify /tmp/sums
 step "multipath: umount" umount /mnt

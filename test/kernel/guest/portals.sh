@@ -16,10 +16,10 @@ negotiated_digests() {
 use() {
   step "$1: mkfs" make_fs "$1"
   step "$1: mount" mount -t "$1" "$device" /mnt
-  step "$1: write files" fill 16
+  step "$1: write files" fill "$files"
   step "$1: remount" remount "$1"
   step "$1: files are as written" verify /tmp/sums
-  step "$1: remove half of them" remove_half 16
+  step "$1: remove half of them" remove_half "$files"
   step "$1: fstrim" fstrim -v /mnt
   step "$1: remount after fstrim" remount "$1"
   step "$1: the other half is as written" verify /tmp/sums-left

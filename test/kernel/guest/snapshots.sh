@@ -13,7 +13,7 @@ is_offered() {
 round() {
   known=$(cat /tmp/committed)
   echo "GUEST asks snapshot $1" >/dev/console
-  until_true 90 is_offered "second-$1" || return 1
+  until_true is_offered "second-$1" || return 1
   attach_volume "first-$1" || return 1
   copy=$device
   attach_volume "second-$1" || return 1
@@ -25,13 +25,13 @@ round() {
 
 end_database() {
   touch /tmp/stop
-  until_true 60 [ -e /tmp/stopped ] && [ "$(cat /tmp/committed)" -gt 5 ] &&
+  until_true [ -e /tmp/stopped ] && [ "$(cat /tmp/committed)" -gt 5 ] &&
     [ "$(sql 'pragma main.integrity_check; pragma second.integrity_check;' | sort -u)" = ok ]
 }
 
 step "snapshots: a database on two volumes" make_database
 write_database &
-step "snapshots: the database is in use" until_true 90 has_committed 3
+step "snapshots: the database is in use" until_true has_committed 3
 for number in $(seq "$rounds"); do
   step "snapshots: round $number" round "$number"
 done

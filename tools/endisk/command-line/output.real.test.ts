@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { hangMsMax } from "../../../test/harness/wait-io.ts";
 
 /** A program that logs two megabytes and then creates a file. */
 function loggingCode(t: TestContext): { code: string; hasLogged: () => boolean } {
@@ -58,5 +59,5 @@ test("a terminal paused with Ctrl-S does not block the program", async (t) => {
   });
   terminal.stdout.pause();
   t.after(() => terminal.kill("SIGKILL"));
-  await t.waitFor(() => assert.ok(hasLogged()), { interval: 100, timeout: 20_000 });
+  await t.waitFor(() => assert.ok(hasLogged()), { interval: 100, timeout: hangMsMax });
 });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { runInNewContext } from "node:vm";
 import { joinTokenText } from "../../../control/api/join-token.ts";
 import { withoutSecrets } from "./redaction.ts";
 
@@ -29,10 +30,10 @@ test("ids, metrics and units stay, and JSON stays JSON", () => {
   assert.equal(JSON.parse(withoutSecrets(JSON.stringify(texts))).length, 3);
 });
 
-test("a long line takes no long time", () => {
-  const startMs = performance.now();
+test("a long line does not hang the redaction", () => {
   for (const part of ["a", "a-", "token", "://", "-----BEGIN PRIVATE KEY-----"]) {
-    withoutSecrets(part.repeat(200_000 / part.length));
+    // At this length, a pattern of quadratic cost would run for many minutes.
+    const line = part.repeat(2_000_000 / part.length);
+    runInNewContext("withoutSecrets(line)", { withoutSecrets, line }, { timeout: 60_000 });
   }
-  assert.ok(performance.now() - startMs < 5000);
 });

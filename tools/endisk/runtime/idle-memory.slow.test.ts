@@ -15,7 +15,9 @@ test("an idle process collects its garbage, a busy one does not", async (t) => {
   work(100);
   t.mock.timers.tick(lookEveryMs);
   assert.equal(isThere(left), true);
-  await delay(400);
+  // On a loaded machine, a process that waits for the processor would count as busy.
+  t.mock.method(performance, "eventLoopUtilization", () => ({ utilization: 0 }));
+  await delay(1);
   t.mock.timers.tick(lookEveryMs);
   assert.equal(isThere(left), false);
 });

@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { waitFor } from "../../../test/harness/wait-io.ts";
 import { LateListener } from "./late-listener-io.ts";
 
 function systemError(code: string): Error {
   return Object.assign(new Error(code), { code, syscall: "listen", address: "10.0.0.1", port: 1 });
 }
 
-test("a listener opens once its address appears", async (t) => {
+test("a listener opens once its address appears", async () => {
   const lines: string[] = [];
   let attempts = 0;
   let closed = 0;
@@ -28,7 +29,7 @@ test("a listener opens once its address appears", async (t) => {
     lines[0]!,
     /^--portal: 10\.0\.0\.1:1 is not an address of this machine.* every 2 s$/,
   );
-  await t.waitFor(() => assert.ok(late.isOpen), { timeout: 10_000 });
+  await waitFor("the port", () => late.isOpen);
   assert.equal(attempts, 2);
   await late.close();
   assert.equal(closed, 1);

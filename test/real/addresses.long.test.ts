@@ -61,7 +61,6 @@ test("bricks that cannot find their peers report it, and suggest --peer", async 
   await cluster.waitFor("the bricks answer", () => isUp(1));
   // The brick that answers names the other two as unreachable.
   await assert.rejects(cluster.status(), /(?:brick \d \(127\.0\.0\.1:\d+\).*){2}--peer HOST:PORT/s);
-  const saysSo = () => cluster.lines.some((line) => /no quorum.*--peer HOST:PORT/.test(line));
-  await cluster.waitFor("a brick says so by itself", () => saysSo());
+  await cluster.waitForLine(/no quorum.*--peer HOST:PORT/);
   await cluster.stop();
 });

@@ -1,7 +1,4 @@
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { createHash } from "node:crypto";
-import { once } from "node:events";
 import {
   cpSync,
   mkdirSync,
@@ -15,12 +12,13 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { crc32 } from "node:zlib";
 import { Prng } from "../../brick/platform/prng.ts";
 import { KiB, MiB } from "../../brick/sizes.ts";
 import { exitCode } from "../../tools/exit-codes.ts";
 import { endiskPath, runEndisk } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { run, runTool } from "../harness/run-tool-io.ts";
+import { run, runTool, startTool } from "../harness/run-tool-io.ts";
 
 /** Runs `endisk rescue` on the folder of the only surviving brick of three. */
 
@@ -36,7 +34,7 @@ function treeOf(folder: string): string[] {
     const path = join(folder, name);
     const { mtimeNs, ctimeNs, mode, size } = statSync(path, { bigint: true });
     const isFile = statSync(path).isFile();
-    const sum = isFile ? createHash("sha256").update(readFileSync(path)).digest("hex") : "";
+    const sum = isFile ? crc32(readFileSync(path)) : "";
     return [name, mode, size, mtimeNs, ctimeNs, sum].join(" ");
   });
 }
@@ -212,20 +210,15 @@ test("rescue --portal serves the volume as a write-protected disk", async () => 
   const before = treeOf(cluster.data);
   const listen = cluster.portal(1);
   const args = ["rescue", "disk0", "--portal", listen, "--data", cluster.data];
-  const portal = spawn(endiskPath, args, { stdio: ["ignore", "pipe", "inherit"] });
-  let output = "";
-  for await (const bytes of portal.stdout) {
-    output += bytes;
-    if (output.includes("Ctrl-C")) break;
-  }
+  const portal = startTool(endiskPath, args);
+  await portal.untilSaid(/Ctrl-C/);
   const url = cluster.url(1, "disk0");
   await run("qemu-img", "convert", "-O", "raw", url, at("attached.img"));
   await run("cmp", at("written.img"), at("attached.img"));
   const { code } = await runTool("qemu-io", ["-f", "raw", "-c", "write 0 512", url]);
   assert.notEqual(code, 0, "a write is refused");
-  const ended = once(portal, "close");
-  portal.kill("SIGINT");
-  assert.deepEqual(await ended, [0, null]);
+  portal.process.kill("SIGINT");
+  assert.equal((await portal.ended).code, 0);
   assert.deepEqual(treeOf(cluster.data), before);
 });
 

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { runEndisk } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
+import { qemuIo } from "../harness/run-tool-io.ts";
 
 /** Runs a real brick whose index is in another folder (`--index`). */
 
@@ -21,11 +21,6 @@ const indexOf = (brick: number) => at("flash", `brick-${brick}`, "index");
 const runBrick = (...args: string[]) =>
   runEndisk(["brick", "--data", cluster.brickFolder(1), ...args]);
 
-async function qemuIo(command: string, target = cluster.url(1)): Promise<void> {
-  const { code, output } = await runTool("qemu-io", ["-f", "raw", "-c", command, target]);
-  assert.equal(code, 0, output);
-}
-
 async function killBricks(): Promise<void> {
   for (const brick of [1, 2]) cluster.kill(brick);
   for (const brick of [1, 2]) await cluster.waitGone(brick);
@@ -40,11 +35,11 @@ async function assertRefused(why: RegExp, ...args: string[]): Promise<void> {
 
 test("indexes move to flash, survive kill -9, and no wrong one is ever used", async () => {
   await cluster.start();
-  await qemuIo("write -P 1 0 1M");
+  await qemuIo(cluster.url(1), "write -P 1 0 1M");
   await cluster.stop();
   mkdirSync(at("flash"));
   await cluster.start({ upArgs: ["--index", at("flash")] });
-  await qemuIo("write -P 2 1M 1M");
+  await qemuIo(cluster.url(1), "write -P 2 1M 1M");
   cpSync(cluster.brickFolder(1), at("clone"), { recursive: true });
   const clone = await runEndisk(["brick", "--data", at("clone")]);
   assert.match(clone.output, /the index in .* is in use by another process/);
@@ -53,7 +48,7 @@ test("indexes move to flash, survive kill -9, and no wrong one is ever used", as
 
   // The place is remembered.
   await cluster.start();
-  await qemuIo("write -P 3 2M 1M");
+  await qemuIo(cluster.url(1), "write -P 3 2M 1M");
   await killBricks();
 
   await assertRefused(/is not this brick's index/, "--index", at("flash", "brick-2"));
@@ -71,12 +66,12 @@ test("indexes move to flash, survive kill -9, and no wrong one is ever used", as
   const rescued = await runEndisk([...rescue, at("rescued.img")]);
   assert.equal(rescued.code, 0, rescued.output);
   assert.doesNotMatch(rescued.output, /index/);
-  await qemuIo("read -P 3 2M 1M", at("rescued.img"));
+  await qemuIo(at("rescued.img"), "read -P 3 2M 1M");
 
   // The disk is mounted elsewhere.
   renameSync(at("flash"), at("moved"));
   await cluster.start({ upArgs: ["--index", at("moved")] });
-  for (const mib of [0, 1, 2]) await qemuIo(`read -P ${mib + 1} ${mib}M 1M`);
+  for (const mib of [0, 1, 2]) await qemuIo(cluster.url(1), `read -P ${mib + 1} ${mib}M 1M`);
   assert.equal(existsSync(join(cluster.brickFolder(1), "store", "index")), false);
 });
 
@@ -85,7 +80,7 @@ test("a new brick begins with its index on flash", async () => {
   rmSync(cluster.data, { recursive: true });
   mkdirSync(at("flash"));
   await cluster.start({ bricks: 1, upArgs: ["--index", at("flash")] });
-  await qemuIo("write -P 4 0 1M");
+  await qemuIo(cluster.url(1), "write -P 4 0 1M");
   assert.ok(readdirSync(indexOf(1)).includes("CURRENT"));
   assert.equal(existsSync(join(cluster.brickFolder(1), "store", "index")), false);
 });

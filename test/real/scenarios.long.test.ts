@@ -23,7 +23,7 @@ const shortened = [floodScenario(200), ...scenarios];
 
 for (const [name, count] of Object.entries(rounds)) {
   const scenario = shortened.find((candidate) => candidate.name === name)!;
-  test(`${name}: ${scenario.about}`, { timeout: 300_000 }, async () => {
+  test(`${name}: ${scenario.about}`, async () => {
     const promised: Promised = { ...scenario.promised, pauseMsMax: null, refusals: "retryable" };
     const seed = Number(process.env.SEED ?? 1);
     const lines: string[] = [`seed ${seed}`];

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { cpSync, renameSync, rmSync } from "node:fs";
+import { cpSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
+import { decodeSuperblock, superblockPaths } from "../../brick/store/superblock.ts";
 import { runEndisk } from "../harness/endisk-io.ts";
 import { freePort } from "../harness/free-port-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
+import { qemuIo } from "../harness/run-tool-io.ts";
 
 const cluster = new RealCluster({
   restart: false,
@@ -16,17 +16,26 @@ const cluster = new RealCluster({
 });
 after(() => cluster.dispose());
 
-async function qemuIo(command: string): Promise<void> {
-  const { code, output } = await runTool("qemu-io", ["-f", "raw", "-c", command, cluster.url(3)]);
-  assert.equal(code, 0, output);
+const events = () => cluster.endisk("events");
+
+function progressIn(brickFolder: string): number {
+  const copies = superblockPaths.map((name) => readFileSync(join(brickFolder, "store", name)));
+  return Math.max(
+    ...copies.map((bytes) => decodeSuperblock(bytes)?.superblock.lineage.progress ?? 0),
+  );
 }
 
-const events = () => cluster.endisk("events");
+/** How far brick 1 has seen the store of brick 3. */
+function progressSeen(): number {
+  const path = join(cluster.brickFolder(1), "store/control/sightings.json");
+  const { body } = JSON.parse(readFileSync(path, "utf8"));
+  return new Map<number, { progress: number }>(JSON.parse(body)).get(3)?.progress ?? 0;
+}
 
 test("a clone of a running brick is refused, and a brick restored from an old copy is repaired", async () => {
   await cluster.start();
   await cluster.waitFullyReplicated();
-  await qemuIo("write -P 1 0 1M");
+  await qemuIo(cluster.url(3), "write -P 1 0 1M");
   const older = join(cluster.folder, "older");
   const clone = join(cluster.folder, "clone");
   cluster.signal(3, "SIGSTOP");
@@ -34,10 +43,9 @@ test("a clone of a running brick is refused, and a brick restored from an old co
   cluster.signal(3, "SIGCONT");
   cpSync(older, clone, { recursive: true });
   for (let grain = 0; grain < 4; grain += 1)
-    await qemuIo(`write -P ${2 + grain} ${grain * 64}k 64k`);
+    await qemuIo(cluster.url(3), `write -P ${2 + grain} ${grain * 64}k 64k`);
   await cluster.waitFullyReplicated();
-  // Give brick 3 time to report its progress to the other bricks.
-  await sleep(2000);
+  await cluster.waitFor("a report of brick 3's progress", () => progressSeen() > progressIn(older));
 
   const args = ["brick", "--data", clone];
   for (const option of ["--listen", "--portal", "--api"])
@@ -60,5 +68,5 @@ test("a clone of a running brick is refused, and a brick restored from an old co
   await cluster.waitFullyReplicated();
   cluster.kill(1);
   for (let grain = 0; grain < 4; grain += 1)
-    await qemuIo(`read -P ${2 + grain} ${grain * 64}k 64k`);
+    await qemuIo(cluster.url(3), `read -P ${2 + grain} ${grain * 64}k 64k`);
 });

@@ -14,10 +14,7 @@ const bricks = [1, 2, 3];
 const cluster = new RealCluster({ capacity: "512MiB", volumes: ["disk0:64MiB"] });
 after(() => cluster.dispose());
 
-const sum = async (name: string) => {
-  const values = await Promise.all(bricks.map((number) => cluster.metric(number, name)));
-  return values.reduce((total, value) => total + value, 0);
-};
+const sum = (name: string) => cluster.total(name, bricks);
 
 test("overwrites never fill the bricks, and a destroyed volume's space is reclaimed", async () => {
   await cluster.start();

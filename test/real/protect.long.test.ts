@@ -20,9 +20,11 @@ test("a volume in use gets a third copy even if its gateway is killed meanwhile"
   });
   load.start();
   assert.ok(await load.progress(500));
-  await cluster.endisk("volume", "set", "disk0", "--copies", "3");
   const show = () => cluster.callApi("GET /v1/volumes/{name}", { name: "disk0" });
-  const { servedBy, copies, copiesMade } = await show();
+  const { servedBy, copies, copiesMade } = await cluster.callApi("POST /v1/volumes/{name}/set", {
+    name: "disk0",
+    copies: 3,
+  });
   assert.ok(servedBy !== undefined);
   assert.deepEqual([copies, copiesMade], [3, 2]);
   cluster.kill(servedBy);
