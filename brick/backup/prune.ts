@@ -1,4 +1,5 @@
 import { formatVersions } from "../format-versions.ts";
+import { assert } from "../assert.ts";
 import { grainBytes } from "../sizes.ts";
 import { type BackupRecord, unfinishedFolder } from "./backup-record.ts";
 import { compressed, decompressed, type Frame, packOf, packSlotsMax } from "./pack.ts";
@@ -111,6 +112,7 @@ export async function prune(deps: PruneDeps): Promise<Pruned> {
   const old = lists.filter((list) => isDone(list) && ageMs(list) >= listMsMax && !isAwaited(list));
   const others = lists.filter((list) => !old.includes(list));
   const { laterBytes } = await listUnused(deps, usage, others, nowMs - graceMs);
+  assert(!old.some((list) => due.includes(list)), "a list outlasts the prune that carries it out");
   // Expired removal lists can go only now that the new list has taken over their pack files.
   for (const list of old) await repository.objects.remove([list.name, freedName(list)]);
   // The new list also replaces the damaged lists.
@@ -243,6 +245,7 @@ async function freePack(
   pack: string,
   live: Buffer,
 ): Promise<number> {
+  assert(live.length === noSlots.length, "each slot of a pack is known as used or unused");
   const name = `${folder}/${pack}`;
   if (live.equals(noSlots)) {
     const size = await unlessDamaged(repository.objects.get(name, { lastBytes: 1 }));

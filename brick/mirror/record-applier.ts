@@ -1,3 +1,4 @@
+import { assert } from "../assert.ts";
 import { takeFront } from "../memory/parts.ts";
 import { ChangeWaits } from "../platform/change-waits.ts";
 import type { Clock } from "../platform/platform.ts";
@@ -113,11 +114,13 @@ export class RecordApplier {
 
   /** Copies the bytes, because a gateway's caches may keep them. */
   #takeBytes(count: number): Buffer {
+    assert(count <= this.#waitingBytes, "no record is padded with zeros");
     this.#waitingBytes -= count;
     return Buffer.concat(takeFront(this.#waiting, count), count);
   }
 
   async #store(record: Started, data: Buffer): Promise<void> {
+    assert(record.header.after <= this.#storedBytes, "all that a record depends on is durable");
     this.#inFlightCount += 1;
     try {
       await this.#apply(record.header, data);
@@ -136,6 +139,7 @@ export class RecordApplier {
     if (kind === "atomicWrite") checkStored(gateway, await gateway.writeAtomic(offset, [data]));
     if (kind === "unmap") checkStored(gateway, await gateway.unmap(offset, lengthBytes));
     if (kind !== "endOfResync") return;
+    assert(this.#started.length === 1, "a resync ends when all of it is durable");
     this.#hasResyncEnded = true;
     await this.#deps.endResync(offset);
   }
@@ -144,6 +148,7 @@ export class RecordApplier {
     if (this.#started[0]?.isStored !== true) return;
     while (this.#started[0]?.isStored === true) {
       const { header, endBytes } = this.#started.shift()!;
+      assert(endBytes > this.#storedBytes, "the durable prefix only grows");
       this.#storedBytes = endBytes;
       const tellsTime = header.kind === "time" && this.#sessionMs !== null;
       if (tellsTime || header.kind === "endOfResync") this.#sessionMs = header.offset;

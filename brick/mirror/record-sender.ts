@@ -1,3 +1,4 @@
+import { assert } from "../assert.ts";
 import { zeros } from "../memory/zero-block.ts";
 import type { Clock } from "../platform/platform.ts";
 import { grainBytes, sectorBytes } from "../sizes.ts";
@@ -76,6 +77,7 @@ export class RecordSender {
 
   /** Without streaming, the resync has only the writes from before the session. */
   endResync(isStreaming: boolean): void {
+    assert(this.resyncEndBytes === Number.POSITIVE_INFINITY, "a session has one resync");
     this.#appendMark("endOfResync", isStreaming, this.link.lengthBytes);
     this.resyncEndBytes = this.link.lengthBytes;
   }
@@ -91,6 +93,7 @@ export class RecordSender {
   }
 
   #append(header: RecordHeader, data: readonly Buffer[]): void {
+    assert(header.after <= this.link.lengthBytes, "a record depends only on earlier ones");
     if (this.session.endReason === null) this.link.append(encodeRecord(header, data));
   }
 

@@ -25,6 +25,8 @@ export async function recycleSegments(
   if (found.length === 0) return 0;
   // 1. Persist each segment's new epoch (reuse count), which invalidates all pointers into it.
   const rows = found.map((segment) => {
+    assert(segment.state === "closed", "the log does not write to a segment that is recycled");
+    assert(segment.lastPosition < coveredPosition, "no replay needs a segment that is recycled");
     const anew = { ...segment };
     startNewEpoch(anew);
     const value = encodeSegmentRow({ ...anew, state: "free" });

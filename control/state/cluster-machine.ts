@@ -229,7 +229,33 @@ function finish(before: ClusterState, applied: Applied): Applied {
   if (state === before) return applied;
   const tidy = before.snapshots === state.snapshots ? state : withoutUnusedRecords(state);
   const after = withoutUsedJoinTokens(afterPowerLoss(withShortage(before, tidy)));
+  assertSuccessor(before, after);
   return { state: { ...after, version: before.version + 1 }, result };
+}
+
+/** Numbers that fence or name data, and so are never issued twice. */
+const counters = [
+  "brickNumberNext",
+  "branchNext",
+  "attachmentEpochNext",
+  "keyDomainNext",
+  "gcEpoch",
+] as const;
+
+/** What no command may do. If one does, all bricks skip it (committed-entry.ts). */
+function assertSuccessor(before: ClusterState, after: ClusterState): void {
+  for (const name of counters) assert(after[name] >= before[name], "no number is issued twice");
+  assert(after.gc.marked >= before.gc.marked, "a marked epoch stays marked");
+  assert(after.gcEpoch - after.gc.marked <= 1, "no epoch begins before the last one is marked");
+  if (after.shards !== before.shards) {
+    const isKept = before.shards.every(({ view }, at) => (after.shards[at]?.view ?? -1) >= view);
+    assert(isKept, "no shard is dropped, or returns to an earlier view");
+  }
+  if (after.snapshots !== before.snapshots) {
+    const lockedIn = ({ snapshots }: ClusterState) =>
+      snapshots.filter(({ lockedUntilMs }) => lockedUntilMs > after.clusterTimeMs).length;
+    assert(lockedIn(after) >= lockedIn(before), "a locked snapshot stays");
+  }
 }
 
 function applyTime(state: ClusterState, { toMs }: CommandOf<"advanceTime">): Applied {

@@ -1,3 +1,4 @@
+import { assert } from "../../brick/assert.ts";
 import { stage } from "../../brick/metrics/stage-times.ts";
 import { VolumeTask } from "../../brick/volume/volume.ts";
 import { refused, type ScsiCommand, type ScsiResult, withStatus } from "../scsi/command.ts";
@@ -134,6 +135,7 @@ export function receiveDataOut(session: Session, pdu: Pdu, isDamaged = false): v
 
 /** Runs the command if all its data have arrived, or requests more with R2Ts. */
 export function advanceTask(task: ScsiTask): void {
+  assert(task.state === "receiving", "a command runs once, and only after its admission");
   if (task.answersAborted) {
     // RFC 7143 §11.4.2: no response before all requested data have arrived.
     if (task.unsolicited || task.r2ts.length > 0) return;
@@ -150,6 +152,10 @@ export function advanceTask(task: ScsiTask): void {
     return;
   }
   task.state = "running";
+  assert(
+    task.attribute !== taskAttribute.ordered || task.session.admittedTasks === 1,
+    "an ORDERED command runs alone",
+  );
   recordReceiveTime(task);
   const outcome = task.failure === null ? runTask(task) : refused(task.failure);
   if (outcome instanceof Promise) void outcome.then((result) => finishTask(task, result));
@@ -207,6 +213,7 @@ function startResponseTimer({ session, reads, writes, expectedBytes }: ScsiTask)
 }
 
 function finishTask(task: ScsiTask, result: ScsiResult): void {
+  assert(task.state === "running", "a command is not ended while it can have an effect");
   startResponseTimer(task);
   if (result.status === scsiStatus.taskAborted) {
     task.aborted ||= task.cleared || task.session.connection.isClosedByHost();
@@ -241,9 +248,11 @@ function sendResult(task: ScsiTask, result: ScsiResult, sender: ResultSender): v
 /** Frees the task's resources, including its slot in the command window. */
 export function removeTask(task: ScsiTask): void {
   const { session } = task;
+  assert(task.state !== "ended", "a task frees its tag and its slot once");
   if (task.state === "receiving" || task.state === "running") {
     session.admittedTasks -= 1;
     session.admittedBytes -= task.costBytes;
+    assert(session.admittedTasks > 0 || session.admittedBytes === 0, "only tasks hold memory");
     if (task.attribute === taskAttribute.ordered) session.orderedAdmitted = false;
   } else if (task.state === "waiting") {
     session.waiting.splice(session.waiting.indexOf(task), 1);

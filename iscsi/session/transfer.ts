@@ -1,3 +1,4 @@
+import { assert } from "../../brick/assert.ts";
 import { giveBack, LentMemory } from "../../brick/memory/lent-memory.ts";
 import { type Sense, sense } from "../scsi/sense.ts";
 import { chunkShareMax, gatherBytes } from "../wire/limits.ts";
@@ -71,6 +72,7 @@ function acceptData(task: ScsiTask, pdu: Pdu, endOffsetMax: number): Sense | nul
  * copied. `missingBytes` is the length still to be collected, including this slice.
  */
 function keepData(task: ScsiTask, slice: Buffer, missingBytes: number): void {
+  assert(slice.length <= missingBytes, "a command gets no more data than it has asked for");
   task.dataOutBytes += slice.length;
   if (slice.length * chunkShareMax >= slice.buffer.byteLength) {
     task.dataOut.push(slice);

@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { takeFront } from "../../memory/parts.ts";
 import type { Clock } from "../../platform/platform.ts";
 import { KiB } from "../../sizes.ts";
@@ -291,6 +292,7 @@ export class StreamSender {
     const isTrusted = hasNoGap && this.#deps.counts.lossShare <= lossShareMax;
     const before = this.sentBytes;
     this.sentBytes = Math.max(before, this.acknowledgedBytes, isTrusted ? this.#departedBytes : 0);
+    assert(this.sentBytes <= this.#cutBytes, "bytes that still wait do not count as sent");
     return this.sentBytes > before;
   }
 }

@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { chunkKeyBytes } from "../../chunk/key.ts";
 import { visitPairs } from "../../platform/kv-batch.ts";
 import type { Kv } from "../../platform/platform.ts";
@@ -179,6 +180,7 @@ export class Marks {
         const name = keyName(key);
         const entry = index.findStored(name, stored);
         if (entry === null || protection.isProtectedSince(before, entry) || isPinned(name)) return;
+        assert(round.stage === "checked", "only complete, checked marks decide what is garbage");
         index.remove(name, entry);
         counters.sweptChunks += 1;
         counters.sweptBytes += entry.lengthBytes;

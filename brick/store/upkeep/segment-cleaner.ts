@@ -228,6 +228,7 @@ export class SegmentCleaner {
       assert(location.lengthBytes === moved.lengthBytes, "a copy is as long as its chunk");
       const now = this.#entryNow(segment, found);
       if (now === null || now.damaged) return;
+      assert(location.segment !== segment.number, "a copy leaves the segment that is cleaned");
       const entry = { ...chunkEntry(moved, location), shared: now.shared, gcEpoch: now.gcEpoch };
       outboardFile.move(key, now, entry);
       index.set(keyName(key), entry, now);

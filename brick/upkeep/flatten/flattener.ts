@@ -112,6 +112,8 @@ export function addFlattener(deps: FlattenerDeps): void {
     const records = mergedRecords(replica, branches, state, flattening, grains);
     if (records === null || records.length === 0) return records !== null;
     const { promise, resolve } = Promise.withResolvers<void>();
+    assert(walk.goal === String(flattening.branch), "records go to the branch they were read for");
+    assert(!deps.isMarking(replica), "no record is copied behind a pass of marks");
     proposeMerged(replica, flattening.branch, records, resolve);
     return commitsInView(deps.platform.clock, replica, promise);
   };

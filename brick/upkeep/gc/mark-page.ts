@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
 import { areTogether, inOtherDomains } from "../../cluster/placement/failure-domain.ts";
@@ -134,6 +135,8 @@ export class MarkPage {
       const ranked = order.filter((brick) => staying.includes(brick));
       const { kept: named, surplus } = compare(state, { copies, pins: [...pins] }, ranked);
       if (surplus.length > 0) {
+        assert(named.length >= copies, "copies are surplus only beside enough confirmed ones");
+        assert(!surplus.some((brick) => pins.has(brick)), "a pinned copy is never surplus");
         // A pinned brick that is down still has its copy, so keep it listed for its return.
         named.push(...away.filter((brick) => pins.has(brick)));
         // Also keep a down brick listed if it has the only copy in another failure domain.

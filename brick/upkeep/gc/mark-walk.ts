@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { chunkHealMessage, encodeChunkHeal, healKeysMax } from "../../chunk/heal-messages.ts";
 import { type ChunkMarks, chunkMarkMessage, markKeysMax } from "../../chunk/mark-messages.ts";
 import { ownBranch } from "../../cluster/branch-numbers.ts";
@@ -158,6 +159,7 @@ export class MarkWalk {
   #markingOf(page: Page<ShardMarks>): Marking {
     const state = this.#deps.state();
     const { epoch, markedEpoch } = page.walk;
+    assert(epoch === state.gcEpoch, "a page is marked for the present epoch");
     const source = markSourceOf(state, markedEpoch === epoch);
     if (source !== "recheck") return { ...page, epoch, source };
     const entries = page.entries.filter(({ value }) =>

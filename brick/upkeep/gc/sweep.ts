@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isCheckDue, sweepBefore } from "../../cluster/epochs.ts";
 import { chunksOf } from "../../map/messages/entry.ts";
@@ -70,6 +71,7 @@ export class Sweeper {
     const epoch = state.gcEpoch;
     if (this.checked?.epoch === epoch) return false;
     if (!isCheckDue(state, self, store.superblock.boot)) return false;
+    assert(!this.#isSweeping, "a check sees all that earlier sweeps drop");
     const pace = this.#pace(() => true);
     this.checked = { epoch, hasPassed: await store.marks.check(epoch, pace) };
     this.#deps.platform.trace("gc.checked", this.checked);
@@ -78,6 +80,7 @@ export class Sweeper {
 
   /** Sweeps the whole chunk index once, if a GC mark phase has completed since the last sweep. */
   async sweep(): Promise<boolean> {
+    assert(!this.#isSweeping, "one sweep runs at a time");
     this.#isSweeping = true;
     try {
       return await this.#sweep();
@@ -93,6 +96,7 @@ export class Sweeper {
     if (marked <= this.sweptEpoch || before === null || store.postponesCheckpoints) return false;
     this.#deps.platform.trace("gc.sweeping", { epoch: marked });
     const { sweptBytes } = store.counters;
+    assert(before < marked, "a sweep spares what the last two epochs have protected");
     // The sweep sees only indexed chunks, so first checkpoint to get all old chunks into the index.
     store.checkpoint();
     await store.checkpointed();

@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import {
   brickOf,
   type ClusterState,
@@ -118,6 +119,8 @@ function planChunk(
   const { missing: targets, surplus } = compare(state, wanted, ranked, open);
   if (targets.length === 0 || sources.length === 0) return "stuck";
   const kept = staying.filter((brick) => !surplus.includes(brick));
+  assert(kept.length + targets.length >= Math.min(copies, staying.length), "repair loses no copy");
+  assert(!targets.some((brick) => staying.includes(brick)), "no brick counts as two copies");
   if (staying.length >= copies) return { ...task, kept, targets };
   const statuses = holders.map((brick) => brickOf(state, brick)?.status ?? "removed");
   const lost =

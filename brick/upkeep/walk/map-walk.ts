@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import type { GrainKey } from "../../map/table/map-table-keys.ts";
@@ -127,6 +128,7 @@ export class MapWalk {
   }
 
   #nextStep(lane: Lane, led: readonly Replica[]): Step | null {
+    assert(!this.#idle.includes(lane), "a job handles one page at a time");
     const nowMs = this.#deps.clock.nowMs();
     let next: Step | null = null;
     for (const replica of led) {

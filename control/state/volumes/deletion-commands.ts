@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { assert } from "../../../brick/assert.ts";
 import {
   type ClusterState,
   type DeletedVolume,
@@ -247,6 +248,8 @@ export function withoutDeletion(record: VolumeRecord & Partial<DeletedVolume>): 
 /** Destroys a volume that is in no table any more. */
 function withoutData(state: ClusterState, volume: VolumeRecord, keepSnapshots: boolean) {
   const { uuid } = volume;
+  assert(state.attachments[uuid] === undefined, "no brick serves a volume that is destroyed");
+  assert(mirrorObstacle(state, uuid) === null, "no mirror has a volume that is destroyed");
   const kept = keepSnapshots ? lastingSnapshots(state, uuid) : [];
   const after = withoutUnit(withoutHistoryOf(state, uuid, kept), uuid);
   if (kept.length === 0) return after;
