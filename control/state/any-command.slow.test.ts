@@ -9,14 +9,9 @@ import {
   encodeSnapshot,
   type ReplicatedMachine,
 } from "./replicated-machine.ts";
-import {
-  anyCommand,
-  exampleCommands,
-  exampleRepository,
-  exampleVolume,
-  variantsOf,
-} from "./testing/any-command.ts";
-import { TestCluster } from "./testing/test-cluster.ts";
+import { anyCommand, exampleCommands, exampleVolume, variantsOf } from "./testing/any-command.ts";
+import { checkState } from "./testing/check-state.ts";
+import { exampleRepository, TestCluster } from "./testing/test-cluster.ts";
 
 /** The number of random command sequences to test. Set COMMAND_RUNS=100000 for more. */
 const runs = Number(process.env.COMMAND_RUNS ?? 100);
@@ -40,6 +35,7 @@ function entryOf(command: Command, sequence: number): Buffer {
 function applied(machine: ReplicatedMachine, entry: Buffer): EntryApplied & { ok: true } {
   const outcome = applyEntry(machine, entry);
   assert(outcome.ok, "no entry of this build is one of a newer build");
+  checkState(outcome.machine.cluster);
   frozen(outcome.machine);
   return outcome;
 }

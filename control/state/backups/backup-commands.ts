@@ -228,6 +228,7 @@ function forgetRepository(state: ClusterState, { id }: CommandOf<"forgetReposito
     repositories,
     backupRuns: Object.fromEntries(runs),
     backedUp: state.backedUp.filter(isOther),
+    ...(state.backupsGivenUp && { backupsGivenUp: state.backupsGivenUp.filter(isOther) }),
   };
   return done(withoutIdleSnapshots(state, after));
 }
@@ -363,9 +364,7 @@ function noteBackupGone(state: ClusterState, command: CommandOf<"noteBackupGone"
 /** Remembers a run that failed without making a backup, until a later run succeeds. */
 function givenUpAfter(state: ClusterState, run: BackupRunRecord, isDone: boolean): GivenUpRecord[] {
   const { repository, uuids, fault } = run;
-  const known = (state.backupsGivenUp ?? []).filter(
-    (record) => volumeByUuid(state, record.uuid) && repositoryById(state, record.repository),
-  );
+  const known = (state.backupsGivenUp ?? []).filter(({ uuid }) => volumeByUuid(state, uuid));
   if (!isDone && fault === "") return known;
   const isOurs = (record: GivenUpRecord) =>
     record.repository === repository && uuids.includes(record.uuid);

@@ -34,15 +34,17 @@ export function backupSnapshotIds({ backupRuns, backedUp }: ClusterState): Set<s
 
 /** Forgets the backups of a volume that was destroyed. They stay in their repositories. */
 export function withoutBackupsOf(state: ClusterState, uuid: string): ClusterState {
-  const { backupSchedules, backupRuns, backedUp } = state;
+  const { backupSchedules, backupRuns, backedUp, backupsGivenUp } = state;
+  const isOther = (record: { readonly uuid: string }) => record.uuid !== uuid;
   const runs = Object.values(backupRuns);
   const isKnown = [...backupSchedules, ...runs].some(({ uuids }) => uuids.includes(uuid));
-  if (!isKnown && backedUp.every((backup) => backup.uuid !== uuid)) return state;
+  if (!isKnown && [...backedUp, ...(backupsGivenUp ?? [])].every(isOther)) return state;
   const left = withoutVolumes(runs, [uuid]).map((run) => [run.id, run] as const);
   return withoutIdleSnapshots(state, {
     ...state,
     backupSchedules: withoutVolumes(backupSchedules, [uuid]),
     backupRuns: Object.fromEntries(left),
-    backedUp: backedUp.filter((backup) => backup.uuid !== uuid),
+    backedUp: backedUp.filter(isOther),
+    ...(backupsGivenUp && { backupsGivenUp: backupsGivenUp.filter(isOther) }),
   });
 }

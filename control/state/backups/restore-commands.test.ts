@@ -1,17 +1,18 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Branches } from "../../../brick/cluster/branches.ts";
-import { by, SnapshotScene } from "../testing/snapshot-scene.ts";
+import { BackupScene, offsite } from "../testing/backup-scene.ts";
+import { by } from "../testing/snapshot-scene.ts";
 import { deletion, uuid } from "../testing/test-cluster.ts";
 
 const volume = uuid(400);
 const sizeBytes = 2 ** 30;
 
 /** A volume that has just been made from a backup, and is attached under epoch 1. */
-function begin(): SnapshotScene {
-  const cluster = new SnapshotScene();
+function begin(): BackupScene {
+  const cluster = new BackupScene();
   const sizes = { sizeBytes, copies: 2, degradedWrites: true };
-  const restore = { repository: uuid(401), digest: "5".repeat(64), backup: "monday" };
+  const restore = { repository: offsite, digest: "5".repeat(64), backup: "monday" };
   cluster.ok({ type: "createVolume", name: "restored", uuid: volume, ...sizes, restore });
   cluster.ok({ type: "attach", uuid: volume, ...by, expectEpoch: 0, by });
   return cluster;

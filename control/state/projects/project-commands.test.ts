@@ -4,7 +4,8 @@ import { mirrorSettingsDefault } from "../../../brick/cluster/records/mirrors.ts
 import { GiB } from "../../../brick/sizes.ts";
 import type { Command, CommandOf } from "../commands.ts";
 import { decodeSnapshot, emptyMachine, encodeSnapshot } from "../replicated-machine.ts";
-import { by, green, red, SnapshotScene } from "../testing/snapshot-scene.ts";
+import { BackupScene, offsite } from "../testing/backup-scene.ts";
+import { by, green, red } from "../testing/snapshot-scene.ts";
 import { deletion, uuid } from "../testing/test-cluster.ts";
 import { usageByProject } from "./project-quotas.ts";
 
@@ -22,7 +23,7 @@ const creation = {
 type Settings = Omit<CommandOf<"changeProject">, "type" | "name">;
 
 /** Project "lab" has the volume "red" of 1 GiB. The volume "green" has no project. */
-class Lab extends SnapshotScene {
+class Lab extends BackupScene {
   constructor(settings: Settings = {}) {
     super();
     this.ok({ type: "createProject", name: project, ...settings });
@@ -69,7 +70,7 @@ test("every way to gain a volume needs quota", () => {
   ] as const) {
     const lab = new Lab();
     const from = { uuid: red, ...lab.pointOf(lab.take("monday", [red]), red) };
-    const restore = { repository: uuid(9), digest: "a".repeat(64), backup: "b" };
+    const restore = { repository: offsite, digest: "a".repeat(64), backup: "b" };
     lab.needs(quota, 2 * each, creation);
     lab.needs(quota, 3 * each, { ...creation, name: "old", uuid: uuid(104), restore });
     lab.needs(quota, 4 * each, {

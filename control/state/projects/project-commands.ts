@@ -136,7 +136,8 @@ function deleteProject(state: ClusterState, { name }: CommandOf<"deleteProject">
   }
   const { [name]: _deleted, ...projects } = state.projects;
   const links = kept(state.accounts.links, ({ project }) => project !== name);
-  return done({ ...state, projects, accounts: { ...state.accounts, links } });
+  const attachTokens = kept(state.attachTokens, ({ project }) => project !== name);
+  return done({ ...state, projects, attachTokens, accounts: { ...state.accounts, links } });
 }
 
 function moveVolume(state: ClusterState, { name, project }: CommandOf<"moveVolume">): Applied {

@@ -5,7 +5,7 @@ import type { Command } from "../commands.ts";
 import { journalsMax } from "../snapshots/snapshot-schema.ts";
 import { exampleCommands, exampleVolume } from "../testing/any-command.ts";
 import { by, green, red, SnapshotScene } from "../testing/snapshot-scene.ts";
-import { deletion, TestCluster, uuid } from "../testing/test-cluster.ts";
+import { deletion, exampleRepository, TestCluster, uuid } from "../testing/test-cluster.ts";
 import { deletedMax } from "../volumes/deletion-commands.ts";
 import { projectHostsMax } from "./project-scope.ts";
 
@@ -35,6 +35,8 @@ test("of all commands, a project can apply only those that create something of i
   const cluster = new TestCluster(3);
   cluster.ok({ type: "createProject", name: "guest" });
   cluster.ok({ type: "createVolume", ...exampleVolume, ...sizes });
+  cluster.ok({ type: "reserveKeyDomain", uuid: exampleRepository.id, check: exampleRepository.id });
+  cluster.ok({ type: "createRepository", ...exampleRepository });
   const applied = exampleCommands.flatMap((command) => {
     const before = cluster.state;
     const { ok } = cluster.run({ ...command, scope: "guest" });

@@ -2,25 +2,11 @@ import fc from "fast-check";
 import { mirrorSettingsDefault } from "../../../brick/cluster/records/mirrors.ts";
 import { reservationType } from "../../../brick/logical-unit/unit-record.ts";
 import type { Command, CommandOf } from "../commands.ts";
-import { announcement, facts, uuid } from "./test-cluster.ts";
+import { announcement, exampleRepository, facts, uuid } from "./test-cluster.ts";
 
 /** Example commands of every type: valid for a small cluster, or with edge and invalid values. */
 
 export const exampleVolume = { name: "example", uuid: uuid(50) } as const;
-/** The example repository. It is encrypted with the cluster's first key. */
-export const exampleRepository = {
-  name: "offsite",
-  id: uuid(60),
-  address: "s3://backup/end",
-  endpoint: "https://s3.example.org",
-  region: "",
-  isEncrypted: true,
-  isConfirmed: false,
-  rateBytes: 0,
-  brick: 0,
-  keyDomain: 1,
-  sealed: "c2VhbGVk",
-} as const;
 const repository = exampleRepository.id;
 const restoring = { name: "restoring", uuid: uuid(53) } as const;
 const host = "iqn.2026-11.example:host";
@@ -236,11 +222,12 @@ const examples: Examples = {
       sizeBytes: 2 ** 30,
       copies: 2,
       degradedWrites: true,
-      restore: { repository: uuid(90), digest, backup: "backup" },
+      restore: { repository, digest, backup: "backup" },
     },
   ],
   noteRestore: [
     { type: "noteRestore", uuid: restoring.uuid, epoch: 0, doneBytes: 2 ** 20, fault: "away" },
+    { type: "noteRestore", uuid: restoring.uuid, epoch: 0, doneBytes: 2 ** 30, fault: "" },
   ],
   reserveKeyDomain: [
     { type: "reserveKeyDomain", uuid: uuid(51), check: uuid(7) },

@@ -14,8 +14,7 @@ import { decodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts"
 import { wantedKey } from "../../../brick/crypt/key-domains.ts";
 import { GiB, MiB } from "../../../brick/sizes.ts";
 import { backupPrefix, mirrorPrefix, scheduledPrefix } from "../values.ts";
-import { exampleRepository } from "./any-command.ts";
-import { deletion, TestCluster, uuid } from "./test-cluster.ts";
+import { deletion, exampleRepository, TestCluster, uuid } from "./test-cluster.ts";
 
 export const stepKinds = [
   ...(["write", "write", "write", "write", "create", "grow", "delete", "restore"] as const),

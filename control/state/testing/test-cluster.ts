@@ -2,9 +2,28 @@ import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { advanceTime, apply, emptyClusterState } from "../cluster-machine.ts";
 import type { CommandResult } from "../command-result.ts";
 import type { Command } from "../commands.ts";
+import { checkState } from "./check-state.ts";
 
 /** The wall-clock time at which test clusters start: 2026-12-24, 12:00 UTC. */
 export const firstWallMs = 1_798_113_600_000;
+
+/** The example repository. It is encrypted with the cluster's first key. */
+export const exampleRepository = {
+  name: "offsite",
+  id: uuid(60),
+  address: "s3://backup/end",
+  endpoint: "https://s3.example.org",
+  region: "",
+  isEncrypted: true,
+  isConfirmed: false,
+  rateBytes: 0,
+  brick: 0,
+  keyDomain: 1,
+  sealed: "c2VhbGVk",
+} as const;
+
+/** Tests that fill a table to its limit would spend seconds on checking it again and again. */
+const checkedSizeMax = 200;
 
 /** A cluster state to which tests apply commands directly, without Raft. */
 export class TestCluster {
@@ -18,6 +37,9 @@ export class TestCluster {
 
   run(command: Command): CommandResult {
     const { state, result } = apply(this.state, command);
+    const { branchNext, brickNumberNext, snapshots } = state;
+    const size = Math.max(branchNext, brickNumberNext, snapshots.length);
+    if (size <= checkedSizeMax) checkState(state, this.state);
     this.state = state;
     return result;
   }

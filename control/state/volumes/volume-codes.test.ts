@@ -64,7 +64,7 @@ test("an encrypted volume is not compressed", () => {
   const cluster = clusterOn("abc");
   const { volumes } = cluster.state;
   const encrypted = { ...volumes.red!, keyDomain: 1 };
-  cluster.state = { ...cluster.state, volumes: { ...volumes, red: encrypted } };
+  cluster.state = { ...cluster.state, keyDomainNext: 2, volumes: { ...volumes, red: encrypted } };
   assert.match(refusalOf(cluster, protect({ compress: true })), /encrypted/);
   cluster.ok(protect({ compress: true }, "green"));
 });

@@ -12,6 +12,7 @@ import {
   volumeCalled,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
+import { repositoryById } from "../../../brick/cluster/records/backups.ts";
 import { limited } from "../../../brick/cluster/records/io-limits.ts";
 import { labelled } from "../../../brick/cluster/records/labels.ts";
 import { mirrorOf, uuidsOf } from "../../../brick/cluster/records/mirrors.ts";
@@ -134,7 +135,11 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
   if (fault !== null) return refuse(state, fault.code, fault.message);
   const wrong = wrongVolumeSize(sizeBytes) ?? wrongCopies(copies);
   if (wrong !== null) return refuse(state, "bad_value", `cannot create volume ${name}: ${wrong}`);
-  const { keyDomain } = command;
+  const { keyDomain, restore } = command;
+  if (restore !== undefined && repositoryById(state, restore.repository) === undefined) {
+    const message = `cannot restore volume ${name}: its repository was forgotten; add it again`;
+    return refuse(state, "unknown", message);
+  }
   const key = keyDomain === undefined ? null : takePending(state, uuid, keyDomain);
   if (keyDomain !== undefined && key === null) return pendingUnknown(state, name, keyDomain);
   const encrypted = key !== null && {

@@ -20,7 +20,9 @@ import type { MembershipTiming } from "../../../control/membership/membership.ts
 import { type BrickNode, type MemoryUse, openBrickNode } from "../../../control/node/brick-node.ts";
 import { planVoters, voterCommands } from "../../../control/planning/voters.ts";
 import type { Command, CommandOf } from "../../../control/state/commands.ts";
-import type { applyEntry } from "../../../control/state/committed-entry.ts";
+import { applyEntry } from "../../../control/state/committed-entry.ts";
+import { checkState } from "../../../control/state/testing/check-state.ts";
+import { exampleRepository } from "../../../control/state/testing/test-cluster.ts";
 import { copiesDefault } from "../../../control/state/values.ts";
 import { noSiteNetwork } from "../platform/no-site-network.ts";
 import type { EventOwner, SimClock } from "../platform/sim-clock.ts";
@@ -132,6 +134,7 @@ export class SimBricks {
   readonly stateListeners: ((brick: BrickNumber, state: ClusterState) => void)[] = [];
   /** Called when a brick fails to start; by default that ends the run. */
   onStartFailure: ((brick: BrickNumber, error: unknown) => void) | null = null;
+  #checkedVersion = 0;
 
   constructor(options: SimClusterOptions) {
     this.options = { ...optionsDefault, ...options };
@@ -177,6 +180,22 @@ export class SimBricks {
   get state(): ClusterState {
     return this.anyNode()!.control.state();
   }
+
+  /** Checks each version of the cluster state at the first brick that reaches it. */
+  readonly #applyChecked: typeof applyEntry = (machine, payload) => {
+    const applied = (this.options.applyEntry ?? applyEntry)(machine, payload);
+    if (!applied.ok) return applied;
+    const { cluster } = applied.machine;
+    try {
+      // Bricks skip a well-formed command only if it has met a bug, such as a failed assertion.
+      if (applied.id !== null && applied.skipped !== null) throw new Error(applied.skipped);
+      if (cluster.version > this.#checkedVersion) checkState(cluster, machine.cluster);
+    } catch (error) {
+      this.world.clock.failure ??= { error };
+    }
+    this.#checkedVersion = Math.max(this.#checkedVersion, cluster.version);
+    return applied;
+  };
 
   /** Called whenever a brick learns a new cluster state. Bricks may act on different versions. */
   #noteMembership(brick: BrickNumber, state: ClusterState): void {
@@ -231,6 +250,7 @@ export class SimBricks {
     encrypt = false,
     restore?: CommandOf<"createVolume">["restore"],
   ): Promise<void> {
+    if (restore !== undefined) await this.addRestoreSource(restore.repository);
     const keyDomain = encrypt ? await this.#newKey(uuid) : undefined;
     await this.submit({
       ...(keyDomain !== undefined && { keyDomain }),
@@ -242,6 +262,12 @@ export class SimBricks {
       copies: this.options.copies,
       degradedWrites: true,
     });
+  }
+
+  /** Adds the record of a repository that no brick can open, for restores from `backups`. */
+  async addRestoreSource(id: string): Promise<void> {
+    const own = { id, isConfirmed: true, keyDomain: await this.#newKey(id) };
+    await this.submit({ type: "createRepository", ...exampleRepository, ...own });
   }
 
   async #newKey(uuid: string): Promise<number> {
@@ -394,7 +420,7 @@ export class SimBricks {
       ...(this.options.copyBytesPerSecondMax !== undefined && {
         copyBytesPerSecondMax: this.options.copyBytesPerSecondMax,
       }),
-      ...(this.options.applyEntry !== undefined && { applyEntry: this.options.applyEntry }),
+      applyEntry: this.#applyChecked,
       ...(this.options.levelsOf !== undefined && { levels: this.options.levelsOf(brick) }),
       ...(this.options.defragOptions !== undefined && {
         defragOptions: this.options.defragOptions,

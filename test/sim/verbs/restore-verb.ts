@@ -12,7 +12,8 @@ export function restoreVerb(): Verb {
   return {
     name: "backup restore",
     cluster: { backups: backup.openAt },
-    prepare: async ({ load }) => {
+    prepare: async ({ cluster, load }) => {
+      await cluster.addRestoreSource(backupRecord.repository);
       for (let grain = 0; grain < checkedGrains; grain += 1) {
         const offsetBytes = grain * grainBytes;
         load.expect(spareName, offsetBytes, backup.bytesAt(offsetBytes, grainBytes));
