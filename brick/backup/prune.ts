@@ -1,5 +1,5 @@
-import { formatVersions } from "../format-versions.ts";
 import { assert } from "../assert.ts";
+import { formatVersions } from "../format-versions.ts";
 import { grainBytes } from "../sizes.ts";
 import { type BackupRecord, unfinishedFolder } from "./backup-record.ts";
 import { compressed, decompressed, type Frame, packOf, packSlotsMax } from "./pack.ts";

@@ -1,7 +1,7 @@
-import { recordType } from "../log/batch-format.ts";
-import { Log } from "../log/log.ts";
+import { type RecordChunk, type RecordHeader, recordType } from "../log/batch-format.ts";
+import { Log, type RecordLocation } from "../log/log.ts";
 import { PageCachePolicy } from "../log/page-cache-policy.ts";
-import type { DamagedRange } from "../log/replay.ts";
+import type { DamagedRange, ReplaySinks } from "../log/replay.ts";
 import { SegmentFiles } from "../log/segment-files.ts";
 import { Segments } from "../log/segments.ts";
 import { memoryPartsDefault } from "../memory/memory-budget.ts";
@@ -11,12 +11,12 @@ import { indexDiskOf, type Kv, type Platform } from "../platform/platform.ts";
 import { Checkpoints, type LastCheckpoint } from "./checkpoints.ts";
 import { ChunkStore } from "./chunk-store.ts";
 import { FatalKv } from "./fatal-kv.ts";
-import { ChunkIndex } from "./index/chunk-index.ts";
+import { ChunkIndex, keyName } from "./index/chunk-index.ts";
+import { chunkEntry } from "./index/store-keys.ts";
 import { MapRecordWriter } from "./map-record-writer.ts";
 import { ChunkReads } from "./reads/chunk-reads.ts";
 import { OutboardFile } from "./reads/outboard-file.ts";
 import { SliceReads } from "./reads/slice-reads.ts";
-import { replaySinks } from "./replay-sinks.ts";
 import { IndexSpace, indexFloors } from "./space/index-space.ts";
 import { type StoreSpace, segmentBytesFor } from "./space/space.ts";
 import { SpaceGauge } from "./space/space-gauge.ts";
@@ -34,7 +34,11 @@ import {
   refuseOldLog,
   replayFrom,
 } from "./store-open.ts";
-import { diskFloorBytesDefault, type StoreOptions } from "./store-options.ts";
+import {
+  diskFloorBytesDefault,
+  type StoreOptions,
+  type StoreParticipant,
+} from "./store-options.ts";
 import { StoreUpkeep } from "./store-upkeep.ts";
 import type { Superblock, SuperblockCopies } from "./superblock.ts";
 import { Marks } from "./upkeep/marks.ts";
@@ -361,4 +365,32 @@ export class Store {
     this.#checkpoints.checkDueSoon();
     this.#spaceWatch?.checkGauge();
   }
+}
+
+/** Indexes replayed chunks like new ones. Among duplicates, the first intact copy wins. */
+function replaySinks(
+  index: ChunkIndex,
+  participants: readonly StoreParticipant[],
+  onDamaged: (key: Buffer) => void,
+): ReplaySinks {
+  const indexChunk = (chunk: RecordChunk, location: RecordLocation, damaged: boolean) => {
+    const name = keyName(chunk.key);
+    const known = index.find(chunk.key, name);
+    if (known !== null && (damaged || !known.damaged)) return;
+    index.set(name, { ...chunkEntry(chunk, location), damaged }, known);
+  };
+  return {
+    record: (header: RecordHeader, body: Buffer, location: RecordLocation) => {
+      if (header.chunk !== null) indexChunk(header.chunk, location, false);
+      if (header.type !== recordType.map) return;
+      // Copied, because a component may keep the record, which would pin the large read buffer.
+      const record = Buffer.from(body);
+      for (const participant of participants) participant.replay(record, location);
+    },
+    damagedRecord: (header: RecordHeader, _body: Buffer, location: RecordLocation) => {
+      if (header.chunk === null) return;
+      indexChunk(header.chunk, location, true);
+      onDamaged(header.chunk.key);
+    },
+  };
 }

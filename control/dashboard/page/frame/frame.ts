@@ -1,5 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Live, Session } from "../../../api/resources/cluster-resources.ts";
+import { Dialog } from "../parts/dialog.ts";
 import { logo } from "../parts/empty.ts";
 import { type Children, html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
@@ -7,8 +8,7 @@ import { Menu, type MenuItem } from "../parts/menu.ts";
 import { ChangePassword } from "./change-password.ts";
 import { Jump } from "./jump.ts";
 import { isOpenTo, type NavigationItem, navigation, type Place } from "./places.ts";
-import { ShortcutHelp } from "./shortcut-help.ts";
-import { useShortcuts } from "./shortcuts.ts";
+import { shortcutTexts, singleKeys, useShortcuts } from "./shortcuts.ts";
 import { switchTheme } from "./theme.ts";
 
 interface FrameProps {
@@ -93,4 +93,24 @@ function sideLink(item: NavigationItem, place: Place, { overview }: Live) {
     ${icon(item.picture)}${item.text}
     ${isTroubled && icon("warning", overview.health.state)}
     ${item.path in counts && html`<small>${counts[item.path]!.toLocaleString("en")}</small>`}</a>`;
+}
+
+function ShortcutHelp({ onClose }: { onClose: () => void }) {
+  const [areOn, setOn] = useState(singleKeys.areOn());
+  const onChange = () => {
+    singleKeys.set(!areOn);
+    setOn(!areOn);
+  };
+  return html`<${Dialog} title="Keyboard shortcuts" onClose=${onClose}>
+    <dl class="facts keys">
+      ${shortcutTexts.map(
+        ([keys, does]) => html`<div><dt>${does}</dt>
+          <dd>${keys.split(" ").map((key) => html`<kbd>${key}</kbd>`)}</dd></div>`,
+      )}
+      <div><dt>The same as /, always</dt><dd><kbd>Ctrl</kbd><kbd>K</kbd></dd></div>
+    </dl>
+    <label class="check"><input type="checkbox" checked=${areOn} onChange=${onChange} />
+      <span>Use single keys</span></label>
+    <div class="actions"><button class="button" onClick=${onClose}>Close</button></div>
+  <//>`;
 }
