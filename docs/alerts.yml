@@ -181,7 +181,7 @@ groups:
           severity: warning
           problem: brick_full
         annotations:
-          summary: "cluster {{ $labels.cluster }}: brick {{ $labels.brick }} is full: new data goes to other bricks"
+          summary: "cluster {{ $labels.cluster }}: brick {{ $labels.brick }} is full: it takes no new data"
           action: "add a brick, or delete or trim data that you do not need"
       - alert: EndiskBackupOld
         expr: max by (cluster) (endisk_backups_old) > 0

@@ -53,6 +53,8 @@ export interface NamedBackup {
 export interface ListedBackup {
   readonly name: string;
   readonly record: BackupRecord | null;
+  /** The record is null only because another build has written it. */
+  readonly isUnknownVersion?: true;
 }
 
 export const backupsFolder = "backups/";

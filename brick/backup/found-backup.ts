@@ -23,9 +23,9 @@ export interface FoundBackup {
   uuid: string;
 }
 
-/** Describes the complete backups, newest first. Those whose record is damaged come last. */
+/** Describes the complete backups, newest first. Those whose record is unreadable come last. */
 export async function foundBackups(repository: Repository): Promise<FoundBackup[]> {
-  return describeBackups(repository, await repository.backups());
+  return describeBackups(repository, await repository.backupsOfAnyVersion());
 }
 
 /** Like `foundBackups`, for backups that have been listed already. */
@@ -37,11 +37,14 @@ export async function describeBackups(
   return backups.map((backup) => describe(backup, locks)).sort((a, b) => b.takenMs - a.takenMs);
 }
 
-function describe({ name, record }: ListedBackup, locks: ReadonlyMap<string, number>): FoundBackup {
+function describe(
+  { name, record, isUnknownVersion }: ListedBackup,
+  locks: ReadonlyMap<string, number>,
+): FoundBackup {
   return {
     backup: backupIdOf(name),
     digest: record?.digest ?? "",
-    volume: record?.volume.name ?? "(damaged)",
+    volume: record?.volume.name ?? (isUnknownVersion ? "(unknown format version)" : "(damaged)"),
     uuid: record?.volume.uuid ?? "",
     snapshot: record?.snapshot.id ?? "",
     sizeBytes: record?.sizeBytes ?? 0,

@@ -7,6 +7,7 @@ import { BackupReader } from "./backup-reader.ts";
 import { encodeBackup, unfinishedName } from "./backup-record.ts";
 import { backUpVolume } from "./backup-run.ts";
 import { fanOut } from "./digest.ts";
+import { foundBackups } from "./found-backup.ts";
 import { prune } from "./prune.ts";
 import { Repository } from "./repository.ts";
 import { restoreTo, streamOf } from "./restore.ts";
@@ -50,6 +51,12 @@ test("an encrypted repository opens only with its key, and stores no plaintext",
     const [block] = await reader.read(grain, 1);
     assert.deepEqual(block, snapshot.grains.get(grain) ?? null);
   }
+  // A later build's record stops whatever deletes, but hides no other backup.
+  await again.objects.put(`backups/${"5".repeat(32)}`, [Buffer.from('{"version":99}')]);
+  const listed = (await foundBackups(again)).map((found) => found.volume);
+  assert.deepEqual(listed, [backup!.record.volume.name, "(unknown format version)"]);
+  await assert.rejects(listBackups(again), /format version 99/);
+  await assert.rejects(prune({ repository: again, random: scene.random }), /format version 99/);
 });
 
 test("a restore writes only the blocks that the target does not already hold", async () => {

@@ -20,7 +20,12 @@ import {
   removalsFolder,
 } from "./removal-list.ts";
 import { readRepositoryFile, repositoryFileName } from "./repository-file.ts";
-import { type BackupStore, DamagedObjectError, StoreError } from "./store/backup-store.ts";
+import {
+  type BackupStore,
+  DamagedObjectError,
+  ObjectVersionError,
+  StoreError,
+} from "./store/backup-store.ts";
 import { type SealDeps, SealedStore } from "./store/sealed-store.ts";
 
 /** A backup must be published this soon after checking for pending prunes, which wait a day. */
@@ -118,6 +123,19 @@ export class Repository {
   /** The complete backups, in order of their names; a damaged record is null. */
   async backups(isWanted = (_name: string) => true): Promise<ListedBackup[]> {
     return this.#records((await this.namesIn(backupsFolder)).filter(isWanted));
+  }
+
+  /** Like `backups`, but a record of an unknown version is no error. Base no deletion on it. */
+  async backupsOfAnyVersion(): Promise<ListedBackup[]> {
+    const found = await this.#readAll(await this.namesIn(backupsFolder), (bytes) => {
+      try {
+        return { record: decodeBackup(bytes) };
+      } catch (error) {
+        if (error instanceof ObjectVersionError) return { isUnknownVersion: true } as const;
+        throw error;
+      }
+    });
+    return found.map(({ name, value }) => ({ name, record: null, ...value }));
   }
 
   async namesIn(prefix: string): Promise<string[]> {

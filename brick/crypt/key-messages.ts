@@ -2,7 +2,7 @@ import { z } from "zod";
 import { json, message } from "../rpc/message.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { keyDomainMax } from "./key-file.ts";
-import { nonceBytes, open, seal, sealingKey, tagBytes } from "./master-key.ts";
+import { nonceBytes, openWithNonce, sealingKey, sealWithNonce, tagBytes } from "./master-key.ts";
 import { dataKeyBytes, isDataKey } from "./xts.ts";
 
 /**
@@ -54,15 +54,14 @@ export function sealKey(
   key: Buffer,
   nonce: Buffer,
 ): string {
-  const sealed = seal(sealingKey(clusterSecret, "key wire"), nonce, addressBytes(address), key);
-  return Buffer.concat([nonce, sealed]).toString("hex");
+  const sealing = sealingKey(clusterSecret, "key wire");
+  return sealWithNonce(sealing, nonce, addressBytes(address), key).toString("hex");
 }
 
 /** Decrypts the key in a message. Null if it is damaged, or is meant for another `address`. */
 export function openKey(clusterSecret: Buffer, address: KeyAddress, text: string): Buffer | null {
   const bytes = Buffer.from(text, "hex");
-  const [nonce, sealed] = [bytes.subarray(0, nonceBytes), bytes.subarray(nonceBytes)];
-  const key = open(sealingKey(clusterSecret, "key wire"), nonce, addressBytes(address), sealed);
+  const key = openWithNonce(sealingKey(clusterSecret, "key wire"), addressBytes(address), bytes);
   return key !== null && isDataKey(key) ? key : null;
 }
 

@@ -38,7 +38,7 @@ export interface KeyringDeps {
 export class Keyring {
   readonly #deps: KeyringDeps;
   readonly #keys = new Map<number, { readonly bytes: Buffer; readonly xts: Xts }>();
-  /** The numbers of the keys that have a file, even an unreadable one. */
+  /** The numbers of the keys that may have a file, even an unreadable one or a draft. */
   readonly #files = new Set<number>();
   /** The number of damaged key files found since the brick started. */
   damagedFiles = 0;
@@ -84,8 +84,9 @@ export class Keyring {
   async put(domain: number, key: Buffer): Promise<void> {
     const { disk, clusterId, masterKey, random } = this.#deps;
     const bytes = encodeKeyFile(masterKey, { clusterId, domain }, key, random(nonceBytes));
-    await replaceFile(disk, pathOf(keyFileName(domain)), [bytes]);
+    // A write that fails may leave the key on the disk, too.
     this.#files.add(domain);
+    await replaceFile(disk, pathOf(keyFileName(domain)), [bytes]);
     await disk.syncFolder("");
     this.#keys.set(domain, { bytes: key, xts: new Xts(key) });
   }
@@ -98,7 +99,9 @@ export class Keyring {
     this.#keys.get(domain)?.bytes.fill(0);
     this.#keys.delete(domain);
     if (!this.#files.has(domain)) return;
-    await this.#wipe(keyFileName(domain));
+    for (const name of await this.#deps.disk.list(keysFolder)) {
+      if (name.startsWith(keyFileName(domain))) await this.#wipe(name);
+    }
     this.#files.delete(domain);
   }
 
@@ -107,7 +110,9 @@ export class Keyring {
     const path = pathOf(name);
     const file = await disk.open(path);
     try {
-      const lengthBytes = Math.max(keyFileBytes, await file.sizeBytes());
+      // A full disk leaves an empty draft, and has no space to extend it.
+      const sizeBytes = await file.sizeBytes();
+      const lengthBytes = sizeBytes === 0 ? 0 : Math.max(keyFileBytes, sizeBytes);
       await file.write(0, [random(lengthBytes)]);
       await file.sync();
     } finally {

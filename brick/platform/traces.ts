@@ -14,7 +14,7 @@ export const traceMeanings = {
     "The brick's own process did not run for this long: it was frozen, or lacked processor time.",
   "disk.slow": "One write and flush of the brick's log took this long.",
   "call.timeout":
-    "Another brick, or this one, has not answered a request in time; the reference of messages explains `messageType`.",
+    "Another brick, or this one, has not answered a request in time; look up `messageType` in docs/reference/messages.md.",
   "call.retry": "A request between a portal and a gateway had no answer, and was sent again.",
   "call.refused":
     "A request was not sent: too many were in flight, or the feature level is too low.",

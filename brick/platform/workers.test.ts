@@ -107,3 +107,13 @@ test("reports are bounded and printable, and keep the failing workers", () => {
   assert.equal(workers.reports().length, reportedWorkersMax);
   assert.equal(workers.reports()[0]!.lastError?.message, "?".repeat(errorCharactersMax));
 });
+
+test("the progress of one subject does not hide the failure of another", () => {
+  const { worker, traced } = workerWith(() => null);
+  for (const site of ["oslo", "bern", "oslo", "bern"]) worker.noteError(site, null, site);
+  worker.noteProgress("bern");
+  const { state, lastError } = worker.report();
+  assert.deepEqual([state, lastError?.message, traced], ["failing", "oslo", ["oslo", "bern"]]);
+  worker.noteProgress("oslo");
+  assert.equal(worker.report().state, "working");
+});

@@ -44,10 +44,15 @@ export class Workers {
   /** The first step runs after `firstMs`. With null, the worker begins asleep. */
   add(name: string, step: Step, firstMs: number | null = 0): Worker {
     const worker = new Worker(this.#platform, name, step);
-    this.#all = [...this.#all.filter(({ isStopped }) => !isStopped), worker];
-    if (this.#isStopped) worker.stop();
+    this.adopt(worker);
     if (firstMs !== null) worker.start(firstMs);
     return worker;
+  }
+
+  /** Reports and stops a worker that was made elsewhere. */
+  adopt(worker: Worker): void {
+    this.#all = [...this.#all.filter(({ isStopped }) => !isStopped), worker];
+    if (this.#isStopped) worker.stop();
   }
 
   /** At most `reportedWorkersMax`, failing workers first. */
@@ -65,6 +70,11 @@ export class Workers {
   }
 }
 
+interface NotedError {
+  readonly message: string;
+  readonly atMs: number;
+}
+
 /** Runs one step at a time, with the pauses that the steps ask for. */
 export class Worker {
   isStopped = false;
@@ -78,7 +88,9 @@ export class Worker {
   #busyCount = 0;
   #busySinceMs = 0;
   #progressMs: number | null = null;
-  #error: { readonly message: string; readonly atMs: number } | null = null;
+  #error: NotedError | null = null;
+  /** The last error of each subject that has made no progress since, oldest first. */
+  readonly #unresolved = new Map<string, NotedError>();
   /** The errors since the last progress, or since the worker last ran out of work. */
   #failures = 0;
 
@@ -125,18 +137,24 @@ export class Worker {
     }
   }
 
-  noteProgress(): void {
+  /** Resolves only the errors that were noted with the same `subject`, such as a site's id. */
+  noteProgress(subject = ""): void {
+    this.#unresolved.delete(subject);
     this.#progressMs = this.#platform.clock.nowMs();
     this.#failures = 0;
   }
 
   /** Viewers see `text`, so it must hold no secret. Throws `cause` if it is a failed assertion. */
-  noteError(text: string, cause?: unknown): void {
+  noteError(text: string, cause?: unknown, subject = ""): void {
     if (cause instanceof AssertionFailure) throw cause;
     const message = printable(text.slice(0, errorCharactersMax));
-    const isRepeat = this.#failures > 0 && message === this.#error?.message;
+    const isRepeat = message === this.#unresolved.get(subject)?.message;
     if (!isRepeat) this.#platform.trace("worker.failed", { worker: this.#name, error: message });
     this.#error = { message, atMs: this.#platform.clock.nowMs() };
+    for (const [key, { atMs }] of this.#unresolved) {
+      if (key === subject || this.#error.atMs - atMs >= failingForMs) this.#unresolved.delete(key);
+    }
+    this.#unresolved.set(subject, this.#error);
     this.#failures += 1;
   }
 
@@ -147,15 +165,13 @@ export class Worker {
   }
 
   report(): WorkerReport {
-    const [nowMs, progressMs, error] = [
-      this.#platform.clock.nowMs(),
-      this.#progressMs,
-      this.#error,
-    ];
+    const [nowMs, progressMs] = [this.#platform.clock.nowMs(), this.#progressMs];
+    const unresolved = [...this.#unresolved.values()].at(-1);
     const ageOf = (atMs: number) => Math.floor((nowMs - atMs) / 1000);
     const isBusy = this.#busyCount > 0;
     const isWorking = isBusy || (progressMs !== null && nowMs - progressMs < workingForMs);
-    const isFailing = this.#failures > 0 && nowMs - error!.atMs < failingForMs;
+    const isFailing = unresolved !== undefined && nowMs - unresolved.atMs < failingForMs;
+    const error = isFailing ? unresolved : this.#error;
     return {
       name: this.#name,
       state: isFailing ? "failing" : isWorking ? "working" : "idle",
@@ -183,6 +199,9 @@ export class Worker {
     const nextMs = this.#running!.wakeMs ?? pauseMs ?? this.#running!.startMs;
     this.#running = null;
     if (nextMs !== undefined) this.wake(nextMs);
-    else if (this.#busyCount === 0) this.#failures = 0;
+    else if (this.#busyCount === 0) {
+      this.#failures = 0;
+      this.#unresolved.clear();
+    }
   }
 }

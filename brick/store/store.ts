@@ -95,7 +95,7 @@ export class Store {
   readonly #startupReserve: StartupReserve;
   readonly #checkpoints: Checkpoints;
   readonly #index: ChunkIndex;
-  #spaceWatch: SpaceWatch | null = null;
+  spaceWatch: SpaceWatch | null = null;
   #closed = false;
 
   /**
@@ -306,7 +306,7 @@ export class Store {
 
   /** Watches the file system's free space. Calls `changed` when other bricks need an update. */
   watchSpace(changed: () => void): void {
-    this.#spaceWatch = new SpaceWatch({
+    this.spaceWatch = new SpaceWatch({
       platform: this.#platform,
       kv: this.kv,
       segments: this.#segments,
@@ -349,7 +349,7 @@ export class Store {
     });
     await this.#log.idle();
     this.#closed = true;
-    await this.#spaceWatch?.close();
+    await this.spaceWatch?.close();
     await this.#segments.stop();
     await this.#files.closeAll();
     await this.chunks.slices.close();
@@ -363,7 +363,7 @@ export class Store {
     this.counters.logBytesWritten = this.#log.counters.writtenBytes;
     this.counters.noSpace = this.#log.counters.refused;
     this.#checkpoints.checkDueSoon();
-    this.#spaceWatch?.checkGauge();
+    this.spaceWatch?.checkGauge();
   }
 }
 

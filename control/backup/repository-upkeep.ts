@@ -59,12 +59,15 @@ export class RepositoryUpkeep {
     if (access === null) return;
     const logFailure = (what: string) => (error: unknown) => {
       const why = error instanceof Error ? error.message : String(error);
-      this.#loop.noteError(`${name} cannot be ${what} now: ${why}`, error);
+      this.#loop.noteError(`${name} cannot be ${what} now: ${why}`, error, `${id} ${what}`);
       platform.log(`backups: ${name} cannot be ${what} now: ${why}`, "warn");
     };
-    const done = () => this.#loop.noteProgress();
+    const done = (what: string) => () => this.#loop.noteProgress(`${id} ${what}`);
     // Verify even if pruning fails: a repository may forbid the cluster to delete anything.
-    await worker.prune(access, false).then(done, logFailure("pruned"));
-    await verifyRepository(this.#deps, id, access, readShare).then(done, logFailure("verified"));
+    await worker.prune(access, false).then(done("pruned"), logFailure("pruned"));
+    await verifyRepository(this.#deps, id, access, readShare).then(
+      done("verified"),
+      logFailure("verified"),
+    );
   }
 }

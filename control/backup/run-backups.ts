@@ -172,7 +172,7 @@ export class BackupRunner {
     this.#deps.platform.trace("backup.begun", about);
     try {
       const done = await this.#loop.during(this.#backup(active, repository, snapshot));
-      this.#loop.noteProgress();
+      this.#loop.noteProgress(run.id);
       this.#deps.platform.trace("backup.stored", { ...about, sentBytes: done.sentBytes });
       if (!(await this.#end(active, done))) return;
       // This brick's copy of the state may still list the run, so keep it from starting again.
@@ -180,7 +180,7 @@ export class BackupRunner {
       await this.#expire(run, repository);
     } catch (error) {
       const why = storeFaultText(error, repository.address, this.#deps.self);
-      if (!abort.signal.aborted) this.#loop.noteError(`${repository.name}: ${why}`, error);
+      if (!abort.signal.aborted) this.#loop.noteError(`${repository.name}: ${why}`, error, run.id);
       const failures = this.#tryLater(run);
       const fault = error instanceof StoreError ? error.fault : undefined;
       this.#deps.platform.trace("backup.failed", { ...about, failures, fault });
@@ -244,7 +244,7 @@ export class BackupRunner {
 
   #report(active: Active, report: BackupReport): void {
     active.reports.set(report.uuid, report);
-    if (report.sentBytes > 0) this.#loop.noteProgress();
+    if (report.sentBytes > 0) this.#loop.noteProgress(active.run.id);
     const { run, begunMs } = active;
     const isLasting = this.#deps.platform.clock.nowMs() - begunMs >= clearFaultAfterMs;
     const isKnown = this.#deps.state().backupRuns[run.id] !== undefined;
@@ -303,7 +303,7 @@ export class BackupRunner {
       // The next backup retries, and some repositories forbid deletes on purpose.
       const why = storeFaultText(error, repository.address, this.#deps.self);
       const text = `old backups in ${repository.name} cannot be expired: ${why}`;
-      this.#loop.noteError(text, error);
+      this.#loop.noteError(text, error, run.id);
       this.#deps.platform.log(`backups: ${text}`, "warn");
     }
   }

@@ -1,5 +1,11 @@
 import { posix } from "node:path";
 
+/** The only bundled modules from outside page/, relative to it. They must import only types. */
+export const sharedModules = [
+  "../../api/client/api-call.ts",
+  "../../api/hosts/multipath-config.ts",
+];
+
 /**
  * Bundles modules into one, so that a browser needs one request instead of ninety. It supports only
  * the syntax that the page uses: named imports at the start of a line, and exported functions,

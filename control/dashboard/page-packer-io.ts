@@ -4,7 +4,7 @@ import { stripTypeScriptTypes } from "node:module";
 import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
-import { joinModules } from "./join-modules.ts";
+import { joinModules, sharedModules } from "./join-modules.ts";
 
 /**
  * Prepares the dashboard's files for browsers and prints them as JSON: types are stripped, modules
@@ -25,8 +25,6 @@ const types: Readonly<Record<string, string>> = {
   ".svg": "image/svg+xml",
 };
 
-/** The only bundled modules from outside page/. They must import nothing but types. */
-const sharedModules = ["../../api/client/api-call.ts", "../../api/hosts/multipath-config.ts"];
 const firstModule = "main.ts";
 /** A classic script, not a module, so that it runs before the first paint. */
 const firstScript = "theme-first.ts";

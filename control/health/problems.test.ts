@@ -282,7 +282,7 @@ const cases: readonly Case[] = [
     broken: (well) => noted(withBrick(well, 2, { full: true }), "brick_full", "brick 2", 7000),
     agoMs: 7000,
     what: /^brick 2 is full: 10B used/,
-    doing: /^new data goes to other bricks$/,
+    doing: /^it takes no new data$/,
     advice: /add a brick/,
   },
   {

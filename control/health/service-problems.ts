@@ -52,7 +52,7 @@ function stalled({ state, stats }: HealthInput): Finding[] {
       sinceMs: 0,
       doing: "hosts wait, and are told to try again if it takes much longer",
       advice:
-        "look for a disk that hangs or is overloaded; if you stop its brick, others take over",
+        "see what they wait for, such as a disk or a mirror, in the bricks' logs or at command.slow in `endisk report`; if a disk hangs, stop its brick",
       because: ["brick behind", "starvation", "space", ...causesOf(bricks)],
     },
   ];

@@ -125,7 +125,7 @@ function fullBrick(facts: HealthInput, brick: BrickRecord, holders: SpaceHolders
     {
       ...common,
       what: `brick ${number} is full: ${sizeText(usedBytes)} used`,
-      doing: `new data goes to other bricks${holders.what}`,
+      doing: `it takes no new data${holders.what}`,
       advice: holders.advice,
       because: ["space"],
     },

@@ -13,7 +13,13 @@ import {
 } from "../state/mirrors/mirror-commands.ts";
 import { pendingKeyLifeMs } from "../state/volumes/pending-keys.ts";
 import { takenName } from "../state/volumes/volume-commands.ts";
-import { type Answer, type Description, decodeJson, type Follow, greeting } from "./greeting.ts";
+import {
+  type Answer,
+  type Description,
+  decodeVersioned,
+  type Follow,
+  greeting,
+} from "./greeting.ts";
 import { acceptSession } from "./secondary-session.ts";
 import { commit, refresh, type ServedMirror, type ServingDeps } from "./served-mirror.ts";
 
@@ -47,7 +53,7 @@ export class Follower {
   /** Rejects with a `MirrorFault`, which the other site gets to see. */
   async answer(site: string, session: MirrorSession, body: Buffer): Promise<Answer> {
     const deps = this.#deps;
-    const asked = decodeJson(greeting, body);
+    const asked = decodeVersioned(greeting, body);
     const { id } = asked;
     // An old state could say "secondary", and the other site would take over beside this one.
     await refresh(deps);

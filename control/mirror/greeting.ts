@@ -98,12 +98,12 @@ export function describe(state: ClusterState, mirror: Described): Description {
 }
 
 /** Encodes a greeting or its answer. Their version stands for all messages of the session. */
-export function encodeJson(value: Greeting | Answer): Buffer {
+export function encodeVersioned(value: Greeting | Answer): Buffer {
   return Buffer.from(JSON.stringify(withVersion("mirror greeting", value)));
 }
 
 /** Throws a `MirrorFault` if the body is malformed, or of another version. */
-export function decodeJson<Value>(schema: z.ZodType<Value>, body: Buffer): Value {
+export function decodeVersioned<Value>(schema: z.ZodType<Value>, body: Buffer): Value {
   try {
     return schema.parse(parseVersioned("mirror greeting", body));
   } catch (error) {
@@ -129,8 +129,8 @@ export async function callSite(
     });
     const session = new MirrorSession(connection, deps.clock).open();
     opened(session);
-    const reply = await session.ask(sessionMessage.greeting, encodeJson(asked))();
-    return { session, address, answer: decodeJson(answer, reply) };
+    const reply = await session.ask(sessionMessage.greeting, encodeVersioned(asked))();
+    return { session, address, answer: decodeVersioned(answer, reply) };
   };
   const first = await greet();
   const { redirect } = first.answer;

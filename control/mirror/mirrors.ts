@@ -14,7 +14,7 @@ import type { SiteConnection } from "../../brick/platform/site-network.ts";
 import type { MirrorGate } from "../../brick/volume/gateway/mirror-gate.ts";
 import { holderOf } from "../state/mirrors/mirror-commands.ts";
 import { Follower } from "./follower.ts";
-import { askSite, encodeJson } from "./greeting.ts";
+import { askSite, encodeVersioned } from "./greeting.ts";
 import { MirrorAdmin } from "./mirror-admin.ts";
 import { PrimarySession } from "./primary-session.ts";
 import { commit, type MirrorDeps, ServedMirror, type ServingDeps } from "./served-mirror.ts";
@@ -124,7 +124,7 @@ export class Mirrors extends MirrorAdmin {
       session.onRequest = refuse;
       const answer = await this.#follower.answer(site, session, body);
       if (answer.welcome === undefined) closeLater();
-      return encodeJson(answer);
+      return encodeVersioned(answer);
     };
     session.open();
   }

@@ -96,6 +96,7 @@ export class PrimarySession {
     if (task === "handOver" || task === "demote") return this.#demote(snapshot, true);
     await this.#advanceBookmark(snapshot, syncedMs);
     served.noteSynced(syncedMs);
+    served.worker.noteProgress();
     while (this.#isStreaming) await this.#advanceAfterWrites(stream);
   }
 

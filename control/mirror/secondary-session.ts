@@ -101,6 +101,7 @@ function receiveStream(
     },
     stored: (lengthBytes, sessionMs) => {
       link.acknowledge(lengthBytes);
+      if (lengthBytes > 0) served.worker.noteProgress();
       if (lengthBytes > 0 && session.endReason === null) served.fault = "";
       if (sessionMs === null || sessionMs === storedMs) return;
       storedMs = sessionMs;

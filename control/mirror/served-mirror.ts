@@ -162,7 +162,6 @@ export class ServedMirror {
 
   noteSynced(syncedMs: number): void {
     this.#syncedMs = syncedMs;
-    this.worker.noteProgress();
     this.#notedMs = this.deps.clock.nowMs();
   }
 

@@ -282,6 +282,7 @@ async function openStorage(machine: Platform, options: NodeOptions, control: () 
   await guard.open(store);
   trace("brick.started", { boot: store.superblock.boot, build, cut });
   const workers = new Workers(platform);
+  if (store.spaceWatch !== null) workers.adopt(store.spaceWatch.worker);
   return {
     platform,
     workers,

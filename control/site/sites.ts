@@ -163,10 +163,13 @@ export class Sites {
       const contact = this.#contactOf(siteId);
       const everyMs = isDeepStrictEqual(contact.told, told) ? greetEveryMs : learnEveryMs;
       if (nowMs - contact.greetedMs < everyMs) continue;
+      // Side 2 commits a pairing first, so its first greeting may come before the other site has.
+      const { name, side } = state.sites[siteId]!;
+      const mayBeEarly = side === 2 && !Number.isFinite(contact.greetedMs);
       Object.assign(contact, { greetedMs: nowMs, told });
       void this.greet(siteId).then((why) => {
-        if (why === null) this.#worker.noteProgress();
-        else this.#worker.noteError(`${state.sites[siteId]!.name}: ${why}`);
+        if (why === null) this.#worker.noteProgress(siteId);
+        else if (!mayBeEarly) this.#worker.noteError(`${name}: ${why}`, null, siteId);
       });
     }
   }

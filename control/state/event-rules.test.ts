@@ -156,7 +156,7 @@ test("crossing a space threshold is logged with hysteresis, and a full brick is 
   }
   assert.deepEqual(said(cluster, space(0.99, true)), [
     "space_threshold/warning: brick 1 is 90 % full",
-    "brick_full/critical: brick 1 is full: new data goes to others",
+    "brick_full/critical: brick 1 is full: it takes no new data",
   ]);
   assert.deepEqual(said(cluster, space(0.5, false)), [
     "space_threshold/info: brick 1 is less than 80 % full again",

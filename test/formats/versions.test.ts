@@ -10,6 +10,7 @@ import { readRepositoryFile } from "../../brick/backup/repository-file.ts";
 import { decodeFragmentHeader } from "../../brick/backup/store/fragment.ts";
 import { keyFor, macOf } from "../../brick/backup/store/repository-key.ts";
 import { agreeOnServers, inUseName } from "../../brick/backup/store/servers-in-use.ts";
+import { MemoryServers } from "../../brick/backup/store/testing/memory-servers.ts";
 import { crc32 } from "../../brick/crc32.ts";
 import { type FormatName, formatVersions } from "../../brick/format-versions.ts";
 import type { SiteConnection } from "../../brick/platform/site-network.ts";
@@ -19,7 +20,7 @@ import { postToBrick } from "../../control/api/client/join-client-io.ts";
 import { attachingAt } from "../../control/api/hosts/attaching.ts";
 import { StubNode } from "../../control/api/testing/stub-node.ts";
 import { addressesFile, readPeers } from "../../control/membership/peer-files.ts";
-import { decodeJson, greeting } from "../../control/mirror/greeting.ts";
+import { decodeVersioned, greeting } from "../../control/mirror/greeting.ts";
 import { askOnce, siteGreetingMessage } from "../../control/site/site-messages.ts";
 import { readRecord as readVolumeRecord } from "../../tools/csi/node/node-state-io.ts";
 import { publicationIn } from "../../tools/csi/publication.ts";
@@ -143,7 +144,7 @@ const readers: Record<FormatName, () => unknown> = {
     };
     return askOnce(clock as never, connection, siteGreetingMessage, { addresses: null });
   },
-  "mirror greeting": () => decodeJson(greeting, future),
+  "mirror greeting": () => decodeVersioned(greeting, future),
 };
 
 test("every reader refuses a version that it does not know, and names it", async () => {
@@ -157,6 +158,24 @@ test("every reader refuses a version that it does not know, and names it", async
 
 test("a store cannot block restores by changing the version in repository.json", async () => {
   assert.equal(await fromRepositoryFile(formatVersions["repository.json"]), "foreign");
+});
+
+test("one server's later fragment stops no listing, and those of all are named", async () => {
+  const { store, servers, time } = new MemoryServers({ dataCount: 2, parityCount: 2 });
+  const head = Buffer.concat([Buffer.from("ENDo"), Buffer.of(version)], 48);
+  const fragment = [head, macOf(store.key, "a", head)];
+  const list = () => time.until(store.list("")[Symbol.asyncIterator]().next());
+  await servers[0]!.put("a", fragment);
+  assert.equal((await list()).done, true);
+  for (const server of servers.slice(1)) await server.put("a", fragment);
+  await assert.rejects(list(), /4 backup servers cannot be listed: .* format version 99/);
+});
+
+test("a malformed attach request is refused without a question to the leader", async (t) => {
+  const { node } = new StubNode();
+  t.mock.method(node.control, "refresh", () => assert.fail("it has asked"));
+  const reply = await attachingAt({ node, random: randomBytes })({ version: 1 }, "a stranger");
+  assert.equal(!reply.ok && reply.fault.code, "refused");
 });
 
 test("each binary format has a magic of its own", () => {

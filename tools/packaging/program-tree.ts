@@ -16,6 +16,7 @@ import { fileURLToPath } from "node:url";
 import { buildName } from "../../brick/build-version.ts";
 import { withVersion } from "../../brick/format-versions.ts";
 import { ownLevels } from "../../brick/rpc/feature-level.ts";
+import { sharedModules } from "../../control/dashboard/join-modules.ts";
 import type { InstalledBuild } from "../../control/node/installed-build.ts";
 
 /**
@@ -46,7 +47,7 @@ const programFiles = [
 const testFiles = /\.(?:test|bench)\.ts$|\/testing\/|\/tsconfig\.json$/;
 /** Bricks bundle the dashboard from its sources; see control/dashboard/page-packer-io.ts. */
 const pageFolder = "control/dashboard/page/";
-const sharedWithPage = ["control/api/client/api-call.ts", "control/api/hosts/multipath-config.ts"];
+const sharedWithPage = sharedModules.map((path) => join(pageFolder, path));
 
 /** Writes END's own files into `folder`. `commit` is the hash that `endisk --version` reports. */
 export function writeProgram(folder: string, commit: string): void {

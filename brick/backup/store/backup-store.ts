@@ -107,10 +107,13 @@ export class StoreError extends Error {
   }
 }
 
+/** An authentic object has a format version that this build does not know. */
+export class ObjectVersionError extends StoreError {}
+
 /** Refuses an authentic object that another build has written. It is not damaged, and must stay. */
 export function requireKnownVersion(format: FormatName, value: unknown): void {
   const refusal = versionRefusal(format, value);
-  if (refusal !== null) throw new StoreError("wrong", refusal);
+  if (refusal !== null) throw new ObjectVersionError("wrong", refusal);
 }
 
 /** An object has changed since it was stored. */

@@ -1,5 +1,5 @@
 import type { Clock } from "../../platform/platform.ts";
-import { StoreError } from "./backup-store.ts";
+import { ObjectVersionError, StoreError } from "./backup-store.ts";
 import { decodeFragmentHeader, type FragmentHeader, fragmentHeaderBytes } from "./fragment.ts";
 import { compareNames } from "./object-name.ts";
 import type { ServerLink, StoredHead } from "./server-link.ts";
@@ -33,6 +33,11 @@ interface Listing {
   readonly prefix: string;
   /** If given, slow servers count as down, as long as no more than `awayMax` do. */
   readonly hurry?: { readonly clock: Clock; readonly awayMax: number };
+  /**
+   * Gains the refusals of fragments of an unknown version. Their servers count as down: one server
+   * may have kept such a fragment, and must not be able to stop the listing with it.
+   */
+  readonly refusals?: Set<string>;
 }
 
 /** A server is slow if its listing takes longer than this, plus a time for each fragment. */
@@ -48,7 +53,7 @@ const damagedMax = 1000;
  */
 export async function* listServers(
   links: readonly ServerLink[],
-  { key, prefix, hurry }: Listing,
+  { key, prefix, hurry, refusals }: Listing,
   away: Set<ServerLink>,
 ): AsyncIterable<ListedFragments> {
   const advance = async (cursor: Cursor): Promise<void> => {
@@ -64,6 +69,7 @@ export async function* listServers(
       cursor.next = await Promise.race([abandoned.promise, nextFragment(cursor, key, prefix)]);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
+      if (error instanceof ObjectVersionError) refusals?.add(error.message);
       away.add(cursor.link);
     } finally {
       timer?.cancel();

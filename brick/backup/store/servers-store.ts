@@ -122,20 +122,21 @@ export class ServersStore implements BackupStore, TendedServers {
 
   async *list(prefix: string): AsyncIterable<StoredObject> {
     const away = new Set<ServerLink>();
+    const refusals = new Set<string>();
     const hurry = {
       clock: this.#clock,
       awayMax: this.#serverCount - writeQuorum(this.#serverCount),
     };
     for await (const { name, fragments } of listServers(
       this.links,
-      { key: this.key, prefix, hurry },
+      { key: this.key, prefix, hurry, refusals },
       away,
     )) {
-      this.#requireMost(away);
+      this.#requireMost(away, refusals);
       const put = this.existing(name, fragments, away);
       if (put !== null) yield { name, sizeBytes: put.sizeBytes, storedMs: timeOf(put, fragments) };
     }
-    this.#requireMost(away);
+    this.#requireMost(away, refusals);
   }
 
   async remove(names: readonly string[]): Promise<void> {
@@ -258,9 +259,10 @@ export class ServersStore implements BackupStore, TendedServers {
   }
 
   /** Fails if so many servers are down that a listing could miss objects. */
-  #requireMost(away: ReadonlySet<ServerLink>): void {
+  #requireMost(away: ReadonlySet<ServerLink>, [refusal]: ReadonlySet<string>): void {
     if (away.size < writeQuorum(this.#serverCount)) return;
-    const text = `${away.size} of ${this.links.length} backup servers do not answer`;
+    const why = refusal === undefined ? "do not answer" : `cannot be listed: ${refusal}`;
+    const text = `${away.size} of ${this.links.length} backup servers ${why}`;
     throw new StoreError("unreachable", `${this.address}: ${text}`);
   }
 

@@ -49,6 +49,9 @@ for (const isEncrypted of [true, false]) {
     assert.ok(readFileSync(at("a.img")).equals(volume.snapshot().bytes()));
     assert.equal(statSync(at("a.img")).mode & 0o777, 0o600);
     assert.match(restore(["-I"], "no/a.img"), /^1 [^\n]*No such file[^\n]* is incomplete\.\n$/);
+    await repository.objects.put(`backups/${"5".repeat(32)}`, [Buffer.from('{"version":2}')]);
+    assert.match(restore(["-I"], "d.img"), /^0 .* verified\n.* has another format version/);
+    await repository.objects.remove([`backups/${"5".repeat(32)}`]);
     const packs = readdirSync(at("r/blocks")).map((name) => at(`r/blocks/${name}`));
     const contents = packs.map((pack) => readFileSync(pack));
     for (const pack of packs) writeFileSync(pack, contents.pop()!);

@@ -46,6 +46,8 @@ export interface RealPlatformOptions {
   dataFolder: string;
   network: Network;
   log: Log;
+  /** Whether traces are formatted and logged, at the level `debug`. */
+  logsTraces?: boolean | undefined;
   /** Memory of the key-value store. */
   memory?: KvMemory;
   /** See `Disk.keptFilesMax`. */
@@ -66,7 +68,9 @@ export async function openRealPlatform(options: RealPlatformOptions): Promise<Pl
     network,
     prng: new Prng(randomBytes(6).readUIntBE(0, 6)),
     log,
-    trace: (name, fields) => log(`trace: ${name} ${fieldsText(fields)}`, "debug"),
+    trace: (name, fields) => {
+      if (options.logsTraces) log(`trace: ${name} ${fieldsText(fields)}`, "debug");
+    },
     crash: (reason): never => {
       // Write synchronously, because the process exits before any asynchronous write would run.
       try {

@@ -30,17 +30,17 @@ export class SpaceWatch {
   #wasFull = false;
   #wasShort = false;
   #reportedBytes = 0;
-  readonly #worker: Worker;
+  readonly worker: Worker;
 
   constructor(deps: WatchDeps) {
     this.#deps = deps;
-    this.#worker = new Worker(deps.platform, "free space", () => this.#check());
-    this.#worker.start(checkEveryMs);
+    this.worker = new Worker(deps.platform, "free space", () => this.#check());
+    this.worker.start(checkEveryMs);
   }
 
   /** Resolves when the last check has ended. */
   close(): Promise<void> {
-    return this.#worker.close();
+    return this.worker.close();
   }
 
   /** Calls `changed` if other bricks need an update on this brick's space. */
@@ -70,7 +70,7 @@ export class SpaceWatch {
     const freeBytes = await platform.disk.freeBytes();
     const { indexDisk } = platform.disk;
     const indexFreeBytes = indexDisk === undefined ? freeBytes : await indexDisk.freeBytes();
-    if (this.#worker.isStopped) return null;
+    if (this.worker.isStopped) return null;
     segments.noteFreeSpace(freeBytes);
     indexSpace.noteFreeSpace(indexFreeBytes);
     this.checkGauge();

@@ -4,7 +4,7 @@ import { projectOf, quotaOf } from "../../cluster/records/projects.ts";
 import { freeBytesOf } from "../../cluster/space-pressure.ts";
 import { costOf } from "../../cluster/volume-codes.ts";
 import type { Platform } from "../../platform/platform.ts";
-import { Worker } from "../../platform/workers.ts";
+import type { Worker, Workers } from "../../platform/workers.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { VolumeSpace } from "../volume.ts";
 
@@ -67,6 +67,7 @@ export class MappedBytes {
 
   constructor(deps: {
     platform: Platform;
+    workers: Workers;
     state: () => ClusterState;
     /** Fetches a brick's report. Returns null if the brick does not answer. */
     ask: (brick: BrickNumber) => Promise<ReadonlyMap<number, number> | null>;
@@ -74,7 +75,7 @@ export class MappedBytes {
     this.#platform = deps.platform;
     this.#state = deps.state;
     this.#ask = deps.ask;
-    this.#worker = new Worker(deps.platform, "mapped bytes", () => this.#refresh());
+    this.#worker = deps.workers.add("mapped bytes", () => this.#refresh(), null);
   }
 
   of({ branch, shards }: VolumeRecord): number {

@@ -101,6 +101,7 @@ export class ForwardClient {
   /** Commands in flight, which end early when their gateway is gone. */
   readonly #inFlight = new Set<CommandInFlight>();
   readonly #waiting: (uuid: string, sinceMs: number) => void;
+  readonly #answeredMs = new Map<BrickNumber, number>();
   #examinedMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: {
@@ -145,6 +146,12 @@ export class ForwardClient {
   /** The uuids of the volumes with a command in flight that was forwarded by `atMs`. */
   waitingSince(atMs: number): string[] {
     return [...this.#inFlight].filter(({ sinceMs }) => sinceMs <= atMs).map(({ uuid }) => uuid);
+  }
+
+  /** Whether the brick has answered any forwarded command within `slowCommandMs`. */
+  isAnswering(brick: BrickNumber): boolean {
+    const answeredMs = this.#answeredMs.get(brick) ?? Number.NEGATIVE_INFINITY;
+    return this.#platform.clock.nowMs() - answeredMs < slowCommandMs;
   }
 
   run(target: ForwardTarget, command: VolumeCommand): Promise<Forwarded<VolumeResult>> {
@@ -331,7 +338,10 @@ export class ForwardClient {
       this.#platform,
       this.#calls,
       { to, type, body, timeoutMs: this.#timeoutMs, onRetry: this.#reportSlow },
-      done,
+      (reply, sendings) => {
+        if (reply.ok) this.#answeredMs.set(to, this.#platform.clock.nowMs());
+        done(reply, sendings);
+      },
     );
   }
 

@@ -17,6 +17,7 @@ import { StageTimes } from "../../metrics/stage-times.ts";
 import { ChangeWaits } from "../../platform/change-waits.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
+import type { Workers } from "../../platform/workers.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { type AttachCommand, Attachments, attachAgainMs } from "../attach/attachments.ts";
@@ -68,6 +69,7 @@ export type VolumeControlCommand =
 
 export interface VolumesDeps {
   readonly platform: Platform;
+  readonly workers: Workers;
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly share: TimeShare;
@@ -195,7 +197,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       changed: (deadlineMs) => this.changed(deadlineMs),
     });
     this.#sanitizer = new Sanitizer({ platform, attachments, state, keys, submit: submitChange });
-    this.#mapped = new MappedBytes({ platform, state, ask: (brick) => deps.mappedBytes(brick) });
+    this.#mapped = new MappedBytes({ ...deps, ask: (brick) => deps.mappedBytes(brick) });
   }
 
   // The `VolumeDirectory` interface.
@@ -328,7 +330,8 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
     const held = state.attachments[uuid];
     const isForwarded = this.attachments.isServed(uuid) && held?.brick !== this.#deps.self;
     const limits = volume.limits ?? this.#projectThrottles.groupOf(volume);
-    const isLimited = isForwarded && limits !== undefined;
+    // A gateway that enforces a limit keeps answering other commands, and a frozen one does not.
+    const isLimited = isForwarded && limits !== undefined && this.forward.isAnswering(held!.brick);
     this.#slow.note({ volume: volume.name, command: "command", sinceMs, isLimited }, () => {
       if (isForwarded) return `the gateway on ${awaitedBricksText(state, [held!.brick])}`;
       if (!this.#deps.leaseValid()) return waitTexts.lease;

@@ -159,7 +159,8 @@ export async function restoreBackup(
   const { repository, chosen } = await chosenBackup(admin, request, "restore");
   const { backup, digest, sizeBytes, uuid: from } = chosen;
   if (digest === "") {
-    throw new Refusal("conflict", `cannot restore backup ${request.backup}: its record is damaged`);
+    const why = "its record is damaged, or has an unknown format version";
+    throw new Refusal("conflict", `cannot restore backup ${request.backup}: ${why}`);
   }
   const original = originalOf(admin.state, from, repository.id);
   // The new volume is encrypted like its original, or like the repository if there is none.

@@ -47,11 +47,12 @@ export function attachingAt(deps: AttachingDeps): Attaching {
   return async (body, from) => {
     const refusal = versionRefusal("attach request", body);
     if (refusal !== null) return faultReply("invalid", refusal);
+    const request = requestIn(body);
     // This brick may not know yet of a new host, a new grant or a new cluster secret.
-    if (provenRequest(node, body) === null && !(await catchUp())) {
+    if (request !== null && provenRequest(node, request) === null && !(await catchUp())) {
       return faultReply("unavailable", noContactText);
     }
-    const proven = provenRequest(node, body);
+    const proven = request && provenRequest(node, request);
     if (proven === null) {
       void node.auditLog.record({ from, action, outcome: "refused" });
       return faultReply("refused", "");
@@ -79,11 +80,19 @@ interface ProvenRequest {
   readonly nonce: Buffer;
 }
 
-/** Null unless the request is well-formed, and proves the key that its action needs. */
-function provenRequest(node: BrickNode, body: unknown): ProvenRequest | null {
+/** Null if the body is malformed. */
+function requestIn(body: unknown) {
   const request = attachRequest.safeParse(body).data;
   const details = request && detailsIn(request.details);
-  const key = details && keyOf(node, details);
+  return details ? { request, details } : null;
+}
+
+/** Null unless the request proves the key that its action needs. */
+function provenRequest(
+  node: BrickNode,
+  { request, details }: NonNullable<ReturnType<typeof requestIn>>,
+): ProvenRequest | null {
+  const key = keyOf(node, details);
   if (!key) return null;
   const nonce = Buffer.from(request.nonce, "hex");
   const expected = joinProof(key, attachPath, nonce, request.details);

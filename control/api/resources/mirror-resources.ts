@@ -61,7 +61,10 @@ export const mirror = z
       rate.optional(),
       "the age of the oldest write that a failover would lose; absent before the first copy",
     ),
-    syncedAt: about(time.optional(), "the secondary has all writes from before this time"),
+    syncedAt: about(
+      time.optional(),
+      "the secondary has all writes answered before this time; the present while protected",
+    ),
     atRisk: about(z.string(), "what a forced failover would lose, in words"),
     resync: about(z.object(progressFields).optional(), "the progress of a running resync"),
     link: about(

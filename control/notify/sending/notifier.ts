@@ -175,9 +175,9 @@ export class Notifier {
     const why = await deliverSealed(this.#node, this.#deliver, { state, receiver, message });
     if (this.#worker.isStopped) return false;
     channel.failures = why === null ? 0 : channel.failures + 1;
-    if (why === null) this.#worker.noteProgress();
+    if (why === null) this.#worker.noteProgress(id);
     else {
-      this.#worker.noteError(`${name}: ${why}`);
+      this.#worker.noteError(`${name}: ${why}`, null, id);
       const pauseMs = backoffMs(channel.failures, this.#pauseMs, retryMsMax);
       channel.nextMs = platform.clock.nowMs() + pauseMs;
       if (channel.failures <= failuresMax)

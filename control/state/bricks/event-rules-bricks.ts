@@ -147,7 +147,7 @@ function spaceEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {
   }
   if (old.full !== brick.full) {
     const text = brick.full
-      ? `brick ${number} is full: new data goes to others`
+      ? `brick ${number} is full: it takes no new data`
       : `brick ${number} has free space again`;
     const kind = brick.full ? "brick_full" : "brick_has_space";
     events.push(onBrick(number, kind, text, brick.full ? "critical" : "info"));

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { mock, test } from "node:test";
 import { Keyring, WrongMasterKeyError } from "../../../brick/crypt/keyring.ts";
 import type { Disk, DiskFile } from "../../../brick/platform/platform.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
@@ -111,4 +111,17 @@ test("a wrong master key fails to open the keyring, and the error names the file
   const error = await world.complete(refused, 1_000);
   assert.ok(error instanceof WrongMasterKeyError);
   assert.equal(error.path, "keys/00012.key");
+});
+
+test("destroying a key also wipes what a failed write of it has left", async () => {
+  for (const call of ["open", "rename", "syncFolder"] as const) {
+    const world = new SimWorld(4);
+    const { disk } = cutting(world.platform(1).disk, Number.POSITIVE_INFINITY, () => {});
+    const keyring = await world.complete(open(disk), 1_000);
+    const failing = mock.method(disk, call, () => Promise.reject(new Error("no space")));
+    await world.complete(assert.rejects(keyring.put(1, Buffer.from(oldKey)), /no space/), 1_000);
+    failing.mock.restore();
+    await world.complete(keyring.destroy(1), 1_000);
+    assert.deepEqual(world.machine(1).disk.paths(), [], call);
+  }
 });

@@ -60,6 +60,17 @@ test("a forwarded write is reported at its portal and at its gateway", async () 
   assert.match(lines.join("\n"), new RegExp(`^${gateway}: .* for brick ${gateway} to log`, "m"));
 });
 
+test("a portal warns of a frozen gateway even if the volume has a limit", async (t) => {
+  const { cluster, disk, gateway, portal } = await start();
+  await cluster.api("POST /v1/volumes/{name}/limit", { name: volumeName, bytesPerSecond: 8 * MiB });
+  await cluster.run(200);
+  const { mock } = t.mock.method(cluster.node(portal).platform, "log");
+  cluster.world.machine(gateway).freeze(2500);
+  disk.askWrite(portal, 1, "late");
+  assert.equal(await nextCause(cluster, portal), `the gateway on brick ${gateway}`);
+  assert.equal(mock.calls.find((call) => call.arguments[0].includes("slow"))?.arguments[1], "warn");
+});
+
 test("a frozen gateway blames itself", async () => {
   const { cluster, disk, gateway } = await start();
   disk.askWrite(gateway, 1, "late");

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { TimeShare } from "../../../brick/platform/time-share.ts";
+import { Workers } from "../../../brick/platform/workers.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import type { Submitted } from "../../../brick/volume/attach/unit-coordinator.ts";
 import type { VolumeOptions } from "../../../brick/volume/options.ts";
@@ -27,6 +28,7 @@ export class VolumesBench {
       const brick = this.cluster.brick(number);
       const parts = {
         platform,
+        workers: new Workers(platform),
         calls,
         self: number,
         share: new TimeShare({ clock: platform.clock, share: () => 1, servedCount: () => 0 }),

@@ -45,6 +45,8 @@ export interface BrickOptions {
   /** The file with the master key. If null, the brick generates its own key. */
   masterKeyFile: string | null;
   readonly log: Log;
+  /** Whether `log` keeps lines of the level `debug`. */
+  readonly logsTraces?: boolean;
 }
 
 export interface JoinOptions {

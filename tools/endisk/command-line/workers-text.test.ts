@@ -21,3 +21,9 @@ test("the table of workers is bounded when every brick has another error", () =>
   }));
   assert.match(workersText(workers), /ago: 60\nand 40 more rows/);
 });
+
+test("a worker that never pauses stands out only if it makes no progress", () => {
+  const mirror = { brick: 1, name: "mirror", state: "working", busySeconds: 86_400 } as const;
+  assert.doesNotMatch(workersText([{ ...mirror, progressAgeSeconds: 1 }]), /busy/);
+  assert.match(workersText([mirror]), /busy/);
+});

@@ -7,7 +7,7 @@ import { table } from "./table.ts";
 type Worker = Status["workers"][number];
 
 const rowsMax = 60;
-/** A worker that has had no pause for this long is set apart, because it may hang. */
+/** A worker with no pause and no progress for this long is set apart, because it may hang. */
 const longSeconds = 10;
 
 /** Formats the workers. Bricks that report the same share a row, and trouble is first. */
@@ -26,8 +26,8 @@ export function workersText(workers: readonly Worker[]): string {
   return `${shown}\nand ${counted(groups.size - rowsMax, "more row")}, see \`endisk status --json\``;
 }
 
-function isLong({ busySeconds = 0 }: Worker): boolean {
-  return busySeconds >= longSeconds;
+function isLong({ busySeconds = 0, progressAgeSeconds = busySeconds }: Worker): boolean {
+  return Math.min(busySeconds, progressAgeSeconds) >= longSeconds;
 }
 
 function rowOf(group: readonly Worker[]): string[] {

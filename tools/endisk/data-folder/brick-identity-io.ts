@@ -77,6 +77,7 @@ export function readIdentity(folder: string): BrickIdentity | null {
     throw error;
   }
   try {
+    if (hasDamagedVersion(text)) throw new Error("its version does not match its checksum");
     const written: unknown = parseVersioned("brick.json", text, path);
     const identity = identitySchema.parse(written);
     const { checksum } = checksumSchema.parse(written);
@@ -95,6 +96,13 @@ export function readIdentity(folder: string): BrickIdentity | null {
 }
 
 const checksumSchema = z.object({ checksum: z.string() });
+
+/** Whether the file has another version, but a checksum that was computed with this build's. */
+function hasDamagedVersion(text: string): boolean {
+  const [written, version] = [JSON.parse(text), formatVersions["brick.json"]];
+  const mended = identitySchema.safeParse({ ...written, version }).data;
+  return !!mended && written.version !== version && written.checksum === checksumOf(mended);
+}
 
 /** The checksum covers the fields in the schema's order, so the file's layout does not matter. */
 function checksumOf(identity: BrickIdentity): string {

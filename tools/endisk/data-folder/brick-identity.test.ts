@@ -73,6 +73,8 @@ test("a damaged or truncated identity file is refused, never read with wrong val
     assert.ok(refused > bytes.length / 3, `only ${refused} flips were refused`);
     for (let length = 0; length < bytes.length - 1; length += 7) check(bytes.subarray(0, length));
     check(Buffer.alloc(bytes.length));
+    writeFileSync(path, String(bytes).replace('"version": 1', '"version": 3'));
+    assert.throws(() => readIdentity(folder), /is damaged .its version/);
   });
 });
 

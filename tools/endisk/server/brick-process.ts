@@ -224,6 +224,7 @@ async function openNode(
     indexFolder: index?.apartFolder,
     network,
     log,
+    logsTraces: options.logsTraces,
     memory: parts,
     keptFilesMax: Math.min(segmentFilesMax, Math.floor(openFilesMax() * segmentFilesShare)),
   });

@@ -150,6 +150,8 @@ backups = {}
 for name, _ in files("backups/*"):
     try:
         record = json.loads(content(name))
+        if record.get("version") != 1:
+            raise ValueError(f"{name} has another format version: use the END that wrote it")
         if any(text.startswith(options.backup) for text in (name[8:], record["digest"])):
             backups[name[8:]] = record
     except (Damaged, OSError, ValueError) as why:

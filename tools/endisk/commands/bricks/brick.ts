@@ -168,6 +168,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
     init: false,
     ...(bootstrap && { bootstrap }),
     masterKeyFile: given.masterKeyFile ?? null,
+    logsTraces: logLevel === "debug",
     log: filteredLog(logLevel, (line, level) => sayLine(logText(line, level), process.stderr)),
   };
 }
