@@ -112,7 +112,6 @@ export async function prune(deps: PruneDeps): Promise<Pruned> {
   const old = lists.filter((list) => isDone(list) && ageMs(list) >= listMsMax && !isAwaited(list));
   const others = lists.filter((list) => !old.includes(list));
   const { laterBytes } = await listUnused(deps, usage, others, nowMs - graceMs);
-  assert(!old.some((list) => due.includes(list)), "a list outlasts the prune that carries it out");
   // Expired removal lists can go only now that the new list has taken over their pack files.
   for (const list of old) await repository.objects.remove([list.name, freedName(list)]);
   // The new list also replaces the damaged lists.

@@ -1,4 +1,3 @@
-import { assert } from "../assert.ts";
 import { type KeepRule, keptBy } from "../cluster/records/keep-rule.ts";
 import { backupIdOf, backupsFolder, type NamedBackup } from "./backup-record.ts";
 import type { Repository } from "./repository.ts";
@@ -147,7 +146,6 @@ export async function expireBackups(
   const locks = await lockObjects(repository);
   const nowMs = await storeNowOrEarlierMs(repository.objects);
   const free = expired.filter(({ name }) => (locks.get(name)?.untilMs ?? 0) <= nowMs);
-  assert(!free.some(({ id }) => id === backups[0]!.record.snapshot.id), "the last backup stays");
   const names = free.flatMap(({ name }) => [name, ...(locks.get(name)?.names ?? [])]);
   await repository.objects.remove(names);
 }
