@@ -29,7 +29,7 @@ function progressIn(brickFolder: string): number {
 function progressSeen(): number {
   const path = join(cluster.brickFolder(1), "store/control/sightings.json");
   const { body } = JSON.parse(readFileSync(path, "utf8"));
-  return new Map<number, { progress: number }>(JSON.parse(body)).get(3)?.progress ?? 0;
+  return new Map<number, { progress: number }>(JSON.parse(body).peers).get(3)?.progress ?? 0;
 }
 
 test("a clone of a running brick is refused, and a brick restored from an old copy is repaired", async () => {
