@@ -32,6 +32,8 @@ test("a leader whose clock jumps ahead does not end a snapshot lock", async () =
   const { clock } = world.machine(leader);
   const { nowMs } = clock;
   clock.nowMs = () => nowMs.call(clock) + 2 * hourMs;
+  // The jump may cost the leader its term at its next timer, so it stamps a command before that.
+  await world.complete(cluster.node(leader).control.submit({ type: "setRebalance", mode: "off" }));
   await world.runFor(10_000);
   const passedMs = (await stampMs(cluster)) - beforeMs;
   const trueMs = world.clock.nowMs - sinceMs;

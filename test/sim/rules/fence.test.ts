@@ -4,7 +4,6 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import { blockCommand } from "../../../iscsi/testing/initiator.ts";
 import { messageType } from "../../formats/message-table.ts";
-import { sized } from "../../tiers/run-size.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import {
   allow,
@@ -263,9 +262,8 @@ test("nothing lands after a deny while a portal or gateway is frozen, cut off or
   for (const round of rounds) {
     for (const [row, fault] of Object.keys(faults).entries()) {
       for (const [column, victimIs] of ["portal", "gateway"].entries()) {
-        if ((row + column) % sized({ gate: 2, release: 1 }) !== 0) continue;
         const seed = 10 * round + 2 * row + column;
-        const isRepeated = (round + row + sized({ gate: 0, release: column })) % 2 === 0;
+        const isRepeated = (round + row + column) % 2 === 0;
         await fenceUnderFault(seed, fault, victimIs, isRepeated).catch((cause) => {
           throw new Error(`seed ${seed}: a ${victimIs} ${fault}`, { cause });
         });
