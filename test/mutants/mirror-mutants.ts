@@ -220,7 +220,7 @@ export const mirrorMutants: readonly Mutant[] = [
       scenario: "a journal takes no recovery point during a resync",
     },
   ]),
-  ...inFile("test/sim/mirrors/hostile-site.test.ts", [
+  ...inFile("test/sim/mirrors/hostile-site.long.test.ts", [
     {
       name: "mirror: a site that may not take over fences the primary by claiming a higher term",
       file: "control/state/mirrors/mirror-commands.ts",

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sized } from "../../tiers/run-size.ts";
 import { SimCluster, slowCopies } from "../sim-cluster.ts";
 import { isRepairIdle, startWithData } from "../testing/replication.ts";
 
 /** One of three bricks is lost permanently, with its Raft vote and its data. */
 
-for (const lost of [1, 2, 3]) {
+for (const lost of sized({ gate: [1], release: [1, 2, 3] })) {
   test(`brick ${lost} of three is lost while it is a voter, and can be replaced`, async () => {
     const cluster = await SimCluster.start();
     const [through, other] = [1, 2, 3].filter((number) => number !== lost) as [number, number];
@@ -26,7 +27,7 @@ for (const lost of [1, 2, 3]) {
   });
 }
 
-for (const lost of [1, 2]) {
+for (const lost of sized({ gate: [1], release: [1, 2] })) {
   test(`brick ${lost} of three is lost while brick 3 drains: the others continue`, async () => {
     const cluster = await startWithData({ bricks: 3, copyBytesPerSecondMax: slowCopies });
     await cluster.disk.fill(300);

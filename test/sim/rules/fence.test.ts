@@ -4,6 +4,7 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import { blockCommand } from "../../../iscsi/testing/initiator.ts";
 import { messageType } from "../../formats/message-table.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import {
   allow,
@@ -262,6 +263,7 @@ test("nothing lands after a deny while a portal or gateway is frozen, cut off or
   for (const round of rounds) {
     for (const [row, fault] of Object.keys(faults).entries()) {
       for (const [column, victimIs] of ["portal", "gateway"].entries()) {
+        if (sized({ gate: victimIs === "portal", release: false })) continue;
         const seed = 10 * round + 2 * row + column;
         const isRepeated = (round + row + column) % 2 === 0;
         await fenceUnderFault(seed, fault, victimIs, isRepeated).catch((cause) => {

@@ -14,7 +14,6 @@ import {
   type Follow,
   type Greeting,
 } from "../../../control/mirror/greeting.ts";
-import { sized } from "../../tiers/run-size.ts";
 import type { SimSiteConnection, SiteMessage } from "../platform/sim-site-network.ts";
 import { MirrorScene, small } from "./testing/mirror-scene.ts";
 import type { SimSite } from "./testing/two-sites.ts";
@@ -24,7 +23,6 @@ import type { SimSite } from "./testing/two-sites.ts";
  * fails the simulation. `ROUNDS=20` tries further lies.
  */
 const rounds = Number(process.env.ROUNDS ?? 1);
-const stride = sized({ gate: 5, release: 1 });
 const timeoutSeconds = 2;
 /** A session has about this many messages in each direction until its resync is over. */
 const stepCount = 6;
@@ -92,7 +90,7 @@ function misbehave(scene: MirrorScene, site: SimSite, misdeed: string, step: num
 
 for (const misdeed of Object.keys(misdeeds)) {
   test(`a secondary's ${misdeed} at any step delays hosts by the timeout at most`, async () => {
-    for (let seed = 0; seed < rounds * stepCount; seed += stride) {
+    for (let seed = 0; seed < rounds * stepCount; seed += 1) {
       const mode = seed % 2 === Math.floor(seed / stepCount) % 2 ? "remote-sync" : "network-sync";
       const scene = await MirrorScene.begin(mode, { timeoutSeconds }, { ...small, seed });
       await scene.fill();
