@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Command } from "commander";
-import { compileCache } from "../tiers/jobs.ts";
+import { preload } from "../tiers/jobs.ts";
 import { Findings } from "./findings.ts";
 import { literally, type Mutant, mutate } from "./mutant.ts";
 import { mutants } from "./mutants.ts";
@@ -140,7 +140,7 @@ function runTests(
   const areSeveral = caughtBy.length > 1 && caughtBy.every((name) => name.endsWith(".test.ts"));
   const runner = areSeveral ? ["--test", "--test-concurrency=1"] : [];
   const which = scenarios.map((name) => `--test-name-pattern=^${literally(name)}$`);
-  const run = spawnSync(process.execPath, [compileCache, ...runner, ...which, ...caughtBy], {
+  const run = spawnSync(process.execPath, [preload, ...runner, ...which, ...caughtBy], {
     cwd: folder,
     env: { ...process.env, ENDISK_TEST_SIZE: size, PROPERTY_SEED: undefined },
     timeout: limitMs,

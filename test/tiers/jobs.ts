@@ -21,7 +21,7 @@ export interface Job {
 }
 
 const node = process.execPath;
-export const compileCache = "--import=./test/tiers/compile-cache.js";
+export const preload = "--import=./test/tiers/preload.js";
 /** A larger V8 young generation: the simulator allocates many short-lived objects. */
 const largeNursery = "--max-semi-space-size=64";
 /** Half of the mutants can take over an hour. */
@@ -76,7 +76,7 @@ function sharedJobs(files: readonly string[]) {
   return Array.from({ length: count }, (_, index) => ({
     name: `unit tests, part ${index + 1} of ${count}`,
     command: [
-      ...[node, compileCache, "--test", "--test-isolation=none"],
+      ...[node, preload, "--test", "--test-isolation=none"],
       ...files.filter((_file, at) => at % count === index),
     ],
     hasTests: true,
@@ -86,18 +86,18 @@ function sharedJobs(files: readonly string[]) {
 function folderJobs(files: readonly string[]) {
   return [...Map.groupBy(files, (file) => dirname(file))].map(([folder, ofFolder]) => ({
     name: folder,
-    command: [node, compileCache, largeNursery, "--test", "--test-isolation=none", ...ofFolder],
+    command: [node, preload, largeNursery, "--test", "--test-isolation=none", ...ofFolder],
     hasTests: true,
   }));
 }
 
 function parallelJob(file: string) {
-  const flags = file.startsWith("test/sim/") ? [compileCache, largeNursery] : [compileCache];
+  const flags = file.startsWith("test/sim/") ? [preload, largeNursery] : [preload];
   return { name: file, command: [node, ...flags, file], hasTests: true };
 }
 
 function serialJob(file: string) {
-  return { name: file, command: [node, compileCache, file], hasTests: true, isSerial: true };
+  return { name: file, command: [node, preload, file], hasTests: true, isSerial: true };
 }
 
 function scriptJob(script: string) {
@@ -109,6 +109,6 @@ function seedJob(run: SimRun) {
   const options = simOptions(run);
   return {
     name: `npm run sim -- ${options.join(" ")}`,
-    command: [node, compileCache, largeNursery, "test/sim/main.ts", ...options],
+    command: [node, preload, largeNursery, "test/sim/main.ts", ...options],
   };
 }

@@ -109,7 +109,7 @@ function runProcess(job: Job, reports: Reports, onLine: Print): Promise<boolean>
   const reporters = [
     "--test-reporter=spec",
     "--test-reporter-destination=stdout",
-    "--test-reporter=./test/tiers/event-reporter.cjs",
+    `--test-reporter=${join(import.meta.dirname, "event-reporter.cjs")}`,
     `--test-reporter-destination=${reports.events}`,
   ];
   const args = [

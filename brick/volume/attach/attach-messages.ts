@@ -23,7 +23,6 @@ const cutRequest = z.object({
   /** How long the gateway may delay its answers to hosts. */
   holdMs: counter.max(holdMsMax),
 });
-export type CutRequest = z.infer<typeof cutRequest>;
 
 /** Asks a volume's gateway to carry out one step of a snapshot. True if it is done. */
 export const volumeCutMessage = message({
