@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { formatVersions } from "../../brick/format-versions.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { faultReply } from "./api.ts";
 import { apiConnectionsMax, unsentBytesMax } from "./api-front-io.ts";
@@ -142,6 +143,7 @@ test("requests to join that are unfinished or unproven keep no other brick out",
   const dial = await openPort(t, { joining: { tokenHash, noteRefusal: () => {} } as never });
   const zeros = "0".repeat(64);
   const body = JSON.stringify({
+    version: formatVersions["join request"],
     tokenId: zeros.slice(48),
     nonce: zeros,
     details: "",

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Command } from "commander";
-import { preload } from "../tiers/jobs.ts";
+import { largeNursery, preload } from "../tiers/jobs.ts";
 import { Findings } from "./findings.ts";
 import { literally, type Mutant, mutate } from "./mutant.ts";
 import { mutants } from "./mutants.ts";
@@ -27,7 +27,7 @@ type Size = "gate" | "release";
 await new Command("mutants")
   .description("Make END wrong in many ways, one at a time, and see that the suite notices")
   .option("--only <REGEX>", "mutants whose name matches", ".")
-  .option("--part <N/OF>", "of these every OFth, from the Nth on: 1/4 to 4/4 are all", readPart)
+  .option("--part <N/OF>", "those of every OFth test file: 1/4 to 4/4 are all", readPart)
   .option(
     "--record <FILE>",
     "keep there what was found; what it tells of the same sources is not tried again",
@@ -35,16 +35,20 @@ await new Command("mutants")
   .option("--list", "say what they are, and run nothing")
   .action((given: { only: string; part?: Part; record?: string; list?: true }) => {
     const named = mutants.filter(({ name }) => new RegExp(given.only).test(name));
-    const chosen = given.part === undefined ? named : partOf(named, given.part);
+    const groups = [...byTests(named).values()];
+    const chosen = given.part === undefined ? named : partOf(groups, given.part).flat();
     if (given.list) say(listText(chosen));
     else process.exitCode = runChosen(chosen, given.record) ? 0 : 1;
   })
   .parseAsync();
 
 /** The mutants by the tests that must catch them. */
+function byTests(chosen: readonly Mutant[]): Map<string, Mutant[]> {
+  return Map.groupBy(chosen, ({ caughtBy }) => caughtBy.join(" "));
+}
+
 function listText(chosen: readonly Mutant[]): string {
-  const byTest = Map.groupBy(chosen, ({ caughtBy }) => caughtBy.join(" "));
-  const sections = [...byTest].map(([tests, caught]) =>
+  const sections = [...byTests(chosen)].map(([tests, caught]) =>
     [tests, ...caught.map(({ name, scenario }) => `  ${name}${caughtText(scenario)}`)].join("\n"),
   );
   return sections.join("\n\n");
@@ -59,32 +63,29 @@ function runChosen(chosen: readonly Mutant[], record: string | undefined): boole
   const sources = sourcesHash(root, [...folders, ...files]);
   const findings = new Findings(sources, record);
   const left = chosen.filter(({ name }) => !findings.isKnown(name));
-  const ran = left.length === 0 || runAll(left, findings);
+  if (left.length > 0) runAll(left, findings);
   if (record !== undefined) say(findings.summary(mutants.map(({ name }) => name)));
-  return ran && chosen.every(({ name }) => findings.isCaught(name));
+  return chosen.every(({ name }) => findings.isCaught(name));
 }
 
 /**
- * Runs the tests against each mutant. Returns false if they fail on the unchanged code, which runs
- * first, because such a test proves nothing.
+ * Runs the tests against each mutant. They run on the unchanged code first: a test that fails there
+ * proves nothing, so its mutants count as not caught.
  */
-function runAll(chosen: readonly Mutant[], findings: Findings): boolean {
+function runAll(chosen: readonly Mutant[], findings: Findings): void {
   const folder = mkdtempSync(join(tmpdir(), "endisk-mutants-"));
   try {
     for (const name of folders) cpSync(join(root, name), join(folder, name), { recursive: true });
     for (const name of files) cpSync(join(root, name), join(folder, name));
     symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
-    for (const [text, tests] of testsOf(chosen)) {
-      const { passed, output } = runTests(folder, tests, "gate");
-      if (passed) continue;
-      say(`without any mutant this fails: ${text}\n${output}`);
-      return false;
+    for (const [text, group] of byTests(chosen)) {
+      const { passed, output } = runTests(folder, testsOf(group), "gate");
+      if (!passed) say(`without any mutant this fails: ${text}\n${output}`);
+      else for (const mutant of group) findings.add(mutant.name, isCaught(folder, mutant));
     }
-    for (const mutant of chosen) findings.add(mutant.name, isCaught(folder, mutant));
     const survivors = chosen.filter(({ name }) => !findings.isCaught(name));
     say(`${chosen.length - survivors.length} of ${chosen.length} caught`);
     for (const { name } of survivors) say(`not caught: ${name}`);
-    return true;
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
@@ -96,24 +97,19 @@ interface Tests {
   readonly scenarios: readonly string[];
 }
 
-/** The tests that must pass without a mutant, by their files. */
-function testsOf(chosen: readonly Mutant[]): Map<string, Tests> {
-  const all = new Map<string, Tests>();
-  for (const { caughtBy, scenario } of chosen) {
-    const text = caughtBy.join(" ");
-    const known = all.get(text);
-    const whole = scenario === undefined || (known !== undefined && known.scenarios.length === 0);
-    const scenarios = whole ? [] : [...new Set([...(known?.scenarios ?? []), scenario])];
-    all.set(text, { caughtBy, scenarios });
-  }
-  return all;
+/** The tests that catch these mutants, which all name the same files. */
+function testsOf(group: readonly Mutant[]): Tests {
+  const scenarios = group.flatMap(({ scenario }) => scenario ?? []);
+  return {
+    caughtBy: group[0]!.caughtBy,
+    scenarios: scenarios.length < group.length ? [] : scenarios,
+  };
 }
 
 /** Tests at the gate's size catch nearly every mutant, so only the others get a release's size. */
 function isCaught(folder: string, mutant: Mutant): boolean {
   const startedMs = performance.now();
-  const { caughtBy, scenario } = mutant;
-  const tests = { caughtBy, scenarios: scenario === undefined ? [] : [scenario] };
+  const tests = testsOf([mutant]);
   const failsAt = (size: Size) => {
     const path = join(folder, mutant.file);
     const sound = readFileSync(path, "utf8");
@@ -140,14 +136,18 @@ function runTests(
   const areSeveral = caughtBy.length > 1 && caughtBy.every((name) => name.endsWith(".test.ts"));
   const runner = areSeveral ? ["--test", "--test-concurrency=1"] : [];
   const which = scenarios.map((name) => `--test-name-pattern=^${literally(name)}$`);
-  const run = spawnSync(process.execPath, [preload, ...runner, ...which, ...caughtBy], {
-    cwd: folder,
-    env: { ...process.env, ENDISK_TEST_SIZE: size, PROPERTY_SEED: undefined },
-    timeout: limitMs,
-    killSignal: "SIGKILL",
-    encoding: "utf8",
-    maxBuffer: 64 * 1024 * 1024,
-  });
+  const run = spawnSync(
+    process.execPath,
+    [preload, largeNursery, ...runner, ...which, ...caughtBy],
+    {
+      cwd: folder,
+      env: { ...process.env, ENDISK_TEST_SIZE: size, PROPERTY_SEED: undefined },
+      timeout: limitMs,
+      killSignal: "SIGKILL",
+      encoding: "utf8",
+      maxBuffer: 64 * 1024 * 1024,
+    },
+  );
   const output = `${run.stdout}\n${run.stderr}`.split("\n").slice(-40).join("\n");
   return { passed: run.status === 0, output };
 }

@@ -23,7 +23,7 @@ export interface Job {
 const node = process.execPath;
 export const preload = "--import=./test/tiers/preload.js";
 /** A larger V8 young generation: the simulator allocates many short-lived objects. */
-const largeNursery = "--max-semi-space-size=64";
+export const largeNursery = "--max-semi-space-size=64";
 /** Half of the mutants can take over an hour. */
 const scriptMinutesMax = 240;
 
