@@ -168,21 +168,23 @@ export function examineStore(
     examine("a locked object stays until its time has come", async (store, rig) => {
       const name = `${folder}/locked-${rig.nowMs()}`;
       await store.put(name, [Buffer.from("kept")]);
+      await store.lock(name, rig.nowMs() + 3_600_000);
+      const expiring = `${name}-briefly`;
+      await store.put(expiring, [Buffer.from("kept")]);
       const untilMs = rig.nowMs() + 4000;
+      await store.lock(expiring, untilMs);
       await store.lock(name, untilMs);
-      await store.lock(name, untilMs - 2500);
       await rejectsWith("locked", () => store.remove([name]));
       if (traits.locks === "refuses") {
         await rejectsWith("locked", () => store.put(name, [Buffer.from("other")]));
       }
       assert.deepEqual(await textOf(store, name), ["kept", 4]);
-      // The second, shorter lock would have expired by now.
-      await rig.sleep(Math.max(0, untilMs - 1500 - rig.nowMs()));
-      await rejectsWith("locked", () => store.remove([name]));
       // Wait an extra second, because some stores round the lock's expiry to whole seconds.
-      await rig.sleep(untilMs + 1100 - rig.nowMs());
-      await store.remove([name]);
-      assert.equal(await store.get(name), null);
+      await rig.sleep(Math.max(0, untilMs + 1100 - rig.nowMs()));
+      await store.remove([expiring]);
+      assert.equal(await store.get(expiring), null);
+      // The second lock of this object has not shortened its first.
+      await rejectsWith("locked", () => store.remove([name]));
     });
 
     examine("what is not there cannot be locked", async (store, rig) => {
