@@ -174,12 +174,19 @@ class HttpApi {
   async #catchUpFor(exchange: Exchange, call: Call): Promise<boolean> {
     const { reply, facts } = exchange;
     const { authorization, cookie } = facts.headers;
-    const refusal = () => mayCall(call.route, this.#callerOf(facts));
-    const isDoubted = (authorization ?? cookie) !== undefined && refusal() !== null;
+    const caller = this.#callerOf(facts);
+    const refusal = mayCall(call.route, caller);
+    const isDoubted = (authorization ?? cookie) !== undefined && refusal !== null;
     if (!isDoubted && call.route.role !== null) return true;
-    const isCurrent = await this.#catchUp();
-    if (reply.destroyed) return false;
-    if (isCurrent || authorization === undefined || refusal()?.status !== 401) return true;
+    // A caller that hangs up must neither keep its request in memory nor escape the audit log.
+    const closed = new Promise<void>((resolve) => reply.once("close", resolve));
+    const isCurrent = await Promise.race([this.#catchUp(), closed]);
+    if (reply.destroyed) {
+      if (refusal !== null) await this.#refuse(exchange, call, provenCaller(caller), refusal);
+      return false;
+    }
+    if (isCurrent || authorization === undefined) return true;
+    if (mayCall(call.route, this.#callerOf(facts))?.status !== 401) return true;
     // The token may be good, so its program should fail over, not give up.
     const unknown = answerOf({ code: "unavailable", message: noContactText, askAnother: true });
     await this.#refuse(exchange, call, null, unknown);

@@ -116,6 +116,20 @@ test("a brick that lags accepts a new token, login link, password and session", 
   });
 });
 
+test("a caller that hangs up during the catch-up waits no longer, and is audited", async () => {
+  await withApi(noAccounts, async ({ ask, stub }) => {
+    const token = { hash: secretHash("spy"), name: "spy", role: "viewer", expiresMs: 0 } as const;
+    stub.cluster.ok({ type: "addApiToken", ...token, nowMs: 1 });
+    const caller = new AbortController();
+    stub.node.control.refresh = () => new Promise(() => caller.abort());
+    const headers = { authorization: "Bearer spy" };
+    await assert.rejects(ask("/v1/traces", { headers, signal: caller.signal }));
+    for (let polls = 0; polls < 1000 && stub.audited.length === 0; polls += 1) await sleep(10);
+    const entries = stub.audited.map(({ role, action, outcome }) => [role, action, outcome]);
+    assert.deepEqual(entries, [["viewer", "GET /v1/traces", "forbidden"]]);
+  });
+});
+
 test("a brick that cannot catch up sends an unknown token to another brick", async () => {
   await withApi(noAccounts, async ({ ask, stub }) => {
     const init = { headers: { authorization: "Bearer unknown" } };
