@@ -49,7 +49,7 @@ export class SimCluster extends SimBricks {
   /** What the bricks have logged since `SimCluster.start`, as "brick N: LINE". */
   readonly logLines: string[] = [];
   readonly #admin = simClient(this, () => apiAt(this.anyNode()!));
-  /** Calls a route as an admin, at any brick. It must succeed. */
+  /** Calls a route as an admin, at any brick, with no cached reports. It must succeed. */
   readonly api = this.#admin.api;
   /** Like `api`, but returns the reply, which may be a refusal. */
   readonly ask = this.#admin.ask;

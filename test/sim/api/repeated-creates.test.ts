@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { simClient } from "../engine/sim-client.ts";
 import { SimCluster } from "../sim-cluster.ts";
+import { apiAt } from "../testing/sim-api.ts";
 
 /** Idempotence of calls that create something under an id that the caller chooses. */
 
@@ -32,14 +34,18 @@ test("no two volumes have the same WWN, whatever uuids the caller chooses", asyn
 test("a new volume's free space counts a brick that has just come up", async () => {
   const cluster = await SimCluster.start();
   const isUp = () => isReachable(cluster.node(1).control.state().bricks[3]!);
+  const server = apiAt(cluster.node(1));
+  const { api } = simClient(cluster, () => server);
   const create = async (name: string) =>
-    (await cluster.api("POST /v1/volumes", { name, sizeBytes, copies: 3 })).freeBytes;
+    (await api("POST /v1/volumes", { name, sizeBytes, copies: 3 })).freeBytes;
   cluster.crash(3);
   await cluster.until(() => !isUp());
+  const cachedMs = cluster.world.clock.nowMs;
   assert.equal(await create("before"), 0);
   cluster.start(3);
   await cluster.until(isUp);
   assert.equal(await create("after"), sizeBytes);
+  assert.ok(cluster.world.clock.nowMs - cachedMs < 1000, "the cached reports had expired anyway");
 });
 
 test("a repeated create succeeds only if it asks for the same volume", async () => {
