@@ -88,7 +88,13 @@ test("the fragments of a lost brick are rebuilt, also parity and those of snapsh
   await cluster.disk.write(0, 8 * grainBytes);
   await protect(cluster, { dataFragments: 2 });
   await untilSwept(cluster);
-  await lose(cluster, 2);
+  const holdsEachKind = (brick: BrickNumber) =>
+    [0, 1, 2].every((index) =>
+      liveExtents(cluster).some(({ holders }) => holders[index] === brick),
+    );
+  const victim = cluster.bricks.findLast(holdsEachKind);
+  assert.ok(victim !== undefined, "no brick holds both data and parity");
+  await lose(cluster, victim);
   await untilWhole(cluster);
   await untilSwept(cluster);
   await verifyAll(cluster);
