@@ -14,6 +14,12 @@ import {
   recoveryPointsDue,
 } from "./planning/journal-planner.ts";
 import { snapshotsDue, snapshotsExpired } from "./planning/schedule-planner.ts";
+import {
+  periodsDue,
+  queuedBackups,
+  queuedSnapshots,
+  selectedSnapshotsExpired,
+} from "./planning/selector-planner.ts";
 import { backupFaultMax } from "./state/backups/backup-schema.ts";
 import { isGarbageUncounted } from "./state/bricks/free-space.ts";
 import type { Command } from "./state/commands.ts";
@@ -50,7 +56,7 @@ const scheduleAgainMs = 60_000;
 const reportsLateMs = 3000;
 /** The most snapshots that the leader takes concurrently. */
 const takesMax = 16;
-/** The concurrency limit for retrying failed recovery points one volume at a time. */
+/** The concurrency limit for single volumes: failed recovery points, and queued snapshots. */
 const takesAloneMax = takesMax / 2;
 /** Interval between scans for expired snapshots. */
 const tidyEveryMs = 60_000;
@@ -90,6 +96,7 @@ export class SnapshotKeeper {
     const { decide, platform, timeMs } = this.#deps;
     const state = this.#deps.state();
     for (const command of abandonedSnapshots(state, timeMs())) decide(command);
+    this.#followSelectors(state);
     this.#followSchedules(state);
     this.#followBackups(state);
     this.#followJournals(state);
@@ -102,7 +109,8 @@ export class SnapshotKeeper {
     }
     if (nowMs - this.#tidiedMs < tidyEveryMs) return;
     this.#tidiedMs = nowMs;
-    const ids = snapshotsExpired(state).slice(0, snapshotIdsMax);
+    const expired = [...snapshotsExpired(state), ...selectedSnapshotsExpired(state)];
+    const ids = expired.slice(0, snapshotIdsMax);
     if (ids.length > 0) decide({ type: "deleteSnapshots", ids, why: "expired" });
   }
 
@@ -120,24 +128,39 @@ export class SnapshotKeeper {
   }
 
   #followSchedules(state: ClusterState): void {
-    const { clock } = this.#deps.platform;
-    for (const { name, uuids } of snapshotsDue(state, clock.wallMs())) {
-      if (uuids.some((uuid) => this.#paused.has(uuid))) continue;
-      this.#take({ name, kind: "scheduled", uuids }, takesMax, ({ ok }) => {
-        if (ok) return;
-        for (const uuid of uuids) this.#paused.add(uuid);
-        clock.after(scheduleAgainMs, () => {
-          for (const uuid of uuids) this.#paused.delete(uuid);
-        });
-      });
+    const wallMs = this.#deps.platform.clock.wallMs();
+    for (const due of snapshotsDue(state, wallMs)) this.#takeScheduled(due, takesMax);
+  }
+
+  #followSelectors(state: ClusterState): void {
+    const { clock, prng } = this.#deps.platform;
+    for (const command of periodsDue(state, clock.wallMs())) this.#deps.decide(command);
+    const queued = queuedSnapshots(state, clock.wallMs());
+    if (queued.length === 0) return;
+    // The start is random, so that many volumes that keep failing cannot take every turn.
+    const first = Math.floor(prng.unit() * queued.length);
+    for (const due of [...queued.slice(first), ...queued.slice(0, first)]) {
+      this.#takeScheduled(due, takesAloneMax);
     }
+  }
+
+  #takeScheduled(due: Omit<Wanted, "kind">, atOnceMax: number): void {
+    const { uuids } = due;
+    if (uuids.some((uuid) => this.#paused.has(uuid))) return;
+    this.#take({ ...due, kind: "scheduled" }, atOnceMax, ({ ok }) => {
+      if (ok) return;
+      for (const uuid of uuids) this.#paused.add(uuid);
+      this.#deps.platform.clock.after(scheduleAgainMs, () => {
+        for (const uuid of uuids) this.#paused.delete(uuid);
+      });
+    });
   }
 
   /** Starts the backup runs that are due, and takes the snapshots that they need. */
   #followBackups(state: ClusterState): void {
     const { decide, platform } = this.#deps;
     const wallMs = platform.clock.wallMs();
-    for (const due of backupsDue(state, wallMs)) {
+    for (const due of [...backupsDue(state, wallMs), ...queuedBackups(state)]) {
       const [id, snapshot] = [this.#newId(), this.#newId()];
       decide({ type: "beginBackup", id, snapshot, ...due, scheduled: true });
     }

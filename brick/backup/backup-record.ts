@@ -18,10 +18,18 @@ const backupSchema = z.object({
   sizeBytes: count,
   /** The root page of the hash tree. */
   top: z.object({ hash: hex(32), place: hex(placeBytes) }),
-  volume: z.object({ name: z.string(), uuid: hex(16) }),
+  /** The volume as it was described when its data were sent. */
+  volume: z.object({
+    name: z.string(),
+    uuid: hex(16),
+    project: z.string().optional(),
+    labels: z.record(z.string(), z.string()).optional(),
+  }),
   clusterId: hex(16),
   /** True if a schedule made the backup, so that retention may delete it. */
   isScheduled: z.boolean(),
+  /** That schedule's id, if it has a selector. No other schedule expires the backup. */
+  schedule: hex(16).optional(),
   /** Numbers the volume's backups. Retention uses this order, since a clock may be wrong. */
   sequence: count,
   snapshot: z.object({

@@ -69,7 +69,7 @@ export class SnapshotGoneError extends Error {
 /** The metadata of a backup: which volume and snapshot it holds. */
 export type BackupMetadata = Pick<
   BackupRecord,
-  "volume" | "clusterId" | "snapshot" | "isScheduled" | "sequence"
+  "volume" | "clusterId" | "snapshot" | "isScheduled" | "schedule" | "sequence"
 >;
 
 /**

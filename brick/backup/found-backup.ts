@@ -1,3 +1,4 @@
+import type { Labels } from "../cluster/records/labels.ts";
 import { backupIdOf, type ListedBackup } from "./backup-record.ts";
 import type { Repository } from "./repository.ts";
 import { locksIn } from "./retention.ts";
@@ -6,8 +7,10 @@ import { locksIn } from "./retention.ts";
 export interface FoundBackup {
   /** The hash of the backup's whole content, as 64 hex digits. */
   digest: string;
-  /** The volume's name at the time of the backup. */
+  /** The volume's name, project and labels at the time of the backup. */
   volume: string;
+  project?: string | undefined;
+  labels?: Labels | undefined;
   sizeBytes: number;
   /** When the snapshot was taken, in ms since 1970. */
   takenMs: number;
@@ -41,10 +44,13 @@ function describe(
   { name, record, isUnknownVersion }: ListedBackup,
   locks: ReadonlyMap<string, number>,
 ): FoundBackup {
+  const { project, labels } = record?.volume ?? {};
   return {
     backup: backupIdOf(name),
     digest: record?.digest ?? "",
     volume: record?.volume.name ?? (isUnknownVersion ? "(unknown format version)" : "(damaged)"),
+    ...(project && { project }),
+    ...(labels && { labels }),
     uuid: record?.volume.uuid ?? "",
     snapshot: record?.snapshot.id ?? "",
     sizeBytes: record?.sizeBytes ?? 0,

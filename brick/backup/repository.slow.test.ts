@@ -138,7 +138,7 @@ test("retention never deletes locked backups, backups in use or the newest backu
   await lockBackup(repository, names[1]!, scene.wallMs + day);
   scene.wallMs += 2 * day;
   await assert.rejects(removeBackup(repository, names[1]!), isStoreFault("locked"));
-  const owner = { clusterId: "c".repeat(32), uuid: volume.uuid };
+  const owner = { clusterId: "c".repeat(32), uuids: [volume.uuid] };
   await expireBackups(repository, owner, { keep: {}, used: [names[2]!] });
   const left = (await listBackups(repository)).map(({ name }) => name);
   assert.deepEqual(left, [names[4], names[2], names[1]]);
@@ -369,7 +369,7 @@ test("a lock keeps all that a restore needs from somebody with the store's crede
 
 test("backups from a time when the clock was ahead expire like any others", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
-  const owner = { clusterId: "c".repeat(32), uuid: volume.uuid };
+  const owner = { clusterId: "c".repeat(32), uuids: [volume.uuid] };
   const names: string[] = [];
   for (const days of [365, 1, -364, 1]) {
     scene.wallMs += days * day;

@@ -115,22 +115,44 @@ export async function unlessDenied(change: Promise<void>): Promise<void> {
   }
 }
 
+interface Retention {
+  readonly keep: KeepRule;
+  /** The id of the selector schedule that has this rule. Absent for one that names volumes. */
+  readonly schedule?: string | undefined;
+  /** The object names of the backups that are in use. */
+  readonly used: readonly string[];
+}
+
 /**
- * Deletes a volume's scheduled backups that the retention rule does not keep. The backup that was
- * made last, locked backups and backups in use are never deleted.
+ * Deletes the backups that a schedule has made of these volumes, and no longer keeps. The backup of
+ * a volume that was made last, locked backups and backups in use are never deleted.
  */
 export async function expireBackups(
   repository: Repository,
-  volume: { readonly clusterId: string; readonly uuid: string },
-  { keep, used }: { readonly keep: KeepRule; readonly used: readonly string[] },
+  { clusterId, uuids }: { readonly clusterId: string; readonly uuids: readonly string[] },
+  retention: Retention,
 ): Promise<void> {
-  const backups = (await listBackups(repository))
-    .filter(
-      ({ record }) => record.clusterId === volume.clusterId && record.volume.uuid === volume.uuid,
-    )
+  const ours = (await listBackups(repository))
+    .filter(({ record }) => record.clusterId === clusterId && uuids.includes(record.volume.uuid))
     .sort((a, b) => b.record.sequence - a.record.sequence);
+  // A project can take the uuid of another's destroyed volume, and must not displace its backups.
+  const series = Map.groupBy(
+    ours,
+    ({ record: { volume } }) => volume.uuid + (volume.project ?? ""),
+  );
+  const expired = [...series.values()].flatMap((backups) => expiredAmong(backups, retention));
+  if (expired.length === 0) return;
+  const locks = await lockObjects(repository);
+  const nowMs = await storeNowOrEarlierMs(repository.objects);
+  const free = expired.filter(({ name }) => (locks.get(name)?.untilMs ?? 0) <= nowMs);
+  const names = free.flatMap(({ name }) => [name, ...(locks.get(name)?.names ?? [])]);
+  await repository.objects.remove(names);
+}
+
+/** `backups` are those of one volume, newest first. */
+function expiredAmong(backups: readonly NamedBackup[], { keep, schedule, used }: Retention) {
   const taken = backups
-    .filter(({ record }) => record.isScheduled)
+    .filter(({ record }) => record.isScheduled && record.schedule === schedule)
     .map(({ name, record: { snapshot } }) => ({
       name,
       takenMs: snapshot.takenMs,
@@ -141,11 +163,5 @@ export async function expireBackups(
     backups[0]?.record.snapshot.id,
     ...keptBy(keep, taken).map(({ id }) => id),
   ]);
-  const expired = taken.filter(({ name, id }) => !kept.has(id) && !used.includes(name));
-  if (expired.length === 0) return;
-  const locks = await lockObjects(repository);
-  const nowMs = await storeNowOrEarlierMs(repository.objects);
-  const free = expired.filter(({ name }) => (locks.get(name)?.untilMs ?? 0) <= nowMs);
-  const names = free.flatMap(({ name }) => [name, ...(locks.get(name)?.names ?? [])]);
-  await repository.objects.remove(names);
+  return taken.filter(({ name, id }) => !kept.has(id) && !used.includes(name));
 }

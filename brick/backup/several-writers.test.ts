@@ -84,7 +84,7 @@ test("a damaged backup that commits late does not evict an intact one of the sam
   await scene.prunes(repository, 2);
   const whole = await backUpVolume(scene.deps(repository), about, snapshot.since(null), null);
   scene.store.objects.set(scene.stored(first.name), record);
-  const owner = { clusterId: "c".repeat(32), uuid: volume.uuid };
+  const owner = { clusterId: "c".repeat(32), uuids: [volume.uuid] };
   await expireBackups(repository, owner, { keep: { daily: 1 }, used: [] });
   assert.ok(scene.store.objects.has(scene.stored(whole.name)));
   await prune(deps);

@@ -28,6 +28,7 @@ import type { Owned, ProjectRecord } from "./records/projects.ts";
 import type { ReceiverRecord } from "./records/receivers.ts";
 import type { RestoreRecord } from "./records/restore.ts";
 import type { SecretRecord } from "./records/secret-record.ts";
+import type { SelectorSchedule } from "./records/selectors.ts";
 import type { ClusterSettings, RebalanceMode } from "./records/settings.ts";
 import type { SiteRecord, SiteTokenRecord } from "./records/sites.ts";
 
@@ -67,13 +68,15 @@ export interface ClusterState {
   readonly snapshots: readonly SnapshotRecord[];
   /** Pending snapshots, by id. They cannot be read yet, and may still fail. */
   readonly pendingSnapshots: { readonly [id: string]: PendingSnapshot };
-  /** Snapshot schedules, which the leader runs. A volume has at most one. */
+  /** Snapshot schedules that name their volumes. A volume is in at most one. */
   readonly schedules: readonly ScheduleRecord[];
+  /** Schedules of snapshots and backups by project or label. Absent until one is set. */
+  readonly selectorSchedules?: readonly SelectorSchedule[];
   /** The journals of recovery points for point-in-time recovery, by volume uuid. */
   readonly journals: { readonly [uuid: string]: JournalRecord };
   /** The backup repositories, by name. */
   readonly repositories: { readonly [name: string]: RepositoryRecord };
-  /** Backup schedules, which the leader runs. A volume has at most one per repository. */
+  /** Backup schedules that name their volumes. A volume is in at most one per repository. */
   readonly backupSchedules: readonly BackupScheduleRecord[];
   /** Unfinished backup runs, by id. A volume is in at most one per repository. */
   readonly backupRuns: { readonly [id: string]: BackupRunRecord };
@@ -353,6 +356,8 @@ export interface SnapshotRecord {
   readonly name: string;
   /** True if a schedule took the snapshot, so that its retention rule may delete it. */
   readonly scheduled: boolean;
+  /** The selector schedule that took it, if one did, and the cluster time then. */
+  readonly schedule?: { readonly id: string; readonly atMs: number };
   /** The leader's wall clock when the snapshot became readable. No later write is in it. */
   readonly takenMs: number;
   /** The cluster time until which the snapshot cannot be deleted, or 0 if it is not locked. */
@@ -384,7 +389,7 @@ export type SnapshotKind = (typeof snapshotKinds)[number];
 
 /** A snapshot in progress: not all shards of its volumes have frozen their data yet. */
 export interface PendingSnapshot
-  extends Pick<SnapshotRecord, "id" | "name" | "labels" | "volumes"> {
+  extends Pick<SnapshotRecord, "id" | "name" | "labels" | "volumes" | "schedule"> {
   readonly kind: SnapshotKind;
   /** The brick that is taking the snapshot. If that brick restarts, the snapshot fails. */
   readonly by: { readonly brick: BrickNumber; readonly boot: number };

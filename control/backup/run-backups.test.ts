@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clockOf } from "../../brick/backup/store/testing/fake-clock.ts";
-import type { BackupRun, BackupRunDone } from "../../brick/backup/worker/backup-worker.ts";
+import type {
+  BackupRun,
+  BackupRunDone,
+  KeptBackups,
+} from "../../brick/backup/worker/backup-worker.ts";
 import { StoreTroubles } from "../../brick/backup/worker/store-troubles.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
@@ -22,6 +26,7 @@ class RunnerScene extends BackupScene {
   readonly time = new FakeTime();
   readonly submitted: Command[] = [];
   readonly lines: string[] = [];
+  readonly expired: KeptBackups[] = [];
   readonly runner: BackupRunner;
   readonly workers: Workers;
   runs = 0;
@@ -43,7 +48,10 @@ class RunnerScene extends BackupScene {
     };
     const worker = {
       troubles: new StoreTroubles(),
-      expire: () => Promise.reject(new Error("deleting is forbidden")),
+      expire: (_access: unknown, kept: KeptBackups) => {
+        this.expired.push(kept);
+        return Promise.reject(new Error("deleting is forbidden"));
+      },
       run: (_access: unknown, order: BackupRun) => {
         this.runs += 1;
         return run(order);
@@ -92,6 +100,23 @@ test("a failure to expire old backups is logged, and does not fail the new one",
   await scene.pass(minute);
   assert.equal(scene.runs, 1);
   assert.match(scene.lines.join(), /offsite cannot be expired: .*deleting is forbidden/);
+});
+
+test("a selector's run marks its backups, and expires them by that schedule's retention", async () => {
+  const marks: unknown[] = [];
+  const scene = new RunnerScene(async ({ schedule }) => {
+    marks.push(schedule);
+    return done;
+  });
+  scene.endRun(Object.keys(scene.state.backupRuns)[0]!);
+  const [keep, backup] = [{ daily: 3 }, { repository: offsite, everyMs: 60 * minute }];
+  scene.ok({ type: "setSelectorSchedule", selector: {}, keep, backup });
+  const { id: schedule } = scene.state.selectorSchedules![0]!;
+  scene.ok({ type: "queueVolumes", id: schedule, repository: offsite, begunMs: 0 });
+  scene.takeSnapshotOf(scene.beginRun([red], { scheduled: true, schedule }));
+  await scene.pass(minute);
+  const kept = { clusterId: scene.state.clusterId, uuids: [red], keep, schedule, used: [] };
+  assert.deepEqual([marks, scene.expired], [[schedule], [kept]]);
 });
 
 test("a failed backup is retried with exponential backoff", async () => {

@@ -8,7 +8,7 @@ import type {
 import { backupsInUse } from "../../brick/cluster/backups-in-use.ts";
 import {
   type ClusterState,
-  keptVolumes,
+  keptVolume,
   type SnapshotRecord,
   snapshotById,
 } from "../../brick/cluster/cluster-state.ts";
@@ -27,6 +27,7 @@ import { SnapshotFault } from "../../brick/volume/snapshot/snapshot-fault.ts";
 import { backupFaultMax } from "../state/backups/backup-schema.ts";
 import type { CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
+import { selectorScheduleById } from "../state/schedules/coverage.ts";
 import type { RepositoryKeys } from "./repository-keys.ts";
 import { storeFaultText } from "./store-fault.ts";
 
@@ -206,6 +207,7 @@ export class BackupRunner {
       clusterId: state().clusterId,
       snapshot: { id, name, takenMs, volumeCount: Object.keys(volumes).length },
       isScheduled: active.run.scheduled,
+      schedule: active.run.schedule,
       rateBytes: repository.rateBytes,
       volumes: opened,
       report: (report) => this.#report(active, report),
@@ -224,7 +226,6 @@ export class BackupRunner {
   ): (VolumeToBackUp & { readonly source: OpenSnapshot })[] {
     const state = this.#deps.state();
     const { repository, uuids } = active.run;
-    const names = new Map(keptVolumes(state).map(({ uuid, name }) => [uuid, name]));
     return uuids
       .filter((uuid) => volumes[uuid] !== undefined)
       .map((uuid) => {
@@ -238,7 +239,8 @@ export class BackupRunner {
         const source = watched(opened, (why) => {
           active.lost = why;
         });
-        return { uuid, name: names.get(uuid) ?? uuid, base: isThere ? last.digest : "", source };
+        const { name = uuid, project, labels } = keptVolume(state, uuid) ?? {};
+        return { uuid, name, project, labels, base: isThere ? last.digest : "", source };
       });
   }
 
@@ -290,15 +292,11 @@ export class BackupRunner {
   async #expire(run: BackupRunRecord, repository: RepositoryRecord): Promise<void> {
     const { state, keys, worker } = this.#deps;
     const access = keys.accessTo(repository);
-    const schedule = state().backupSchedules.find(
-      ({ repository: to, uuids }) =>
-        to === repository.id && uuids.some((uuid) => run.uuids.includes(uuid)),
-    );
-    if (schedule === undefined || access === null) return;
-    const { uuids, keep } = schedule;
+    const retention = retentionOf(state(), run);
+    if (retention === undefined || access === null) return;
     try {
       const used = [...backupsInUse(state(), repository.id).keys()];
-      await worker.expire(access, { clusterId: state().clusterId, uuids, keep, used });
+      await worker.expire(access, { clusterId: state().clusterId, ...retention, used });
     } catch (error) {
       // The next backup retries, and some repositories forbid deletes on purpose.
       const why = storeFaultText(error, repository.address, this.#deps.self);
@@ -330,6 +328,18 @@ export class BackupRunner {
     if (this.#deps.state().backupRuns[id]?.fault === fault) return;
     void this.#deps.submit({ type: "noteBackupFault", id, fault });
   }
+}
+
+/** The retention to apply after a run, if its volumes have a schedule. */
+function retentionOf(state: ClusterState, { repository, schedule, uuids }: BackupRunRecord) {
+  if (schedule !== undefined) {
+    const keep = selectorScheduleById(state, schedule, repository)?.keep;
+    return keep && { uuids, keep, schedule };
+  }
+  const named = state.backupSchedules.find(
+    (other) => other.repository === repository && other.uuids.some((uuid) => uuids.includes(uuid)),
+  );
+  return named && { uuids: named.uuids, keep: named.keep };
 }
 
 /** Wraps a snapshot so that `lost` is called when a read finds that data is lost. */

@@ -28,6 +28,8 @@ const backup = z.object({
   snapshot: text,
   digest: text,
   volume: text,
+  project: text.optional(),
+  labels: z.record(text, text).optional(),
   sizeBytes: count,
   takenMs: count,
   clusterId: text,

@@ -37,7 +37,10 @@ export function backupsDue(state: ClusterState, wallMs: number): DueBackup[] {
 }
 
 /** Periods start when the schedule was set, which lets the operator choose the time of day. */
-function isBackupDue(schedule: BackupScheduleRecord, wallMs: number): boolean {
+export function isBackupDue(
+  schedule: Pick<BackupScheduleRecord, "everyMs" | "setMs" | "begunMs">,
+  wallMs: number,
+): boolean {
   const { everyMs, setMs, begunMs } = schedule;
   const periodAt = (atMs: number) => Math.floor((atMs - setMs) / everyMs);
   // A last run that lies in the future means that the clock was ahead and has been corrected.

@@ -63,8 +63,9 @@ export function nameAt(prefix: string, wallMs: number): string {
 export function snapshotsExpired(state: ClusterState): string[] {
   const rules = new Map<string, KeepRule>();
   for (const { uuids, keep } of state.schedules) for (const uuid of uuids) rules.set(uuid, keep);
+  const unselected = state.snapshots.filter(({ schedule }) => schedule === undefined);
   // Ordered by creation, not by timestamp, because the clock may have been ahead.
-  const scheduled = state.snapshots.filter((snapshot) => snapshot.scheduled).reverse();
+  const scheduled = unselected.filter((snapshot) => snapshot.scheduled).reverse();
   const byVolume = new Map<string, SnapshotRecord[]>();
   for (const snapshot of scheduled) {
     for (const uuid of Object.keys(snapshot.volumes)) {

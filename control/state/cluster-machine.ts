@@ -37,6 +37,7 @@ import { exceededQuota } from "./projects/project-quotas.ts";
 import { applyScoped } from "./projects/project-scope.ts";
 import { shareCommands } from "./projects/project-shares.ts";
 import { receiverCommands } from "./receivers/receiver-commands.ts";
+import { selectorCommands } from "./schedules/selector-commands.ts";
 import { settingsCommands } from "./settings-commands.ts";
 import { firstView } from "./shards/first-view.ts";
 import { gcCommands } from "./shards/gc-commands.ts";
@@ -165,6 +166,7 @@ export const commandTable = {
   ...restoreCommands,
   ...scheduleCommands,
   ...secretCommands,
+  ...selectorCommands,
   ...settingsCommands,
   ...shardCommands,
   ...shareCommands,

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { bytesPerSecondMin, iopsMin } from "../../brick/cluster/records/io-limits.ts";
+import { splitLabel } from "../../brick/cluster/records/labels.ts";
 import { codeNames } from "../../brick/cluster/volume-codes.ts";
 import { isWildcard, readAddress } from "../../brick/rpc/address.ts";
 import { volumeBytesMax, volumeBytesStep } from "../../brick/sizes.ts";
@@ -155,6 +156,11 @@ export const labelSet = z
   })
   .refine((all) => Object.keys(all).length <= labelsMax, `must be at most ${labelsMax} labels`);
 
+export const labelCondition = z.string().refine((text) => {
+  const [key, value = ""] = splitLabel(text);
+  return labelKey.safeParse(key).success && labelValue.safeParse(value).success;
+}, "is not a label: write KEY=VALUE, or KEY for any value");
+
 /** The share of its bricks' capacity that a project may use. */
 export const credit = z
   .number()
@@ -176,3 +182,15 @@ export function wrongCopies(copies: number): string | null {
 export const codeSetting = z.enum([...codeNames, "off"], {
   error: `must be ${codeNames.join(", ")} or off`,
 });
+
+/** It is strict, because a mistyped condition would select all volumes. */
+export const volumeSelector = z.strictObject({
+  project: projectName.optional(),
+  label: labelCondition.optional().describe("KEY=VALUE, or KEY for any value"),
+  exceptLabel: labelCondition.optional().describe("leaves out the volumes with this label"),
+});
+
+/** Whether an import or export has named this volume or snapshot, by the first digits of its id. */
+export function isTransferName(name: string, id: string): boolean {
+  return /(?:^|\.)(?:im|ex)port-([0-9a-f]{8})$/.exec(name)?.[1] === id.slice(0, 8);
+}

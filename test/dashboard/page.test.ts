@@ -189,6 +189,23 @@ test("only an admin is offered bricks, repositories, users and the audit log", a
   await context.close();
 });
 
+test("snapshots and backups can be scheduled for the volumes with a label", async () => {
+  const { page, context } = await visit(browser, desk);
+  for (const [place, name] of [
+    ["/volumes", "Schedule snapshots"],
+    ["/backups", "Schedule backups"],
+  ] as const) {
+    await page.goto(`${server.url}${place}`);
+    await page.getByRole("button", { name }).click();
+    await page.getByRole("textbox", { name: "With label" }).fill("tier=gold");
+    const sent = page.waitForRequest((request) => request.method() === "POST");
+    await page.getByRole("button", { name: "Save" }).click();
+    const { selector, volumes } = (await sent).postDataJSON();
+    assert.deepEqual([selector, volumes], [{ label: "tier=gold" }, undefined]);
+  }
+  await context.close();
+});
+
 test("each brick is shown with the name of its machine", async () => {
   const { page, context } = await visit(browser, desk);
   await page.goto(server.url);

@@ -27,9 +27,9 @@ export const backupStateMutants: readonly Mutant[] = [
     },
     {
       name: "an encrypted volume is backed up to a repository that is not encrypted",
-      file: "control/state/backups/backup-commands.ts",
-      text: "if (volume.keyDomain === undefined || repository.isEncrypted) continue;",
-      instead: "if (volume.keyDomain === undefined || repository !== undefined) continue;",
+      file: "control/state/schedules/coverage.ts",
+      text: "if (repository.isEncrypted) return null;",
+      instead: "if (repository !== undefined) return null;",
       scenario: "an encrypted volume is backed up to encrypted repositories only",
     },
     {

@@ -35,6 +35,7 @@ import { restoreMutants } from "./restore-mutants.ts";
 import { ruleMutants } from "./rule-mutants.ts";
 import { scaleMutants } from "./scale-mutants.ts";
 import { secretMutants } from "./secret-mutants.ts";
+import { selectorMutants } from "./selector-mutants.ts";
 import { shardPlaceMutants } from "./shard-place-mutants.ts";
 import { siteMutants } from "./site-mutants.ts";
 import { snapshotMutants } from "./snapshot-mutants.ts";
@@ -105,6 +106,7 @@ export const mutants: readonly Mutant[] = [
   ...siteMutants,
   ...mirrorMutants,
   ...backupStateMutants,
+  ...selectorMutants,
   {
     name: "the log answers before it has flushed",
     file: "brick/log/log.ts",

@@ -331,6 +331,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     ["snapshot show noon", "GET /v1/snapshots/{name}", "/v1/snapshots/noon"],
     ["repository list", "GET /v1/repositories"],
     ["backup status", "GET /v1/backup-status"],
+    ["backup status --missing", "GET /v1/backup-status/missing"],
     ["backup status --schedules", "GET /v1/backup-schedules"],
     ["backup list --repository db", "GET /v1/backups", "/v1/backups?repository=db"],
     ["brick list", "GET /v1/bricks"],

@@ -1,4 +1,5 @@
 import type { KeepRule } from "../../cluster/records/keep-rule.ts";
+import type { Labels } from "../../cluster/records/labels.ts";
 import type { SnapshotSource, VolumeBackup } from "../../cluster/snapshot-source.ts";
 import type { Progress } from "../../metrics/progress.ts";
 import type { FoundBackup } from "../found-backup.ts";
@@ -91,6 +92,8 @@ export interface KeptBackups {
   /** The retention rule applies to each of these volumes separately. */
   readonly uuids: readonly string[];
   readonly keep: KeepRule;
+  /** The id of the selector schedule whose backups expire. Absent for one that names volumes. */
+  readonly schedule?: string | undefined;
   /** Backups to keep regardless of the rule, because volumes are being restored from them. */
   readonly used: readonly string[];
 }
@@ -108,6 +111,8 @@ export interface BackupRun {
   };
   /** True if a schedule started the run, so that retention may delete its backups. */
   readonly isScheduled: boolean;
+  /** That schedule's id, if it has a selector. */
+  readonly schedule?: string | undefined;
   /** The upload limit in bytes per second, or 0 for no limit. */
   readonly rateBytes: number;
   readonly volumes: readonly VolumeToBackUp[];
@@ -125,6 +130,8 @@ export interface BackupRun {
 export interface VolumeToBackUp {
   readonly uuid: string;
   readonly name: string;
+  readonly project?: string | undefined;
+  readonly labels?: Labels | undefined;
   /** The digest of the earlier backup that `source` compares with, or "" for a full backup. */
   readonly base: string;
   readonly source: SnapshotSource;

@@ -145,11 +145,9 @@ export class LocalWorker implements BackupWorker {
     );
   }
 
-  expire(access: RepositoryAccess, { clusterId, uuids, keep, used }: KeptBackups): Promise<void> {
-    const kept = { keep, used: used.map((backup) => backupsFolder + backup) };
-    return this.#with(access, async (repository) => {
-      for (const uuid of uuids) await expireBackups(repository, { clusterId, uuid }, kept);
-    });
+  expire(access: RepositoryAccess, kept: KeptBackups): Promise<void> {
+    const rule = { ...kept, used: kept.used.map((backup) => backupsFolder + backup) };
+    return this.#with(access, (repository) => expireBackups(repository, kept, rule));
   }
 
   async prune(
@@ -230,11 +228,11 @@ export class LocalWorker implements BackupWorker {
     access: RepositoryAccess,
     { repository, known, listed }: RunRepository,
     run: BackupRun,
-    { uuid, name, base, source }: VolumeToBackUp,
+    { uuid, name, project, labels, base, source }: VolumeToBackUp,
     sent: (bytes: number) => number,
   ): Promise<NamedBackup> {
     const { clock, random } = this.#deps;
-    const { clusterId, snapshot, isScheduled, signal } = run;
+    const { clusterId, snapshot, isScheduled, schedule, signal } = run;
     const earlier = listed.filter(({ record }) => record.volume.uuid === uuid);
     const found = earlier.find(({ record }) => record.digest === base) ?? null;
     // Read again, since it may have been deleted and pruned while other volumes were backed up.
@@ -256,7 +254,8 @@ export class LocalWorker implements BackupWorker {
         run.report({ uuid, progress, sentBytes: sent(sentBytes) });
       },
     };
-    const about = { volume: { name, uuid }, clusterId, snapshot, isScheduled, sequence };
+    const volume = { name, uuid, project, labels };
+    const about = { volume, clusterId, snapshot, isScheduled, schedule, sequence };
     return backUpVolume(deps, about, source, older);
   }
 

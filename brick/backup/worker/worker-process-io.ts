@@ -80,13 +80,13 @@ export class WorkerProcess implements BackupWorker {
   }
 
   async run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone> {
-    const { clusterId, snapshot, isScheduled, rateBytes, signal } = run;
+    const { clusterId, snapshot, isScheduled, schedule, rateBytes, signal } = run;
     signal.throwIfAborted();
     const number = this.#serveRun(run);
-    const volumes = run.volumes.map(({ uuid, name, base, source: { sizeBytes } }) => {
-      return { uuid, name, base, sizeBytes };
+    const volumes = run.volumes.map(({ source: { sizeBytes }, ...volume }) => {
+      return { ...volume, sizeBytes };
     });
-    const order = { clusterId, snapshot, isScheduled, rateBytes, volumes };
+    const order = { clusterId, snapshot, isScheduled, schedule, rateBytes, volumes };
     const stop = () => void this.#call(access, (child) => child.abort(number)).catch(() => {});
     signal.addEventListener("abort", stop, { once: true });
     try {

@@ -60,6 +60,41 @@ test("a backup made through the worker process reads back as Buffers", async (t)
   assert.equal(readFileSync(`/proc/${children.at(-1)!.pid}/oom_score_adj`, "utf8"), "1000\n");
 });
 
+test("backups keep project and labels, and displace only those of their schedule and project", async (t) => {
+  const { worker, access } = setUp(t);
+  await worker.initialize(access);
+  const [id, long, short] = ["ab".repeat(16), "01".repeat(16), "02".repeat(16)];
+  const made = [
+    [short, "a"],
+    [long, "b"],
+    [undefined, "b"],
+    [short, "b"],
+    [short, "b"],
+  ] as const;
+  for (const [at, [schedule, project]] of made.entries()) {
+    await worker.run(access, {
+      clusterId: id,
+      snapshot: { id: `${at}`.repeat(32), name: "nightly", takenMs: at, volumeCount: 1 },
+      isScheduled: true,
+      schedule,
+      rateBytes: 0,
+      volumes: [{ uuid: id, name: "disk", project, labels: { at: `${at}` }, base: "", source }],
+      report: () => {},
+      confirm: async () => true,
+      signal: new AbortController().signal,
+    });
+  }
+  await worker.expire(access, {
+    clusterId: id,
+    uuids: [id],
+    keep: { daily: 1 },
+    schedule: short,
+    used: [],
+  });
+  const left = (await worker.list(access)).map(({ project, labels }) => `${project}${labels?.at}`);
+  assert.deepEqual(left, ["b4", "b2", "b1", "a0"]);
+});
+
 test("a StoreError keeps its fault code when it crosses the process boundary", async (t) => {
   const { worker } = setUp(t);
   const read = () => Promise.reject(new StoreError("denied", "no entry"));

@@ -57,6 +57,8 @@ export interface BackupRunRecord {
   readonly uuids: readonly string[];
   /** True if a schedule started the run. */
   readonly scheduled: boolean;
+  /** That schedule's id, if it has a selector. */
+  readonly schedule?: string;
   readonly begunMs: number;
   /** A message that says why the backup is blocked and how to fix that. Empty if it is not. */
   readonly fault: string;

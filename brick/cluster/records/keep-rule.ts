@@ -27,6 +27,17 @@ export function keptBy<Taken extends { readonly takenMs: number }>(
   });
 }
 
+/** The most items that the rule retains. */
+export function keptCount(rule: KeepRule): number {
+  return schedulePeriods.reduce((sum, period) => sum + (rule[period] ?? 0), 0);
+}
+
+/** How far back the rule reaches at most, if no period is skipped. */
+export function retentionMs(rule: KeepRule): number {
+  const ms = { hourly: hour, daily: day, weekly: 7 * day, monthly: 31 * day, yearly: 366 * day };
+  return Math.max(...schedulePeriods.map((period) => (rule[period] ?? 0) * ms[period]));
+}
+
 /** A running number for the hour, day, week (from Monday), month or year that contains `wallMs`. */
 export function slotOf(period: SchedulePeriod, wallMs: number): number {
   switch (period) {

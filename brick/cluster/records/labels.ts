@@ -5,11 +5,20 @@ import { printable } from "../../printable.ts";
  * not find an inherited property such as "constructor".
  */
 export type Labels = { readonly [key: string]: string };
+type Labelled = { readonly labels?: Labels | undefined };
 
 /** The field `labels` of a record, with its keys sorted. It is absent if there are none. */
 export function labelled(labels: Labels = {}): { labels?: Labels } {
   const pairs = Object.entries(labels).sort(([a], [b]) => (a < b ? -1 : 1));
   return pairs.length === 0 ? {} : { labels: Object.fromEntries(pairs) };
+}
+
+/** The CSI driver knows the request that made a volume by these, so no copy may have them. */
+const requestKeys = ["csi/name", "csi/request", "csi/source"];
+
+/** The labels that a copy of a volume takes over, as when it is restored from a backup. */
+export function inheritedLabels(labels: Labels = {}): Labels {
+  return Object.fromEntries(Object.entries(labels).filter(([key]) => !requestKeys.includes(key)));
 }
 
 export function areSameLabels(a: Labels | undefined, b: Labels | undefined): boolean {
@@ -23,14 +32,14 @@ export function splitLabel(text: string): [key: string, value?: string] {
 }
 
 /** Whether the record has the label "KEY=VALUE", or "KEY" with any value. No filter admits all. */
-export function hasLabel({ labels = {} }: { labels?: Labels }, filter?: string): boolean {
+export function hasLabel({ labels = {} }: Labelled, filter?: string): boolean {
   if (filter === undefined) return true;
   const [key, value] = splitLabel(filter);
   return Object.hasOwn(labels, key) && (value === undefined || labels[key] === value);
 }
 
 /** The Kubernetes claim that the CSI driver made a volume for, as "namespace/claim". */
-export function claimOf({ labels = {} }: { labels?: Labels }): string | undefined {
+export function claimOf({ labels = {} }: Labelled): string | undefined {
   const { "kubernetes/namespace": namespace, "kubernetes/claim": claim } = labels;
   if (claim === undefined) return undefined;
   return printable(namespace === undefined ? claim : `${namespace}/${claim}`);

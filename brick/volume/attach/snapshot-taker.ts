@@ -51,6 +51,8 @@ export interface SnapshotRequest {
   readonly kind: SnapshotKind;
   readonly uuids: readonly string[];
   readonly labels?: Labels;
+  /** The id of the selector schedule that takes it. */
+  readonly schedule?: string;
   /** For a clone: submits the command that turns the pending snapshot into the new volume. */
   readonly commit?: (generation: number) => Promise<Submitted>;
   /** The project whose user asks for it. */

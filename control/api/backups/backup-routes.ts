@@ -1,5 +1,6 @@
 import { z } from "zod";
-import { backupStatusesOf } from "../../health/backups/backup-status.ts";
+import { matchesSelector } from "../../../brick/cluster/records/selectors.ts";
+import { backupStatusesOf, volumesWithoutBackup } from "../../health/backups/backup-status.ts";
 import { backupEveryMs, repositoryName } from "../../state/backups/backup-schema.ts";
 import { keepRule } from "../../state/snapshots/snapshot-schema.ts";
 import { backupDigits, projectName, recoveryKey, volumeName } from "../../state/values.ts";
@@ -14,12 +15,15 @@ import {
   backupSchedule,
   backupStatus,
   backupView,
+  missingBackup,
   repository,
   storeCheck,
 } from "../resources/backup-resources.ts";
 import { job, volume } from "../resources/cluster-resources.ts";
 import { about, listOf } from "../resources/fields.ts";
+import { selectorField, selectorIn } from "../snapshots/selectors.ts";
 import { idField, volumesField } from "../snapshots/snapshot-routes.ts";
+import { labelFilter, labelsField } from "../volumes/label-fields.ts";
 import { uuidField } from "../volumes/volume-routes.ts";
 import {
   backupScheduleViews,
@@ -164,14 +168,29 @@ export const backupRoutes = {
     reply: listOf(backupStatus),
     act: async (admin) => ({ items: backupStatusesOf(await admin.fresh(), await admin.stats()) }),
   }),
+  "GET /v1/backup-status/missing": route({
+    summary: "List the volumes that have no backup in any repository",
+    role: "viewer",
+    commands: ["backup status"],
+    input: z.object({}),
+    reply: listOf(missingBackup),
+    act: async (admin) => ({ items: volumesWithoutBackup(await admin.fresh()) }),
+  }),
   "GET /v1/backups": route({
     summary: "List the backups in a repository, newest first",
     role: "viewer",
     commands: ["backup list"],
-    input: z.object({ ...pageInput, repository: repositoryName, volume: volumeName.optional() }),
+    input: z.object({
+      ...pageInput,
+      repository: repositoryName,
+      volume: volumeName.optional(),
+      project: about(projectName.optional(), "only those of volumes that were in this project"),
+      label: labelFilter,
+    }),
     reply: listOf(backup),
     act: async (admin, input) => {
-      const found = await listBackups(admin, input.repository, input.volume);
+      const all = await listBackups(admin, input.repository, input.volume);
+      const found = all.filter((backup) => matchesSelector(backup, input));
       const page = pageOf(found, ({ takenMs, backup }) => newestFirst(takenMs, backup), input);
       return { ...page, items: page.items.map((backup) => backupView(input.repository, backup)) };
     },
@@ -203,7 +222,8 @@ export const backupRoutes = {
     commands: ["backup restore"],
     input: chosen.extend({
       as: about(volumeName, "the name of the new volume"),
-      project: about(projectName.optional(), "absent: none, not that of the original"),
+      project: about(projectName.nullish(), "absent: that of the backup; null: none"),
+      labels: about(labelsField, "absent: those of the backup"),
       uuid: uuidField,
     }),
     reply: volume,
@@ -238,7 +258,8 @@ export const backupRoutes = {
     role: "operator",
     commands: ["backup schedule"],
     input: z.object({
-      volumes: volumesField,
+      volumes: volumesField.optional(),
+      selector: selectorField,
       repository: repositoryName,
       everySeconds: z
         .int()
@@ -249,11 +270,17 @@ export const backupRoutes = {
       keep: about(keepRule.optional(), "the retention; absent: remove the schedule"),
     }),
     reply: listOf(backupSchedule),
-    act: async (admin, { volumes, repository: name, everySeconds, keep }) => {
-      const { id } = await freshRepository(admin, name);
+    act: async (admin, input) => {
+      const { volumes = [], repository: name, everySeconds, keep = null } = input;
+      const selector = selectorIn(admin, input);
+      const { id: repository } = await freshRepository(admin, name);
       const uuids = volumes.map((volume) => admin.volume(volume).uuid);
-      const rule = keep === undefined ? null : { everyMs: 1000 * everySeconds, keep };
-      await admin.submit({ type: "setBackupSchedule", uuids, repository: id, rule });
+      const everyMs = 1000 * everySeconds;
+      await admin.submit(
+        selector === null
+          ? { type: "setBackupSchedule", uuids, repository, rule: keep && { everyMs, keep } }
+          : { type: "setSelectorSchedule", selector, keep, backup: { repository, everyMs } },
+      );
       const all = backupScheduleViews(await admin.fresh());
       return { items: all.filter((schedule) => schedule.repository === name) };
     },

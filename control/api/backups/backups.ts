@@ -1,20 +1,26 @@
 import { chooseBackup } from "../../../brick/backup/backup-choice.ts";
 import { backupIdStart } from "../../../brick/backup/backup-record.ts";
+import type { FoundBackup } from "../../../brick/backup/found-backup.ts";
 import { backupsInUse } from "../../../brick/cluster/backups-in-use.ts";
 import {
   type ClusterState,
+  keptVolume,
   snapshotById,
   volumeByUuid,
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
+import { own } from "../../../brick/cluster/records/accounts.ts";
 import { repositoryById } from "../../../brick/cluster/records/backups.ts";
+import { inheritedLabels, type Labels } from "../../../brick/cluster/records/labels.ts";
 import type { Owned } from "../../../brick/cluster/records/projects.ts";
 import { inheritedForm } from "../../../brick/cluster/volume-codes.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
 import { goneCommand } from "../../backup/missing-backups.ts";
 import { backupStatusesOf } from "../../health/backups/backup-status.ts";
+import { previewCommand } from "../../state/committed-entry.ts";
+import { selectorSchedulesOf } from "../../state/schedules/coverage.ts";
 import type { Admin } from "../admin/admin.ts";
-import { Refusal } from "../admin/refusal.ts";
+import { Refusal, refusalOf } from "../admin/refusal.ts";
 import {
   type Backup,
   type BackupSchedule,
@@ -22,6 +28,7 @@ import {
   backupView,
 } from "../resources/backup-resources.ts";
 import { timeOf } from "../resources/fields.ts";
+import { selectionView } from "../snapshots/selectors.ts";
 import { createVolume, madeBefore, uuidTaken } from "../volumes/volume-changes.ts";
 import { freshRepository, work } from "./repositories.ts";
 
@@ -83,6 +90,8 @@ async function untilSnapshotTaken(admin: Admin, id: string, snapshot = id): Prom
 export async function cancelBackups(admin: Admin, name: string, volumes: readonly string[] = []) {
   const { id: repository } = await freshRepository(admin, name);
   const uuids = volumes.map((volume) => admin.volume(volume).uuid);
+  // The queue goes first, or the end of a run would begin the next one.
+  await admin.change({ type: "unqueueBackups", repository, ...(uuids.length > 0 && { uuids }) });
   for (const run of Object.values(admin.state.backupRuns)) {
     const isMeant = uuids.length === 0 || run.uuids.some((uuid) => uuids.includes(uuid));
     if (run.repository !== repository || !isMeant) continue;
@@ -142,10 +151,15 @@ export async function lockBackup(admin: Admin, choice: BackupChoice, untilMs: nu
   return backupView(repository.name, { ...chosen, lockedUntilMs: untilMs });
 }
 
-export async function restoreBackup(
-  admin: Admin,
-  request: BackupChoice & Owned & { as: string; uuid?: string | undefined },
-) {
+interface RestoreRequest extends BackupChoice {
+  readonly as: string;
+  readonly uuid?: string | undefined;
+  /** Both are those of the backup if absent. A null project is none. */
+  readonly project?: string | null | undefined;
+  readonly labels?: Labels | undefined;
+}
+
+export async function restoreBackup(admin: Admin, request: RestoreRequest) {
   const { as: name, uuid = admin.newId() } = request;
   const made = await madeBefore(admin, { name, uuid }, {});
   // Refuse a retry whose source differs. The backup can be compared only until the restore ends.
@@ -157,29 +171,63 @@ export async function restoreBackup(
     throw uuidTaken(made, "it began as something else");
   }
   const { repository, chosen } = await chosenBackup(admin, request, "restore");
-  const { backup, digest, sizeBytes, uuid: from } = chosen;
+  const { backup, digest, sizeBytes } = chosen;
   if (digest === "") {
     const why = "its record is damaged, or has an unknown format version";
     throw new Refusal("conflict", `cannot restore backup ${request.backup}: ${why}`);
   }
-  const original = originalOf(admin.state, from, repository.id);
+  const original = originalOf(admin.state, chosen);
   // The new volume is encrypted like its original, or like the repository if there is none.
   const encrypt = original ? original.keyDomain !== undefined : repository.isEncrypted;
   const copies = original?.copies ?? copiesUsual;
   const restore = { repository: repository.id, digest, backup };
-  // The project is not the original's: a tenant can choose the uuid of a destroyed volume.
-  const { project } = request;
+  const { labels = inheritedLabels(chosen.labels) } = request;
   const form = original && inheritedForm(admin.state, original);
-  return createVolume(admin, { name, uuid, sizeBytes, copies, ...form, project, restore }, encrypt);
+  const wanted = { name, uuid, sizeBytes, copies, ...form, labels, restore };
+  if (request.project !== undefined || chosen.project === undefined) {
+    return createVolume(admin, { ...wanted, project: request.project ?? undefined }, encrypt);
+  }
+  const { project } = chosen;
+  const doubt = projectDoubt(admin, chosen, project);
+  if (doubt !== null) {
+    const message = `cannot restore backup ${request.backup} into its project ${project}: ${doubt}; choose with --project or --no-project`;
+    throw new Refusal("conflict", message);
+  }
+  if (own(admin.state.projects, project) === undefined) {
+    // No project is created for a volume that will be refused.
+    const command = { type: "createVolume", ...wanted, degradedWrites: true } as const;
+    const tried = previewCommand(admin.state, command);
+    if (!tried.ok) throw refusalOf(tried.fault);
+    await admin.change({ type: "createProject", name: project });
+  }
+  return createVolume(admin, { ...wanted, project }, encrypt);
 }
 
-/** A tenant can reuse a destroyed volume's uuid, so its volume counts only if it was backed up. */
-function originalOf(state: ClusterState, uuid: string, repository: string) {
+/** A project can read what is restored into it. Returns why that needs a decision, or null. */
+function projectDoubt(
+  { state, requester }: Admin,
+  { clusterId, uuid }: FoundBackup,
+  project: string,
+): string | null {
+  const original = keptVolume(state, uuid);
+  if (original !== undefined && original.project !== project) {
+    return `volume ${original.name} has left that project since`;
+  }
+  if (own(state.projects, project) === undefined) {
+    const isAdmin = requester.caller?.role === "admin";
+    return isAdmin ? null : "that does not exist, and only an admin can create it";
+  }
+  const { users, tokens, links } = state.accounts;
+  const accounts = [users, tokens, links].flatMap(Object.values<Owned>);
+  if (clusterId === state.clusterId || accounts.every((it) => it.project !== project)) return null;
+  return "the backup is from another cluster, and the project of that name here has users or tokens";
+}
+
+/** A tenant can reuse a destroyed volume's uuid, so its volume counts only for its own backups. */
+function originalOf(state: ClusterState, { uuid, project, snapshot }: FoundBackup) {
   const volume = volumeByUuid(state, uuid);
-  const isKnown = state.backedUp.some(
-    (done) => done.uuid === uuid && done.repository === repository,
-  );
-  return isKnown || volume?.project === undefined ? volume : undefined;
+  const isKnown = state.backedUp.some((done) => done.uuid === uuid && done.snapshot === snapshot);
+  return isKnown || [undefined, project].includes(volume?.project) ? volume : undefined;
 }
 
 async function chosenBackup(admin: Admin, choice: BackupChoice, purpose: "restore" | "change") {
@@ -191,9 +239,16 @@ async function chosenBackup(admin: Admin, choice: BackupChoice, purpose: "restor
 }
 
 export function backupScheduleViews(state: ClusterState): BackupSchedule[] {
-  return state.backupSchedules.flatMap(({ uuids, repository: id, everyMs, keep }) => {
+  const named = state.backupSchedules.flatMap(({ uuids, repository: id, everyMs, keep }) => {
     const volumes = uuids.flatMap((uuid) => volumeByUuid(state, uuid)?.name ?? []).sort();
     const repository = repositoryById(state, id)!.name;
     return volumes.length === 0 ? [] : { volumes, repository, everySeconds: everyMs / 1000, keep };
   });
+  const selecting = selectorSchedulesOf(state).flatMap((schedule) => {
+    const { backup } = schedule;
+    if (backup === undefined) return [];
+    const repository = repositoryById(state, backup.repository)!.name;
+    return { ...selectionView(state, schedule), repository, everySeconds: backup.everyMs / 1000 };
+  });
+  return [...named, ...selecting];
 }

@@ -1,7 +1,16 @@
 import { z } from "zod";
 import type { FoundBackup } from "../../../brick/backup/found-backup.ts";
-import { about, brickNumber, bytes, knownTime, progressFields, time, timeOf } from "./fields.ts";
-import { keepCounts } from "./snapshot-resources.ts";
+import {
+  about,
+  brickNumber,
+  bytes,
+  knownTime,
+  labels,
+  progressFields,
+  time,
+  timeOf,
+} from "./fields.ts";
+import { keepCounts, selector } from "./snapshot-resources.ts";
 
 export const repository = z
   .object({
@@ -33,6 +42,8 @@ export const backup = z
       "64 hex digits, which prove its whole content; equal data have equal ones",
     ),
     volume: about(z.string(), "the name that the volume had then"),
+    project: about(z.string().optional(), "the project that the volume was in then"),
+    labels,
     sizeBytes: bytes,
     takenAt: about(time, "when its snapshot was taken"),
     clusterId: about(z.string(), "the cluster that it came from"),
@@ -44,12 +55,14 @@ export type Backup = z.infer<typeof backup>;
 export function backupView(repository: string, found: FoundBackup): Backup {
   const { backup: id, digest, volume, sizeBytes, clusterId, takenMs, lockedUntilMs } = found;
   const times = { takenAt: timeOf(takenMs), lockedUntil: knownTime(lockedUntilMs) };
-  return { repository, id, digest, volume, sizeBytes, clusterId, ...times };
+  const { project, labels } = found;
+  return { repository, id, digest, volume, project, labels, sizeBytes, clusterId, ...times };
 }
 
 export const backupSchedule = z
   .object({
-    volumes: about(z.array(z.string()), "their backups are crash-consistent with each other"),
+    selector,
+    volumes: about(z.array(z.string()), "without a selector, they are backed up from one snapshot"),
     repository: z.string(),
     everySeconds: z.int(),
     keep: about(keepCounts, "retention: how many backups to keep"),
@@ -65,8 +78,20 @@ export const backupStatus = z
     id: about(z.string().optional(), "the first digits of that backup's id"),
     digest: about(z.string().optional(), "the digest of that backup"),
     run: about(z.object(progressFields).optional(), "the progress of a running backup"),
+    queued: about(z.literal(true).optional(), "a backup is due, and waits for its turn"),
     fault: about(z.string().optional(), "why the backup is stalled, and what would help"),
     faultSince: time.optional(),
   })
   .meta({ id: "BackupStatus" });
 export type BackupStatus = z.infer<typeof backupStatus>;
+
+export const missingBackup = z
+  .object({
+    volume: z.string(),
+    project: z.string().optional(),
+    labels,
+    scheduledTo: about(z.array(z.string()), "the repositories of the schedules that cover it"),
+    waitsFor: about(z.string().optional(), "why such a schedule cannot back it up at present"),
+  })
+  .meta({ id: "MissingBackup" });
+export type MissingBackup = z.infer<typeof missingBackup>;

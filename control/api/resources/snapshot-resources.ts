@@ -28,9 +28,18 @@ export type Snapshot = z.infer<typeof snapshot>;
 /** A retention rule: how many snapshots or backups to keep per period (hourly, daily and so on). */
 export const keepCounts = z.partialRecord(z.enum(schedulePeriods), z.int().optional());
 
+export const selector = about(
+  z
+    .object({ project: z.string(), label: z.string(), exceptLabel: z.string() })
+    .partial()
+    .optional(),
+  "present if the schedule covers all volumes that match, also later ones",
+);
+
 export const schedule = z
   .object({
-    volumes: about(z.array(z.string()), "they are in one snapshot together"),
+    selector,
+    volumes: about(z.array(z.string()), "without a selector, they are in one snapshot together"),
     keep: about(keepCounts, "retention: how many snapshots to keep"),
     newestAt: time.optional(),
   })

@@ -25,6 +25,7 @@ import {
   uuidField,
 } from "../volumes/volume-routes.ts";
 import { cloneVolume, rollbackVolume } from "./point-in-time.ts";
+import { selectorField, selectorIn } from "./selectors.ts";
 import {
   chosenSnapshot,
   digestsOf,
@@ -181,12 +182,16 @@ export const snapshotRoutes = {
     forProjects: true,
     commands: ["snapshot schedule"],
     input: z.object({
-      volumes: volumesField,
+      volumes: volumesField.optional(),
+      selector: selectorField,
       keep: about(keepRule.optional(), "the retention; absent: remove the schedule"),
     }),
     reply: listOf(schedule),
-    act: async (admin, { volumes, keep = null }) => {
-      await admin.submit({ type: "setSchedule", uuids: await uuidsOf(admin, volumes), keep });
+    act: async (admin, input) => {
+      const { volumes = [], keep = null } = input;
+      const selector = selectorIn(admin, input);
+      if (selector !== null) await admin.submit({ type: "setSelectorSchedule", selector, keep });
+      else await admin.submit({ type: "setSchedule", uuids: await uuidsOf(admin, volumes), keep });
       return { items: await scheduleViews(admin, volumes) };
     },
   }),

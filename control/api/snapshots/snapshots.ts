@@ -16,6 +16,7 @@ import { faultCodeOf } from "../../backup/store-fault.ts";
 import { clockDifferenceMsMax } from "../../health/bricks/brick-problems.ts";
 import type { CommandFault } from "../../state/command-result.ts";
 import { bricksText } from "../../state/counted-text.ts";
+import { selectorSchedulesOf, selects } from "../../state/schedules/coverage.ts";
 import { goneVolume } from "../../state/volumes/deletion-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, refusalOf } from "../admin/refusal.ts";
@@ -23,6 +24,7 @@ import { byName } from "../admin/views.ts";
 import { knownTime, timeOf } from "../resources/fields.ts";
 import type { Journal, Schedule, Snapshot } from "../resources/snapshot-resources.ts";
 import { HistoryBytes } from "./history-bytes.ts";
+import { selectionView } from "./selectors.ts";
 
 /** Finds, takes and shows snapshots, schedules and journals for the routes. */
 
@@ -129,11 +131,18 @@ function membersOf(state: ClusterState, { volumes }: SnapshotRecord): Snapshot["
 export async function scheduleViews(admin: Admin, names: readonly string[]): Promise<Schedule[]> {
   const wanted = await uuidsOf(admin, names);
   const { state } = admin;
-  return state.schedules
+  const named = state.schedules
     .filter(({ uuids }) => names.length === 0 || uuids.some((uuid) => wanted.includes(uuid)))
     .map(({ uuids, keep, takenMs }) => {
       return { volumes: volumeNames(state, uuids), keep, newestAt: knownTime(takenMs) };
     });
+  const volumes = wanted.flatMap((uuid) => volumeByUuid(state, uuid) ?? []);
+  const newestMs = new Map(state.snapshots.map(({ schedule, takenMs }) => [schedule?.id, takenMs]));
+  const selecting = selectorSchedulesOf(state)
+    .filter(({ backup }) => backup === undefined)
+    .filter(({ selector }) => names.length === 0 || volumes.some((it) => selects(selector, it)))
+    .map((it) => ({ ...selectionView(state, it), newestAt: knownTime(newestMs.get(it.id) ?? 0) }));
+  return [...named, ...selecting];
 }
 
 /** The journals of these volumes, or all journals if none is named. */

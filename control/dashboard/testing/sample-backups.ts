@@ -56,6 +56,7 @@ export const sampleBackupSchedules: readonly BackupSchedule[] = [
     keep: { hourly: 24, daily: 7, weekly: 5 },
   },
   {
+    selector: { label: "backup=daily" },
     volumes: ["media", "vm-store"],
     repository: "offsite",
     everySeconds: 86_400,

@@ -1,10 +1,16 @@
 import { snapshotById, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { repositoryById } from "../../../brick/cluster/records/backups.ts";
+import { matchesSelector, selectorText } from "../../../brick/cluster/records/selectors.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
-import { counted } from "../../state/counted-text.ts";
+import { counted, listText } from "../../state/counted-text.ts";
+import {
+  exposureObstacle,
+  selectedVolumes,
+  selectorSchedulesOf,
+} from "../../state/schedules/coverage.ts";
 import { volumesText } from "../../state/snapshots/event-rules-snapshots.ts";
 import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
-import { type OldBackup, obstacleOf, oldBackups } from "./backup-status.ts";
+import { type OldBackup, obstacleOf, oldBackups, volumesWithoutBackup } from "./backup-status.ts";
 
 /** A repository is checked daily, and a check that fails is repeated every hour. */
 const uncheckedMsMax = 48 * 3_600_000;
@@ -17,7 +23,9 @@ export function backupProblems(facts: HealthInput): Finding[] {
     ...storeTroubles(facts),
     ...stuckRuns(facts),
     ...givenUp(facts),
+    ...skippedVolumes(facts),
     ...old,
+    ...forgottenVolumes(facts),
     ...damagedBackups(facts),
     ...uncheckedRepositories(facts),
     ...unconfirmedKeys(facts),
@@ -86,6 +94,49 @@ function givenUp({ state }: HealthInput): Finding[] {
       because: [`loss in ${uuid}`],
     };
   });
+}
+
+function skippedVolumes({ state }: HealthInput): Finding[] {
+  return selectorSchedulesOf(state).flatMap(({ backup, selector }): Finding | [] => {
+    if (backup === undefined) return [];
+    const { id, name } = repositoryById(state, backup.repository)!;
+    const uuids = selectedVolumes(state, selector)
+      .filter((volume) => exposureObstacle(state, volume, id) !== null)
+      .map(({ uuid }) => uuid);
+    if (uuids.length === 0) return [];
+    return {
+      code: "backup_skipped",
+      subject: `repository ${name}`,
+      what: `the schedule of ${selectorText(selector)} skips the encrypted ${volumesText(state, uuids)}, because repository ${name} is not encrypted`,
+      sinceMs: 0,
+      doing: "its other volumes are backed up",
+      advice: "use an encrypted repository, or leave these volumes out with --except-label",
+      isCause: uuids.map((uuid) => `backup of ${uuid} to ${id}`),
+    };
+  });
+}
+
+/** A cluster without backup schedules gets no note, nor does a volume that a schedule excepts. */
+function forgottenVolumes({ state }: HealthInput): Finding[] {
+  const selectors = selectorSchedulesOf(state)
+    .filter(({ backup }) => backup !== undefined)
+    .map(({ selector: { project, label } }) => ({ project, label }));
+  if (selectors.length + state.backupSchedules.length === 0) return [];
+  const names = volumesWithoutBackup(state)
+    .filter(({ scheduledTo }) => scheduledTo.length === 0)
+    .map(({ volume }) => volume)
+    .filter((name) => !selectors.some((it) => matchesSelector(state.volumes[name]!, it)));
+  if (names.length === 0) return [];
+  return [
+    {
+      code: "backup_missing",
+      subject: "cluster",
+      what: `there is no backup and no backup schedule for ${counted(names.length, "volume")}: ${listText(names)}`,
+      sinceMs: 0,
+      doing: "only the scheduled volumes are backed up",
+      advice: "`endisk backup status --missing` lists them; a schedule with --all covers them",
+    },
+  ];
 }
 
 function oldBackup({ volume, repository, everyMs, sinceMs, isFirst }: OldBackup): Finding {

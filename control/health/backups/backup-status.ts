@@ -9,12 +9,15 @@ import {
   type RepositoryRecord,
   repositoryById,
 } from "../../../brick/cluster/records/backups.ts";
+import { labelled } from "../../../brick/cluster/records/labels.ts";
 import { workerBrickOf } from "../../../brick/cluster/worker-brick.ts";
 import { type Progress, progressOf } from "../../../brick/metrics/progress.ts";
-import type { BackupStatus } from "../../api/resources/backup-resources.ts";
+import type { BackupStatus, MissingBackup } from "../../api/resources/backup-resources.ts";
 import type { Job } from "../../api/resources/cluster-resources.ts";
 import { knownTime, progressView } from "../../api/resources/fields.ts";
 import type { BrickStats } from "../../node/brick-stats.ts";
+import { queueObstacle } from "../../planning/selector-planner.ts";
+import { selectedVolumes, selectorSchedulesOf } from "../../state/schedules/coverage.ts";
 import { volumesText } from "../../state/snapshots/event-rules-snapshots.ts";
 import type { HealthInput } from "../health-input.ts";
 
@@ -34,13 +37,50 @@ function byPair<Item extends Pair>(items: readonly Item[]): Map<string, Item> {
   return new Map(items.map((item) => [pairKey(item), item]));
 }
 
+interface Scheduled extends Pair {
+  readonly everyMs: number;
+  /** Since when a backup is expected. Absent while a selector has not queued the volume. */
+  readonly dueMs: number | undefined;
+  readonly isQueued: boolean;
+}
+
+/** The scheduled backups, by `pairKey`. Of several schedules, the most frequent one counts. */
+function scheduledPairs(state: ClusterState): Map<string, Scheduled> {
+  const named = state.backupSchedules.flatMap(({ uuids, repository, everyMs, setMs }) =>
+    uuids.map((uuid) => ({ uuid, repository, everyMs, dueMs: setMs, isQueued: false })),
+  );
+  const selected = selectorSchedulesOf(state).flatMap(({ backup, selector, queue }) => {
+    if (backup === undefined) return [];
+    return selectedVolumes(state, selector).map(({ uuid }) => {
+      return { uuid, ...backup, dueMs: queue[uuid], isQueued: uuid in queue };
+    });
+  });
+  return byPair<Scheduled>([...selected, ...named].sort((a, b) => b.everyMs - a.everyMs));
+}
+
+/** The volumes of which this cluster knows no backup in any repository, by name. */
+export function volumesWithoutBackup(state: ClusterState): MissingBackup[] {
+  const saved = new Set(state.backedUp.map(({ uuid }) => uuid));
+  const scheduled = Map.groupBy(scheduledPairs(state).values(), ({ uuid }) => uuid);
+  const missing = selectedVolumes(state, {}).filter(({ uuid }) => !saved.has(uuid));
+  return missing
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map((volume) => {
+      const { name, uuid, project, labels } = volume;
+      const ids = (scheduled.get(uuid) ?? []).map(({ repository }) => repository);
+      const scheduledTo = ids.map((id) => repositoryById(state, id)!.name).sort();
+      const [waitsFor] = ids.flatMap((id) => queueObstacle(state, volume, id) ?? []);
+      return { volume: name, project, ...labelled(labels), scheduledTo, waitsFor };
+    });
+}
+
 /** The backup status of each volume, for each repository where it has a schedule, run or backup. */
 export function backupStatusesOf(state: ClusterState, stats: Stats): BackupStatus[] {
   const ofEachVolume = <Group extends { uuids: readonly string[] }>(group: Group) =>
     group.uuids.map((uuid) => ({ ...group, uuid }));
   const runs = byPair(Object.values(state.backupRuns).flatMap(ofEachVolume));
   const newest = byPair(state.backedUp);
-  const scheduled = byPair(state.backupSchedules.flatMap(ofEachVolume));
+  const scheduled = scheduledPairs(state);
   const pairs = new Map<string, Pair>([...scheduled, ...runs, ...newest]);
   const backupStatuses = [...pairs].flatMap(([pair, { uuid, repository }]): BackupStatus[] => {
     const volume = volumeByUuid(state, uuid);
@@ -56,6 +96,7 @@ export function backupStatusesOf(state: ClusterState, stats: Stats): BackupStatu
         id: last && backupIdStart(last.snapshot, uuid),
         digest: last?.digest,
         run: run && progressView(progressIn(stats, run, [uuid])[0] ?? notCounted, ""),
+        ...(scheduled.get(pair)?.isQueued && { queued: true }),
         fault: stuck?.why,
         faultSince: knownTime(stuck?.sinceMs ?? 0),
       },
@@ -69,7 +110,7 @@ export interface OldBackup {
   readonly volume: VolumeRecord;
   readonly repository: RepositoryRecord;
   readonly everyMs: number;
-  /** The time of the last good backup, or of the schedule's creation if there is none. */
+  /** The time of the last good backup, or since when the first one is due. */
   readonly sinceMs: number;
   readonly isFirst: boolean;
 }
@@ -77,16 +118,14 @@ export interface OldBackup {
 /** Scheduled volumes whose last good backup is older than twice the schedule's period. */
 export function oldBackups(state: ClusterState, wallMs: number): OldBackup[] {
   const newest = byPair(state.backedUp);
-  return state.backupSchedules.flatMap(({ uuids, repository: id, everyMs, setMs }) => {
+  return [...scheduledPairs(state)].flatMap(([pair, { uuid, repository: id, everyMs, dueMs }]) => {
+    const volume = volumeByUuid(state, uuid);
+    const last = newest.get(pair);
+    const sinceMs = last?.takenMs ?? dueMs ?? wallMs;
+    // A time in the future, from a clock that was ahead, must not hide that backups have stopped.
+    if (volume === undefined || Math.abs(wallMs - sinceMs) <= 2 * everyMs) return [];
     const repository = repositoryById(state, id)!;
-    return uuids.flatMap((uuid) => {
-      const volume = volumeByUuid(state, uuid);
-      const last = newest.get(pairKey({ uuid, repository: id }));
-      const sinceMs = last?.takenMs ?? setMs;
-      // A time in the future, from a clock that was ahead, must not hide that backups have stopped.
-      if (volume === undefined || Math.abs(wallMs - sinceMs) <= 2 * everyMs) return [];
-      return [{ volume, repository, everyMs, sinceMs, isFirst: last === undefined }];
-    });
+    return [{ volume, repository, everyMs, sinceMs, isFirst: last === undefined }];
   });
 }
 

@@ -1,6 +1,8 @@
 import { type ScheduleRecord, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { isDue } from "../../planning/schedule-planner.ts";
 import { isShortOfSpace } from "../../state/bricks/free-space.ts";
+import { firstCopyObstacle } from "../../state/mirrors/mirror-rules.ts";
+import { queuedVolumes, selectorSchedulesOf } from "../../state/schedules/coverage.ts";
 import { type Finding, type HealthInput, wallOf } from "../health-input.ts";
 
 /** A failed snapshot is retried every minute, so it is reported only after this delay. */
@@ -13,7 +15,7 @@ const relievedFreeShare = 1 / 4;
 /** Reports overdue scheduled snapshots, and journals that were shortened to free space. */
 export function snapshotProblems(facts: HealthInput): Finding[] {
   const late = facts.state.schedules.flatMap((schedule) => lateSchedule(facts, schedule));
-  return [...late, ...shortJournals(facts)];
+  return [...late, ...lateInQueues(facts), ...shortJournals(facts)];
 }
 
 function lateSchedule({ state, wallMs }: HealthInput, schedule: ScheduleRecord): Finding[] {
@@ -21,19 +23,33 @@ function lateSchedule({ state, wallMs }: HealthInput, schedule: ScheduleRecord):
   const sinceMs = schedule.takenMs === 0 ? schedule.setMs : schedule.takenMs;
   const isLate = wallMs - sinceMs >= lateMs && isDue(schedule, wallMs - lateMs);
   if (volume === undefined || !isLate) return [];
-  const { name } = volume;
-  const others = schedule.uuids.length > 1 ? " and those that are scheduled with it" : "";
-  return [
-    {
-      code: "snapshot_late",
-      subject: `volume ${name}`,
-      what: `volume ${name}${others} had no scheduled snapshot`,
-      sinceMs,
-      doing: "another one is tried every minute, and makes up for those that were missed",
-      advice: `fix the other problems first; \`endisk snapshot create NAME --volume ${name}\` shows the cause`,
-      because: ["starvation"],
-    },
-  ];
+  return [lateSnapshot(volume.name, schedule.uuids.length, sinceMs)];
+}
+
+/** One finding for each project. A volume has nothing to keep before its mirror's first copy. */
+function lateInQueues({ state, wallMs }: HealthInput): Finding[] {
+  const late = selectorSchedulesOf(state)
+    .filter(({ backup }) => backup === undefined)
+    .flatMap((schedule) =>
+      queuedVolumes(state, schedule).map((it) => ({ ...it, sinceMs: schedule.queue[it.uuid]! })),
+    )
+    .filter(({ uuid, sinceMs }) => wallMs - sinceMs >= lateMs && !firstCopyObstacle(state, uuid));
+  return [...Map.groupBy(late, ({ project }) => project).values()].map((volumes) =>
+    lateSnapshot(volumes[0]!.name, volumes.length, volumes[0]!.sinceMs),
+  );
+}
+
+function lateSnapshot(name: string, volumeCount: number, sinceMs: number): Finding {
+  const others = volumeCount > 1 ? " and those that are scheduled with it" : "";
+  return {
+    code: "snapshot_late",
+    subject: `volume ${name}`,
+    what: `volume ${name}${others} had no scheduled snapshot`,
+    sinceMs,
+    doing: "another one is tried every minute, and makes up for those that were missed",
+    advice: `fix the other problems first; \`endisk snapshot create NAME --volume ${name}\` shows the cause`,
+    because: ["starvation"],
+  };
 }
 
 function shortJournals(facts: HealthInput): Finding[] {

@@ -15,9 +15,16 @@ import {
   type RepositoryRecord,
   repositoryById,
 } from "../../../brick/cluster/records/backups.ts";
+import { selectorText } from "../../../brick/cluster/records/selectors.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { type Applied, type CommandFault, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn, counter, keyDomain, plainCommand } from "../command-row.ts";
+import {
+  exposureObstacle,
+  selectorScheduleById,
+  selectorSchedulesOf,
+  withoutQueued,
+} from "../schedules/coverage.ts";
 import { withoutVolumes } from "../snapshots/schedule-commands.ts";
 import { keepRule, snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
 import { clientId } from "../values.ts";
@@ -100,6 +107,8 @@ export const backupCommands = {
     uuids,
     /** True if the leader started the run on a schedule. */
     scheduled: z.boolean(),
+    /** That schedule's id, if it has a selector. The volumes must be in its queue. */
+    schedule: clientId.optional(),
   }),
   /** Records why the run is stuck. "" means that it has resumed. */
   noteBackupFault: plainCommand(noteBackupFault, {
@@ -220,6 +229,11 @@ function forgetRepository(state: ClusterState, { id }: CommandOf<"forgetReposito
     const message = `cannot forget repository ${name}: volumes are backed up to it on a schedule; ${advice}`;
     return refuse(state, "not_now", message);
   }
+  const selecting = selectorSchedulesOf(state).find(({ backup }) => backup?.repository === id);
+  if (selecting !== undefined) {
+    const message = `cannot forget repository ${repository.name}: ${selectorText(selecting.selector)} are backed up to it on a schedule; remove that first, with \`endisk backup schedule --off\``;
+    return refuse(state, "not_now", message);
+  }
   const { [repository.name]: _forgotten, ...repositories } = state.repositories;
   const isOther = (record: { readonly repository: string }) => record.repository !== id;
   const runs = Object.entries(state.backupRuns).filter(([, run]) => isOther(run));
@@ -303,6 +317,14 @@ function beginBackup(state: ClusterState, command: CommandOf<"beginBackup">): Ap
   const begunMs = state.wallTimeMs;
   const named = { id, repository, snapshot, uuids, scheduled };
   const run: BackupRunRecord = { ...named, begunMs, fault: "", faultSinceMs: 0 };
+  if (command.schedule !== undefined) {
+    const schedule = selectorScheduleById(state, command.schedule, repository);
+    if (schedule === undefined || !uuids.every((uuid) => uuid in schedule.queue)) {
+      return refused("stale", "it is no longer queued");
+    }
+    const backupRuns = { ...state.backupRuns, [id]: { ...run, schedule: schedule.id } };
+    return done(withoutQueued({ ...state, backupRuns }, schedule, uuids));
+  }
   const backupSchedules = state.backupSchedules.map((schedule) => {
     const isOurs = schedule.repository === repository && scheduled;
     return isOurs && schedule.uuids.some((uuid) => uuids.includes(uuid))
@@ -384,9 +406,8 @@ function obstacleTo(
   for (const uuid of uuids) {
     const volume = volumeByUuid(state, uuid);
     if (volume === undefined) return { code: "unknown", why: `there is no volume ${uuid}` };
-    if (volume.keyDomain === undefined || repository.isEncrypted) continue;
-    const why = `volume ${volume.name} is encrypted, and repository ${repository.name} is not; choose an encrypted one`;
-    return { code: "bad_value", why };
+    const why = exposureObstacle(state, volume, id);
+    if (why !== null) return { code: "bad_value", why };
   }
   return null;
 }

@@ -1,10 +1,12 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import type { BackupRunRecord } from "../../../brick/cluster/records/backups.ts";
 import { withoutVolumes } from "../snapshots/schedule-commands.ts";
+import { kept } from "../tables.ts";
 
 /**
  * Each backup run takes a snapshot. It is kept while the run reads it, and then as the base of the
- * next incremental backup, until each of its volumes has a newer backup.
+ * next incremental backup. Each volume leaves it once it has a newer backup, so that one which
+ * is no longer backed up does not keep the old data of the others.
  */
 
 export function runReading(
@@ -16,12 +18,26 @@ export function runReading(
 
 /** Deletes from `after` the unlocked snapshots that backups needed in `before` but no longer do. */
 export function withoutIdleSnapshots(before: ClusterState, after: ClusterState): ClusterState {
-  const needed = backupSnapshotIds(after);
-  const idle = new Set([...backupSnapshotIds(before)].filter((id) => !needed.has(id)));
+  const needed = new Set(neededParts(after));
+  const idle = new Set(neededParts(before).filter((part) => !needed.has(part)));
   if (idle.size === 0) return after;
-  const isKept = ({ id, lockedUntilMs }: ClusterState["snapshots"][number]) =>
-    !idle.has(id) || lockedUntilMs > after.clusterTimeMs;
-  return { ...after, snapshots: after.snapshots.filter(isKept) };
+  const [oldIds, ids] = [backupSnapshotIds(before), backupSnapshotIds(after)];
+  const snapshots = after.snapshots.flatMap((snapshot) => {
+    const { id, lockedUntilMs } = snapshot;
+    if (!oldIds.has(id) || lockedUntilMs > after.clusterTimeMs) return snapshot;
+    const volumes = kept(snapshot.volumes, (_part, uuid) => !idle.has(id + uuid));
+    const count = Object.keys(volumes).length;
+    if (!ids.has(id) || count === 0) return [];
+    return count === Object.keys(snapshot.volumes).length ? snapshot : { ...snapshot, volumes };
+  });
+  return { ...after, snapshots };
+}
+
+/** What backups read or build on, each as a snapshot's id followed by a volume's uuid. */
+function neededParts({ backupRuns, backedUp }: ClusterState): string[] {
+  const runs = Object.values(backupRuns);
+  const read = runs.flatMap(({ snapshot, uuids }) => uuids.map((uuid) => snapshot + uuid));
+  return [...read, ...backedUp.map(({ snapshot, uuid }) => snapshot + uuid)];
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { type RepositoryRecord, repositoryById } from "../../../brick/cluster/records/backups.ts";
 import { keepText } from "../../../brick/cluster/records/keep-rule.ts";
+import { selectorText } from "../../../brick/cluster/records/selectors.ts";
 import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { Command, CommandOf } from "../commands.ts";
@@ -44,15 +45,13 @@ export function backupEvents(
       const text = `the cluster has forgotten repository ${repository.name}; its backups are kept`;
       return [onRepository(repository, "repository_forgotten", text)];
     }
-    case "setBackupSchedule": {
-      const { uuids, rule } = command;
-      const repository = repositoryById(after, command.repository)!;
-      const when =
-        rule === null
-          ? "no longer backed up on a schedule"
-          : `backed up every ${exactDurationText(rule.everyMs)}, keeping ${keepText(rule.keep)}`;
-      const text = `${volumesText(after, uuids)} to ${repository.name}: ${when}`;
-      return [onRepository(repository, "backup_schedule_changed", text)];
+    case "setBackupSchedule":
+      return [scheduleEvent(after, volumesText(after, command.uuids), command)];
+    case "setSelectorSchedule": {
+      const { selector, keep, backup } = command;
+      if (backup === undefined) return [];
+      const rule = keep && { everyMs: backup.everyMs, keep };
+      return [scheduleEvent(after, selectorText(selector), { ...backup, rule })];
     }
     case "noteBackupFault":
       return faultEvents(before, after, command);
@@ -61,6 +60,20 @@ export function backupEvents(
     default:
       return [];
   }
+}
+
+function scheduleEvent(
+  state: ClusterState,
+  volumes: string,
+  { repository: id, rule }: Pick<CommandOf<"setBackupSchedule">, "repository" | "rule">,
+): EventDraft {
+  const repository = repositoryById(state, id)!;
+  const when =
+    rule === null
+      ? "no longer backed up on a schedule"
+      : `backed up every ${exactDurationText(rule.everyMs)}, keeping ${keepText(rule.keep)}`;
+  const text = `${volumes} to ${repository.name}: ${when}`;
+  return onRepository(repository, "backup_schedule_changed", text);
 }
 
 function faultEvents(

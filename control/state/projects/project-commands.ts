@@ -137,7 +137,9 @@ function deleteProject(state: ClusterState, { name }: CommandOf<"deleteProject">
   const { [name]: _deleted, ...projects } = state.projects;
   const links = kept(state.accounts.links, ({ project }) => project !== name);
   const attachTokens = kept(state.attachTokens, ({ project }) => project !== name);
-  return done({ ...state, projects, attachTokens, accounts: { ...state.accounts, links } });
+  const selectorSchedules = state.selectorSchedules?.filter((it) => it.selector.project !== name);
+  const rest = { projects, attachTokens, ...(selectorSchedules && { selectorSchedules }) };
+  return done({ ...state, ...rest, accounts: { ...state.accounts, links } });
 }
 
 function moveVolume(state: ClusterState, { name, project }: CommandOf<"moveVolume">): Applied {

@@ -4,6 +4,7 @@ import {
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
+import { keptCount } from "../../../brick/cluster/records/keep-rule.ts";
 import {
   type ProjectRecord,
   quotaOf,
@@ -11,6 +12,7 @@ import {
   reachedPercent,
 } from "../../../brick/cluster/records/projects.ts";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
+import { selectedVolumes, selectorSchedulesOf } from "../schedules/coverage.ts";
 import { backupPrefix, mirrorPrefix, undoPrefix } from "../values.ts";
 import { goneVolume } from "../volumes/deletion-commands.ts";
 
@@ -48,6 +50,9 @@ const checkedCommands: ReadonlySet<string> = new Set([
   "beginSnapshot",
   "lockSnapshot",
   "setSchedule",
+  "setSelectorSchedule",
+  "labelVolume",
+  "renameVolume",
 ]);
 
 /** The commands among them that are refused while the quota of used space is reached. */
@@ -78,8 +83,9 @@ interface Checked {
   readonly type: string;
   readonly name?: string | undefined;
   readonly kind?: string | undefined;
+  readonly scope?: string | undefined;
   readonly keep?: object | null;
-  readonly uuids?: readonly string[];
+  readonly uuids?: readonly string[] | undefined;
 }
 
 /** Returns why the command may not lead from `before` to `after`, or null if it may. */
@@ -87,6 +93,8 @@ export function exceededQuota(before: ClusterState, after: ClusterState, command
   const { type, kind = "named", keep, uuids = [] } = command;
   const hasProjects = Object.keys(after.projects).length > 0;
   if (!hasProjects || !checkedCommands.has(type) || kind !== "named") return null;
+  // No project's quota keeps an admin from changing a schedule that spans many volumes.
+  if (type === "setSelectorSchedule" && command.scope === undefined) return null;
   const usedBefore = usageByProject(before);
   const isUndo = type === "beginSnapshot" && command.name!.startsWith(undoPrefix);
   const needsSpace = spaceCommands.has(type) && !isUndo;
@@ -139,28 +147,39 @@ export function usageByProject(state: ClusterState): Map<string, ProjectUsage> {
  * Counts the snapshots of each volume, by uuid, including those that are being taken. A schedule
  * counts as all that it may keep, so it never fails later. One snapshot that undoes a rollback is
  * free unless it outlives its volume, so a project at its quota can roll back. Those of backups and
- * mirrors are the cluster's.
+ * mirrors are the cluster's, and so are those of a selector schedule that an admin has set.
  */
 function snapshotCounts(state: ClusterState): Map<string, number> {
   const { snapshots, pendingSnapshots, schedules, deleted, clusterTimeMs } = state;
   const counts = new Map<string, number>();
   const [prepaid, undone] = [new Map<string, number>(), new Set<string>()];
   for (const { uuids, keep } of schedules) {
-    const kept = Object.values(keep).reduce((sum: number, count = 0) => sum + count, 0);
+    const kept = keptCount(keep);
     const live = uuids.filter((uuid) => deleted[uuid] === undefined);
     for (const uuid of live) for (const table of [counts, prepaid]) table.set(uuid, kept);
+  }
+  const selecting = selectorSchedulesOf(state).filter(({ backup }) => backup === undefined);
+  const free = new Set(selecting.filter((it) => !it.isProjectOwned).map(({ id }) => id));
+  for (const { id, selector, keep } of selecting.filter((it) => it.isProjectOwned)) {
+    for (const { uuid } of selectedVolumes(state, selector)) {
+      prepaid.set(id + uuid, keptCount(keep));
+      counts.set(uuid, (counts.get(uuid) ?? 0) + keptCount(keep));
+    }
   }
   const pending = Object.values(pendingSnapshots).filter(({ kind }) => kind === "named");
   for (const snapshot of [...snapshots, ...pending]) {
     const { name, volumes } = snapshot;
+    const scheduleId = snapshot.schedule?.id ?? "";
     if (name.startsWith(backupPrefix) || name.startsWith(mirrorPrefix)) continue;
     // A schedule cannot expire a locked snapshot, so that one counts besides.
     const expires =
       "scheduled" in snapshot && snapshot.scheduled && snapshot.lockedUntilMs <= clusterTimeMs;
     for (const uuid of Object.keys(volumes)) {
-      const left = expires ? (prepaid.get(uuid) ?? 0) : 0;
+      if (expires && free.has(scheduleId) && volumeByUuid(state, uuid)) continue;
+      const series = scheduleId + uuid;
+      const left = expires ? (prepaid.get(series) ?? 0) : 0;
       const isFreeUndo = name.startsWith(undoPrefix) && !goneVolume(state, uuid);
-      if (left > 0) prepaid.set(uuid, left - 1);
+      if (left > 0) prepaid.set(series, left - 1);
       else if (isFreeUndo && !undone.has(uuid)) undone.add(uuid);
       else counts.set(uuid, (counts.get(uuid) ?? 0) + 1);
     }

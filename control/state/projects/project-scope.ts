@@ -5,7 +5,9 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { noAccounts, own } from "../../../brick/cluster/records/accounts.ts";
 import type { Owned } from "../../../brick/cluster/records/projects.ts";
+import type { VolumeSelector } from "../../../brick/cluster/records/selectors.ts";
 import { type Applied, type CommandFault, refuse } from "../command-result.ts";
+import { selectorSchedulesOf, selects } from "../schedules/coverage.ts";
 import { kept } from "../tables.ts";
 
 /**
@@ -55,6 +57,13 @@ function filtered(state: ClusterState, project: string): ClusterState {
   const hasAll = ({ volumes }: { volumes: object }) => Object.keys(volumes).every(has);
   const users = kept(state.accounts.users, isOwn);
   const sessions = kept(state.accounts.sessions, ({ user }) => Object.hasOwn(users, user));
+  const isConcerned = (selector: VolumeSelector) =>
+    selector.project === undefined
+      ? Object.values(owned.volumes).some((volume) => selects(selector, volume))
+      : isOwn(selector);
+  const selectorSchedules = selectorSchedulesOf(state)
+    .filter(({ backup, selector }) => backup === undefined && isConcerned(selector))
+    .map((schedule) => ({ ...schedule, queue: {} }));
   return {
     ...state,
     ...owned,
@@ -64,6 +73,7 @@ function filtered(state: ClusterState, project: string): ClusterState {
     snapshots: state.snapshots.filter(hasAll),
     pendingSnapshots: kept(state.pendingSnapshots, hasAll),
     schedules: state.schedules.filter((schedule) => schedule.uuids.every(has)),
+    ...(state.selectorSchedules && { selectorSchedules }),
     journals: kept(state.journals, (_journal, uuid) => has(uuid)),
     orphans: state.orphans.filter(({ uuid }) => has(uuid)),
     // A shrink must know of the volume's mirror before it unmaps anything.
@@ -81,7 +91,7 @@ const scopedCommands: ReadonlySet<string> = new Set([
   ...["deleteVolume", "restoreVolume", "destroyVolume", "rollbackVolume", "labelVolume"],
   ...["beginSnapshot", "deleteSnapshots", "lockSnapshot", "setSchedule", "setJournal"],
   ...["setInitiator", "removeInitiator", "allowVolume", "denyVolume", "openVolume"],
-  ...["addAttachToken", "useAttachToken", "setPassword", "endSession"],
+  ...["addAttachToken", "useAttachToken", "setPassword", "endSession", "setSelectorSchedule"],
 ]);
 
 /** The fields of commands on which a project's rights depend. */

@@ -5,6 +5,7 @@ import {
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
 import { keepText } from "../../../brick/cluster/records/keep-rule.ts";
+import { selectorText } from "../../../brick/cluster/records/selectors.ts";
 import { durationText, exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import type { Command } from "../commands.ts";
 import { counted, listText } from "../counted-text.ts";
@@ -23,6 +24,12 @@ export function snapshotEvents(
   after: ClusterState,
   command: Command,
 ): EventDraft[] {
+  if (command.type === "setSelectorSchedule" && command.backup === undefined) {
+    const { selector, keep } = command;
+    const what = keep === null ? "was removed" : `keeps ${keepText(keep)}`;
+    const text = `the snapshot schedule of ${selectorText(selector)} ${what}`;
+    return [{ ...event("schedule_changed", "cluster", text), project: selector.project }];
+  }
   const events = draftsOf(before, after, command);
   if (events.length === 0) return events;
   const owners = new Set(uuidsIn(before, command).map((uuid) => keptVolume(before, uuid)?.project));

@@ -35,6 +35,7 @@ import {
   mirrorUsing,
   withMirror,
 } from "../mirrors/mirror-rules.ts";
+import { selectorScheduleById, withoutQueued } from "../schedules/coverage.ts";
 import { withShardsFixed } from "../shards/shard-choice.ts";
 import {
   backupPrefix,
@@ -56,7 +57,7 @@ import { snapshotIdsMax } from "./snapshot-schema.ts";
  */
 
 /** The most snapshots in the cluster. A snapshot of several volumes counts once per volume. */
-const snapshotsMax = 65_536;
+export const snapshotsMax = 65_536;
 export const snapshotsPerVolumeMax = 1024;
 /** The longest snapshot lock. Without a limit, a wrong clock could lock a snapshot forever. */
 const lockMsMax = 10 * 366 * 24 * 3_600_000;
@@ -78,6 +79,8 @@ export const snapshotCommands = {
     kind: z.enum(snapshotKinds).optional(),
     uuids,
     labels: labelSet.optional(),
+    /** The id of the selector schedule that takes it. */
+    schedule: id128.optional(),
     by: asker,
   }),
   /** Commits a pending snapshot if all shards took it at one instant (`ok`), and else aborts it. */
@@ -158,13 +161,14 @@ function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">)
   });
   const begunMs = state.clusterTimeMs;
   const cut: PendingSnapshot = { id, name, kind, by, begunMs, volumes: Object.fromEntries(parts) };
+  const schedule = command.schedule && { id: command.schedule, atMs: begunMs };
   const raised = volumes.map((volume) => ({ ...volume, generation }));
   const byName = Object.fromEntries(raised.map((volume) => [volume.name, volume]));
   let after: ClusterState = { ...state, volumes: { ...state.volumes, ...byName } };
   for (const volume of raised) after = withShardsFixed(after, volume, by.brick);
   const pendingSnapshots = {
     ...state.pendingSnapshots,
-    [id]: { ...cut, ...labelled(command.labels) },
+    [id]: { ...cut, ...labelled(command.labels), ...(schedule && { schedule }) },
   };
   return done({ ...after, pendingSnapshots }, generation);
 }
@@ -187,13 +191,18 @@ function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot">): Ap
   // The backup run was abandoned meanwhile, so nothing would ever delete its snapshot.
   if (cut.kind === "backup" && runReading(state, id) === undefined) return done(after);
   const scheduled = cut.kind === "scheduled";
-  const { name } = cut;
+  const { name, schedule } = cut;
   const { volumes, takenMs } = consistentParts(state, cut);
   const snapshot: SnapshotRecord = { id, name, scheduled, takenMs, lockedUntilMs: 0, volumes };
-  const snapshots = [...state.snapshots, { ...snapshot, ...labelled(cut.labels) }];
+  const more = { ...labelled(cut.labels), ...(schedule && { schedule }) };
+  const snapshots = [...state.snapshots, { ...snapshot, ...more }];
   if (cut.kind === "mirror") {
     const mirror = mirrorOf(state, Object.keys(volumes)[0]!);
     return done(mirror ? withMirror({ ...after, snapshots }, { ...mirror, snapshot: id }) : after);
+  }
+  if (schedule !== undefined) {
+    const selecting = selectorScheduleById(state, schedule.id);
+    return done(withoutQueued({ ...after, snapshots }, selecting, Object.keys(volumes)));
   }
   const schedules = !scheduled
     ? state.schedules

@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { mirrorSettingsDefault } from "../../../brick/cluster/records/mirrors.ts";
 import { reservationType } from "../../../brick/logical-unit/unit-record.ts";
 import type { Command, CommandOf } from "../commands.ts";
+import { selectorId } from "../schedules/selector-commands.ts";
 import { announcement, exampleRepository, facts, uuid } from "./test-cluster.ts";
 
 /** Example commands of every type: valid for a small cluster, or with edge and invalid values. */
@@ -288,6 +289,17 @@ const examples: Examples = {
       rule: { everyMs: 3_600_000, keep: { daily: 7 } },
     },
   ],
+  setSelectorSchedule: [
+    { type: "setSelectorSchedule", selector: { label: "tier=gold" }, keep: { daily: 7 } },
+    {
+      type: "setSelectorSchedule",
+      selector: {},
+      keep: { daily: 7 },
+      backup: { repository, everyMs: 3_600_000 },
+    },
+  ],
+  queueVolumes: [{ type: "queueVolumes", id: selectorId({}), repository, begunMs: 0 }],
+  unqueueBackups: [{ type: "unqueueBackups", repository }],
   beginBackup: [
     {
       type: "beginBackup",

@@ -34,6 +34,7 @@ const checks: [(state: ClusterState) => void, (keyof ClusterState)[]][] = [
     checkBackups,
     [...ofVolumes, "repositories", "backupSchedules", "backupRuns", "backedUp", "backupsGivenUp"],
   ],
+  [checkSelectors, ["selectorSchedules", "projects", "repositories"]],
   [checkMirrors, ["volumes", "mirrors", "sites", "snapshots"]],
   [
     checkAccounts,
@@ -157,6 +158,16 @@ function checkBackups(state: ClusterState): void {
     each(`a repository of ${table} exists`, pairs, ([, id]) => repositoryById(state, id));
     distinct(`${table} has a volume once for each repository`, pairs.map(String));
   }
+}
+
+function checkSelectors(state: ClusterState): void {
+  const { selectorSchedules: all = [], projects } = state;
+  const names = all.flatMap(({ selector }) => selector.project ?? []);
+  each("a selector's project exists", names, (name) => own(projects, name));
+  const ids = all.flatMap(({ backup }) => backup?.repository ?? []);
+  each("a selector's repository exists", ids, (id) => repositoryById(state, id));
+  const pairs = all.map(({ id, backup }) => `${id} ${backup?.repository}`);
+  distinct("a selector has one schedule for each repository", pairs);
 }
 
 function checkMirrors(state: ClusterState): void {

@@ -90,6 +90,17 @@ export function backupVerbs(): readonly Verb[] {
       ask: (_scene, api) => api("POST /v1/backup-schedules", schedule),
       isDone: ({ backupSchedules }) => backupSchedules.length === 1,
     }),
+    {
+      name: "backup schedule --all",
+      prepare: withRepository,
+      ask: (_scene, api) =>
+        api("POST /v1/backup-schedules", { selector: {}, repository: name, keep: schedule.keep }),
+      effect: ({ state }) => {
+        const count = repositories.backups.get(repository.address)!.length;
+        if (state.selectorSchedules === undefined) return "absent";
+        return count === 1 ? "whole" : { half: `it has made ${count} backups` };
+      },
+    },
   ];
   return verbs.map((verb) => ({ ...verb, cluster: { backupWorker } }));
 }

@@ -143,6 +143,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/repositories/{name}/prune": [ofRepository(), ofRepository({ now: true })],
   "POST /v1/repositories/{name}/verify": ofRepository({ share: 1 }),
   "GET /v1/backup-status": none,
+  "GET /v1/backup-status/missing": none,
   "GET /v1/backups": async (has) => ({ repository: await has.repository() }),
   "POST /v1/backups": newBackup,
   "POST /v1/backups/cancel": newBackup,

@@ -80,6 +80,14 @@ const snapshots: readonly Verb[] = [
     ask: (_scene, api) => api("POST /v1/schedules", { volumes: [volumeName], keep: { daily: 14 } }),
     isDone: ({ schedules }) => schedules.length === 1,
   }),
+  {
+    name: "snapshot schedule --all",
+    ask: (_scene, api) => api("POST /v1/schedules", { selector: {}, keep: { daily: 14 } }),
+    effect: ({ state: { selectorSchedules, snapshots } }) => {
+      if (selectorSchedules === undefined) return "absent";
+      return snapshots.length === 1 ? "whole" : { half: `it has ${snapshots.length} snapshots` };
+    },
+  },
   change("volume journal", {
     ask: (_scene, api) =>
       api("POST /v1/volumes/{name}/journal", { name: volumeName, windowSeconds: 3600 }),

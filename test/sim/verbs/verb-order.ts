@@ -99,6 +99,10 @@ function leftOver(state: ClusterState): string | null {
   if (cut !== undefined) return `snapshot ${cut.name} is being taken`;
   const [run] = Object.keys(backupRuns);
   if (run !== undefined) return `backup run ${run} goes on`;
+  const due = state.selectorSchedules?.find(
+    (it) => it.begunMs === 0 || Object.keys(it.queue).length > 0,
+  );
+  if (due !== undefined) return `schedule ${due.id} has work left`;
   const [pending] = Object.keys(pendingKeys);
   return pending === undefined ? null : `key ${pending} waits for its volume`;
 }

@@ -1,5 +1,6 @@
 import type { Host, Volume } from "../../../control/api/resources/cluster-resources.ts";
 import type { Snapshot } from "../../../control/api/resources/snapshot-resources.ts";
+import { isTransferName } from "../../../control/state/values.ts";
 
 /**
  * A transfer works with a volume, a host and perhaps a snapshot of its own. Their names end in the
@@ -38,10 +39,8 @@ export function leftoversIn(
   hosts: readonly Pick<Host, "name" | "volumes">[],
   snapshots: readonly Pick<Snapshot, "id" | "name">[],
 ): Leftovers {
-  const isTagged = (name: string, id: string) =>
-    new RegExp(`(?:^|\\.)(?:im|ex)port-${id.slice(0, idDigits)}$`).test(name);
   const idle = volumes
-    .filter(({ name, uuid, connected }) => isTagged(name, uuid) && connected.length === 0)
+    .filter(({ name, uuid, connected }) => isTransferName(name, uuid) && connected.length === 0)
     .filter(({ access }) => access !== "everyone")
     .filter(({ allowed }) => allowed.every(({ host }) => host.startsWith(hostPrefix)))
     .map(({ name }) => name);
@@ -52,7 +51,7 @@ export function leftoversIn(
       .filter((host) => host.volumes.every(({ name }) => idle.includes(name)))
       .map(({ name }) => name),
     snapshots: snapshots
-      .filter(({ id, name }) => isTagged(name, id))
+      .filter(({ id, name }) => isTransferName(name, id))
       .map(({ id, name }) => ({ id, name })),
   };
 }

@@ -123,7 +123,7 @@ export class MemoryWorker implements BackupWorker {
     let sentBytes = 0;
     for (const volume of run.volumes) {
       const content = await this.#read(access, run, volume);
-      const { uuid, name, source } = volume;
+      const { uuid, name, project, labels, source } = volume;
       sentBytes += content.size * grainBytes;
       const progress = progressOf(source.sizeBytes, 0, 0);
       run.report({ uuid, progress, sentBytes });
@@ -136,6 +136,8 @@ export class MemoryWorker implements BackupWorker {
       const about = {
         digest,
         volume: name,
+        project,
+        labels,
         sizeBytes: source.sizeBytes,
         takenMs,
         uuid,

@@ -48,3 +48,10 @@ test("the headline reports the worst state of any volume's backups", () => {
   const failing = { ...media, fault: "access denied" };
   assert.equal(titleOf([old, failing]), "The backup of 1 volume is stalled");
 });
+
+test("a volume that waits for its first backup counts as having none", () => {
+  const schedule = { ...daily, selector: {}, volumes: ["new"] };
+  const status = { volume: "new", repository: daily.repository };
+  const rows = backupRows(["new"], [status], [schedule], now);
+  assert.equal(backupHeadline(rows).title, "1 volume has no backup");
+});

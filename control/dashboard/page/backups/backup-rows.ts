@@ -21,10 +21,13 @@ export function backupRows(
   now: Date,
 ): BackupRow[] {
   const backupStatusesOf = Map.groupBy(backupStatuses, ({ volume }) => volume);
+  // The most frequent of several schedules counts.
   const scheduleOf = new Map(
-    schedules.flatMap((schedule) =>
-      schedule.volumes.map((volume) => [`${volume} ${schedule.repository}`, schedule]),
-    ),
+    schedules
+      .toSorted((a, b) => b.everySeconds - a.everySeconds)
+      .flatMap((schedule) =>
+        schedule.volumes.map((volume) => [`${volume} ${schedule.repository}`, schedule]),
+      ),
   );
   return volumes.flatMap((volume): BackupRow[] => {
     const own = backupStatusesOf.get(volume);
@@ -42,7 +45,8 @@ function isOld(
   schedule: BackupSchedule | undefined,
   now: Date,
 ): boolean {
-  if (lastGoodAt === undefined) return run === undefined;
+  // A selector's new volume waits for the next period.
+  if (lastGoodAt === undefined) return run === undefined && schedule?.selector === undefined;
   const seconds = (now.getTime() - Date.parse(lastGoodAt)) / 1000;
   return seconds > (schedule === undefined ? unscheduledSeconds : 2 * schedule.everySeconds);
 }
@@ -61,7 +65,8 @@ export function backupHeadline(rows: readonly BackupRow[]): Headline {
   const stuck = rows.filter(({ backupStatus }) => backupStatus?.fault !== undefined);
   const failing = namesOf(stuck);
   const old = namesOf(rows.filter(({ isOld: tooOld }) => tooOld));
-  const never = namesOf(rows.filter(({ backupStatus }) => backupStatus === null));
+  const saved = new Set(namesOf(rows.filter(({ backupStatus }) => backupStatus?.lastGoodAt)));
+  const never = namesOf(rows).filter((name) => !saved.has(name));
   if (failing.length > 0) {
     const title = `The backup of ${counted(failing.length, "volume")} is stalled`;
     return {

@@ -56,11 +56,11 @@ function lastGood({ backupStatus, isOld }: BackupRow, now: Date) {
   return isOld ? tag("warning", text, "warning") : text;
 }
 
-function activity({ run, fault }: BackupStatus) {
+function activity({ run, queued, fault }: BackupStatus) {
   if (fault !== undefined) {
     return html`${tag("warning", "Stalled", "warning")}<small>${withCode(sentence(fault))}</small>`;
   }
-  if (run === undefined) return "–";
+  if (run === undefined) return queued ? "Queued" : "–";
   const { doneBytes = 0, totalBytes, leftSeconds } = run;
   if (totalBytes === undefined) return "Scanning for changes";
   return html`${partText(doneBytes, totalBytes)}

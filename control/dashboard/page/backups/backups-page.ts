@@ -9,6 +9,9 @@ import { emptyPanel, loadingRows } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { notice, refusalNotice } from "../parts/notice.ts";
+import { keepText } from "../snapshots/keep-rules.ts";
+import { selectorPanel } from "../snapshots/selector-fields.ts";
+import { spanText } from "../text/date-time.ts";
 import { AddRepository, type NewRepository } from "./add-repository.ts";
 import { type BackupRow, backupHeadline, backupRows } from "./backup-rows.ts";
 import { type BackupVerb, backupTable } from "./backup-table.ts";
@@ -26,6 +29,7 @@ const watchEveryMs = 2_000;
 type Asked =
   | { readonly verb: BackupVerb; readonly row: BackupRow }
   | { readonly verb: RepositoryVerb; readonly repository: Repository }
+  | { readonly schedule: BackupSchedule }
   | "add"
   | "schedule"
   | null;
@@ -81,19 +85,24 @@ export function BackupsPage() {
   const schedule = html`<div class="actions"><button class="button main" onClick=${() => ask("schedule")}>
     Schedule backups</button></div>`;
   const { tone, title, text } = backupHeadline(rows);
-  return html`<div class="page">${head(mayChange && names.length > 0 && schedule)}
+  return html`<div class="page">${head(mayChange && schedule)}
     ${names.length > 0 && notice(tone, html`<b>${title}.</b> ${text}`)}
     ${
       names.length > 0 &&
       html`<section class="panel"><header><h2>Volumes</h2></header>
         ${backupTable(rows, now, mayChange ? (verb, row) => ask({ verb, row }) : null)}</section>`
     }
+    ${selectorPanel("Schedules", planned, scheduleText, mayChange ? (schedule) => ask({ schedule }) : null)}
     ${repositoriesPanel(
       known,
       mayChange ? (verb, repository) => ask({ verb, repository }) : null,
       isAdmin ? () => ask("add") : null,
     )}
     ${dialogs}</div>`;
+}
+
+function scheduleText({ repository, everySeconds, keep }: BackupSchedule): string {
+  return `To ${repository}, every ${spanText(everySeconds)}. ${keepText(keep)}`;
 }
 
 interface DialogsProps {
@@ -110,8 +119,9 @@ function Dialogs({ asked, names, known, planned, recoveryFiles, onAdded, onClose
   if (asked === null) return null;
   if (asked === "add") return html`<${AddRepository} onAdded=${onAdded} onClose=${onClose} />`;
   const choice = { volumes: names, repositories: known, onClose };
-  if (asked === "schedule") {
-    return html`<${ScheduleBackups} ...${choice} first=${names} schedule=${null} />`;
+  if (asked === "schedule" || "schedule" in asked) {
+    const schedule = asked === "schedule" ? null : asked.schedule;
+    return html`<${ScheduleBackups} ...${choice} first=${null} schedule=${schedule} />`;
   }
   if ("repository" in asked) {
     const { verb, repository } = asked;

@@ -40,10 +40,13 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
   const { now, go, say } = usePage();
   const [chosen, choose] = useState(backups[0]!);
   const [name, setName] = useState<string | null>(null);
+  const [isOwned, setOwned] = useState(true);
   const id = useId();
   const names = [...new Set(backups.map(({ volume }) => volume))].sort();
   const as = name ?? `${chosen.volume}-restored`;
-  const act = () => api("POST /v1/backups/{backup}/restore", { backup: chosen.id, repository, as });
+  const fields = { backup: chosen.id, repository, as, project: isOwned ? undefined : null };
+  const act = () => api("POST /v1/backups/{backup}/restore", fields);
+  const labels = Object.entries(chosen.labels ?? {}).filter(([key]) => !key.startsWith("csi/"));
   const onDone = () => {
     say(`${as} can be used while it is being restored`);
     go(volumePath(as));
@@ -70,5 +73,11 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
         onInput=${(event: Event) => setName(typed(event))} />
       <p class="hint">${sizeText(chosen.sizeBytes)}. It can be used at once: data that is not restored yet is fetched
         when a host reads it.</p></div>
+    ${labels.length > 0 && html`<p class="hint">Its labels: ${labels.map((pair) => pair.join("=")).join(", ")}</p>`}
+    ${
+      chosen.project !== undefined &&
+      html`<label class="check"><input type="checkbox" checked=${isOwned} onChange=${() => setOwned(!isOwned)} />
+        <span>Give it to project ${chosen.project} again</span></label>`
+    }
   <//>`;
 }

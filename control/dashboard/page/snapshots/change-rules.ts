@@ -5,8 +5,9 @@ import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
-import { capital, listed } from "../text/words.ts";
+import { listed } from "../text/words.ts";
 import { type Keep, usualKeep } from "./keep-rules.ts";
+import { keepFields } from "./selector-fields.ts";
 
 const offered = ["hourly", "daily", "weekly"] as const;
 const windows: readonly (readonly [hours: number, text: string])[] = [
@@ -42,10 +43,6 @@ export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesP
     const window = hours === 0 ? {} : { windowSeconds: hours * 3600 };
     return api("POST /v1/volumes/{name}/journal", { name: volume, ...window });
   };
-  const onCount = (period: (typeof offered)[number], text: string) => {
-    const { [period]: _, ...others } = keep;
-    setKeep(Number(text) > 0 ? { ...others, [period]: Number(text) } : others);
-  };
   const onDone = () => {
     say(`The retention of ${volume} is saved`);
     onClose();
@@ -55,11 +52,7 @@ export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesP
   return html`<${Confirm} title=${`Retention of ${volume}`} verb="Save" isDanger=${false}
     act=${act} onDone=${onDone} onClose=${onClose}>
     <fieldset><legend>Snapshots on a schedule</legend>
-      <div class="counts">${offered.map(
-        (period) => html`<label>${capital(period)}
-          <input class="field" type="number" min="0" max="999" value=${keep[period] ?? 0}
-            onInput=${(event: Event) => onCount(period, typed(event))} /></label>`,
-      )}</div>
+      ${keepFields(offered, keep, setKeep)}
       <p class="hint">How many to keep of each. Those that you take yourself stay until you delete them.</p>
       ${volumes.length > 1 && html`<p class="hint">This applies to ${listed(volumes)}, which share their snapshots.</p>`}
     </fieldset>

@@ -7,7 +7,7 @@ import { type Children, html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { refusalNotice } from "../parts/notice.ts";
 import { ChangeRules } from "./change-rules.ts";
-import { pastText } from "./keep-rules.ts";
+import { keepText, pastText } from "./keep-rules.ts";
 import {
   CloneVolume,
   DeleteSnapshot,
@@ -18,6 +18,7 @@ import {
 } from "./past-question.ts";
 import type { RecoveryPoint } from "./recovery-points.ts";
 import { RecoveryTimeline } from "./recovery-timeline.ts";
+import { selectorText } from "./selector-fields.ts";
 import { snapshotTable } from "./snapshot-table.ts";
 import { TakeSnapshot } from "./take-snapshot.ts";
 
@@ -57,8 +58,11 @@ export function VolumePast({ volume, children }: VolumePastProps) {
   const journals = useList("GET /v1/journals", {}, version);
   // Wait for all three lists, so that the layout does not shift as they arrive.
   if (snapshots === null || schedules === null || journals === null) return loadingRows();
-  const schedule =
-    (schedules.ok && schedules.value.find((entry) => entry.volumes.includes(name))) || null;
+  const covering = schedules.ok ? schedules.value.filter((it) => it.volumes.includes(name)) : [];
+  const schedule = covering.find(({ selector }) => selector === undefined) ?? null;
+  const selected = covering.flatMap(({ selector, keep }) =>
+    selector === undefined ? [] : `${selectorText(selector)}: ${keepText(keep)}. `,
+  );
   const journal = (journals.ok && journals.value.find((entry) => entry.volume === name)) || null;
   const onClose = () => {
     ask(null);
@@ -75,7 +79,7 @@ export function VolumePast({ volume, children }: VolumePastProps) {
           html`<span class="actions"><button class="button small" onClick=${() => ask("rules")}>Retention</button>
             <button class="button small" onClick=${() => ask("snapshot")}>${icon("camera")}Take snapshot</button></span>`
         }</header>
-      <p class="soft pad">${pastText(schedule, journal)}.</p>
+      <p class="soft pad">${selected}${selected.length > 0 && "This volume alone: "}${pastText(schedule, journal)}.</p>
       ${!snapshots.ok && html`<div class="pad">${refusalNotice(snapshots.fault)}</div>`}
       ${list.length > 0 && snapshotTable(list.slice(0, rows), now, mayChange ? onAsk : null)}
       ${

@@ -5,6 +5,7 @@ import { useTitle } from "../frame/title.ts";
 import { emptyPanel } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
+import { SnapshotSchedules } from "../snapshots/snapshot-schedules.ts";
 import { sizeText } from "../text/size.ts";
 import { counted } from "../text/words.ts";
 import { DeletedVolumes } from "./deleted-volumes.ts";
@@ -60,6 +61,7 @@ export function VolumesPage() {
     }
     <${DeletedVolumes} />
     <${KeptSnapshots} />
+    <${SnapshotSchedules} />
   </div>`;
 }
 

@@ -23,7 +23,8 @@ const rangesShown = 10;
 
 interface RestoreOptions extends AdminOptions {
   volume?: string;
-  project?: string;
+  project?: string | false;
+  labels?: boolean;
   from?: string;
   to?: string;
   recoveryFile?: string;
@@ -48,7 +49,9 @@ export function addBackupRestore(backup: Command): void {
       .command("restore <BACKUP>")
       .description("Get a backup back, as a new volume or as a file")
       .option("--volume <NAME>", "make a new volume of this name")
-      .option("--project <PROJECT>", "for --volume: its project (default: none)")
+      .option("--project <PROJECT>", "for --volume: its project (default: that of the backup)")
+      .option("--no-project", "for --volume: put it in no project")
+      .option("--no-labels", "for --volume: leave out the backup's labels")
       .option("--from <REPOSITORY>", "repository, if there are several; for --to, its address")
       .option("--to <FILE>", "write a file, a disk or - (standard output), without any cluster")
       .option("--recovery-file <FILE>", "for --to: the repository's recovery file")
@@ -74,8 +77,10 @@ async function restoreVolume(backup: string, options: RestoreOptions): Promise<v
     repository,
     backup,
     as: name,
-    project: givenProject(options),
+    project: options.project === false ? null : givenProject(options),
+    labels: options.labels === false ? {} : undefined,
   });
+  if (made.project !== undefined) sayNote(`volume ${name} is in project ${made.project}`);
   sayNote(`volume ${name} can be used already; its data follow, also if you stop this command`);
   const value = await waitForRestore(options, made);
   print(options, value, () => volumesText([value]));

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BackupStatus } from "../../../../control/api/resources/backup-resources.ts";
 import { timeOf } from "../../../../control/api/resources/fields.ts";
-import { backupStatusText, backupsText } from "./backup-text.ts";
+import { backupStatusText, backupsText, missingBackupsText } from "./backup-text.ts";
 
 const wallMs = Date.UTC(2026, 11, 24, 12);
 const hour = 3_600_000;
@@ -52,4 +52,12 @@ test("ids are abbreviated, but stay long enough to tell the backups apart", () =
   const text = backupsText(ids.map((id) => ({ ...backup, id, digest: id })));
   const shown = text.split("\n").map((line) => line.split(" ")[0]);
   assert.deepEqual(shown, ["id", "aaaaaaaaaab", "aaaaaaaaaac", "d0000000000"]);
+});
+
+test("a list shows project, claim and labels, without a tenant's escape sequences", () => {
+  const claim = { "kubernetes/namespace": "shop", "kubernetes/claim": "db", "csi/request": "1f" };
+  const labels = { ...claim, tier: "\u001b[2Jgold" };
+  const text = missingBackupsText([{ volume: "pvc-1", project: "k8s", labels, scheduledTo: [] }]);
+  assert.match(text, /^pvc-1 +NONE +k8s +shop\/db +tier=.*gold$/m);
+  assert.ok(!text.includes("\u001b"));
 });

@@ -1,14 +1,18 @@
 import { keepText } from "../../../../brick/cluster/records/keep-rule.ts";
+import { claimOf, inheritedLabels } from "../../../../brick/cluster/records/labels.ts";
 import { exactDurationText } from "../../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../../brick/metrics/progress.ts";
 import { exactSizeText } from "../../../../brick/metrics/size-text.ts";
+import { printable } from "../../../../brick/printable.ts";
 import type {
   Backup,
   BackupSchedule,
   BackupStatus,
+  MissingBackup,
 } from "../../../../control/api/resources/backup-resources.ts";
 import { ageText, timeText } from "../../command-line/health-text.ts";
 import { table } from "../../command-line/table.ts";
+import { selectionText } from "../snapshots/selector-options.ts";
 
 /** Formats a list of backups for the command line. */
 
@@ -24,7 +28,34 @@ export function backupsText(backups: readonly Backup[]): string {
     digests[at]!,
     one.lockedUntil === undefined ? "" : timeText(one.lockedUntil),
   ]);
-  return table(["id", "volume", "taken", "size", "digest", "locked until"], rows);
+  return ownedTable(["id", "volume", "taken", "size", "digest", "locked until"], rows, backups);
+}
+
+export function missingBackupsText(missing: readonly MissingBackup[]): string {
+  if (missing.length === 0) return "every volume has a backup";
+  const rows = missing.map(({ volume, scheduledTo }) => [volume, scheduledTo.join(", ") || "NONE"]);
+  const listed = ownedTable(["volume without a backup", "scheduled to"], rows, missing);
+  return [listed, ...missing.flatMap(({ waitsFor }) => waitsFor ?? [])].join("\n");
+}
+
+type Described = Pick<Backup, "project" | "labels">;
+
+const ownerColumns: Record<string, (item: Described) => string | undefined> = {
+  project: ({ project }) => project,
+  claim: claimOf,
+  labels: ({ labels }) =>
+    Object.entries(inheritedLabels(labels))
+      .filter(([key]) => !key.startsWith("kubernetes/"))
+      .map((pair) => pair.join("="))
+      .join(","),
+};
+
+/** A table with a row for each item, and those of `ownerColumns` that any item fills. */
+function ownedTable(heads: string[], rows: string[][], items: readonly Described[]): string {
+  const used = Object.entries(ownerColumns).filter(([, cellOf]) => items.some(cellOf));
+  const cellsAt = (at: number) => used.map(([, cellOf]) => printable(cellOf(items[at]!) ?? ""));
+  const wider = rows.map((row, at) => [...row, ...cellsAt(at)]);
+  return table([...heads, ...used.map(([head]) => head)], wider);
 }
 
 const shownDigitsMin = 8;
@@ -48,16 +79,17 @@ export function backupStatusText(backupStatuses: readonly BackupStatus[], wallMs
   return table(["volume", "to", "last good", "now"], rows);
 }
 
-function stateText({ run, fault, faultSince }: BackupStatus, wallMs: number): string {
+function stateText({ run, queued, fault, faultSince }: BackupStatus, wallMs: number): string {
   const since = faultSince === undefined ? "" : ` for ${ageText(faultSince, wallMs)}`;
   if (fault !== undefined) return `FAILED${since}: ${fault}`;
-  return run === undefined ? "-" : progressText(run);
+  if (run !== undefined) return progressText(run);
+  return queued ? "queued" : "-";
 }
 
 export function backupSchedulesText(schedules: readonly BackupSchedule[]): string {
   if (schedules.length === 0) return "no schedules";
   const rows = schedules.map((one) => [
-    one.volumes.join(", "),
+    selectionText(one),
     one.repository,
     exactDurationText(1000 * one.everySeconds),
     keepText(one.keep),

@@ -1,10 +1,12 @@
 import type { Command } from "commander";
+import { matchesSelector } from "../../../../brick/cluster/records/selectors.ts";
 import { backupView } from "../../../../control/api/resources/backup-resources.ts";
 import { timeOf } from "../../../../control/api/resources/fields.ts";
 import {
   backupEveryMs,
   repositoryAddress,
 } from "../../../../control/state/backups/backup-schema.ts";
+import { counted } from "../../../../control/state/counted-text.ts";
 import { backupDigits, volumeName } from "../../../../control/state/values.ts";
 import { accessBy } from "../../client/recovery-file-io.ts";
 import { timeText } from "../../command-line/health-text.ts";
@@ -12,8 +14,21 @@ import { parseOption, parseOptional, UsageError } from "../../command-line/optio
 import { table } from "../../command-line/table.ts";
 import { durationSchema, futureTimeSchema, keepSchema } from "../../command-line/time-options.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "../admin.ts";
+import { givenProject } from "../project.ts";
+import {
+  noteSelections,
+  type SelectorOptions,
+  selectionIn,
+  withSelectorOptions,
+} from "../snapshots/selector-options.ts";
+import { labelFilterIn, withLabelFilter } from "../volumes/volume-label.ts";
 import { addBackupRestore } from "./backup-restore.ts";
-import { backupSchedulesText, backupStatusText, backupsText } from "./backup-text.ts";
+import {
+  backupSchedulesText,
+  backupStatusText,
+  backupsText,
+  missingBackupsText,
+} from "./backup-text.ts";
 import { chosenRepository } from "./chosen-repository.ts";
 import { openingStore } from "./store-failure.ts";
 import { waitForBackups } from "./wait-for-backup.ts";
@@ -54,14 +69,24 @@ export function addBackup(endisk: Command): void {
     backup
       .command("status")
       .description("Show how old the newest backup of each volume is, and which are running")
-      .option("--schedules", "only the schedules"),
-  ).action(async (options: AdminOptions & { schedules?: true }) => {
+      .option("--schedules", "only the schedules")
+      .option("--missing", "only the volumes that have no backup"),
+  ).action(async (options: AdminOptions & { schedules?: true; missing?: true }) => {
+    if (options.schedules && options.missing) {
+      throw new UsageError("--schedules and --missing exclude each other");
+    }
+    const missing = await ask(options, "GET /v1/backup-status/missing");
+    if (options.missing) return print(options, missing, () => missingBackupsText(missing.items));
     const schedules = await ask(options, "GET /v1/backup-schedules");
     const text = backupSchedulesText(schedules.items);
     if (options.schedules) return print(options, schedules, () => text);
     await askAndPrint(options, "GET /v1/backup-status", {}, ({ items }) => {
-      const status = backupStatusText(items, Date.now());
-      return schedules.items.length === 0 ? status : `${status}\n\n${text}`;
+      const parts = [backupStatusText(items, Date.now())];
+      if (schedules.items.length > 0) parts.push(text);
+      if (items.length > 0 && missing.items.length > 0) {
+        parts.push(`${counted(missing.items.length, "volume")} without a backup: see --missing`);
+      }
+      return parts.join("\n\n");
     });
   });
 
@@ -85,8 +110,7 @@ export function addBackup(endisk: Command): void {
 
 function addSchedule(backup: Command): void {
   withClusterOptions(
-    backup
-      .command("schedule <VOLUMES...>")
+    withSelectorOptions(backup.command("schedule [VOLUMES...]"))
       .description("Back up volumes on a schedule, and expire old backups")
       .option("--to <REPOSITORY>", toHelp)
       .option("--every <DURATION>", "time between two backups, from 5m to 31d", "1d")
@@ -100,19 +124,19 @@ function addSchedule(backup: Command): void {
     .action(
       async (
         given: string[],
-        options: ToOptions & { every: string; keep?: string; off?: boolean },
+        options: ToOptions & SelectorOptions & { every: string; keep?: string },
       ) => {
-        const volumes = volumesOf(given);
+        const selection = selectionIn(given, options);
         if ((options.off === true) === (options.keep !== undefined)) {
           throw new UsageError("give either --keep, as in --keep daily=7,weekly=5, or --off");
         }
         const everySeconds = parseOption("--every", options.every, everySchema) / 1000;
         const keep = parseOptional("--keep", options.keep, keepSchema) ?? undefined;
         const repository = await chosenRepository("--to", options.to, options);
-        const fields = { volumes, repository, everySeconds, keep };
-        await askAndPrint(options, "POST /v1/backup-schedules", fields, ({ items }) =>
-          backupSchedulesText(items),
-        );
+        const fields = { ...selection, repository, everySeconds, keep };
+        const schedules = await ask(options, "POST /v1/backup-schedules", fields);
+        print(options, schedules, () => backupSchedulesText(schedules.items));
+        noteSelections(schedules.items, given, options);
       },
     );
 }
@@ -122,11 +146,11 @@ const everySchema = durationSchema.pipe(backupEveryMs);
 /** Adds the subcommands that act on existing backups. */
 function addStored(backup: Command): void {
   withClusterOptions(
-    backup
-      .command("list")
+    withLabelFilter(backup.command("list"))
       .description("List the backups in a repository, newest first")
       .option("--repository <REPOSITORY>", toHelp)
       .option("--volume <VOLUME>", "only those of this volume")
+      .option("--project <PROJECT>", "only those of volumes that were in this project")
       .option("--recovery-file <FILE>", "the repository of this recovery file, without any cluster")
       .option("--from <ADDRESS>", "where that repository is now, if it was moved"),
   ).action(list);
@@ -168,10 +192,17 @@ function addStored(backup: Command): void {
   });
 }
 
-type ListOptions = ChoiceOptions & { volume?: string; recoveryFile?: string; from?: string };
+type ListOptions = ChoiceOptions & {
+  volume?: string;
+  project?: string;
+  label?: string;
+  recoveryFile?: string;
+  from?: string;
+};
 
 async function list(options: ListOptions): Promise<void> {
   const volume = parseOptional("--volume", options.volume, volumeName) ?? undefined;
+  const selector = { project: givenProject(options), label: labelFilterIn(options) };
   const address = parseOptional("--from", options.from, repositoryAddress);
   const access = accessBy(address, options.recoveryFile);
   if (access !== null) {
@@ -179,12 +210,13 @@ async function list(options: ListOptions): Promise<void> {
     const { backupsIn } = await import("../../client/restore-file-io.ts");
     const found = (await openingStore(() => backupsIn(access)))
       .filter((backup) => volume === undefined || backup.volume === volume)
+      .filter((backup) => matchesSelector(backup, selector))
       .map((backup) => backupView(access.address, backup));
     print(options, { items: found }, () => backupsText(found));
     return;
   }
   const repository = await chosenRepository("--repository", options.repository, options);
-  await askAndPrint(options, "GET /v1/backups", { repository, volume }, ({ items }) =>
+  await askAndPrint(options, "GET /v1/backups", { repository, volume, ...selector }, ({ items }) =>
     backupsText(items),
   );
 }

@@ -23,6 +23,13 @@ import {
   withLabelFilter,
   withLabelOption,
 } from "../volumes/volume-label.ts";
+import {
+  noteSelections,
+  type SelectorOptions,
+  selectionIn,
+  selectionText,
+  withSelectorOptions,
+} from "./selector-options.ts";
 
 type VolumesOptions = AdminOptions & { volume?: string[] };
 type ChoiceOptions = AdminOptions & { volume?: string };
@@ -100,21 +107,21 @@ export function addSnapshot(endisk: Command): void {
     });
 
   withClusterOptions(
-    snapshot
-      .command("schedule")
+    withSelectorOptions(snapshot.command("schedule"))
       .description("Take snapshots of volumes on a schedule, and expire old ones")
-      .option("--volume <VOLUME...>", "volumes, which are in one snapshot together (required)")
+      .option("--volume <VOLUME...>", "volumes, which are in one snapshot together")
       .option("--keep <RULE>", "retention, as in hourly=48,daily=14 (required unless --off)")
       .option("--off", "remove the schedule; its snapshots stay"),
-  ).action(async (options: VolumesOptions & { keep?: string; off?: boolean }) => {
-    const volumes = volumesOption(options);
+  ).action(async (options: VolumesOptions & SelectorOptions & { keep?: string }) => {
+    const { volume: names = [] } = options;
+    const selection = selectionIn(names, options);
     if ((options.off === true) === (options.keep !== undefined)) {
       throw new UsageError("give either --keep, as in --keep hourly=48,daily=14, or --off");
     }
     const keep = parseOptional("--keep", options.keep, keepSchema) ?? undefined;
-    await askAndPrint(options, "POST /v1/schedules", { volumes, keep }, ({ items }) =>
-      schedulesText(items),
-    );
+    const schedules = await ask(options, "POST /v1/schedules", { ...selection, keep });
+    print(options, schedules, () => schedulesText(schedules.items));
+    noteSelections(schedules.items, names, options);
   });
 }
 
@@ -176,8 +183,8 @@ function snapshotsText(snapshots: readonly Snapshot[]): string {
 
 function schedulesText(schedules: readonly Schedule[]): string {
   if (schedules.length === 0) return "no schedules";
-  const rows = schedules.map(({ volumes, keep, newestAt }) => [
-    volumes.join(", "),
+  const rows = schedules.map(({ keep, newestAt, ...selection }) => [
+    selectionText(selection),
     keepText(keep),
     newestAt === undefined ? "none yet" : timeText(newestAt),
   ]);

@@ -1,0 +1,35 @@
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import type { SelectorSchedule, VolumeSelector } from "../../../brick/cluster/records/selectors.ts";
+import { selectedVolumes } from "../../state/schedules/coverage.ts";
+import { volumeSelector } from "../../state/values.ts";
+import type { Admin } from "../admin/admin.ts";
+import { Refusal } from "../admin/refusal.ts";
+import { about } from "../resources/fields.ts";
+
+/** What the routes for schedules of snapshots and of backups share. */
+
+export const selectorField = about(
+  volumeSelector.optional(),
+  "in place of `volumes`: all that match, also later ones; {} matches all",
+);
+
+/** The request's selector, or null if it names volumes. A project selects among its own. */
+export function selectorIn(
+  { project }: Admin,
+  request: { volumes?: unknown; keep?: unknown; selector?: VolumeSelector | undefined },
+): VolumeSelector | null {
+  const { volumes, keep, selector } = request;
+  if ((volumes === undefined) === (selector === undefined)) {
+    throw new Refusal("invalid", "give either `volumes` or `selector`");
+  }
+  if (keep === undefined && selector?.exceptLabel !== undefined) {
+    const message = "`exceptLabel` needs `keep`; a schedule is removed for all its volumes";
+    throw new Refusal("invalid", message);
+  }
+  return selector === undefined ? null : { ...(project && { project }), ...selector };
+}
+
+export function selectionView(state: ClusterState, { selector, keep }: SelectorSchedule) {
+  const volumes = selectedVolumes(state, selector).map(({ name }) => name);
+  return { selector, volumes: volumes.sort(), keep };
+}

@@ -1,0 +1,270 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { keptVolume, type VolumeRecord } from "../../brick/cluster/cluster-state.ts";
+import type { KeepRule } from "../../brick/cluster/records/keep-rule.ts";
+import type { VolumeSelector } from "../../brick/cluster/records/selectors.ts";
+import { backupProblems } from "../health/backups/backup-problems.ts";
+import type { HealthInput } from "../health/health-input.ts";
+import { snapshotProblems } from "../health/volumes/snapshot-problems.ts";
+import type { Command, CommandOf } from "../state/commands.ts";
+import { seenBy } from "../state/projects/project-scope.ts";
+import { schedulesCovering } from "../state/schedules/coverage.ts";
+import { BackupScene, digest, offsite } from "../state/testing/backup-scene.ts";
+import { by, green, red } from "../state/testing/snapshot-scene.ts";
+import { deletion, uuid } from "../state/testing/test-cluster.ts";
+import { snapshotsExpired } from "./schedule-planner.ts";
+import {
+  periodsDue,
+  queuedBackups,
+  queuedSnapshots,
+  selectedSnapshotsExpired,
+} from "./selector-planner.ts";
+
+const hour = 3_600_000;
+const hourly = { backup: { repository: offsite, everyMs: hour } };
+const gold = { labels: { tier: "gold" } };
+
+function schedule(selector: VolumeSelector, keep: KeepRule | null, more = {}) {
+  return { type: "setSelectorSchedule", selector, keep, ...more } as const;
+}
+
+/** The volumes "red" and "green", and the empty projects "a" and "b". */
+class Scene extends BackupScene {
+  #next = 9000;
+
+  constructor() {
+    super();
+    for (const name of ["a", "b"]) this.ok({ type: "createProject", name });
+  }
+
+  creation(name: string, more: Partial<CommandOf<"createVolume">> = {}) {
+    const sizes = { sizeBytes: 2 ** 20, copies: 2, degradedWrites: true };
+    return { type: "createVolume", name, uuid: uuid(this.#next++), ...sizes, ...more } as const;
+  }
+
+  add(name: string, more: Partial<CommandOf<"createVolume">> = {}): VolumeRecord {
+    this.ok(this.creation(name, more));
+    return this.state.volumes[name]!;
+  }
+
+  /** The code and the message of the command's refusal. */
+  override refused(command: Command): string {
+    const result = this.run(command);
+    assert.ok(!result.ok);
+    return `${result.fault.code}: ${result.fault.message}`;
+  }
+
+  queue(): void {
+    for (const command of periodsDue(this.state, this.state.wallTimeMs)) this.ok(command);
+  }
+
+  /** Does all that is due, as the leader would. Returns the names of the volumes that it served. */
+  work(): string[] {
+    this.queue();
+    const served: string[] = [];
+    for (const due of queuedSnapshots(this.state, this.state.wallTimeMs)) {
+      const id = uuid(this.#next++);
+      this.ok({ type: "beginSnapshot", id, kind: "scheduled", by, ...due });
+      this.ok({ type: "endSnapshot", id, ok: true });
+      served.push(...due.uuids);
+    }
+    for (let [due] = queuedBackups(this.state); due; [due] = queuedBackups(this.state)) {
+      this.backup(due.uuids, { ...due, scheduled: true });
+      served.push(...due.uuids);
+    }
+    const ids = [...snapshotsExpired(this.state), ...selectedSnapshotsExpired(this.state)];
+    if (ids.length > 0) this.ok({ type: "deleteSnapshots", ids, why: "expired" });
+    return served.map((volume) => keptVolume(this.state, volume)!.name).sort();
+  }
+
+  pass(hours: number): string[] {
+    return Array.from({ length: hours }).flatMap(() => {
+      this.wait(hour);
+      return this.work();
+    });
+  }
+
+  snapshotCount(volume: string): number {
+    return this.state.snapshots.filter(({ volumes }) => volume in volumes).length;
+  }
+
+  problems(): string[] {
+    const { state } = this;
+    const some: Partial<HealthInput> = { state, wallMs: state.wallTimeMs, stats: new Map() };
+    return [snapshotProblems, backupProblems]
+      .flatMap((find) => find(some as HealthInput))
+      .filter(({ code }) => code !== "recovery_key_unconfirmed")
+      .map(({ code, what }) => `${code}: ${what}`);
+  }
+}
+
+test("each selector covers the later volumes that match, for snapshots and backups alike", () => {
+  const cases: [VolumeSelector, string][] = [
+    [{}, "a-gold a-tin b-gold green red"],
+    [{ project: "a" }, "a-gold a-tin"],
+    [{ label: "tier" }, "a-gold a-tin b-gold"],
+    [{ label: "tier=gold" }, "a-gold b-gold"],
+    [{ project: "a", label: "tier=gold" }, "a-gold"],
+    [{ exceptLabel: "tier=gold" }, "a-tin green red"],
+    [{ label: "constructor" }, ""],
+  ];
+  for (const [selector, expected] of cases) {
+    for (const kind of ["snapshots", "backups"] as const) {
+      const scene = new Scene();
+      scene.ok(schedule(selector, { hourly: 2 }, kind === "backups" ? hourly : {}));
+      scene.pass(3);
+      scene.add("a-gold", { project: "a", ...gold });
+      scene.add("a-tin", { project: "a", labels: { tier: "tin" } });
+      scene.add("b-gold", { project: "b", ...gold });
+      for (const verb of ["import", "export"]) scene.add(`x.${verb}-00000000`, gold);
+      scene.ok(deletion(scene.add("deleted", gold).uuid, 9 * hour));
+      assert.deepEqual(scene.work(), [], "new volumes cause no work before the next period");
+      assert.doesNotMatch(scene.problems().join(), /backup_old|snapshot_late/);
+      assert.equal(scene.pass(1).join(" "), expected);
+      const covered = Object.values(scene.state.volumes)
+        .filter((volume) => schedulesCovering(scene.state, volume)[kind].length > 0)
+        .map(({ name }) => name);
+      assert.equal(covered.sort().join(" "), expected);
+    }
+  }
+});
+
+test("a project with more volumes than fit a run takes turns with the others", () => {
+  const scene = new Scene();
+  for (let at = 0; at < 130; at += 1) scene.add(`a${at}`, { project: "a", ...gold });
+  scene.add("b0", { project: "b", ...gold });
+  scene.ok(schedule({ label: "tier" }, { hourly: 2 }, hourly));
+  scene.queue();
+  const sizes = () => queuedBackups(scene.state).map(({ uuids }) => uuids.length);
+  assert.deepEqual(sizes(), [64, 1]);
+  const [first] = queuedBackups(scene.state);
+  const run = scene.beginRun(first!.uuids, { ...first, scheduled: true });
+  assert.deepEqual(sizes(), [1]);
+  scene.takeSnapshotOf(run);
+  scene.endRun(run);
+  scene.wait(hour);
+  scene.queue();
+  assert.equal(queuedBackups(scene.state)[0]!.uuids[0], scene.state.volumes.a64!.uuid);
+  assert.equal(scene.work().length, 131);
+  assert.match(scene.refused(schedule({}, { hourly: 500 })), /133 volumes with 500 .* are 66500/);
+});
+
+test("a volume that cannot be backed up waits alone, and status names it", () => {
+  const scene = new Scene();
+  const [repository, secret] = [uuid(502), uuid(503)];
+  scene.addRepository("plain", repository, { isEncrypted: false });
+  const keyDomain = scene.ok({ type: "reserveKeyDomain", uuid: secret, check: secret });
+  scene.add("secret", { uuid: secret, keyDomain });
+  const old = scene.add("old", { restore: { repository, digest, backup: "b" } });
+  scene.ok(schedule({}, { hourly: 2 }, { backup: { repository, everyMs: hour } }));
+  assert.deepEqual(scene.work(), ["green", "red"]);
+  assert.match(scene.problems().join(), /^backup_skipped: .* the encrypted volume secret, because/);
+  scene.pass(3);
+  assert.match(scene.problems().join(), /backup_old: volume old has no backup in plain/);
+  scene.ok({ type: "noteRestore", uuid: old.uuid, epoch: 0, doneBytes: old.sizeBytes, fault: "" });
+  assert.deepEqual(scene.work(), ["old"]);
+  assert.match(scene.refused({ type: "forgetRepository", id: repository }), /all volumes are/);
+});
+
+test("status reports late snapshots, and volumes that no backup schedule mentions", () => {
+  const scene = new Scene();
+  scene.add("scratch", { project: "a", labels: { scratch: "" } });
+  scene.ok(schedule({}, { hourly: 2 }));
+  scene.queue();
+  assert.deepEqual(scene.problems(), []);
+  scene.wait(hour / 6);
+  assert.match(
+    scene.problems().join(),
+    /^snapshot_late: volume red and those .*volume scratch had/,
+  );
+  scene.work();
+  scene.ok(schedule({ project: "a", exceptLabel: "scratch" }, { hourly: 2 }, hourly));
+  scene.backup([green]);
+  assert.match(scene.problems().join(), /^backup_missing: .* for 1 volume: red$/);
+});
+
+test("a volume that leaves a schedule loses none of its snapshots to another schedule", () => {
+  const scene = new Scene();
+  scene.ok({ type: "labelVolume", name: "red", set: gold.labels, remove: [] });
+  scene.ok(schedule({ label: "tier" }, { hourly: 4 }));
+  scene.ok(schedule({}, { hourly: 1 }));
+  scene.ok({ type: "setSchedule", uuids: [red], keep: { hourly: 1 } });
+  scene.pass(6);
+  assert.deepEqual([scene.snapshotCount(red), scene.snapshotCount(green)], [5, 1]);
+  scene.ok({ type: "labelVolume", name: "red", set: {}, remove: ["tier"] });
+  scene.pass(6);
+  scene.ok(schedule({ label: "tier" }, null));
+  scene.pass(1);
+  assert.equal(scene.snapshotCount(red), 5);
+  scene.ok(schedule({ label: "tier" }, { hourly: 2 }));
+  scene.work();
+  assert.equal(scene.snapshotCount(red), 3, "the schedule finds its snapshots again");
+});
+
+test("a selector's snapshots outlive their volume for their retention only", () => {
+  const scene = new Scene();
+  scene.ok(schedule({}, { hourly: 3 }));
+  scene.pass(3);
+  scene.ok({ type: "deleteVolume", uuid: red, keepMs: 0, sessions: [], keepSnapshots: true });
+  scene.state = { ...scene.state, wallTimeMs: scene.state.wallTimeMs + 1000 * hour };
+  scene.pass(1);
+  assert.equal(scene.snapshotCount(red), 3, "a wrong date expires none");
+  scene.pass(3);
+  assert.equal(keptVolume(scene.state, red), undefined);
+});
+
+test("a volume that is no longer backed up keeps no old data of the others in its run", () => {
+  const scene = new Scene();
+  scene.ok(schedule({ exceptLabel: "tier" }, { hourly: 2 }, hourly));
+  scene.work();
+  scene.ok({ type: "labelVolume", name: "red", set: gold.labels, remove: [] });
+  assert.deepEqual(scene.pass(1), ["green"]);
+  assert.deepEqual([scene.snapshotCount(red), scene.snapshotCount(green)], [1, 1]);
+});
+
+test("a project schedules only its own volumes, and changes no schedule of an admin", () => {
+  const scene = new Scene();
+  const [keep, asA] = [{ hourly: 2 }, { scope: "a" }];
+  scene.add("mine", { project: "a" });
+  const admins = [{}, { project: "a" }, { project: "b" }, { label: "secret" }];
+  for (const selector of admins) {
+    scene.ok(schedule(selector, keep));
+    for (const rule of [null, { hourly: 1 }]) {
+      assert.match(scene.refused(schedule(selector, rule, asA)), /^forbidden/);
+    }
+  }
+  assert.match(scene.refused(schedule({ label: "new" }, keep, asA)), /only its own/);
+  assert.match(scene.refused(schedule({ project: "a" }, keep, { ...asA, ...hourly })), /no repos/);
+  scene.queue();
+  const seen = seenBy(scene.state, "a").selectorSchedules!;
+  assert.deepEqual(
+    seen.map(({ selector }) => selector),
+    admins.slice(0, 2),
+  );
+  assert.ok(!JSON.stringify(seen).includes(red));
+  const own = (at: number) => schedule({ project: "a", label: `k${at}` }, keep, asA);
+  for (let at = 0; at < 8; at += 1) scene.ok(own(at));
+  assert.match(scene.refused(own(8)), /the limit is 8/);
+  scene.ok(schedule({ project: "a", label: "k8" }, keep));
+  scene.ok({ type: "deleteProject", name: "b" });
+  assert.match(scene.refused(schedule({ project: "b" }, keep)), /no project b/);
+});
+
+test("a project's own selector counts towards its quota, and that of an admin does not", () => {
+  const scene = new Scene();
+  const [asA, selector] = [{ scope: "a" }, { project: "a", label: "tier" }];
+  scene.ok({ type: "changeProject", name: "a", snapshotsMax: 3 });
+  scene.add("one", { project: "a", ...gold });
+  scene.ok(schedule({}, { hourly: 9 }));
+  scene.pass(5);
+  assert.match(scene.refused(schedule(selector, { hourly: 4 }, asA)), /quota of snapshots/);
+  scene.ok(schedule(selector, { hourly: 2 }, asA));
+  scene.pass(3);
+  const full = /it has 2, this needs 2 more/;
+  assert.match(scene.refused(scene.creation("two", { project: "a", ...gold })), full);
+  scene.add("two", { project: "a" });
+  assert.match(
+    scene.refused({ type: "labelVolume", name: "two", set: gold.labels, remove: [] }),
+    full,
+  );
+});

@@ -1,0 +1,93 @@
+import {
+  type ClusterState,
+  type VolumeRecord,
+  volumeByUuid,
+} from "../../../brick/cluster/cluster-state.ts";
+import { repositoryById } from "../../../brick/cluster/records/backups.ts";
+import type { KeepRule } from "../../../brick/cluster/records/keep-rule.ts";
+import {
+  matchesSelector,
+  type SelectorSchedule,
+  type VolumeSelector,
+} from "../../../brick/cluster/records/selectors.ts";
+import { isTransferName } from "../values.ts";
+
+/** Which schedules cover which volumes. See brick/cluster/records/selectors.ts. */
+
+interface Coverage {
+  readonly snapshots: { readonly keep: KeepRule }[];
+  /** `repository` is an id. */
+  readonly backups: { repository: string; everyMs: number; keep: KeepRule }[];
+}
+
+/** The schedules that protect a volume, whether they name it or select it. */
+export function schedulesCovering(state: ClusterState, volume: VolumeRecord): Coverage {
+  const isNamed = ({ uuids }: { uuids: readonly string[] }) => uuids.includes(volume.uuid);
+  const selecting = selectorSchedulesOf(state).filter(({ selector }) => selects(selector, volume));
+  const backups = selecting.flatMap(({ backup, keep }) =>
+    backup && exposureObstacle(state, volume, backup.repository) === null
+      ? { ...backup, keep }
+      : [],
+  );
+  return {
+    snapshots: [...state.schedules.filter(isNamed), ...selecting.filter(({ backup }) => !backup)],
+    backups: [...state.backupSchedules.filter(isNamed), ...backups],
+  };
+}
+
+export function selectorSchedulesOf({ selectorSchedules = [] }: ClusterState) {
+  return selectorSchedules;
+}
+
+/** Finds a schedule of backups to the repository with this id, or without one of snapshots. */
+export function selectorScheduleById(state: ClusterState, id: string, repository?: string) {
+  return selectorSchedulesOf(state).find(
+    (schedule) => schedule.id === id && schedule.backup?.repository === repository,
+  );
+}
+
+/** The temporary volume of an import or export matches no selector. */
+export function selects(selector: VolumeSelector, volume: VolumeRecord): boolean {
+  return matchesSelector(volume, selector) && !isTransferName(volume.name, volume.uuid);
+}
+
+/** Cached for each immutable table of volumes, because each project can have several schedules. */
+const byProject = new WeakMap<ClusterState["volumes"], Map<string | undefined, VolumeRecord[]>>();
+
+/** The volumes in use that the selector matches. */
+export function selectedVolumes({ volumes }: ClusterState, selector: VolumeSelector) {
+  if (!byProject.has(volumes)) {
+    const all = Object.values(volumes);
+    byProject.set(volumes, Map.groupBy(all, ({ project }) => project).set(undefined, all));
+  }
+  const candidates = byProject.get(volumes)!.get(selector.project) ?? [];
+  return candidates.filter((volume) => selects(selector, volume));
+}
+
+/** The volumes that are due and still match, longest waiting first. */
+export function queuedVolumes(state: ClusterState, { queue, selector }: SelectorSchedule) {
+  return Object.keys(queue)
+    .flatMap((uuid) => volumeByUuid(state, uuid) ?? [])
+    .filter((volume) => selects(selector, volume));
+}
+
+/** Takes the volumes out of the schedule's queue. An absent schedule changes nothing. */
+export function withoutQueued(
+  state: ClusterState,
+  schedule: SelectorSchedule | undefined,
+  uuids: readonly string[],
+): ClusterState {
+  if (schedule === undefined || !uuids.some((uuid) => uuid in schedule.queue)) return state;
+  const queue = { ...schedule.queue };
+  for (const uuid of uuids) delete queue[uuid];
+  const all = selectorSchedulesOf(state);
+  return { ...state, selectorSchedules: all.with(all.indexOf(schedule), { ...schedule, queue }) };
+}
+
+/** Returns why a backup to the repository with this id would expose the volume's data, or null. */
+export function exposureObstacle(state: ClusterState, volume: VolumeRecord, id: string) {
+  if (volume.keyDomain === undefined) return null;
+  const repository = repositoryById(state, id)!;
+  if (repository.isEncrypted) return null;
+  return `volume ${volume.name} is encrypted, and repository ${repository.name} is not; choose an encrypted one`;
+}

@@ -1,0 +1,128 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+/** Bugs in schedules by project or label, and in what backups keep of both. */
+export const selectorMutants: readonly Mutant[] = [
+  ...inFile("control/planning/selector-planner.test.ts", [
+    {
+      name: "a selector covers the temporary volumes of transfers",
+      file: "control/state/schedules/coverage.ts",
+      text: " && !isTransferName(volume.name, volume.uuid)",
+      instead: "",
+      scenario:
+        "each selector covers the later volumes that match, for snapshots and backups alike",
+    },
+    {
+      name: "a selector's slow period starves its last volumes",
+      file: "control/state/schedules/selector-commands.ts",
+      text: "...queuedVolumes(state, schedule), ",
+      instead: "",
+      scenario: "a project with more volumes than fit a run takes turns with the others",
+    },
+    {
+      name: "one project takes all runs of a selector",
+      file: "control/planning/selector-planner.ts",
+      text: " && !served.has(project)",
+      instead: "",
+      scenario: "a project with more volumes than fit a run takes turns with the others",
+    },
+    {
+      name: "one volume stops the backups of a selector",
+      file: "control/planning/selector-planner.ts",
+      text: "queueObstacle(state, volume, repository) === null",
+      instead: "volume",
+      scenario: "a volume that cannot be backed up waits alone, and status names it",
+    },
+    {
+      name: "another schedule expires the snapshots of a selector",
+      file: "control/planning/schedule-planner.ts",
+      text: "= unselected.filter",
+      instead: "= state.snapshots.filter",
+      scenario: "a volume that leaves a schedule loses none of its snapshots to another schedule",
+    },
+    {
+      name: "a selector's snapshots keep a destroyed volume for ever",
+      file: "control/planning/selector-planner.ts",
+      text: "isDestroyed ? state",
+      instead: "false ? state",
+      scenario: "a selector's snapshots outlive their volume for their retention only",
+    },
+    {
+      name: "a volume that leaves a selector keeps the others' old data",
+      file: "control/state/backups/backup-snapshots.ts",
+      text: "!idle.has(id + uuid)",
+      instead: "true",
+      scenario: "a volume that is no longer backed up keeps no old data of the others in its run",
+    },
+    {
+      name: "a project's selector covers the volumes of others",
+      file: "control/state/schedules/selector-commands.ts",
+      text: "isProjectOwned && selector.project !== project",
+      instead: "false",
+      scenario: "a project schedules only its own volumes, and changes no schedule of an admin",
+    },
+    {
+      name: "a project removes an admin's selector",
+      file: "control/state/schedules/selector-commands.ts",
+      text: "known?.isProjectOwned === false",
+      instead: "false",
+      scenario: "a project schedules only its own volumes, and changes no schedule of an admin",
+    },
+    {
+      name: "a label takes a selector past the quota",
+      file: "control/state/projects/project-quotas.ts",
+      text: '  "labelVolume",\n',
+      instead: "",
+      scenario: "a project's own selector counts towards its quota, and that of an admin does not",
+    },
+  ]),
+  ...inFile("brick/backup/worker/worker-process.slow.test.ts", [
+    {
+      name: "a selector expires the backups of another schedule",
+      file: "brick/backup/retention.ts",
+      text: " && record.schedule === schedule",
+      instead: "",
+      scenario:
+        "backups keep project and labels, and displace only those of their schedule and project",
+    },
+    {
+      name: "a selector lets a reused uuid displace another project's backups",
+      file: "brick/backup/retention.ts",
+      text: ' + (volume.project ?? "")',
+      instead: "",
+      scenario:
+        "backups keep project and labels, and displace only those of their schedule and project",
+    },
+  ]),
+  ...inFile("control/backup/run-backups.test.ts", [
+    {
+      name: "a selector's backups never expire",
+      file: "control/backup/run-backups.ts",
+      text: "schedule: active.run.schedule,",
+      instead: "",
+      scenario: "a selector's run marks its backups, and expires them by that schedule's retention",
+    },
+  ]),
+  ...inFile("test/sim/backups/new-volumes.test.ts", [
+    {
+      name: "a restored volume keeps the labels of its CSI request",
+      file: "control/api/backups/backups.ts",
+      text: "inheritedLabels(chosen.labels)",
+      instead: "chosen.labels",
+      scenario: "a later volume is backed up, listed and restored with its project and labels",
+    },
+    {
+      name: "a restored volume goes to a stranger's project of the same name",
+      file: "control/api/backups/backups.ts",
+      text: "clusterId === state.clusterId ||",
+      instead: "true ||",
+      scenario: "a restore creates a missing project, and gives no data to one that may be another",
+    },
+    {
+      name: "a selector's queue survives a cancellation",
+      file: "control/state/schedules/selector-commands.ts",
+      text: "command.uuids ?? Object.keys(schedule.queue)",
+      instead: "[]",
+      scenario: "cancelling all backups also cancels those that are queued",
+    },
+  ]),
+];
