@@ -113,3 +113,13 @@ test("reads through a clone are distinguished from reads by a volume or its snap
     [9, 1, 0],
   );
 });
+
+test("a clone's copies count for the version that it reads, and a volume's for all of its own", () => {
+  const copiesIn = (volumes: Volumes, after: number, upTo: number) =>
+    new Branches().copiesBetween(stateOf(volumes), 1, after, upTo)?.copies;
+  const wide: Volumes = { 1: [2, 5], 2: [3, 1, { branch: 1, generation: 3 }] };
+  assert.deepEqual([copiesIn(wide, 2, 3), copiesIn(wide, 1, liveGeneration)], [3, 3]);
+  assert.deepEqual([copiesIn(wide, 1, 2), copiesIn(wide, 3, liveGeneration)], [2, 2]);
+  // A snapshot of generation 6, which this state lacks, may read the record too.
+  assert.equal(copiesIn({ 1: [3, 5], 2: [1, 1, { branch: 1, generation: 3 }] }, 2, 6), 3);
+});

@@ -28,10 +28,12 @@ export interface PinnedCopy {
 /** How cold data should be stored. The fields are those of a volume. */
 export type ColdForm = Pick<VolumeRecord, "dataFragments" | "compress" | "coldAtMs">;
 
+/** How many copies are wanted, and how many all data have. They differ while copies are raised. */
+export type Copies = Required<Pick<VolumeRecord, "copies" | "copiesMade">>;
+
 /** A user of address map data: a volume, a snapshot, or a series of recovery points. */
-export interface Reader {
+export interface Reader extends Copies {
   readonly form: ColdForm;
-  readonly copies: number;
   /** Absent if the volume has no pinned copy. */
   readonly pin?: PinnedCopy;
   /** Where to look for a grain, in order: the reader's own history, then that of each ancestor. */
@@ -52,6 +54,8 @@ interface BranchReaders {
   readonly asOrigin: readonly number[];
   /** The highest number of copies that any reader needs. */
   readonly copies: number;
+  /** The copies that readers want of these versions (generations), ascending. Null means of all. */
+  readonly demands: readonly (Copies & { readonly generations: readonly number[] | null })[];
   readonly form: ColdForm;
   /** For each pinned copy, the versions (generations) that it must hold, in ascending lists. */
   readonly pins: readonly {
@@ -78,8 +82,8 @@ export class Branches {
   #written: ReadonlyMap<number, WrittenBranch> = new Map();
 
   /**
-   * How many copies the data of a branch (one line of a volume's history) needs: the most that any
-   * reader asks for. Null if nothing reads it; `unknown` if it is too new to appear in `state`.
+   * The most copies that any reader asks of any data of a branch (one line of a volume's history).
+   * Null if nothing reads it; `unknown` if it is too new to appear in `state`.
    * `mapBranch` may carry the flags of branch-numbers.ts.
    */
   copiesOf(state: ClusterState, mapBranch: number, unknown = copiesUnknown): number | null {
@@ -87,6 +91,24 @@ export class Branches {
     const found = this.#find(state, branch);
     if (found.length > 0) return Math.max(...found.map(({ copies }) => copies));
     return isUnknown(state, branch) ? unknown : null;
+  }
+
+  /**
+   * The copies of the branch's versions (generations) in (`after`, `upTo`]. Null if `state` knows
+   * of no reader. A clone counts only for the version that it began as. The branch's own volume
+   * counts for all, because it may have snapshots that are too new for `state`.
+   */
+  copiesBetween(state: ClusterState, branch: number, after: number, upTo: number): Copies | null {
+    let copies = 0;
+    let copiesMade = 0;
+    for (const { demands } of this.#find(state, branch)) {
+      for (const demand of demands) {
+        if (demand.generations !== null && !hasBetween(demand.generations, after, upTo)) continue;
+        copies = Math.max(copies, demand.copies);
+        copiesMade = Math.max(copiesMade, demand.copiesMade);
+      }
+    }
+    return copies === 0 ? null : { copies, copiesMade };
   }
 
   /** The form that the branch's cold data should have. Null if `state` knows of no reader. */
@@ -221,7 +243,8 @@ export class Branches {
       const merged = state.flattenings?.find((flattening) => flattening.branch === branch);
       const read = merged === undefined ? branch : merged.origins[0]!.branch;
       const found = this.#tables.flatMap((table) => table.get(read) ?? []);
-      this.#found = { branch, readers: merged === undefined ? found : found.map(asMerged) };
+      const readers = merged ? found.map((some) => asMerged(some, merged.origins[0]!)) : found;
+      this.#found = { branch, readers };
     }
     return this.#found.readers;
   }
@@ -250,10 +273,16 @@ export class Branches {
  * Nothing reads a flattening's new branch yet. All of it is kept for whatever reads the nearest of
  * the merged origins, in the copies, form and pinned copies that those readers want.
  */
-function asMerged({ copies, form, pins }: BranchReaders): BranchReaders {
+function asMerged(read: BranchReaders, nearest: Point): BranchReaders {
+  const { copies, form, pins } = read;
+  // A clone of another version will not read the merged records. It still counts for their code.
+  const demands = read.demands.map((demand) => {
+    const isReader = demand.generations?.includes(nearest.generation) ?? true;
+    return { ...demand, generations: isReader ? null : [liveGeneration] };
+  });
   const generations = [[mergedGeneration]];
   const pinned = pins.map(({ pin }) => ({ pin, generations }));
-  return { readers: [], direct: generations, asOrigin: [], copies, form, pins: pinned };
+  return { readers: [], direct: generations, asOrigin: [], copies, demands, form, pins: pinned };
 }
 
 function writtenBranches(volume: VolumeRecord): [number, WrittenBranch][] {
@@ -286,11 +315,11 @@ function asReader(volume: VolumeRecord): Reader {
 }
 
 /** The volume's redundancy settings: its number of copies, its cold form and its pinned copy. */
-function redundancyOf(volume: VolumeRecord | undefined): Pick<Reader, "copies" | "form" | "pin"> {
-  if (volume === undefined) return { copies: 0, form: {} };
-  const { uuid, copies, pin } = volume;
+function redundancyOf(volume: VolumeRecord | undefined): Omit<Reader, "points"> {
+  if (volume === undefined) return { copies: 0, copiesMade: 0, form: {} };
+  const { uuid, copies, copiesMade = copies, pin } = volume;
   const form = sharedForm(volume, volume);
-  return { copies, form, ...(pin !== undefined && { pin: { uuid, brick: pin } }) };
+  return { copies, copiesMade, form, ...(pin !== undefined && { pin: { uuid, brick: pin } }) };
 }
 
 /** Data that two readers share get the smaller k, and are compressed only if both want that. */
@@ -438,11 +467,26 @@ function summary(branch: number, readers: readonly Reader[]): BranchReaders {
   return {
     readers,
     copies,
+    demands: demandsIn(branch, readers),
     form: readers.map(({ form }) => form).reduce(sharedForm),
     direct,
     asOrigin: ascending(asOrigin),
     pins: pinsIn(branch, readers),
   };
+}
+
+function demandsIn(branch: number, readers: readonly Reader[]): BranchReaders["demands"] {
+  const alike = Map.groupBy(
+    readers,
+    ({ copies, copiesMade }) => copies * copiesUnknown + copiesMade,
+  );
+  return [...alike.values()].map((some) => {
+    const { copies, copiesMade } = some[0]!;
+    const isOwn = some.some(({ points }) => points[0]!.branch === branch);
+    if (isOwn) return { copies, copiesMade, generations: null };
+    const read = some.map(({ points }) => points.find((at) => at.branch === branch)!.generation);
+    return { copies, copiesMade, generations: ascending(new Set(read)) };
+  });
 }
 
 function pinsIn(branch: number, readers: readonly Reader[]): BranchReaders["pins"] {

@@ -31,6 +31,8 @@ export interface BrickHealth {
   readonly corruptChunks: number;
   /** How many shards with this brick as their primary are still being repaired. */
   readonly repairPending: number;
+  /** Set while chunks of those shards wait for the coder or for space to get further copies. */
+  readonly isRaiseDeferred?: true | undefined;
   /** The number of encrypted volumes whose keys the brick lacks. */
   readonly keysLacking: number;
   /** Bricks that are up but not directly reachable from this one (rpc/relay.ts). Sorted. */

@@ -4,6 +4,7 @@ import { brickOf, type ClusterState, keptVolumes, type VolumeRecord } from "./cl
 import { domainsOf, isLasting } from "./placement/failure-domain.ts";
 import { lastingPlacement, takesNew } from "./placement/placement.ts";
 import { stays } from "./placement/redundancy.ts";
+import { freeBytesOf } from "./space-pressure.ts";
 
 /**
  * An erasure code k+m cuts each cold chunk into k data and m parity fragments, of which any k give
@@ -21,6 +22,9 @@ export interface Code {
 
 /** Wider codes do not fit the eight holders of an extent. */
 export const codeNames = ["2+1", "2+2", "4+1", "4+2", "4+3"] as const;
+
+/** A key decides only the order of the bricks, not how many qualify. */
+const anyKey = Buffer.alloc(32);
 
 /** Such as "4+2". */
 export function codeName({ copies, dataFragments }: Code): string {
@@ -94,6 +98,22 @@ export function fragmentBricks(
   for (const at of chosen.keys()) chosen[at] ||= order.slice(at, at + 1).find(fits) ?? 0;
   for (const at of chosen.keys()) chosen[at] ||= order.find(fits) ?? 0;
   return chosen;
+}
+
+/** Coding leaves hosts this share of a brick. It frees nothing if others keep the same chunks. */
+const codingFreeShareMin = 1 / 32;
+
+/** Whether the brick counts towards the k+m that coding needs. */
+export function isOpenForCoding(state: ClusterState, number: BrickNumber): boolean {
+  const brick = brickOf(state, number)!;
+  return takesNew(brick) && freeBytesOf(brick) >= codingFreeShareMin * brick.capacityBytes;
+}
+
+/** Whether enough bricks, in enough failure domains, can take cold data in this code now. */
+export function canCodeNow(state: ClusterState, code: Code): boolean {
+  return !fragmentBricks(state, code, anyKey, [], (brick) =>
+    isOpenForCoding(state, brick),
+  ).includes(0);
 }
 
 /** Returns why the cluster's bricks and failure domains cannot carry the code, or null. */

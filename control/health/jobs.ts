@@ -22,8 +22,8 @@ import { backupJobs } from "./backups/backup-status.ts";
 import { type HealthInput, notedAt } from "./health-input.ts";
 import { resyncJobs } from "./mirrors/mirror-status.ts";
 import { isCounted } from "./safety.ts";
-import { codeJobs } from "./volumes/coding.ts";
-import { type CopyLimit, repairLimit } from "./volumes/copy-limit.ts";
+import { codeJobs, codingOf } from "./volumes/coding.ts";
+import { type CopyLimit, raiseLimit, repairLimit } from "./volumes/copy-limit.ts";
 import { pinnedCopyOf } from "./volumes/pinned-copy.ts";
 
 /** The jobs that are running or stalled. */
@@ -71,7 +71,11 @@ function pinJobs(facts: HealthInput): Job[] {
 function missingCopies(facts: HealthInput): Job[] {
   const progress = copyProgress(facts, 0);
   const widened = widenedVolumes(facts.state);
-  if (widened.length > 0) return [protectJob(facts, widened, progress)];
+  if (widened.length > 0) {
+    // Data that go straight to fragments show in the job that converts them.
+    const copied = widened.filter((it) => !(it.dataFragments && codingOf(facts, it)?.dueBytes));
+    return copied.length === 0 ? [] : [protectJob(facts, copied, progress)];
+  }
   if (progress.totalBytes === progress.doneBytes) return [];
   const what = "rebuilding copies that were missed while bricks were down";
   return [running({ kind: "repair", what }, progress, "")];
@@ -90,7 +94,22 @@ function protectJob(
   const bricks = Object.values(facts.state.bricks).filter(isLasting);
   const isShort = bricks.filter(isReachable).length < copies;
   const forBricks = isShort ? `fewer than ${copies} bricks are up: start those that are down` : "";
-  return running({ kind: "replicate", what }, progress, copiesWaitFor(facts) || forBricks);
+  const { doneBytes, totalBytes, bytesPerSecond } = progress;
+  const leftBytes = totalBytes - doneBytes + sumOf(facts.stats, (it) => it.raiseBlockedBytes);
+  const waitsFor = copiesWaitFor(facts) || forBricks || limitText(raiseHindrance(facts));
+  return running(
+    { kind: "replicate", what },
+    progressOf(doneBytes, leftBytes, bytesPerSecond),
+    waitsFor,
+  );
+}
+
+/** The lack of space that keeps volumes from getting more copies, or null. */
+export function raiseHindrance({ state, stats }: HealthInput): CopyLimit | null {
+  return raiseLimit(
+    state,
+    sumOf(stats, ({ raiseBlockedBytes }) => raiseBlockedBytes),
+  );
 }
 
 /** One job for each volume that a host is erasing with SANITIZE. */
@@ -169,7 +188,10 @@ function moveJob(facts: HealthInput, { number, status }: BrickRecord): Job {
 
 /** Why missing copies cannot be rebuilt now; empty if they can. */
 function copiesWaitFor(facts: HealthInput): string {
-  const limit = copyHindrance(facts);
+  return limitText(copyHindrance(facts));
+}
+
+function limitText(limit: CopyLimit | null): string {
   return limit === null ? "" : `${limit.what}: ${limit.advice}`;
 }
 

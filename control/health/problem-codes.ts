@@ -45,6 +45,7 @@ export const problemTable = {
   replicas_damaged: ["warning", "Some replicas of map shards are damaged."],
   too_few_bricks: ["warning", "Volumes want more copies or fragments than there are bricks."],
   copies_missing: ["warning", "Some data lack copies, because bricks were down."],
+  copies_blocked: ["warning", "A volume should get more copies, but they do not fit."],
   code_blocked: ["warning", "Too few bricks can take fragments, so cold data are not converted."],
   garbage_stuck: ["warning", "Garbage collection has made no progress for 15 minutes."],
   space_low: ["warning", "Live data take 80 % of the space or more."],

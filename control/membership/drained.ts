@@ -21,7 +21,10 @@ export function looksComplete(state: ClusterState): boolean {
     const isFull = shard.members.length >= wanted(number) && shard.candidates.length === 0;
     return isFull && isLed(state, shard);
   });
-  return isWhole && isRepaired(state);
+  const isDeferred = Object.values(state.bricks).some(
+    (brick) => isReachable(brick) && brick.health.isRaiseDeferred,
+  );
+  return isWhole && !isDeferred && isRepaired(state);
 }
 
 function isRepaired({ bricks }: ClusterState): boolean {

@@ -69,6 +69,8 @@ const statsSchema = z.object({
   uncountedShards: count,
   /** Under-replicated extents that repair cannot fix until bricks return or have free space. */
   repairStuck: count,
+  /** The bytes of further copies that an operator has asked for, and that no brick can take. */
+  raiseBlockedBytes: count,
   /** All extents that are known to lack copies, also those whose bytes no scan has counted yet. */
   repairShort: count,
   /** For each draining or lost brick: the bytes already re-replicated, and the bytes left. */
@@ -248,6 +250,7 @@ export function brickStats(node: StatsSources): BrickStats {
     repairPending: node.repair.pendingShards().length,
     uncountedShards: repair.uncounted,
     repairStuck: repair.stuck,
+    raiseBlockedBytes: repair.blockedBytes,
     repairShort: repair.short,
     moves: [...repair.moves],
     repairBytesPerSecond: repair.bytesPerSecond,

@@ -99,8 +99,9 @@ export const codeUpkeepMutants: readonly Mutant[] = [
     {
       name: "coding: repair skips the fragments of past records",
       file: "brick/upkeep/repair/repair.ts",
-      text: "planned.push(...planFragmentRepairs(",
-      instead: "if (entry.generation === 0) planned.push(...planFragmentRepairs(",
+      text: "[...extentsByChunk(extents)]",
+      instead:
+        "[...extentsByChunk(extents.filter((it) => !entry.generation || !it.dataFragments))]",
       scenario: rebuilt,
     },
     {

@@ -425,8 +425,8 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "new chunks on a leaving brick are missed after its shard was checked",
       file: "brick/upkeep/repair/repair.ts",
-      text: "isAnyShort = chunks.some(",
-      instead: "isAnyShort = chunks.slice(0, 0).some(",
+      text: "if (needsRepair) walk.noteCommittedShort(nowMs);",
+      instead: "if (needsRepair) continue;",
       scenario: "chunks written to a draining brick after its shard was scanned are moved too",
     },
   ]),

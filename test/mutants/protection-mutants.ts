@@ -29,4 +29,83 @@ export const protectionMutants: readonly Mutant[] = [
       scenario: "snapshots of the volume get as many copies as it does",
     },
   ]),
+  ...inFile("brick/cluster/branches.test.ts", [
+    {
+      name: "redundancy: only known snapshots keep a volume's copies",
+      file: "brick/cluster/branches.ts",
+      text: "if (isOwn) return { copies, copiesMade, generations: null };",
+      instead: "",
+      scenario:
+        "a clone's copies count for the version that it reads, and a volume's for all of its own",
+    },
+  ]),
+  ...inFile("test/sim/rules/own-copies.test.ts", [
+    {
+      name: "redundancy: a clone's copies apply to all data of its source",
+      file: "brick/cluster/placement/redundancy.ts",
+      text: "branch, record.value.generation, lastReaderOf(record))",
+      instead: "branch, 0, liveGeneration)",
+      scenario: "a chunk keeps a clone's copies, whichever other records name it",
+    },
+    {
+      name: "redundancy: past records lose a clone's copies",
+      file: "brick/cluster/placement/redundancy.ts",
+      text: "branch, record.value.generation, lastReaderOf(record))",
+      instead: "branch, record.generation || record.value.generation, liveGeneration)",
+      scenario: "a chunk keeps a clone's copies, whichever other records name it",
+    },
+    {
+      name: "redundancy: EXTENDED COPY refers to chunks with too few copies",
+      file: "brick/volume/gateway/copy-carrier.ts",
+      text: "copiesOf(chunk) < copiesNeeded(state, record)",
+      instead: "false",
+      scenario: "EXTENDED COPY from a volume with fewer copies answers with all of the target's",
+    },
+  ]),
+  ...inFile("test/sim/rules/raises.test.ts", [
+    {
+      name: "redundancy: data get further copies before they are coded",
+      file: "brick/upkeep/repair/raise-plan.ts",
+      text: "if (isLeftToCoder(extent))",
+      instead: "if (false)",
+      scenario: "data that wait for a code keep their copies, and hold up no drain",
+    },
+    {
+      name: "redundancy: the coder raises only cold data",
+      file: "brick/upkeep/rewrite/coder.ts",
+      text: "isAllCold || isRaised",
+      instead: "isAllCold",
+      scenario: "data that wait for a code keep their copies, and hold up no drain",
+    },
+    {
+      name: "redundancy: deferred copies count as made",
+      file: "control/membership/drained.ts",
+      text: " && !isDeferred",
+      instead: "",
+      scenario: "data that wait for a code keep their copies, and hold up no drain",
+    },
+    {
+      name: "redundancy: primaries plan further copies on nearly full bricks",
+      file: "brick/upkeep/repair/raise-plan.ts",
+      text: "(brick) => mayGrowOn(state, brick)",
+      instead: "() => true",
+      scenario: "third copies that do not fit leave hosts their space, until a brick is added",
+    },
+    {
+      name: "redundancy: a brick takes further copies until it is full",
+      file: "brick/upkeep/repair/copy-service.ts",
+      text: "freeBytes < raiseFreeShareMin * capacityBytes",
+      instead: "false",
+      scenario: "third copies that do not fit leave hosts their space, until a brick is added",
+    },
+  ]),
+  ...inFile("control/state/volumes/protection.test.ts", [
+    {
+      name: "redundancy: the copies of snapshots never count as made",
+      file: "control/state/volumes/volume-commands.ts",
+      text: "done(withNewPlacement(state, rest))",
+      instead: "done(withVolume(state, rest))",
+      scenario: "snapshots of the volume get as many copies as it does",
+    },
+  ]),
 ];

@@ -3,6 +3,7 @@ import { brickOf, type ClusterState, type VolumeRecord } from "../cluster-state.
 import { domainCount } from "./failure-domain.ts";
 import { isOutOfSpace } from "./full-bricks.ts";
 import { isLasting, takesNew } from "./placement.ts";
+import { mayGrowOn } from "./slack.ts";
 
 /**
  * A volume may have a pinned copy: a full copy on one brick, so that this brick's disk alone can
@@ -75,6 +76,11 @@ export function replicasWithPins(state: ClusterState, shard: number, usual: numb
 export function isPinOpen(state: ClusterState, pin: BrickNumber): boolean {
   const brick = brickOf(state, pin);
   return brick !== undefined && takesNew(brick);
+}
+
+/** Whether a pinned brick may fetch what it lacks now. That work leaves hosts their space. */
+export function mayPinCatchUp(state: ClusterState, pin: BrickNumber): boolean {
+  return isPinOpen(state, pin) && mayGrowOn(state, pin);
 }
 
 /** The volume's pinned brick if it accepts new data now. Otherwise null, and writes skip it. */

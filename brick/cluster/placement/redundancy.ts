@@ -1,6 +1,6 @@
 import type { BrickNumber } from "../../sizes.ts";
 import { isPastBranch, ownBranch } from "../branch-numbers.ts";
-import { type Branches, liveGeneration, type PinnedCopy } from "../branches.ts";
+import { type Branches, type Copies, liveGeneration, type PinnedCopy } from "../branches.ts";
 import { brickOf, type ClusterState, isReachable } from "../cluster-state.ts";
 import {
   areTogether,
@@ -26,15 +26,22 @@ export interface Redundancy {
   readonly pins: readonly BrickNumber[];
 }
 
+/** What the chunks of one map record need. */
+export interface RecordRedundancy extends Redundancy, Copies {
+  /** Applies to coded chunks instead. A branch has one code, which all its readers decide. */
+  readonly coded: Copies;
+}
+
 /** The key of a map record, and the generation in which it last changed. */
-interface MapRecord {
+export interface MapRecord {
   readonly branch: number;
   readonly generation: number;
   readonly value: { readonly generation: number };
 }
 
 /**
- * The most that any volume or snapshot asks of the record's chunks. Null if none uses its branch.
+ * The most that the record's own readers ask of its chunks, so a new write needs just the copies of
+ * its volume (docs/internals/garbage.md, "How many copies stay"). Null if nothing uses its branch.
  * For `unknownCopies`, see `Branches.copiesOf`.
  */
 export function redundancyOf(
@@ -42,20 +49,46 @@ export function redundancyOf(
   state: ClusterState,
   record: MapRecord,
   unknownCopies?: number,
-): Redundancy | null {
+): RecordRedundancy | null {
   const copies = branches.copiesOf(state, record.branch, unknownCopies);
   if (copies === null) return null;
-  return { copies, pins: pinsOfRecord(branches, state, record).map(({ brick }) => brick) };
+  const branch = ownBranch(record.branch);
+  const coded = branches.copiesBetween(state, branch, 0, liveGeneration) ?? {
+    copies,
+    copiesMade: copies,
+  };
+  const own =
+    branches.copiesBetween(state, branch, record.value.generation, lastReaderOf(record)) ?? coded;
+  const pins = pinsOfRecord(branches, state, record).map(({ brick }) => brick);
+  return { copies: own.copies, copiesMade: own.copiesMade, coded, pins };
+}
+
+/** The newest generation that reads the record. */
+function lastReaderOf({ branch, generation }: MapRecord): number {
+  return isPastBranch(branch) ? generation : liveGeneration;
+}
+
+/**
+ * The copies that one chunk of a record should get, and those that it has had and must keep. A
+ * coded chunk counts as one copy more than it has parity fragments.
+ */
+export function copiesFor(
+  wanted: RecordRedundancy,
+  chunk: { readonly holders: readonly BrickNumber[]; readonly dataFragments?: number | undefined },
+): Copies {
+  const { copies, copiesMade } = chunk.dataFragments === undefined ? wanted : wanted.coded;
+  const namedCount = chunk.holders.length - (chunk.dataFragments ?? 1) + 1;
+  return { copies, copiesMade: Math.min(copies, Math.max(copiesMade, namedCount)) };
 }
 
 /** The pinned copies (full copies of a volume on one brick) that must hold this record's data. */
 export function pinsOfRecord(
   branches: Branches,
   state: ClusterState,
-  { branch, generation, value }: MapRecord,
+  record: MapRecord,
 ): PinnedCopy[] {
-  const upTo = isPastBranch(branch) ? generation : liveGeneration;
-  return branches.pinsBetween(state, ownBranch(branch), value.generation, upTo);
+  const { branch, value } = record;
+  return branches.pinsBetween(state, ownBranch(branch), value.generation, lastReaderOf(record));
 }
 
 /** The redundancy of a chunk that several records share: the most that any of them needs. */

@@ -12,8 +12,13 @@ import { garbageShares, unnamedShareOf } from "../space-pressure.ts";
 export const splitSlackMax = 1 / 5;
 /** A grain's small chunks are merged only if every brick's slack (free share) exceeds this. */
 export const packSlackMin = 1 / 4;
-/** Fragments go to a smaller k or to copies only with this much slack, as that takes more space. */
+/** Work that makes data take more space, such as further copies, leaves this slack to hosts. */
 export const growSlackMin = 1 / 10;
+
+/** Whether the brick has space for copies or fragments that raise redundancy. */
+export function mayGrowOn(state: ClusterState, brick: BrickNumber): boolean {
+  return slackOf(state, [brick]) >= growSlackMin;
+}
 
 /** The lowest slack (free share after GC) among these bricks, by default all. 1 if none is up. */
 export function slackOf(state: ClusterState, numbers?: readonly BrickNumber[]): number {

@@ -1,9 +1,9 @@
-import { Branches, type PinnedCopy } from "../../cluster/branches.ts";
+import { Branches } from "../../cluster/branches.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import { isPinOpen, volumesWithPin } from "../../cluster/placement/pins.ts";
+import { mayPinCatchUp, volumesWithPin } from "../../cluster/placement/pins.ts";
 import { pinsOfRecord } from "../../cluster/placement/redundancy.ts";
 import type { MapService } from "../../map/map-service.ts";
-import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
+import type { Entry } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { holdersMax } from "../../map/table/grain.ts";
@@ -13,6 +13,7 @@ import type { Platform } from "../../platform/platform.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { ChunkMover, Move } from "../repair/chunk-mover.ts";
 import { extentsByChunk } from "../repair/repair-plan.ts";
+import { committedChunks } from "../walk/committed-chunks.ts";
 import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
 import { PinWalk } from "./pin-walk.ts";
 
@@ -96,13 +97,14 @@ export class PinnedCopies {
     const walk = this.#walkOf(replica);
     if (walk === undefined) return;
     const state = this.#deps.state();
-    const pins = pinsOfEntry(this.#branches, state, entry);
-    if (pins.length === 0) return;
-    const chunks = newChunksOf(entry);
     const nowMs = this.#deps.platform.clock.nowMs();
-    for (const { uuid, brick } of pins) {
-      if (chunks.every((chunk) => !chunk.dataFragments && chunk.holders.includes(brick))) continue;
-      walk.noteMissed(uuid, isPinOpen(state, brick), nowMs);
+    for (const record of committedChunks(replica, entry)) {
+      const { chunks } = record;
+      for (const { uuid, brick } of pinsOfRecord(this.#branches, state, record)) {
+        if (chunks.every((chunk) => !chunk.dataFragments && chunk.holders.includes(brick)))
+          continue;
+        walk.noteMissed(uuid, mayPinCatchUp(state, brick), nowMs);
+      }
     }
   }
 
@@ -114,7 +116,7 @@ export class PinnedCopies {
       this.#copying = new Throughput();
     const fetches = entries.flatMap((entry) => this.#planFetches(entry, walk));
     return this.#deps.mover.move(page, fetches, {
-      urgency: "pin",
+      urgency: "raise",
       moved: ({ to, volumes }, { bytes, done }) => {
         this.copiedBytes += bytes;
         walk.noteFetched(volumes, to.chunkBytes, done);
@@ -138,11 +140,11 @@ export class PinnedCopies {
         !dataFragments && extents.every(({ holders }) => holders.includes(brick));
       if (!walk.isFetching) {
         for (const { uuid, brick } of pins) {
-          walk.note(uuid, bytes, isAt(brick), isPinOpen(state, brick));
+          walk.note(uuid, bytes, isAt(brick), mayPinCatchUp(state, brick));
         }
         continue;
       }
-      const due = pins.filter(({ brick }) => !isAt(brick) && isPinOpen(state, brick));
+      const due = pins.filter(({ brick }) => !isAt(brick) && mayPinCatchUp(state, brick));
       if (due.length === 0) continue;
       if (dataFragments !== undefined) {
         // A rewrite turns the fragments into copies, one of them on the pinned brick.
@@ -165,21 +167,7 @@ export class PinnedCopies {
 /** A fingerprint of the walk's inputs. When it changes, the pinned copies are scanned again. */
 function goalOf(state: ClusterState, { shard }: Replica): string {
   const volumes = volumesWithPin(state, shard).map(({ uuid, branch, pin }) => {
-    return `${uuid}/${branch}@${pin}${isPinOpen(state, pin!) ? "" : "-"}`;
+    return `${uuid}/${branch}@${pin}${mayPinCatchUp(state, pin!) ? "" : "-"}`;
   });
   return volumes.join();
-}
-
-/** The pinned copies that need the chunks of this map log entry. */
-export function pinsOfEntry(
-  branches: Branches,
-  state: ClusterState,
-  entry: Pick<Entry, "branch" | "epoch" | "generation" | "hints">,
-): PinnedCopy[] {
-  // A host write affects only its own generation. A background entry, such as a repair, may change
-  // the chunk locations in a record of any age.
-  const { branch, epoch, hints } = entry;
-  const value = { generation: epoch > 0 ? entry.generation : 0 };
-  const generation = Math.max(entry.generation, ...hints.map((hint) => hint.generation));
-  return pinsOfRecord(branches, state, { branch, generation, value });
 }

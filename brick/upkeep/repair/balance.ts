@@ -1,5 +1,5 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import type { Redundancy } from "../../cluster/placement/redundancy.ts";
+import { copiesFor, type RecordRedundancy } from "../../cluster/placement/redundancy.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
@@ -20,7 +20,7 @@ interface BalanceDeps {
   readonly state: () => ClusterState;
   readonly walk: MapWalk;
   readonly share: TimeShare;
-  wantedOf(entry: TableEntry): Redundancy | null;
+  wantedOf(entry: TableEntry): RecordRedundancy | null;
   /** Whether all of this primary's shards are fully replicated. Rebalancing waits for that. */
   isInOrder(): boolean;
   moved(bytes: number): void;
@@ -60,7 +60,9 @@ function movesIn(deps: BalanceDeps, entries: readonly TableEntry[]): Move[] {
     const wanted = deps.wantedOf(entry);
     if (wanted === null) continue;
     for (const [extent] of extentsByChunk(entry.value.extents)) {
-      for (const to of planMoves(state, wanted, extent!)) moves.push({ entry, to });
+      // A chunk moves with the copies that it has, because its raise may be waiting for this space.
+      const kept = { copies: copiesFor(wanted, extent!).copiesMade, pins: wanted.pins };
+      for (const to of planMoves(state, kept, extent!)) moves.push({ entry, to });
     }
   }
   return moves;

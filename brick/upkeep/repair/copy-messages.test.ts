@@ -14,7 +14,7 @@ const request: CopyRequest = {
     { key: Buffer.alloc(32, 0xbb), chunkBytes: 512, sources: [] },
   ],
   gcEpoch: 7,
-  urgency: "pin",
+  urgency: "raise",
   areHostsBusy: true,
 };
 const body = Buffer.concat(encodeChunkCopy(request));

@@ -24,8 +24,8 @@ export interface WantedChunk {
   readonly sources: readonly BrickNumber[];
 }
 
-/** In order of priority: lost copies first, then pinned copies, and then chunks that only move. */
-export const copyUrgencies = ["repair", "pin", "balance"] as const;
+/** In order of priority: lost copies, then further and pinned ones, then chunks that only move. */
+export const copyUrgencies = ["repair", "raise", "balance"] as const;
 export type CopyUrgency = (typeof copyUrgencies)[number];
 
 /** `present`: the brick had the chunk already. `later`: its turn has not come, so ask again. */

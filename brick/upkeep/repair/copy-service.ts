@@ -1,4 +1,5 @@
 import { getKeysMax } from "../../chunk/chunk-messages.ts";
+import { growSlackMin } from "../../cluster/placement/slack.ts";
 import type { Platform, TimerHandle } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
@@ -24,6 +25,11 @@ const repairPartMin = 1 / 2;
 const requestMsMax = 1000;
 /** The most requests that may wait. Further ones fail, and are repeated by the next walk. */
 const requestsMax = 256;
+/**
+ * Primaries stop raising redundancy at `growSlackMin`, but know this brick's space only from its
+ * last report. So the brick itself refuses such copies below this free share of its capacity.
+ */
+const raiseFreeShareMin = (3 / 4) * growSlackMin;
 
 /** A request that has not been answered yet. */
 interface Pending {
@@ -162,6 +168,11 @@ export class CopyService {
 
   /** Copies chunks that have the same first source, which reads them in the order of its log. */
   async #copyTogether({ request, outcomes }: Pending, indexes: readonly number[]): Promise<void> {
+    const { freeBytes, capacityBytes } = this.#deps.store.space();
+    if (request.urgency === "raise" && freeBytes < raiseFreeShareMin * capacityBytes) {
+      for (const at of indexes) outcomes[at] = "failed";
+      return;
+    }
     const wanted = indexes.map((at) => request.chunks[at]!);
     const [source] = wanted[0]!.sources;
     const keys = wanted.map(({ key }) => key);

@@ -8,7 +8,7 @@ import type { Extent } from "../../map/table/grain.ts";
 import { type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Relocation } from "./chunk-mover.ts";
-import { extentsByChunk, type RepairTask } from "./repair-plan.ts";
+import type { RepairTask } from "./repair-plan.ts";
 
 /**
  * Repair and rebalancing of coded chunks. They move single fragments. A chunk keeps its k until a
@@ -34,19 +34,17 @@ export function planFragmentRepairs(
   state: ClusterState,
   copies: number,
   grain: number,
-  extents: readonly Extent[],
+  extent: Extent,
+  mayTake = (_target: BrickNumber) => true,
 ): (RepairTask | "stuck")[] {
-  const coded = extentsByChunk(extents.filter(({ dataFragments }) => dataFragments));
-  return [...coded].flatMap(([extent]) => repairsOf(state, copies, grain, extent!));
-}
-
-function repairsOf(state: ClusterState, copies: number, grain: number, extent: Extent) {
   const { key, holders, dataFragments } = extent;
   const code = { copies, dataFragments };
   const sound = soundHolders(state, code, extent);
   if (!sound.includes(0)) return [];
   const canTake = (brick: BrickNumber) =>
-    takesNew(brickOf(state, brick)!) && mayTakeFragment(state, code, holders, brick);
+    takesNew(brickOf(state, brick)!) &&
+    mayTake(brick) &&
+    mayTakeFragment(state, code, holders, brick);
   const isUp = (brick: BrickNumber) => isReachable(brickOf(state, brick));
   // A chunk with exactly k fragments is as close to loss as one with a single copy.
   const living = holders.filter(isUp).length - dataFragments! + 1;

@@ -71,6 +71,7 @@ export function planRepairs(
   wanted: Redundancy,
   grain: number,
   extents: readonly Extent[],
+  mayTake = (_target: BrickNumber) => true,
 ): (RepairTask | "stuck")[] {
   return [...extentsByChunk(extents)].flatMap((same) => {
     // Coded chunks are planned in fragment-plan.ts.
@@ -79,7 +80,7 @@ export function planRepairs(
     const listed = same.flatMap(({ holders }) => holders);
     const all = new Set([...listed.filter((brick) => stays(state, brick)), ...listed]);
     const holders = [...all].slice(0, holdersMax);
-    return planChunk(state, wanted, grain, { ...same[0]!, holders });
+    return planChunk(state, wanted, grain, { ...same[0]!, holders }, mayTake);
   });
 }
 
@@ -102,6 +103,7 @@ function planChunk(
   { copies, pins }: Redundancy,
   grain: number,
   extent: Extent,
+  mayTake: (target: BrickNumber) => boolean,
 ): RepairTask | "stuck" {
   const { key, holders } = extent;
   const staying = holders.filter((brick) => stays(state, brick));
@@ -116,7 +118,7 @@ function planChunk(
   );
   // Pinned bricks that lack the chunk are preferred, but filling them is not repair's work.
   const wanted = { copies, pins: pins.filter((pin) => staying.includes(pin)) };
-  const { missing: targets, surplus } = compare(state, wanted, ranked, open);
+  const { missing: targets, surplus } = compare(state, wanted, ranked, open.filter(mayTake));
   if (targets.length === 0 || sources.length === 0) return "stuck";
   const kept = staying.filter((brick) => !surplus.includes(brick));
   assert(kept.length + targets.length >= Math.min(copies, staying.length), "repair loses no copy");

@@ -1,5 +1,7 @@
 import type { BrickNumber } from "../../sizes.ts";
+import { nextCountMs } from "../gc/grain-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
+import type { DeferredRaise } from "./raise-plan.ts";
 import type { RepairTask } from "./repair-plan.ts";
 
 /** The delay before repeating a walk that could not repair everything. */
@@ -39,6 +41,10 @@ export class RepairWalk extends ShardWalk {
   #short = new Shortage();
   /** Extents that cannot be repaired until more bricks are up, or have space. */
   #stuck = 0;
+  /** The raises (raise-plan.ts) that the last scan has deferred. They do not count as short. */
+  deferred = { count: 0, blockedBytes: 0 };
+  #foundDeferred = { count: 0, blockedBytes: 0 };
+  #begunMs = 0;
   /** The distinct sets of bricks that hold under-replicated or single-copy chunks. */
   #thin = new Map<string, readonly BrickNumber[]>();
   #foundThin = new Map<string, readonly BrickNumber[]>();
@@ -58,7 +64,8 @@ export class RepairWalk extends ShardWalk {
 
   /** A new view often means that a brick is back, so repairs that were stuck are tried at once. */
   noteView(view: number | undefined): void {
-    if (view !== this.#view && this.#stuck > 0) this.repeatBy(Number.NEGATIVE_INFINITY);
+    const isWaiting = this.#stuck + this.deferred.count > 0;
+    if (view !== this.#view && isWaiting) this.repeatBy(Number.NEGATIVE_INFINITY);
     this.#view = view;
   }
 
@@ -98,19 +105,31 @@ export class RepairWalk extends ShardWalk {
     this.#missed += 1;
   }
 
+  /** Records that a chunk committed without the further copies that its volume is getting. */
+  noteCommittedUnraised(nowMs: number): void {
+    if (this.deferred.count === 0) this.repeatBy(nowMs + retryMs);
+    this.deferred.count ||= 1;
+    this.#foundDeferred.count ||= 1;
+  }
+
   override begin(nowMs: number): void {
     super.begin(nowMs);
     if (this.livingMax !== null) return;
     this.#found = new Shortage();
     this.#foundStuck = 0;
+    this.#foundDeferred = { count: 0, blockedBytes: 0 };
+    this.#begunMs = nowMs;
     this.#foundThin = new Map();
     this.#missed = 0;
   }
 
   /** Counts an under-replicated extent that the scan found. */
-  noteShort(task: RepairTask | "stuck"): void {
+  noteShort(task: RepairTask | DeferredRaise | "stuck"): void {
     if (task === "stuck") this.#foundStuck += 1;
-    else this.#found.add(task, 1);
+    else if ("blockedBytes" in task) {
+      this.#foundDeferred.count += 1;
+      this.#foundDeferred.blockedBytes += task.blockedBytes;
+    } else this.#found.add(task, 1);
   }
 
   /** Records whether the repair pass completed the task. */
@@ -127,11 +146,16 @@ export class RepairWalk extends ShardWalk {
       this.#setPass(null);
       return;
     }
+    const pauseMs = this.deferred.count === this.#foundDeferred.count ? stuckRetryMs : retryMs;
+    this.deferred = this.#foundDeferred;
+    if (this.deferred.count > 0) this.repeatBy(nextCountMs(this.#begunMs, nowMs, pauseMs));
     this.#short = this.#found;
     this.#stuck = this.#foundStuck;
     this.#thin = this.#foundThin;
     this.scannedGoal = this.goal;
     if (this.#short.extents.size > 0) {
+      // A raise that was deferred may have become possible, under the same goal.
+      this.cleanGoal = "";
       this.#setPass(Math.min(...this.#short.extents.keys()));
       this.#failed = false;
       this.repeatBy(nowMs);

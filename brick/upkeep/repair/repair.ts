@@ -1,28 +1,37 @@
+import { handoffBranch, ownBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import { brickOf, type ClusterState, widenedVolumes } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
 import { areTogether } from "../../cluster/placement/failure-domain.ts";
-import { isShort, type Redundancy, redundancyOf } from "../../cluster/placement/redundancy.ts";
+import {
+  copiesFor,
+  isShort,
+  type MapRecord,
+  type RecordRedundancy,
+  redundancyOf,
+} from "../../cluster/placement/redundancy.ts";
 import type { MapService } from "../../map/map-service.ts";
-import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
+import type { Entry } from "../../map/messages/entry.ts";
+import { readPartOf } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { hasChunk } from "../../map/table/grain.ts";
-import { formKeyOf, fragmentIndexOf, type HeldChunk } from "../../map/table/stored-parts.ts";
+import { type Extent, hasChunk } from "../../map/table/grain.ts";
+import { formKeyOf, type HeldChunk } from "../../map/table/stored-parts.ts";
 import { Throughput } from "../../metrics/throughput.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
-import { recordOfHint } from "../walk/fitting-hints.ts";
+import { committedChunks } from "../walk/committed-chunks.ts";
 import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
 import { addBalance } from "./balance.ts";
 import { ChunkMover } from "./chunk-mover.ts";
 import { CopyService } from "./copy-service.ts";
-import { fatalSets, lacksFragments, planFragmentRepairs } from "./fragment-plan.ts";
-import { planRepairs, type RepairTask, repairCause, spreadCause } from "./repair-plan.ts";
+import { fatalSets, lacksFragments } from "./fragment-plan.ts";
+import { isRaisedByCoder, planRedundancy, raiseRank } from "./raise-plan.ts";
+import { extentsByChunk, type RepairTask, repairCause, spreadCause } from "./repair-plan.ts";
 import { copiedBytes, RepairWalk } from "./repair-walk.ts";
 
 export interface RepairCounters {
@@ -38,6 +47,8 @@ export interface RepairProgress {
   readonly short: number;
   /** How many of the `short` extents cannot be repaired until more bricks are up or have space. */
   readonly stuck: number;
+  /** The bytes of raises (raise-plan.ts) that no brick can take now. They are not in `short`. */
+  readonly blockedBytes: number;
   /**
    * Bytes still to copy, and the current rate. Each is 0 if there is none or it is not known yet.
    */
@@ -140,9 +151,14 @@ export class Repair {
     return this.pendingShards().length;
   }
 
-  /** Whether a scan has found work that repair can do now. */
+  /** Whether a scan has found repairs that can be done now. Raises do not count. */
   get isCopying(): boolean {
-    return this.#deps.map.led().some((replica) => this.#walkOf(replica)!.livingMax !== null);
+    return this.#deps.map.led().some((replica) => isRepairPass(this.#walkOf(replica)!));
+  }
+
+  /** Whether some chunks wait for the coder or for space to get their further copies. */
+  get isRaiseDeferred(): boolean {
+    return this.#deps.map.led().some((replica) => this.#walkOf(replica)!.deferred.count > 0);
   }
 
   /** This primary's shards that may still depend on chunks on draining or lost bricks. */
@@ -176,6 +192,7 @@ export class Repair {
     const state = this.#deps.state();
     let short = 0;
     let stuck = 0;
+    let blockedBytes = 0;
     let leftBytes = 0;
     const leftOf = new Map<BrickNumber, number>();
     const thin = new Map<string, readonly BrickNumber[]>();
@@ -184,6 +201,7 @@ export class Repair {
       if (walk === undefined) continue;
       short += walk.left;
       stuck += walk.stuck;
+      blockedBytes += walk.deferred.blockedBytes;
       for (const holders of walk.thinHolders) thin.set(holders.join(), holders);
       for (const [brick, bytes] of walk.leftBytes) {
         leftBytes += bytes;
@@ -204,6 +222,7 @@ export class Repair {
     return {
       short,
       stuck,
+      blockedBytes,
       leftBytes,
       ...speeds,
       uncounted,
@@ -219,20 +238,28 @@ export class Repair {
   #committed(replica: Replica, entry: Entry): void {
     if (replica.role.is !== "primary") return;
     const state = this.#deps.state();
-    const copies = this.#branches.copiesOf(state, entry.branch, 0) ?? 0;
-    const chunks = entry.kind === "rehint" ? hintedChunks(replica, entry) : newChunksOf(entry);
-    const isAnyShort = chunks.some((chunk) =>
-      chunk.dataFragments === undefined
-        ? isShort(state, { copies }, chunk.holders)
-        : lacksFragments(state, copies, chunk),
-    );
-    if (isAnyShort) this.#walkOf(replica)!.noteCommittedShort(this.#deps.platform.clock.nowMs());
-    const isThin = isAnyShort || chunks.some(({ holders }) => areTogether(state, holders, copies));
-    if (isThin || copies === 1) noteThin(this.#walkOf(replica)!, state, copies, chunks);
+    for (const record of committedChunks(replica, entry)) {
+      const wanted = this.#wantedOf(record);
+      if (wanted === null) continue;
+      for (const chunk of record.chunks) {
+        const { copies, copiesMade } = copiesFor(wanted, chunk);
+        const needsRepair =
+          chunk.dataFragments === undefined
+            ? isShort(state, { copies: copiesMade }, chunk.holders)
+            : lacksFragments(state, copiesMade, chunk);
+        const isThin =
+          copiesMade < Math.max(2, copies) || areTogether(state, chunk.holders, copies);
+        if (!needsRepair && !isThin) continue;
+        const [walk, nowMs] = [this.#walkOf(replica)!, this.#deps.platform.clock.nowMs()];
+        if (needsRepair) walk.noteCommittedShort(nowMs);
+        else if (copiesMade < copies) walk.noteCommittedUnraised(nowMs);
+        noteThin(walk, state, wanted, [chunk]);
+      }
+    }
   }
 
   /** Null if nothing uses the record, or its branch is too new for this brick's cluster state. */
-  #wantedOf(entry: TableEntry): Redundancy | null {
+  #wantedOf(entry: MapRecord): RecordRedundancy | null {
     const wanted = redundancyOf(this.#branches, this.#deps.state(), entry, 0);
     return wanted?.copies === 0 ? null : wanted;
   }
@@ -255,7 +282,7 @@ export class Repair {
       this.#deps.platform.trace("repair.copying", { shard: replica.shard, chunks: tasks.length });
     }
     return this.mover.move(page, tasks, {
-      urgency: "repair",
+      urgency: isRepairPass(walk) ? "repair" : "raise",
       moved: ({ to }, { bytes, done }) => this.#noteRepaired(walk, to, bytes, done),
     });
   }
@@ -275,15 +302,30 @@ export class Repair {
       const extents = entry.value.extents.filter(
         (extent) => hasChunk(extent) && !this.#deps.isWrittenOff(replica, formKeyOf(extent)),
       );
-      if (livingMax === null) noteThin(walk, state, wanted.copies, extents);
-      const planned = planRepairs(state, wanted, entry.grain, extents);
-      planned.push(...planFragmentRepairs(state, wanted.copies, entry.grain, extents));
+      if (livingMax === null) noteThin(walk, state, wanted, extents);
+      const isLeft = (extent: Extent) => this.#isLeftToCoder(replica, entry, wanted, extent);
+      const planned = [...extentsByChunk(extents)].flatMap((same) =>
+        planRedundancy(state, wanted, { grain: entry.grain, extents: same }, isLeft),
+      );
       for (const task of planned) {
         if (livingMax === null) walk.noteShort(task);
-        else if (task !== "stuck" && task.living <= livingMax) tasks.push({ entry, to: task });
+        else if (task !== "stuck" && "living" in task && task.living <= livingMax)
+          tasks.push({ entry, to: task });
       }
     }
     return tasks;
+  }
+
+  /** The coder skips grains that await their handoff, and extents that nobody reads. */
+  #isLeftToCoder(replica: Replica, entry: TableEntry, wanted: RecordRedundancy, extent: Extent) {
+    const state = this.#deps.state();
+    const form = this.#branches.coldFormOf(state, entry.branch)!;
+    if (entry.branch === handoffBranch(ownBranch(entry.branch))) return false;
+    if (!isRaisedByCoder(state, wanted, form, extent)) return false;
+    const { extents = [] } = readPartOf(replica, this.#branches, state, entry) ?? {};
+    return extents.some(
+      (read) => read.key.equals(extent.key) && isRaisedByCoder(state, wanted, form, read),
+    );
   }
 
   #noteRepaired(walk: RepairWalk, task: RepairTask, bytes: number, done: boolean): void {
@@ -301,25 +343,19 @@ export class Repair {
   }
 }
 
-/** The chunks of a committed rehint. A fragment's hint stands for its chunk, as that is now. */
-function hintedChunks(replica: Replica, { branch, hints }: Entry): HeldChunk[] {
-  return hints.flatMap((hint): HeldChunk[] => {
-    if (hint.holders.length > 1) return [hint];
-    const { extents = [] } = recordOfHint(replica, branch, hint) ?? {};
-    return extents.filter(
-      (extent) => extent.key.equals(hint.key) || fragmentIndexOf(extent, hint.key) !== null,
-    );
-  });
+function isRepairPass({ livingMax }: RepairWalk): boolean {
+  return livingMax !== null && livingMax < raiseRank;
 }
 
 /** Records the chunks that are on a single brick, too few bricks or too few failure domains. */
 function noteThin(
   walk: RepairWalk,
   state: ClusterState,
-  copies: number,
+  wanted: RecordRedundancy,
   chunks: readonly HeldChunk[],
 ): void {
   for (const chunk of chunks) {
+    const { copies } = copiesFor(wanted, chunk);
     if (chunk.dataFragments !== undefined) {
       for (const bricks of fatalSets(state, copies, chunk)) walk.noteThin(bricks);
       continue;

@@ -2,16 +2,17 @@ import { isPastBranch, ownBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isPinOpen } from "../../cluster/placement/pins.ts";
-import { writingCount } from "../../cluster/placement/redundancy.ts";
+import { redundancyOf, writingCount } from "../../cluster/placement/redundancy.ts";
 import { growSlackMin, slackOf } from "../../cluster/placement/slack.ts";
-import { changesForm, fragmentBricks } from "../../cluster/volume-codes.ts";
+import { canCodeNow, changesForm, costOf } from "../../cluster/volume-codes.ts";
 import { recordsOfGrain } from "../../map/replica/grain-records.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { isAsWritten, zeroKey } from "../../map/table/grain.ts";
+import { hasChunk, isAsWritten } from "../../map/table/grain.ts";
 import { Throughput } from "../../metrics/throughput.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import { sectorBytes } from "../../sizes.ts";
+import { isRaisedByCoder } from "../repair/raise-plan.ts";
 import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
 import { addCounts, type CodeCounts } from "./code-counts.ts";
 import { codeGoal, outdatesScans } from "./code-goal.ts";
@@ -135,7 +136,8 @@ export class Coder {
     const inFlightMax = isShort || share.areHostsBusy ? grainsInFlightBusyMax : grainsInFlightMax;
     return runTasks(page, plans, inFlightMax, async (first) => {
       let plan: Plan | null = first;
-      while (plan !== null) plan = await this.#carryOut(page, plan);
+      while (plan !== null && canStore(state(), plan.task)) plan = await this.#carryOut(page, plan);
+      found.isBlocked ||= plan !== null;
     });
   }
 
@@ -143,7 +145,7 @@ export class Coder {
   async #carryOut(page: Page<CodeWalk>, { task, counts, lastOp }: Plan): Promise<Plan | null> {
     const { walk } = page;
     const { found } = walk;
-    const { platform, share, state } = this.#deps;
+    const { platform, share } = this.#deps;
     const begunMs = platform.clock.nowMs();
     const isDone = await this.#rewriter.rewrite(task);
     const after = page.mayGoOn() ? this.#plan(task.at, walk) : null;
@@ -157,7 +159,7 @@ export class Coder {
     }
     await share.rest(platform.clock.nowMs() - begunMs, share.usualUrgency);
     if (!isDone || task.chunks.length < rewriteChunksMax || !page.mayGoOn()) return null;
-    return after?.task.chunks.length && canStore(state(), after.task) ? after : null;
+    return after?.task.chunks.length ? after : null;
   }
 
   /** The record's grain, unless it needs no coding, or the walk has met it at an earlier record. */
@@ -186,8 +188,18 @@ export class Coder {
     if (form === null || records.length === 0) return null;
     const isRequested = state.clusterTimeMs - (form.coldAtMs ?? -Infinity) < requestLastsMs;
     const isAllCold = isRequested && walk.metRequests.get(at.branch) !== form.coldAtMs;
-    const coldOp = isAllCold ? Infinity : walk.coldOp(this.#deps.platform.clock.nowMs());
+    // Chunks that wait for this rewrite to raise their redundancy do not wait until they are cold.
+    const isRaised = records.some((record) => {
+      const own = redundancyOf(this.#branches, state, record)!;
+      return record.value.extents.some(
+        (it) => hasChunk(it) && isRaisedByCoder(state, own, form, it),
+      );
+    });
+    const coldOp =
+      isAllCold || isRaised ? Infinity : walk.coldOp(this.#deps.platform.clock.nowMs());
     const wanted = { ...this.#rewriter.redundancyOf(records), ...form };
+    // A branch has one code, so that records which share a chunk agree on its fragments.
+    if (form.dataFragments) wanted.copies = this.#branches.copiesOf(state, at.branch)!;
     const { counts, chunks } = planCoding(records, wanted, coldOp, this.#options);
     const lastOp = Math.max(...records.map(({ value }) => value.op));
     return { task: { at, chunks, ...wanted }, counts, lastOp, isWarm: lastOp > coldOp };
@@ -197,9 +209,9 @@ export class Coder {
 /** Whether enough bricks are up and have space for the wanted form, with its whole redundancy. */
 function canStore(state: ClusterState, task: RewriteTask): boolean {
   const isGrowing = task.chunks.some(({ parts }) =>
-    parts.some(({ source }) => (source.dataFragments ?? 1) > (task.dataFragments ?? 1)),
+    parts.some(({ source }) => source.holders.length / (source.dataFragments ?? 1) < costOf(task)),
   );
   if (isGrowing && slackOf(state) < growSlackMin) return false;
-  if (task.dataFragments !== undefined) return !fragmentBricks(state, task, zeroKey).includes(0);
+  if (task.dataFragments !== undefined) return canCodeNow(state, task);
   return task.copies <= writingCount(state) && task.pins.every((pin) => isPinOpen(state, pin));
 }

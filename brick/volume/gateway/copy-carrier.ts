@@ -1,5 +1,6 @@
 import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
-import { missingPin } from "../../cluster/placement/redundancy.ts";
+import { isGone } from "../../cluster/losses.ts";
+import { copiesNeeded, missingPin } from "../../cluster/placement/redundancy.ts";
 import { mayBeConverted } from "../../cluster/volume-codes.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
@@ -42,6 +43,7 @@ const retryEveryMs = 100;
  *
  * - from or to an encrypted volume, because ciphertext is bound to its address;
  * - from coded or compressed chunks, because only a primary's own rewrite may name those;
+ * - where a chunk has fewer copies than a write to the target must make;
  * - where the target's pinned brick lacks a chunk, because it needs all acknowledged data;
  * - where a mirror streams the target's writes, because the other site has none of these chunks.
  */
@@ -63,8 +65,9 @@ export class CopyCarrier {
     if (carriesAll(this.#attached, this.#source)) return true;
     const chunks = [...found.values()].flat().filter(hasChunk);
     if (!chunks.every(isAsWritten)) return true;
-    if (record.pin === undefined) return false;
     const state = this.#attached.state();
+    const copiesOf = ({ holders }: Extent) => holders.filter((at) => !isGone(state, at)).length;
+    if (chunks.some((chunk) => copiesOf(chunk) < copiesNeeded(state, record))) return true;
     return chunks.some(({ holders }) => missingPin(state, record, holders) !== null);
   }
 
@@ -133,7 +136,8 @@ export class CopyCarrier {
 
 /** Whether a copy from `source` is likely to move data, so that it counts towards limits. */
 export function mayCarry(attached: AttachedVolume, source?: VolumeRecord): boolean {
-  return carriesAll(attached, source) || mayBeConverted(source ?? {});
+  const hasFewer = source !== undefined && source.copies < attached.record.copies;
+  return hasFewer || carriesAll(attached, source) || mayBeConverted(source ?? {});
 }
 
 /** Whether a copy from `source` moves all its data, wherever the chunks are. */

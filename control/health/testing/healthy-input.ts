@@ -41,6 +41,7 @@ export const stats: BrickStats = {
   uncountedShards: 0,
   levels: { oldest: 1, newest: 2 },
   repairStuck: 0,
+  raiseBlockedBytes: 0,
   repairShort: 0,
   moves: [],
   repairBytesPerSecond: 0,

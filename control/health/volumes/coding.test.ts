@@ -75,7 +75,7 @@ test("status says that fragments go back to copies only while the bricks have sp
   const stalled = withStats(off, 1, { coding: { ...off.stats.get(1)!.coding, bytesPerSecond: 0 } });
   assert.equal(jobsOf(stalled)[0]!.waitsFor, undefined);
   const pressure = { ...noPressure, storedBytes: 0.95 * off.state.bricks[3]!.capacityBytes };
-  assert.match(jobsOf(withBrick(stalled, 3, { pressure }))[0]!.waitsFor!, /free some/);
+  assert.match(jobsOf(withBrick(stalled, 3, { pressure }))[0]!.waitsFor!, /free some.*former code/);
 });
 
 test("status says which brick keeps data from being coded", () => {
@@ -85,6 +85,11 @@ test("status says which brick keeps data from being coded", () => {
   assert.doesNotMatch(
     JSON.stringify(problemsOf(withBrick(converting(0), 3, { full: true }))),
     /code_/,
+  );
+  const usedBytes = 0.98 * full.state.bricks[3]!.capacityBytes;
+  assert.match(
+    jobsOf(withBrick(converting(6), 3, { usedBytes }))[0]!.waitsFor!,
+    /3 is nearly full/,
   );
   const down = downFor(converting(6), 60_000);
   assert.match(jobsOf(down)[0]!.waitsFor!, /^brick 3 is down/);

@@ -1,14 +1,14 @@
 import { historyOf } from "../../../brick/cluster/branches.ts";
 import type { ClusterState, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
-import { isLasting, takesNew } from "../../../brick/cluster/placement/placement.ts";
+import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import { growSlackMin, slackOf } from "../../../brick/cluster/placement/slack.ts";
 import {
+  canCodeNow,
   changesForm,
   codeObstacle,
-  fragmentBricks,
+  isOpenForCoding,
   mayBeConverted,
 } from "../../../brick/cluster/volume-codes.ts";
-import { zeroKey } from "../../../brick/map/table/grain.ts";
 import { progressOf } from "../../../brick/metrics/progress.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { sumOfCounts } from "../../../brick/upkeep/rewrite/code-counts.ts";
@@ -17,6 +17,7 @@ import { progressView } from "../../api/resources/fields.ts";
 import { codeCounts } from "../../node/brick-stats.ts";
 import { bricksText, isAre, protectionName } from "../../state/counted-text.ts";
 import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
+import { hostsSpaceText } from "./copy-limit.ts";
 
 /** How far erasure coding and compression have come, from the counts of the shards' primaries. */
 
@@ -48,18 +49,20 @@ export function codingOf(facts: Facts, volume: VolumeRecord): Volume["coding"] {
 function standstill({ state, stats }: Facts, volume: VolumeRecord): string {
   const isRepairing = [...stats.values()].some(({ repairPending }) => repairPending > 0);
   if (isRepairing) return "missing copies come first";
-  if (volume.dataFragments === 4 || slackOf(state) >= growSlackMin) return "";
-  const full = `over ${100 - 100 * growSlackMin} % full`;
-  return `a brick is ${full}, so no data go to a form that takes more space: free some`;
+  const mayGrow = volume.dataFragments !== 4 || volume.copiesMade !== undefined;
+  if (!mayGrow || slackOf(state) >= growSlackMin) return "";
+  return `${hostsSpaceText}, so no data go to a form that takes more space: free some, add a brick, or set the former code again`;
 }
 
-function closedBricks({ bricks }: ClusterState) {
-  return Object.values(bricks).filter((brick) => isLasting(brick) && !takesNew(brick));
+function closedBricks(state: ClusterState) {
+  return Object.values(state.bricks).filter(
+    (brick) => isLasting(brick) && !isOpenForCoding(state, brick.number),
+  );
 }
 
 /** Why too few bricks can take the volume's cold data now, and what helps. Null if enough can. */
 function shortage(state: ClusterState, volume: VolumeRecord): string | null {
-  if (!fragmentBricks(state, volume, zeroKey).includes(0)) return null;
+  if (canCodeNow(state, volume)) return null;
   const closed = closedBricks(state);
   const obstacle = codeObstacle(state, volume);
   if (obstacle !== null) return `${obstacle}: add a brick, or choose another code`;
@@ -69,7 +72,7 @@ function shortage(state: ClusterState, volume: VolumeRecord): string | null {
   const named = `${bricksText(numbers)} ${isAre(numbers.length)}`;
   return away.length > 0
     ? `${named} down, and too few others can take the data: start what is down`
-    : `${named} full, and the new form needs space before it frees any: free some, or add a brick`;
+    : `${named} ${closed.every(({ full }) => full) ? "" : "nearly "}full, and the new form needs space before it frees any: free some, or add a brick`;
 }
 
 /** The volumes with cold data that do not have their form yet. */

@@ -3,10 +3,17 @@ import {
   keptVolumes,
   type VolumeRecord,
   volumeByUuid,
+  widenedVolumes,
 } from "../../../brick/cluster/cluster-state.ts";
 import { isShardLost, shardLosses } from "../../../brick/cluster/losses.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
-import { codeObstacle, uncarriedVolumes } from "../../../brick/cluster/volume-codes.ts";
+import { growSlackMin, mayGrowOn } from "../../../brick/cluster/placement/slack.ts";
+import {
+  codeObstacle,
+  offeredCodeOf,
+  uncarriedVolumes,
+} from "../../../brick/cluster/volume-codes.ts";
+import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { bricksText, counted } from "../../state/counted-text.ts";
 
 /** Why some data cannot get all its copies, and what would help. */
@@ -47,6 +54,27 @@ export function copyLimit(state: ClusterState): CopyLimit | null {
   const why = state.destroyed?.[first.uuid] ? "of its snapshots" : "while it can be restored";
   const what = `${deletedText(told)} ${copies} copies ${why}, ${only}`;
   return { what, advice: `${add}, or destroy it now: ${riddanceText(state, first.uuid)}` };
+}
+
+/** Why work that takes more space stops before the bricks are full. */
+export const hostsSpaceText = `the last ${100 * growSlackMin} % of a brick are left to hosts`;
+
+/** Why further copies of `blockedBytes` are not made. Null unless that is for lack of space. */
+export function raiseLimit(state: ClusterState, blockedBytes: number): CopyLimit | null {
+  const volume = widenedVolumes(state).at(-1);
+  const isTight = Object.values(state.bricks).some(
+    (brick) => isLasting(brick) && (brick.full || !mayGrowOn(state, brick.number)),
+  );
+  if (volume === undefined || blockedBytes === 0 || !isTight) return null;
+  const { name, copiesMade, dataFragments } = volume;
+  const code = offeredCodeOf({ copies: copiesMade!, dataFragments });
+  const back = code
+    ? `--code ${code}`
+    : `${dataFragments ? "--code off " : ""}--copies ${copiesMade}`;
+  return {
+    what: `${sizeText(blockedBytes)} of further copies do not fit, as ${hostsSpaceText}`,
+    advice: `add a brick, free some space, or go back with \`endisk volume set ${name} ${back}\``,
+  };
 }
 
 function fragmentLimit(state: ClusterState): CopyLimit | null {

@@ -26,7 +26,7 @@ import {
   notedAt,
   wallOf,
 } from "../health-input.ts";
-import { copyProgress } from "../jobs.ts";
+import { copyProgress, raiseHindrance } from "../jobs.ts";
 import { downBricks } from "../safety.ts";
 import { copyLimit } from "./copy-limit.ts";
 
@@ -44,6 +44,7 @@ export function mapProblems(facts: HealthInput): Finding[] {
     ...short(facts),
     ...tooFewBricks(facts),
     ...missingCopies(facts),
+    ...blockedCopies(facts),
     ...stuckGarbage(facts),
   ];
 }
@@ -241,6 +242,13 @@ function missingCopies(facts: HealthInput): Finding[] {
       advice: "start the bricks that are down, or add a brick",
     },
   ];
+}
+
+function blockedCopies(facts: HealthInput): Finding[] {
+  const limit = raiseHindrance(facts);
+  if (limit === null) return [];
+  const doing = "the data keep the copies that they have, and END goes on once there is space";
+  return [{ code: "copies_blocked", subject: "cluster", sinceMs: 0, doing, ...limit }];
 }
 
 function stuckGarbage(facts: HealthInput): Finding[] {

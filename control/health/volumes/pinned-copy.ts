@@ -3,12 +3,14 @@ import {
   type ClusterState,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
+import { mayGrowOn } from "../../../brick/cluster/placement/slack.ts";
 import { progressOf } from "../../../brick/metrics/progress.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import type { Volume } from "../../api/resources/cluster-resources.ts";
 import { progressView } from "../../api/resources/fields.ts";
 import type { BrickStats } from "../../node/brick-stats.ts";
 import type { HealthInput } from "../health-input.ts";
+import { hostsSpaceText } from "./copy-limit.ts";
 
 /** The progress of a volume's pinned copy; undefined if it has none. */
 export function pinnedCopyOf(
@@ -70,5 +72,8 @@ function waitsFor(state: ClusterState, pin: BrickNumber): string {
   }
   if (brick.status === "draining") return `brick ${pin} is being drained: cancel that, ${another}`;
   if (!brick.reachable) return `brick ${pin} must be up; its pinned copy then catches up`;
-  return brick.full ? `brick ${pin} is full: free some space there, ${another}` : "";
+  if (brick.full) return `brick ${pin} is full: free some space there, ${another}`;
+  return mayGrowOn(state, pin)
+    ? ""
+    : `${hostsSpaceText}: free some space on brick ${pin}, ${another}`;
 }

@@ -85,6 +85,7 @@ export const brickHealth = z.object({
   corruptChunks: counter,
   /** The number of shards that the brick leads in which lost copies are still to be rebuilt. */
   repairPending: counter,
+  isRaiseDeferred: z.literal(true).optional(),
   /** The number of encrypted volumes whose keys the brick lacks. */
   keysLacking: counter,
   brokenLinks: z.array(brickNumber).max(brokenLinksMax).readonly(),

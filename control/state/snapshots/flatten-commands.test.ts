@@ -78,7 +78,7 @@ test("a branch that is being merged is kept in the copies and pins of its future
   cluster.ok({ type: "pinVolume", name: "level-16", brick: 2 });
   const [branches, { state }] = [new Branches(), cluster];
   assert.ok(branches.isReadDirectlyBetween(state, branch, 1, 2));
-  assert.equal(branches.copiesOf(state, branch), 3);
+  assert.deepEqual(branches.copiesBetween(state, branch, 1, 2), { copies: 3, copiesMade: 2 });
   assert.deepEqual(branches.pinsBetween(state, branch, 1, 2), [{ uuid: tip, brick: 2 }]);
 });
 

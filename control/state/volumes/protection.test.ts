@@ -45,4 +45,6 @@ test("snapshots of the volume get as many copies as it does", () => {
   assert.equal(branches.copiesOf(cluster.state, branch), 2);
   cluster.ok(protect(3));
   assert.equal(branches.copiesOf(cluster.state, branch), 3);
+  cluster.ok({ type: "copiesMade", uuid: red, copies: 3 });
+  assert.equal(branches.copiesBetween(cluster.state, branch, 1, 2)!.copiesMade, 3);
 });

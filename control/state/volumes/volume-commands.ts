@@ -317,7 +317,7 @@ function copiesMade(state: ClusterState, { uuid, copies }: CommandOf<"copiesMade
     return refuse(state, "no_change", message);
   }
   const { copiesMade: _made, ...rest } = volume;
-  return done(withVolume(state, rest));
+  return done(withNewPlacement(state, rest));
 }
 
 function attach(state: ClusterState, command: CommandOf<"attach">): Applied {

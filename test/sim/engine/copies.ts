@@ -1,6 +1,6 @@
 import { Branches } from "../../../brick/cluster/branches.ts";
-import { isPinOpen, pinsOfShard } from "../../../brick/cluster/placement/pins.ts";
-import { pinsOfRecord } from "../../../brick/cluster/placement/redundancy.ts";
+import { mayPinCatchUp, pinsOfShard } from "../../../brick/cluster/placement/pins.ts";
+import { pinsOfRecord, redundancyOf } from "../../../brick/cluster/placement/redundancy.ts";
 import { chunksOf } from "../../../brick/map/messages/entry.ts";
 import { isComplete } from "../../../brick/map/replica/replica.ts";
 import { hasChunk } from "../../../brick/map/table/grain.ts";
@@ -45,7 +45,10 @@ function firstShort(cluster: SimCluster): string | null {
   for (const { replica, entry } of ledRecords(cluster)) {
     const { branch, grain, value } = entry;
     // Records that only snapshots and clones still use need their full number of copies too.
-    const wanted = Math.min(branches.copiesOf(state, branch) ?? 0, cluster.bricks.length);
+    const wanted = Math.min(
+      redundancyOf(branches, state, entry)?.copies ?? 0,
+      cluster.bricks.length,
+    );
     const apart = Math.min(wanted, machines.open(state));
     for (const extent of value.extents.filter(hasChunk)) {
       const { key, holders, dataFragments } = extent;
@@ -84,13 +87,13 @@ export function missingOnPin(cluster: SimCluster): string | null {
   for (const { map } of cluster.nodes.values()) {
     for (const { shard, role, metadata, view } of map.replicas()) {
       if (role.is !== "primary") continue;
-      const open = pinsOfShard(state, shard).filter((pin) => isPinOpen(state, pin));
+      const open = pinsOfShard(state, shard).filter((pin) => mayPinCatchUp(state, pin));
       const absent = open.find((pin) => !view?.members.includes(pin));
       if (absent !== undefined) return `shard ${shard} has no replica on ${absent}`;
       const { entries } = map.table.scan("base", shard, metadata.incarnation, null, 100_000);
       for (const entry of entries) {
         for (const { brick } of pinsOfRecord(branches, state, entry)) {
-          if (!isPinOpen(state, brick)) continue;
+          if (!mayPinCatchUp(state, brick)) continue;
           const store = cluster.nodes.get(brick)?.store;
           for (const extent of entry.value.extents) {
             if (!hasChunk(extent)) continue;

@@ -1,5 +1,6 @@
 import { fragmentName, fragmentsMax } from "../../../brick/chunk/fragment.ts";
 import { Branches } from "../../../brick/cluster/branches.ts";
+import { redundancyOf } from "../../../brick/cluster/placement/redundancy.ts";
 import { isComplete } from "../../../brick/map/replica/replica.ts";
 import { type Extent, hasChunk } from "../../../brick/map/table/grain.ts";
 import type { Prng } from "../../../brick/platform/prng.ts";
@@ -178,9 +179,10 @@ function mapBreaches(cluster: SimCluster): Map<string, Breach> {
     if (primary === undefined) continue;
     const { incarnation } = primary.replica.metadata;
     const { entries } = primary.node.map.table.scan("base", shard, incarnation, null, 100_000);
-    for (const { branch, grain, value } of entries) {
+    for (const entry of entries) {
+      const { branch, grain, value } = entry;
       const wanted = Math.min(
-        branches.copiesOf(state, branch, 0) ?? 0,
+        redundancyOf(branches, state, entry, 0)?.copies ?? 0,
         most,
         cluster.options.copies,
       );

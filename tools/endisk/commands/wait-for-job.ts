@@ -28,10 +28,11 @@ export function waitForJob(options: AdminOptions, number: number): Promise<Brick
 
 /** Waits until a volume has all its copies. */
 export function waitForCopies(options: AdminOptions, volume: Volume): Promise<Volume> {
-  return waitForVolume(options, volume, ({ copies, copiesMade }, jobs) => {
+  return waitForVolume(options, volume, ({ name, copies, copiesMade }, jobs) => {
     if (copiesMade >= copies) return null;
     // Show a repair job too, since a lost brick's copies are rebuilt before new ones are added.
-    return { job: jobs.find(({ kind }) => kind === "replicate" || kind === "repair") };
+    const copying = jobs.find(({ kind }) => kind === "replicate" || kind === "repair");
+    return { job: copying ?? jobs.find(({ kind, volume }) => kind === "code" && volume === name) };
   });
 }
 

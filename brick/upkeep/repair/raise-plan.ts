@@ -1,0 +1,66 @@
+import { codedBytesMin } from "../../chunk/fragment.ts";
+import type { ColdForm } from "../../cluster/branches.ts";
+import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { copiesFor, type RecordRedundancy } from "../../cluster/placement/redundancy.ts";
+import { mayGrowOn } from "../../cluster/placement/slack.ts";
+import { codeObstacle } from "../../cluster/volume-codes.ts";
+import { type Extent, holdersMax } from "../../map/table/grain.ts";
+import { copyBytesOf, partBytesOf } from "../../map/table/stored-parts.ts";
+import type { BrickNumber } from "../../sizes.ts";
+import { planFragmentRepairs } from "./fragment-plan.ts";
+import { planRepairs, type RepairTask } from "./repair-plan.ts";
+
+/**
+ * A *repair* gives a chunk back the redundancy that it had, and may take the last free byte. A
+ * *raise* adds what an operator has asked for since. No data are at risk while that waits, so it
+ * comes after all repairs, leaves hosts their space, and holds up no drain when it is deferred.
+ */
+
+/** Added to the `living` copies of a raise, so that it is less urgent than any repair. */
+export const raiseRank = holdersMax + 1;
+
+/** A raise that repair does not carry out now. */
+export interface DeferredRaise {
+  /** The bytes that no brick can take. 0 if the chunk is left to the coder. */
+  readonly blockedBytes: number;
+}
+
+/**
+ * Whether the chunk gets its further redundancy from the rewrite into another k. A copy or a parity
+ * fragment made before that would only be garbage, and could take the space that the rewrite needs.
+ */
+export function isRaisedByCoder(
+  state: ClusterState,
+  wanted: RecordRedundancy,
+  { dataFragments }: ColdForm,
+  extent: Extent,
+): boolean {
+  const { copies, copiesMade } = copiesFor(wanted, extent);
+  if (copiesMade === copies || extent.dataFragments === dataFragments) return false;
+  const code = { copies: wanted.coded.copies, dataFragments };
+  return copyBytesOf(extent) >= codedBytesMin && codeObstacle(state, code) === null;
+}
+
+/** Plans the repair of the chunk that all these extents name, or else its raise. */
+export function planRedundancy(
+  state: ClusterState,
+  wanted: RecordRedundancy,
+  { grain, extents }: { grain: number; extents: readonly Extent[] },
+  isLeftToCoder: (extent: Extent) => boolean,
+): (RepairTask | DeferredRaise | "stuck")[] {
+  const extent = extents.reduce((a, b) => (b.holders.length < a.holders.length ? b : a));
+  const plan = (copies: number, mayTake?: (brick: BrickNumber) => boolean) =>
+    extent.dataFragments === undefined
+      ? planRepairs(state, { copies, pins: wanted.pins }, grain, extents, mayTake)
+      : planFragmentRepairs(state, copies, grain, extent, mayTake);
+  const { copies, copiesMade } = copiesFor(wanted, extent);
+  const repairs = plan(copiesMade);
+  if (copiesMade === copies || repairs.some((task) => task !== "stuck")) return repairs;
+  if (isLeftToCoder(extent)) return [...repairs, { blockedBytes: 0 }];
+  // Each fragment has a task of its own, while one task makes all copies.
+  const blockedBytes = partBytesOf(extent) * (extent.dataFragments ? 1 : copies - copiesMade);
+  const raises = plan(copies, (brick) => mayGrowOn(state, brick)).map((task) =>
+    task === "stuck" ? { blockedBytes } : { ...task, living: task.living + raiseRank },
+  );
+  return [...repairs, ...raises];
+}

@@ -1,0 +1,103 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { growSlackMin, slackOf } from "../../../brick/cluster/placement/slack.ts";
+import { grainBytes, MiB } from "../../../brick/sizes.ts";
+import { shortOfCopies } from "../engine/copies.ts";
+import { volumeName as name, SimCluster } from "../sim-cluster.ts";
+import { isReady, isWorkOver, writeUntil } from "../testing/busy-host.ts";
+import { formsOf, protect, startForCodes } from "../testing/codes.ts";
+import { statusAt } from "../testing/status.ts";
+
+/**
+ * Work that raises redundancy leaves hosts their space. The API refuses what cannot fit, but hosts
+ * may take the space afterwards. So most of these tests give the state's commands directly.
+ */
+
+const set = "POST /v1/volumes/{name}/set";
+
+/** Two copies of the volume take 70 % of the space for data. */
+async function startFilled(bricks: number) {
+  const cluster = await SimCluster.start({
+    bricks,
+    capacityBytes: (96 * MiB) / bricks,
+    shardCount: 2,
+  });
+  const freeBytes = cluster.sum(({ store }) => store.space().freeBytes);
+  await cluster.disk.fill(Math.floor((0.7 * freeBytes) / 2 / grainBytes));
+  return { cluster, other: await cluster.volume("other") };
+}
+
+async function waitsFor(cluster: SimCluster, reason: RegExp): Promise<boolean> {
+  return (await statusAt(cluster)).jobs.some((job) => reason.test(job.waitsFor ?? ""));
+}
+
+test("at 70 %, data go from two copies straight to 4+2 while a host writes", async () => {
+  const { cluster, other } = await startFilled(6);
+  await cluster.api(set, { name, code: "4+2" });
+  await writeUntil(cluster, other, () => cluster.disk.record.copiesMade === undefined);
+  assert.equal(shortOfCopies(cluster), null);
+  assert.equal(cluster.copiedBytes, 0);
+  assert.ok(formsOf(cluster).includes("4 of 6"));
+  assert.ok(await isWorkOver(cluster));
+  await cluster.disk.verify();
+});
+
+test("data that wait for a code keep their copies, and hold up no drain", async () => {
+  const cluster = await startForCodes({ timing: { transferAfterMs: 2000 } });
+  await cluster.disk.write(MiB, 512);
+  await cluster.submit({ type: "drainBrick", number: 5, drain: true });
+  await cluster.takeDown(cluster.otherThan(5, ...cluster.shard().members));
+  await cluster.api(set, { name, code: "2+2" });
+  await cluster.poll(() => !cluster.state.bricks[5]!.moving);
+  await cluster.run(8000);
+  assert.equal(cluster.disk.record.copiesMade, 2);
+  assert.deepEqual(formsOf(cluster), ["1 of 2", "1 of 3"]);
+  await cluster.boot(cluster.bricks.find((brick) => cluster.isDown(brick))!);
+  await cluster.poll(() => isWorkOver(cluster), 180_000);
+  assert.deepEqual(formsOf(cluster), ["1 of 3", "2 of 4"]);
+});
+
+test("third copies that do not fit leave hosts their space, until a brick is added", async () => {
+  const { cluster, other } = await startFilled(3);
+  await cluster.submit({ type: "protectVolume", name, copies: 3 });
+  const wayOut = /do not fit.*add a brick.*`endisk volume set disk0 --copies 2`/;
+  await writeUntil(
+    cluster,
+    other,
+    async () => (await waitsFor(cluster, wayOut)) && isReady(cluster),
+  );
+  await other.write(MiB, MiB);
+  await cluster.run(8000);
+  assert.equal(cluster.disk.record.copiesMade, 2);
+  assert.ok(
+    (await statusAt(cluster)).health.problems.some(({ code }) => code === "copies_blocked"),
+  );
+  await cluster.join();
+  await writeUntil(cluster, other, () => cluster.disk.record.copiesMade === undefined);
+  assert.equal(shortOfCopies(cluster), null);
+});
+
+test("a pinned copy that does not fit leaves hosts their space", async () => {
+  const { cluster, other } = await startFilled(3);
+  await cluster.submit({ type: "pinVolume", name, brick: 3 });
+  await writeUntil(cluster, other, () => waitsFor(cluster, /left to hosts: .* another brick/));
+  const endMs = cluster.world.clock.nowMs + 5000;
+  await writeUntil(cluster, other, () => cluster.world.clock.nowMs > endMs);
+  await cluster.api("POST /v1/volumes/{name}/pin", { name });
+  await writeUntil(cluster, other, () => isWorkOver(cluster));
+});
+
+test("the way back from a code leaves hosts their space, and can be given up", async () => {
+  const { cluster, other } = await startFilled(3);
+  cluster.disks.delete(other.name);
+  await protect(cluster, { dataFragments: 2 });
+  await cluster.submit({ type: "protectVolume", name, dataFragments: 1, copies: 3 });
+  await writeUntil(cluster, other, () => slackOf(cluster.state) < growSlackMin);
+  const endMs = cluster.world.clock.nowMs + 5000;
+  await writeUntil(cluster, other, () => cluster.world.clock.nowMs > endMs);
+  assert.deepEqual(formsOf(cluster), ["1 of 2", "1 of 3", "2 of 3"]);
+  await other.write(MiB, MiB / 2);
+  await cluster.api(set, { name, code: "2+1", now: true });
+  await writeUntil(cluster, other, () => isWorkOver(cluster));
+  await cluster.disk.verify();
+});
