@@ -43,6 +43,8 @@ export const workAnswers = {
   initialize: text,
   test: z.array(z.object({ what: text, ok: z.boolean(), result: text })),
   list: z.array(backup),
+  /** The `sampledDataBytes` of a backup. */
+  measure: count,
   remove: z.null(),
   lock: z.null(),
   prune: z.object({ freedBytes: count, laterBytes: count }),
@@ -57,6 +59,7 @@ const workSchema = z.discriminatedUnion("name", [
   z.object({ name: z.literal("initialize") }),
   z.object({ name: z.literal("test") }),
   z.object({ name: z.literal("list") }),
+  z.object({ name: z.literal("measure"), backup: text }),
   z.object({ name: z.literal("remove"), backup: text }),
   z.object({ name: z.literal("lock"), backup: text, untilMs: count }),
   z.object({ name: z.literal("prune"), isNow: z.boolean() }),

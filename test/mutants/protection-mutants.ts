@@ -108,4 +108,27 @@ export const protectionMutants: readonly Mutant[] = [
       scenario: "snapshots of the volume get as many copies as it does",
     },
   ]),
+  ...inFile("test/sim/api/fit.test.ts", [
+    {
+      name: "fit: a clone of a snapshot is not checked",
+      file: "control/api/snapshots/point-in-time.ts",
+      text: "await checkFormFits(admin, source, command);",
+      instead: "",
+      scenario: "each request that cannot fit is refused with the figures",
+    },
+    {
+      name: "fit: deduplicated data count in full",
+      file: "control/api/space/space-needs.ts",
+      text: "Math.min(storedBytes, usedBytes - storedBy(facts, others))",
+      instead: "storedBytes",
+      scenario: "what adds little or nothing is accepted, and so are a repeat and the way back",
+    },
+    {
+      name: "fit: a drain ignores other drains",
+      file: "control/api/space/space-needs.ts",
+      text: "sumOf(running, ({ freeBytes }) => freeBytes) - movingBytes(facts)",
+      instead: "sumOf(running, ({ freeBytes }) => freeBytes)",
+      scenario: "a second drain counts what the first has yet to move",
+    },
+  ]),
 ];

@@ -17,6 +17,7 @@ import { inheritedForm } from "../../../brick/cluster/volume-codes.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
 import { goneCommand } from "../../backup/missing-backups.ts";
 import { backupStatusesOf } from "../../health/backups/backup-status.ts";
+import { mappedBytes } from "../../node/brick-stats.ts";
 import { previewCommand } from "../../state/committed-entry.ts";
 import { selectorSchedulesOf } from "../../state/schedules/coverage.ts";
 import type { Admin } from "../admin/admin.ts";
@@ -29,6 +30,8 @@ import {
 } from "../resources/backup-resources.ts";
 import { timeOf } from "../resources/fields.ts";
 import { selectionView } from "../snapshots/selectors.ts";
+import { checkFit, fits } from "../space/fit.ts";
+import { newDataNeed } from "../space/space-needs.ts";
 import { createVolume, madeBefore, uuidTaken } from "../volumes/volume-changes.ts";
 import { freshRepository, work } from "./repositories.ts";
 
@@ -183,6 +186,16 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
   const restore = { repository: repository.id, digest, backup };
   const { labels = inheritedLabels(chosen.labels) } = request;
   const form = original && inheritedForm(admin.state, original);
+  await checkFit(admin, `restore volume ${name}`, async (facts) => {
+    // Unencrypted data may share all their chunks with the original.
+    const sharedBytes =
+      (original && !encrypt && mappedBytes(facts.stats).get(original.branch)) || 0;
+    const needOf = (bytes: number) => newDataNeed(facts, { copies, ...form }, bytes - sharedBytes);
+    if (form?.compress || fits(needOf(sizeBytes))) return [];
+    // A damaged block in the sample must not keep the others from being restored.
+    const measured = await admin.node.backups.work.ask(repository, { name: "measure", backup });
+    return measured.ok ? [{ ...needOf(measured.value), advice: "restore it to a file" }] : [];
+  });
   const wanted = { name, uuid, sizeBytes, copies, ...form, labels, restore };
   if (request.project !== undefined || chosen.project === undefined) {
     return createVolume(admin, { ...wanted, project: request.project ?? undefined }, encrypt);

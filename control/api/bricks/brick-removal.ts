@@ -1,12 +1,11 @@
 import { brickOf, isReachable } from "../../../brick/cluster/cluster-state.ts";
-import { isLasting } from "../../../brick/cluster/placement/placement.ts";
-import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
-import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
 import { removalRisk } from "../../health/safety.ts";
 import { previewCommand } from "../../state/committed-entry.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
+import { checkFit } from "../space/fit.ts";
+import { drainNeed } from "../space/space-needs.ts";
 
 /** How long to wait for new primaries to count their copies. Large shards may take longer. */
 const countedMsMax = 5000;
@@ -17,17 +16,8 @@ export async function drainBrick(admin: Admin, number: number): Promise<void> {
   const state = await admin.fresh();
   const drain = { type: "drainBrick", number, drain: true } as const;
   if (previewCommand(state, drain).ok) {
-    const { usedBytes, spare } = brickOf(state, number)!;
-    const others = Object.values(state.bricks).filter(
-      (brick) => isLasting(brick) && brick.number !== number,
-    );
-    const freeBytes = others.filter(isReachable).reduce((sum, up) => sum + freeBytesOf(up), 0);
-    if (!spare && usedBytes > freeBytes) {
-      const why = `it holds ${sizeText(usedBytes)}, and the other running bricks have ${sizeText(freeBytes)} free`;
-      const start = others.every(isReachable) ? "" : "start the bricks that are down, ";
-      const advice = `${start}add a brick, or delete data first`;
-      throw new Refusal("no_space", `cannot drain brick ${number}: ${why}; ${advice}`);
-    }
+    const brick = brickOf(state, number)!;
+    await checkFit(admin, `drain brick ${number}`, (facts) => [drainNeed(facts, brick)]);
   }
   await admin.submit(drain);
 }

@@ -13,6 +13,7 @@ import type { Admin } from "../admin/admin.ts";
 import { Refusal, replyOf, unwrap } from "../admin/refusal.ts";
 import type { GivenTime } from "../read-time.ts";
 import { timeOf } from "../resources/fields.ts";
+import { checkFormFits } from "../space/fit.ts";
 import {
   limitsAsked,
   madeBefore,
@@ -85,6 +86,7 @@ function isPresent({ snapshot, at }: PointChoice): boolean {
 async function clonePast(admin: Admin, choice: PointChoice, command: CloneCommand) {
   const { source, point } = await chosenPoint(admin, choice);
   const from = { uuid: source.uuid, branch: point.branch, generation: point.generation };
+  await checkFormFits(admin, source, command);
   await admin.submit({ ...command, from });
   return point.takenMs;
 }
@@ -99,6 +101,7 @@ async function clonePresent(admin: Admin, choice: PointChoice, command: CloneCom
   if (volumeNamed(admin.state, command.name) !== undefined) {
     throw new Refusal("exists", `there is a volume ${command.name} already`);
   }
+  await checkFormFits(admin, admin.volume(uuid), command);
   const cut = admin.newId();
   const commit = (generation: number) => {
     const whole = admin.scoped({ ...command, cut, from: { uuid, branch, generation } });

@@ -23,6 +23,7 @@ import { chapSecret } from "../chap-secret.ts";
 import { deletedVolume, history, protection, volume } from "../resources/cluster-resources.ts";
 import { about, brickNumber, count, listOf, tokenMinutes } from "../resources/fields.ts";
 import { projectField } from "../resources/project-resources.ts";
+import { changeIfItFits } from "../space/fit.ts";
 import { labelFilter, labelsField } from "./label-fields.ts";
 import { protections } from "./protections.ts";
 import { allowVolume, attachGrantOf, denyVolume } from "./volume-access.ts";
@@ -172,7 +173,7 @@ export const volumeRoutes = {
       // Fragments are cold anyway, and `coldAtMs` tells the status that some may be left.
       const now = asked.now || asked.code === "off";
       const change = { ...protectionAskedFor(asked), ...(now && { now }), despiteLocks };
-      return admin.changeVolume({ type: "protectVolume", name, ...change });
+      return changeIfItFits(admin, { type: "protectVolume", name, ...change });
     },
   }),
   "POST /v1/volumes/{name}/pin": route({
@@ -181,7 +182,8 @@ export const volumeRoutes = {
     commands: ["volume pin"],
     input: z.object({ name, brick: about(brickNumber.optional(), "absent: unpin the volume") }),
     reply: volume,
-    act: (admin, { name, brick = null }) => admin.changeVolume({ type: "pinVolume", name, brick }),
+    act: (admin, { name, brick = null }) =>
+      changeIfItFits(admin, { type: "pinVolume", name, brick }),
   }),
   "POST /v1/volumes/{name}/move": route({
     summary: "Give a volume, with its snapshots, to a project or to none",

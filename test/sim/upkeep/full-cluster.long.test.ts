@@ -69,7 +69,10 @@ test("a drain is refused if the brick's data does not fit on the other running b
   cluster.kill(3);
   await cluster.until(() => cluster.isDown(3));
   await cluster.run(5000);
-  assert.match(JSON.stringify(await drain()), /cannot drain brick 2: it holds .*start the bricks/);
+  assert.match(
+    JSON.stringify(await drain()),
+    /cannot drain brick 2: that takes .*start the bricks/,
+  );
   await cluster.bringBack(3);
   assert.ok((await drain()).ok);
   const use = await cluster.at(1).ask("POST /v1/bricks/{number}/use", { number: 2 });

@@ -1,0 +1,32 @@
+import { chunkKey } from "../chunk/key.ts";
+import { grainBytes } from "../sizes.ts";
+
+const sampleCountMax = 128;
+const readsInFlightMax = 8;
+/** Spreads the samples within their stretches, because file systems repeat at even distances. */
+const goldenRatio = (1 + Math.sqrt(5)) / 2;
+
+/**
+ * A low estimate of the bytes that a disk's content takes in one copy, from a sample of its grains.
+ * Zeros and repeated grains take nothing. `read` returns a grain, or null for zeros.
+ */
+export async function sampledDataBytes(
+  sizeBytes: number,
+  read: (grain: number) => Promise<Buffer | null>,
+): Promise<number> {
+  const grainCount = Math.floor(sizeBytes / grainBytes);
+  const sampleCount = Math.min(sampleCountMax, grainCount);
+  const stretchGrains = grainCount / Math.max(1, sampleCount);
+  const numbers = new Array(sampleCount).keys();
+  const found = new Set<string>();
+  const readSome = async () => {
+    for (const at of numbers) {
+      const data = await read(Math.floor((at + ((at * goldenRatio) % 1)) * stretchGrains));
+      if (data?.some((byte) => byte !== 0)) found.add(chunkKey(data).toString("hex"));
+    }
+  };
+  await Promise.all(Array.from({ length: readsInFlightMax }, readSome));
+  // Three standard deviations of the count are left out, so that chance hardly ever refuses data.
+  const deviation = Math.sqrt(found.size * (1 - found.size / sampleCountMax));
+  return Math.floor(Math.max(0, found.size - 3 * deviation) * stretchGrains) * grainBytes;
+}
