@@ -64,6 +64,27 @@ export const protectionMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/rules/raises.test.ts", [
     {
+      name: "redundancy: copies never go straight to fragments",
+      file: "brick/upkeep/repair/raise-plan.ts",
+      text: "extent.dataFragments === dataFragments",
+      instead: "!extent.dataFragments",
+      scenario: "at 70 %, data go from two copies straight to 4+2 while a host writes",
+    },
+    {
+      name: "redundancy: a pinned copy fills its brick",
+      file: "brick/upkeep/pin/pinned-copies.ts",
+      text: 'urgency: "raise"',
+      instead: 'urgency: "repair"',
+      scenario: "a pinned copy that does not fit leaves hosts their space",
+    },
+    {
+      name: "redundancy: the way back from a code fills the bricks",
+      file: "brick/upkeep/rewrite/coder.ts",
+      text: "isGrowing && slackOf(state) < growSlackMin",
+      instead: "false",
+      scenario: "the way back from a code leaves hosts their space, and can be given up",
+    },
+    {
       name: "redundancy: data get further copies before they are coded",
       file: "brick/upkeep/repair/raise-plan.ts",
       text: "if (isLeftToCoder(extent))",

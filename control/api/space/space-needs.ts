@@ -30,7 +30,7 @@ export interface SpaceNeed {
   readonly advice?: string;
 }
 
-/** The other running bricks take this one's data, after those of bricks that are leaving already. */
+/** The other running bricks take this one's data, after those of bricks that are leaving. */
 export function drainNeed(facts: Facts, { number, usedBytes, spare }: BrickRecord): SpaceNeed {
   const others = spacesOf(facts).filter(({ brick }) => brick.number !== number);
   const running = others.filter(({ brick }) => isReachable(brick));

@@ -11,7 +11,7 @@ export function isReady({ nodes, state }: SimCluster): boolean {
   return isRecovered({ state, stats });
 }
 
-/** Overwrites the first grains about twice a second until the condition holds. No brick may fill. */
+/** Overwrites the first grains twice a second until the condition holds. No brick may fill. */
 export async function writeUntil(
   cluster: SimCluster,
   disk: KnownDisk,
