@@ -3,7 +3,7 @@ import type { LinkCounts } from "./link/link-meter.ts";
 /** What only the brick that serves a mirror knows about it. Status shows it beside the record. */
 export interface MirrorReport {
   readonly id: string;
-  /** Whether the sites are in a session now. An `async` mirror has none between two resyncs. */
+  /** Whether the sites are in a session now. An `async` mirror has none while writes wait. */
   readonly isConnected: boolean;
   /** Why the last session failed, in words for the operator. Empty once a resync has succeeded. */
   readonly fault: string;

@@ -5,7 +5,14 @@ import { printable } from "../printable.ts";
 import { SnapshotFault } from "../volume/snapshot/snapshot-fault.ts";
 
 /** The types of a session's messages. Those from `streamTypeMin` on belong to the link. */
-export const sessionMessage = { greeting: 1, look: 2, hash: 3, reply: 4, goodbye: 5 } as const;
+export const sessionMessage = {
+  greeting: 1,
+  look: 2,
+  hash: 3,
+  reply: 4,
+  goodbye: 5,
+  skip: 6,
+} as const;
 const streamTypeMin = 100;
 /** The most requests that may wait for their replies. */
 export const requestsMax = 8;

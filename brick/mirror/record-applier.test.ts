@@ -13,7 +13,12 @@ test("a chain of slow records cannot put off a failover for long", async () => {
     unmap: () => pauseFor(clock, 1000).then(() => ({ ok: true })),
     writesSettled: async () => true,
   } as unknown as Gateway;
-  const ignored = { endResync: async () => {}, stored: () => {}, failed: () => {} };
+  const ignored = {
+    endResync: async () => {},
+    changed: () => {},
+    stored: () => {},
+    failed: () => {},
+  };
   const applier = new RecordApplier({ clock, gateways: [gateway], ...ignored });
   for (let after = 0; after < 1000 * recordHeaderBytes; after += recordHeaderBytes) {
     const header = { kind: "unmap", member: 0, offset: 0, lengthBytes: 512, after } as const;

@@ -27,6 +27,8 @@ export interface RecordApplierDeps {
   readonly gateways: readonly Gateway[];
   /** Marks the secondary consistent, as of this time in the session. */
   endResync(sessionMs: number): Promise<void>;
+  /** A record with a range is durable, and so are all before it. */
+  changed(header: RecordHeader): void;
   /** A prefix of the stream is durable. `sessionMs` is null until the resync is over. */
   stored(lengthBytes: number, sessionMs: number | null): void;
   failed(why: string): void;
@@ -150,6 +152,7 @@ export class RecordApplier {
       const { header, endBytes } = this.#started.shift()!;
       assert(endBytes > this.#storedBytes, "the durable prefix only grows");
       this.#storedBytes = endBytes;
+      if (header.lengthBytes > 0) this.#deps.changed(header);
       const tellsTime = header.kind === "time" && this.#sessionMs !== null;
       if (tellsTime || header.kind === "endOfResync") this.#sessionMs = header.offset;
     }

@@ -7,11 +7,12 @@ import type { SnapshotReader } from "../volume/snapshot/snapshot-reader.ts";
 import { MirrorFault, sessionMessage } from "./mirror-session.ts";
 
 /**
- * How the primary asks about the secondary's snapshot in a resync. Both requests have one layout,
+ * How the primary asks about the secondary's snapshot in a resync. All requests have one layout,
  * version 1, big-endian: volume[1] isFull[1], and then numbers of 6 bytes each.
  *
  * - `look` lists runs of 1,024 grains. The reply has a `grainState` for each grain, deflated.
  * - `hash` lists grains. The reply has the sixteen slice hashes of each (chunk/outboard.ts).
+ * - `skip` lists runs. The reply has `SnapshotReader.nextRun` of each, in 6 bytes.
  */
 
 /** The most runs or grains in one request. */
@@ -35,19 +36,26 @@ export async function replyTo(
 ): Promise<Buffer> {
   const count = (body.length - 2) / numberBytes;
   const snapshot = snapshots[body[0] ?? -1];
-  const isKnown = type === sessionMessage.look || type === sessionMessage.hash;
+  const isOfRuns = type === sessionMessage.look || type === sessionMessage.skip;
+  const isKnown = isOfRuns || type === sessionMessage.hash;
   if (!isKnown || snapshot === undefined || !Number.isInteger(count) || count > askedMax) {
     throw new MirrorFault("a request of the resync is malformed");
   }
   const numbers = Array.from({ length: count }, (_, at) =>
     body.readUIntBE(2 + at * numberBytes, numberBytes),
   );
-  const unitBytes = type === sessionMessage.look ? grainsPerShardRun * grainBytes : grainBytes;
+  const unitBytes = isOfRuns ? grainsPerShardRun * grainBytes : grainBytes;
   if (numbers.some((number) => number * unitBytes >= snapshot.sizeBytes)) {
     throw new MirrorFault("a request of the resync is beyond the end of its volume");
   }
   if (type === sessionMessage.look) {
     return deflateRawSync(Buffer.concat(await lookAt(snapshot, numbers, body[1] === 1)));
+  }
+  if (type === sessionMessage.skip) {
+    const reply = Buffer.alloc(count * numberBytes);
+    for (const [at, run] of numbers.entries())
+      reply.writeUIntBE(await snapshot.nextRun(run, body[1] === 1), at * numberBytes, numberBytes);
+    return reply;
   }
   const hashes: Buffer[] = [];
   for (let at = 0; at < count; at += readGrainsMax) {
@@ -84,4 +92,10 @@ export function decodeStates(reply: Buffer, runCount: number): Buffer[] {
     // The reply is too long, or is not deflated.
   }
   throw new MirrorFault("the secondary's list of changes is malformed");
+}
+
+/** Decodes the reply to a `skip` of one run. Throws a `MirrorFault`. */
+export function decodeRun(reply: Buffer): number {
+  if (reply.length === numberBytes) return reply.readUIntBE(0, numberBytes);
+  throw new MirrorFault("the secondary's next run is malformed");
 }

@@ -8,7 +8,14 @@ import { groupStored, isZero, splitWrite } from "../volume/gateway/split.ts";
 import type { SnapshotReader } from "../volume/snapshot/snapshot-reader.ts";
 import { MirrorFault, requestsMax, sessionMessage } from "./mirror-session.ts";
 import type { RecordSender } from "./record-sender.ts";
-import { askedMax, decodeStates, encodeRequest, lookAt, readGrainsMax } from "./resync-messages.ts";
+import {
+  askedMax,
+  decodeRun,
+  decodeStates,
+  encodeRequest,
+  lookAt,
+  readGrainsMax,
+} from "./resync-messages.ts";
 
 const runBytes = grainsPerShardRun * grainBytes;
 const grainHashBytes = outboardBytes(grainBytes);
@@ -66,24 +73,53 @@ export async function resync(
   progress: PartResyncDeps["progress"],
 ): Promise<void> {
   const shared = { stream, progress, inTurn: turnsIn(stream) };
-  const parts = partsOf(volumes);
-  const compareParts = async () => {
-    for (const { volume, runs } of parts)
-      await new PartResync({ ...volume, ...shared }, runs).run();
+  const queues = volumes.map((volume) => partsOf({ ...volume, ...shared }));
+  // The lanes begin at different volumes, because the search for a part may take round trips too.
+  const compareParts = async (_: unknown, lane: number) => {
+    const first = Math.floor((lane * queues.length) / requestsMax);
+    for (const parts of [...queues.slice(first), ...queues.slice(0, first)]) {
+      for await (const part of parts) await part.run();
+    }
   };
   await Promise.all(Array.from({ length: requestsMax }, compareParts));
   await Promise.all(volumes.map(({ snapshot }) => confirmSnapshot(snapshot)));
 }
 
-/** Cuts the volumes into as many consecutive runs as one request may name. */
-function* partsOf(volumes: readonly ResyncedVolume[]) {
-  for (const volume of volumes) {
-    const runCount = Math.ceil(volume.snapshot.sizeBytes / runBytes);
-    for (let first = 0; first < runCount; first += askedMax) {
-      const length = Math.min(askedMax, runCount - first);
-      yield { volume, runs: Array.from({ length }, (_, at) => first + at) };
+/** Cuts what may differ in a volume into as many consecutive runs as one request may name. */
+async function* partsOf(deps: PartResyncDeps) {
+  const { sizeBytes } = deps.snapshot;
+  const runCount = Math.ceil(sizeBytes / runBytes);
+  for (let first = 0; first < runCount; ) {
+    deps.stream.session.check();
+    const end = await equalRunsEnd(deps, first);
+    if (end > first) {
+      deps.progress(Math.min(sizeBytes, end * runBytes) - first * runBytes);
+      first = end;
+      continue;
     }
+    const length = Math.min(askedMax, runCount - first);
+    yield new PartResync(
+      deps,
+      Array.from({ length }, (_, at) => first + at),
+    );
+    first += length;
   }
+}
+
+/** Where the runs from `first` on end that are unchanged at both sites, or empty at both. */
+async function equalRunsEnd(deps: PartResyncDeps, first: number): Promise<number> {
+  const { snapshot, stream, member, hasOwnChanges } = deps;
+  for (const isFull of [false, true]) {
+    let end = await snapshot.nextRun(first, isFull);
+    if (isFull || hasOwnChanges) {
+      // A short stretch is not worth a round trip.
+      if (end - first <= askedMax) continue;
+      const reply = stream.session.ask(sessionMessage.skip, encodeRequest(member, [first], isFull));
+      end = Math.min(end, decodeRun(await reply()));
+    }
+    if (end > first) return end;
+  }
+  return first;
 }
 
 function turnsIn(stream: RecordSender): PartResyncDeps["inTurn"] {

@@ -21,7 +21,7 @@ import { SitePackets } from "./site-packets-io.ts";
 /** A handshake takes four round trips, and a lost packet costs a second. */
 const handshakeMsMax = 5000;
 /** The most connections that one site may have made to a brick. Each mirror needs one. */
-export const connectionsPerSiteMax = 128;
+export const connectionsPerSiteMax = 160;
 
 interface Stranger extends Grouped {
   evict(): void;

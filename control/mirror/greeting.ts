@@ -49,6 +49,8 @@ export const greeting = z.discriminatedUnion("ask", [
     ask: z.literal("follow"),
     term: claimedTerm,
     isServing: z.boolean(),
+    /** Hosts wait for the resync. */
+    isAwaited: z.boolean().optional(),
     session: sessionId,
     /** The key and the tag of the session's UDP packets, if the mode has FEC. */
     fec: z.object({ key: hex(32), tag: hex(8) }).nullable(),

@@ -34,6 +34,9 @@ const watchEveryMs = 1000;
  * 4. In a synchronous mode, make answers wait. Then append "end of resync".
  * 5. When the secondary has all writes of the snapshot, make that the bookmark.
  * 6. While streaming, go on to advance the bookmark, so that the next resync is short.
+ *
+ * An `async` session stays open until a host writes. So an idle mirror needs no snapshots and no
+ * commands, and yet both sites know that the secondary is current.
  */
 export class PrimarySession {
   readonly #served: ServedMirror;
@@ -45,6 +48,8 @@ export class PrimarySession {
   readonly #precondition;
   /** How many of the stream's changes came before the newest bookmark. */
   #bookmarkedCount = 0;
+  /** Whether no volume has been written since the session began. */
+  readonly #isUnchanged: () => boolean;
 
   constructor(served: ServedMirror) {
     const mirror = served.current();
@@ -52,6 +57,8 @@ export class PrimarySession {
     this.#mirror = mirror;
     this.#precondition = { ...served.idAndEpoch, revision: mirror.revision };
     this.#gateways = served.gatewaysOf(uuidsOf(mirror));
+    const watches = this.#gateways.map((gateway) => gateway.watchForChanges());
+    this.#isUnchanged = () => watches.every((isUnchanged) => isUnchanged());
     // Without streaming a resync ends however fast hosts write, so the recovery point advances.
     const isNearlyCurrent =
       !served.hasFallenBehind && mirror.members.every(({ isCopied }) => isCopied);
@@ -62,7 +69,7 @@ export class PrimarySession {
       (mayStream || mirror.isProtected);
   }
 
-  /** Resolves after a complete resync that streams nothing. Rejects with a `MirrorFault`. */
+  /** Resolves when a session that streams nothing is complete. Rejects with a `MirrorFault`. */
   async run(): Promise<void> {
     const served = this.#served;
     const { deps } = served;
@@ -98,10 +105,16 @@ export class PrimarySession {
     served.noteSynced(syncedMs);
     served.worker.noteProgress();
     while (this.#isStreaming) await this.#advanceAfterWrites(stream);
+    if (asked.settings.mode === "async") await session.until(() => !this.#isUnchanged());
   }
 
   #isProtecting(): boolean {
     return this.#isStreaming && isSynchronous(this.#mirror.settings.mode);
+  }
+
+  /** Whether hosts wait for the resync: for their answers, or for a site that serves them. */
+  #isAwaited(): boolean {
+    return this.#mirror.isProtected || this.#mirror.role === "fenced";
   }
 
   #newGreeting(): Follow {
@@ -115,6 +128,7 @@ export class PrimarySession {
       ...describe(state(), this.#mirror),
       term,
       isServing: role === "primary",
+      isAwaited: this.#isAwaited(),
       session: [epoch, served.sessionCount],
       fec: mirrorModes[settings.mode].hasFec ? newFec() : null,
     };
@@ -184,7 +198,7 @@ export class PrimarySession {
       this.#served.fault = "";
       this.#served.worker.noteProgress();
     }
-    if (this.#isStreaming && stream.isInSync) {
+    if (stream.isInSync && (this.#isStreaming || this.#isUnchanged())) {
       this.#served.noteSynced(clock.wallMs() - (nowMs - (link.oldestUnacknowledgedMs ?? nowMs)));
       if (stream.hasSpace(0)) stream.appendTime();
     }
@@ -202,7 +216,7 @@ export class PrimarySession {
       const since = volumes[member]!.isCopied ? bookmark : voidBookmark;
       return {
         member,
-        snapshot: served.openSnapshot(snapshotId, uuid, since),
+        snapshot: served.openSnapshot(snapshotId, uuid, since, this.#isAwaited()),
         hasOwnChanges: volumes[member]!.hasBookmark,
         streamed: this.#isStreaming ? this.#gateways[member]! : null,
       };

@@ -8,7 +8,7 @@ import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
 import { type Follow, fecOf, type Welcome } from "./greeting.ts";
 import { commit, type ServedMirror } from "./served-mirror.ts";
 
-/** The time up to which the secondary has the streamed writes is committed this often. */
+/** While writes arrive, the time up to which the secondary has them is committed this often. */
 const commitTimeEveryMs = 60_000;
 /** How long UDP packets may trail the news that their session has ended. */
 const lastPacketsMs = 100;
@@ -53,7 +53,7 @@ export async function acceptSession(
     if (excessBytes > 0) checkStored(gateway, await gateway.unmap(sizeBytes, excessBytes));
   }
   const snapshots = members.map(({ uuid, bookmark }) =>
-    served.openSnapshot(snapshot, uuid, bookmark),
+    served.openSnapshot(snapshot, uuid, bookmark, asked.isAwaited === true),
   );
   session.onRequest = (type, body) => replyTo(type, body, snapshots);
   served.current();
@@ -83,7 +83,9 @@ function receiveStream(
   };
   // Up to when the stream is stored, and what the cluster state says of that, in session time.
   let [storedMs, committedMs] = [0, 0];
+  let hasNewWrites = false;
   const commitTime = () => {
+    hasNewWrites = false;
     committedMs = storedMs;
     return deps.submit(endResync(storedMs));
   };
@@ -96,8 +98,12 @@ function receiveStream(
     endResync: async (sessionMs) => {
       await commit(deps, endResync(sessionMs));
       storedMs = committedMs = sessionMs;
+      hasNewWrites = false;
       served.noteSynced(endResync(sessionMs).syncedMs);
       served.fault = "";
+    },
+    changed: () => {
+      hasNewWrites = true;
     },
     stored: (lengthBytes, sessionMs) => {
       link.acknowledge(lengthBytes);
@@ -108,7 +114,7 @@ function receiveStream(
       served.noteSynced(endResync(sessionMs).syncedMs);
       // The primary's times may lie, so this brick's clock must agree.
       const elapsedMs = Math.min(storedMs, clock.wallMs() - begunMs) - committedMs;
-      if (elapsedMs >= commitTimeEveryMs) void commitTime();
+      if (hasNewWrites && elapsedMs >= commitTimeEveryMs) void commitTime();
     },
   });
   const link = new StreamReceiver({
@@ -128,6 +134,10 @@ function receiveStream(
   served.queuedBytes = () => applier.queuedBytes;
   session.onStreamMessage = (type, body) => link.takeMessage(type, body);
   if (asked.fec !== null) packetReceivers.set(tag, (packet) => link.takePacket(packet));
+  // The primary may be lost, and the lag must still be right after a restart of this brick.
+  session.whenEnded(() => {
+    if (storedMs - committedMs >= commitTimeEveryMs) void commitTime();
+  });
   let drained: Promise<void> | null = null;
   const drain = async () => {
     if (asked.fec !== null) await pauseFor(clock, lastPacketsMs);

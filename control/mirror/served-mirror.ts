@@ -144,8 +144,18 @@ export class ServedMirror {
     return id;
   }
 
-  openSnapshot(snapshot: string, volume: string, bookmark: Bookmark | null): SnapshotReader {
-    const reader = this.deps.volumes.openSnapshot({ snapshot, volume, older: bookmark ?? "" });
+  openSnapshot(
+    snapshot: string,
+    volume: string,
+    bookmark: Bookmark | null,
+    isAwaited: boolean,
+  ): SnapshotReader {
+    const reader = this.deps.volumes.openSnapshot({
+      snapshot,
+      volume,
+      older: bookmark ?? "",
+      isAwaited,
+    });
     if (reader === null) throw new MirrorFault("its snapshot was deleted");
     return reader;
   }

@@ -17,6 +17,7 @@ import { limitMutants } from "./limit-mutants.ts";
 import { machineMutants } from "./machine-mutants.ts";
 import { mirrorLinkMutants } from "./mirror-link-mutants.ts";
 import { mirrorMutants } from "./mirror-mutants.ts";
+import { mirrorUpkeepMutants } from "./mirror-upkeep-mutants.ts";
 import { moduleMutants } from "./module-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodePluginMutants } from "./node-plugin-mutants.ts";
@@ -105,6 +106,7 @@ export const mutants: readonly Mutant[] = [
   ...secretMutants,
   ...siteMutants,
   ...mirrorMutants,
+  ...mirrorUpkeepMutants,
   ...backupStateMutants,
   ...selectorMutants,
   {

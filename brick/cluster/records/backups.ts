@@ -106,3 +106,15 @@ export function repositoryById(
 ): RepositoryRecord | undefined {
   return Object.values(repositories).find((repository) => repository.id === id);
 }
+
+/**
+ * The ids of the snapshots that backups read or build on. An id stays reserved if its snapshot is
+ * deleted: a later one in its place would make the next backup skip what was written in between.
+ */
+export function backupSnapshotIds(state: {
+  readonly backupRuns: { readonly [id: string]: BackupRunRecord };
+  readonly backedUp: readonly BackedUpRecord[];
+}): Set<string> {
+  const { backupRuns, backedUp } = state;
+  return new Set([...Object.values(backupRuns), ...backedUp].map(({ snapshot }) => snapshot));
+}

@@ -16,8 +16,6 @@ import type { Replica } from "./replica-state.ts";
 
 /** The most map records compared for one reply. That takes about half a millisecond. */
 const comparedMax = 128;
-/** The most runs (64 GiB) that one reply declares empty or unchanged. */
-const skippedRunsMax = 1024;
 
 /** Returns the extents that the requested grains have in a snapshot. */
 export function lookUpSnapshot(replica: Replica, asked: MapPastRequest): MapLookupReply {
@@ -74,10 +72,8 @@ function mayDiffer({ metadata }: Replica, { points, since }: MapPastRequest, run
 
 /** The grain at which the runs end for which `mayDiffer` says the same as for the requested one. */
 function stretchEnd(replica: Replica, request: MapPastRequest): number {
-  const first = runOf(request.firstGrain);
-  const differs = mayDiffer(replica, request, first);
-  let run = first + 1;
-  while (run < first + skippedRunsMax && mayDiffer(replica, request, run) === differs) run += 1;
+  const { points, since, firstGrain } = request;
+  const run = replica.metadata.windows.stretchEnd(points[0]!.branch, since, runOf(firstGrain));
   return Math.min(run * grainsPerShardRun, uint48Max);
 }
 

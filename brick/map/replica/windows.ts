@@ -79,6 +79,11 @@ export class DedupWindows {
     return changes === undefined || changes.changedIn(grain) >= generation;
   }
 
+  /** See `ChangedRuns.stretchEnd`. */
+  stretchEnd(branch: number, generation: number, run: number): number {
+    return this.#changes.get(branch)?.stretchEnd(run, generation) ?? Number.POSITIVE_INFINITY;
+  }
+
   branches(): IterableIterator<number> {
     return this.#byBranch.keys();
   }

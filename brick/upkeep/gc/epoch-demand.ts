@@ -47,6 +47,7 @@ export class EpochDemand {
   #askedMs = 0;
   /** Snapshots or recovery points have expired since the last request for epochs. */
   #hasExpired = false;
+  #hasLeftovers = false;
   /** GC epochs up to this one run at top priority, however much space is free. */
   #hurriedTo = 0;
   /** The epoch whose marks this brick's last sweep used. */
@@ -69,6 +70,11 @@ export class EpochDemand {
   /** Snapshots or recovery points expired. Only the next mark phase shows how much that frees. */
   noteExpiry(): void {
     this.#hasExpired = true;
+  }
+
+  /** There may be a little garbage, which is worth no collection of its own before `idleMs`. */
+  noteLeftovers(): void {
+    this.#hasLeftovers = true;
   }
 
   /**
@@ -94,7 +100,7 @@ export class EpochDemand {
   update(view: GarbageView): { wantedEpoch: number; urgent: boolean } | undefined {
     const { gcEpoch, marked, releasedBytes, nowMs, capacityBytes, headroomBytes, isShort } = view;
     const released = releasedBytes - this.#releasedBytes;
-    const isAny = released > 0 || this.#hasExpired;
+    const isAny = released > 0 || this.#hasExpired || this.#hasLeftovers;
     const urgent = isShort || this.#hurriedTo > gcEpoch;
     const waited = nowMs - this.#askedMs >= this.#options.idleMs;
     // Each collection visits all live data, so it is cheaper to let garbage accumulate.
@@ -126,6 +132,7 @@ export class EpochDemand {
       this.#releasedBytes = releasedBytes;
       this.#askedMs = nowMs;
       this.#hasExpired = false;
+      this.#hasLeftovers = false;
     }
     // This brick was down during a GC epoch and missed marks. It needs two more to sweep.
     const missed = marked >= this.#wantedEpoch! && this.#isSweepPending();

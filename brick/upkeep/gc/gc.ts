@@ -163,7 +163,8 @@ export class Gc {
     }
     this.#seen = state;
     if (release === "deleted") this.#pastSpace.noteChange();
-    if (release === "expired") this.#noteExpiry(state.gcEpoch);
+    if (release === "brief") this.#demand.noteLeftovers();
+    else if (release === "expired") this.#noteExpiry(state.gcEpoch);
     // Surplus copies take one more epoch: the pass that unlists them from the map still marks them.
     else if (release !== null) this.#reclaim(state.gcEpoch + (release === "surplus" ? 1 : 0));
   }

@@ -1,18 +1,26 @@
-import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
+import {
+  type ClusterState,
+  keptVolumes,
+  type SnapshotRecord,
+} from "../../cluster/cluster-state.ts";
 import type { Flattening } from "../../cluster/flattening.ts";
+import { backupSnapshotIds } from "../../cluster/records/backups.ts";
 
 /**
  * How a change of the cluster state released data, without any entry in the map's log:
  *
- * - `expired`: routine retention dropped scheduled snapshots or recovery points, or a flattening
- *   replaced origins;
+ * - `brief`: a mirror dropped a snapshot within seconds. It kept only what was overwritten in that
+ *   time, which the map has counted as garbage already;
+ * - `expired`: END dropped what it had kept for a schedule, journal, backup, mirror or export, or a
+ *   flattening replaced origins;
  * - `deleted`: an operator or a lack of space removed something, so the space is needed soon;
  * - `surplus`: a volume's number of copies was reduced.
  */
-export type Release = "expired" | "deleted" | "surplus";
+export type Release = "brief" | "expired" | "deleted" | "surplus";
 
 /** The kinds of release, starting with the one that needs the most garbage collection. */
-const byWeight: readonly Release[] = ["surplus", "deleted", "expired"];
+const byWeight: readonly Release[] = ["surplus", "deleted", "expired", "brief"];
+const briefMsMax = 5000;
 
 /** The most significant release between two cluster states, or null if nothing was released. */
 export function releaseBetween(before: ClusterState, after: ClusterState): Release | null {
@@ -29,11 +37,12 @@ function releaseOfVolumes(before: ClusterState, after: ClusterState): Release | 
   if (before.volumes === after.volumes && before.deleted === after.deleted) return null;
   const kept = new Map(keptVolumes(after).map((volume) => [volume.uuid, volume]));
   let release: Release | null = null;
-  for (const { uuid, copies, branch } of keptVolumes(before)) {
+  for (const { uuid, name, copies, branch } of keptVolumes(before)) {
     const volume = kept.get(uuid);
     if (volume !== undefined && volume.copies < copies) return "surplus";
     // A rollback gives the volume a new branch (line of history), which releases the old data.
-    if (volume?.branch !== branch) release = "deleted";
+    if (volume?.branch === branch) continue;
+    release = isOfExport(name, uuid) ? (release ?? "expired") : "deleted";
   }
   return release;
 }
@@ -43,7 +52,20 @@ function releaseOfSnapshots(before: ClusterState, after: ClusterState): Release 
   const kept = new Set(after.snapshots.map(({ id }) => id));
   const gone = before.snapshots.filter(({ id }) => !kept.has(id));
   if (gone.length === 0) return null;
-  return gone.every(({ scheduled }) => scheduled) ? "expired" : "deleted";
+  const ofMirrors = Object.values(before.mirrors).flatMap((it) => [it.snapshot, it.recovery]);
+  const isBrief = ({ id, takenMs }: SnapshotRecord) =>
+    ofMirrors.includes(id) && after.wallTimeMs - takenMs <= briefMsMax;
+  if (gone.every(isBrief)) return "brief";
+  // If backups still name a snapshot, an operator or a lack of space has deleted it.
+  const [named, stillNamed] = [backupSnapshotIds(before), backupSnapshotIds(after)];
+  const isRoutine = ({ id, scheduled }: SnapshotRecord) =>
+    scheduled || ofMirrors.includes(id) || (named.has(id) && !stillNamed.has(id));
+  return gone.every(isRoutine) ? "expired" : "deleted";
+}
+
+/** An export reads a clone of its own, whose name ends in the first digits of its uuid. */
+function isOfExport(name: string, uuid: string): boolean {
+  return name.endsWith(`.export-${uuid.slice(0, 8)}`);
 }
 
 function releaseOfFlattenings(before: ClusterState, after: ClusterState): Release | null {

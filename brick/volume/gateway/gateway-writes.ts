@@ -37,6 +37,7 @@ export class Writes {
   readonly crossShardWrites: CrossShardWrites;
   /** Writes that may still commit, including those already answered with a timeout. */
   readonly unsettled = new LinkedSet<WriteOperation>();
+  begunCount = 0;
 
   constructor(attached: AttachedVolume, crossShardWrites: CrossShardWrites) {
     this.attached = attached;
@@ -44,6 +45,7 @@ export class Writes {
   }
 
   run(change: Change, origin: Origin): Promise<VolumeDone> {
+    this.begunCount += 1;
     return new Promise((resolve) => {
       const { task } = origin;
       const operation = new WriteOperation(this, change, origin, resolve);

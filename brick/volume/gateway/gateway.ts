@@ -154,6 +154,14 @@ export class Gateway extends VolumeCommands<Origin> {
     return !this.attached.isEnded();
   }
 
+  /** Returns a function that is true for as long as the volume cannot have changed since now. */
+  watchForChanges(): () => boolean {
+    const { begunCount, unsettled } = this.#writes;
+    const isSettled = unsettled.size === 0;
+    // Without the lease, another brick may be serving the volume.
+    return () => isSettled && this.#writes.begunCount === begunCount && this.attached.leaseValid();
+  }
+
   /** Whether no command is in flight, and no timed-out write can still commit. */
   isIdle(): boolean {
     const { operationCount, ranges, throttle } = this.attached;

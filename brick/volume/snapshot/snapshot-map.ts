@@ -1,4 +1,5 @@
 import {
+  grainsPerShardRun,
   isReachable,
   type Point,
   runOf,
@@ -24,6 +25,11 @@ import { SnapshotFault } from "./snapshot-fault.ts";
 
 const againMsFirst = 5;
 const againMsMax = 250;
+/** Several parts of a volume may be compared at once, each in a stretch of its own. */
+const stretchesKept = 32;
+
+/** Runs a step of reading, and may rest after it. */
+export type Pace = <T>(step: () => Promise<T>) => Promise<T>;
 
 /** Consecutive grains that all belong to one map shard. */
 export interface GrainRange {
@@ -52,8 +58,8 @@ export class SnapshotMap {
   readonly #points: readonly Point[];
   /** Throws if the snapshot is no longer readable. */
   readonly #checkIsThere: () => void;
-  /** The stretch that each shard has last reported. A snapshot never changes, so it stays true. */
-  readonly #stretches = new Map<number, Stretch>();
+  /** The stretches that each shard has last reported. They stay true, as snapshots never change. */
+  readonly #stretches = new Map<number, Stretch[]>();
 
   constructor(
     context: ChunkContext,
@@ -68,27 +74,55 @@ export class SnapshotMap {
   }
 
   /** Reports each grain's `grainState` relative to an older snapshot of generation `since`. */
-  async changes(range: GrainRange, since: number): Promise<Uint8Array> {
+  async changes(range: GrainRange, since: number, pace: Pace): Promise<Uint8Array> {
     const states = new Uint8Array(range.grainCount);
     const shard = shardOf(this.#volume, range.firstGrain);
     for (let done = 0; done < states.length; ) {
       const left = { firstGrain: range.firstGrain + done, grainCount: states.length - done };
-      const known = this.#stretches.get(shard);
-      if (known?.since === since && isWithin(known, left.firstGrain)) {
+      const known = this.#stretchAt(left.firstGrain, since);
+      if (known !== undefined) {
         const end = Math.min(states.length, known.endGrain - range.firstGrain);
         states.fill(known.state, done, end);
         done = end;
         continue;
       }
-      const reply = await this.#ask(mapChangesMessage, left, since, decodeChangesReply);
+      const reply = await pace(() => this.#ask(mapChangesMessage, left, since, decodeChangesReply));
       const count = Math.min(reply.states.length, left.grainCount);
       states.set(reply.states.subarray(0, count), done);
       done += count;
-      const firstGrain = left.firstGrain + reply.states.length;
+      const firstGrain = left.firstGrain + reply.states.length - 1;
+      if (reply.repeatsToGrain <= firstGrain + 1) continue;
       const state = reply.states.at(-1)!;
-      this.#stretches.set(shard, { since, firstGrain, endGrain: reply.repeatsToGrain, state });
+      const stretch = { since, firstGrain, endGrain: reply.repeatsToGrain, state };
+      const older = this.#stretches.get(shard) ?? [];
+      this.#stretches.set(shard, [stretch, ...older].slice(0, stretchesKept));
     }
     return states;
+  }
+
+  /**
+   * The first of the runs that may have a grain in another `grainState`, or `end`. It asks each
+   * shard once at most.
+   */
+  async skip(
+    runs: { first: number; end: number },
+    state: number,
+    since: number,
+    pace: Pace,
+  ): Promise<number> {
+    let { first, end } = runs;
+    for (let run = first; run < Math.min(end, first + this.#volume.shards.length); run += 1) {
+      const firstGrain = run * grainsPerShardRun;
+      await this.changes({ firstGrain, grainCount: 1 }, since, pace);
+      const stretch = this.#stretchAt(firstGrain, since);
+      end = Math.min(end, stretch?.state === state ? runOf(stretch.endGrain) : run);
+    }
+    return Math.max(first, end);
+  }
+
+  #stretchAt(grain: number, since: number): Stretch | undefined {
+    const known = this.#stretches.get(shardOf(this.#volume, grain));
+    return known?.find((stretch) => stretch.since === since && isWithin(stretch, grain));
   }
 
   /** Looks up the extents in the range, keyed by grain. Unmapped grains are omitted. */

@@ -9,7 +9,7 @@ import {
   type VolumeRecord,
 } from "../../cluster/cluster-state.ts";
 import type { Bookmark } from "../../cluster/records/mirrors.ts";
-import type { SnapshotSource } from "../../cluster/snapshot-source.ts";
+import { grainState, type SnapshotSource } from "../../cluster/snapshot-source.ts";
 import type { CipherSource, VolumeCipher } from "../../crypt/volume-cipher.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { pauseFor } from "../../platform/pause.ts";
@@ -19,7 +19,7 @@ import type { ChunkContext } from "../chunks/chunk-context.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
 import { GrainChunks, type GrainRead } from "./grain-chunks.ts";
 import { SnapshotFault } from "./snapshot-fault.ts";
-import { type GrainRange, SnapshotMap } from "./snapshot-map.ts";
+import { type GrainRange, type Pace, SnapshotMap } from "./snapshot-map.ts";
 
 /** The number of grains read in one batch (2 MiB). */
 const batchGrains = 32;
@@ -44,6 +44,8 @@ export interface SnapshotChoice {
   readonly volume: string;
   /** An older snapshot of the volume or a bookmark to compare with, or "" for none. */
   readonly older: string | Bookmark;
+  /** Hosts wait for these reads, so they do not rest as background work does. */
+  readonly isAwaited?: boolean;
 }
 
 /**
@@ -59,6 +61,7 @@ export class SnapshotReader implements SnapshotSource {
   readonly #choice: SnapshotChoice;
   readonly #map: SnapshotMap;
   readonly #grains: GrainChunks;
+  readonly #pace: Pace;
   /** For incremental reads: the older snapshot's generation, and the grain at which it ends. */
   readonly #compared: { readonly since: number; readonly end: number };
 
@@ -87,6 +90,7 @@ export class SnapshotReader implements SnapshotSource {
     this.sizeBytes = sizeBytes;
     this.#deps = deps;
     this.#choice = choice;
+    this.#pace = (step) => (choice.isAwaited ? step() : deps.share.run(step));
     const points = [{ branch, generation }, ...origins];
     this.#map = new SnapshotMap(context, volume, points, () => this.#volume());
     this.#grains = new GrainChunks(chunks, reader, (action) => clock.soon(action));
@@ -110,17 +114,30 @@ export class SnapshotReader implements SnapshotSource {
     const states = new Uint8Array(count);
     for (const { range, since } of parts) {
       if (range.grainCount === 0) continue;
-      const found = await this.#deps.share.run(() => this.#map.changes(range, since));
+      const found = await this.#map.changes(range, since, this.#pace);
       states.set(found, range.firstGrain - firstGrain);
     }
     return states;
+  }
+
+  /**
+   * The first run from `first` on that may have changed since the older snapshot or, with `isFull`,
+   * that may have data. It is the number of runs if there is none.
+   */
+  nextRun(first: number, isFull: boolean): Promise<number> {
+    const grainCount = this.sizeBytes / grainBytes;
+    const runCount = runOf(grainCount - 1) + 1;
+    if (isFull) return this.#map.skip({ first, end: runCount }, grainState.empty, 0, this.#pace);
+    const { since, end } = this.#compared;
+    const runs = { first, end: end >= grainCount ? runCount : runOf(end) };
+    return this.#map.skip(runs, grainState.same, since, this.#pace);
   }
 
   async read(grains: readonly number[]): Promise<Buffer[]> {
     const read: Buffer[] = [];
     for (let at = 0; at < grains.length; at += batchGrains) {
       const batch = grains.slice(at, at + batchGrains);
-      read.push(...(await this.#deps.share.run(() => this.#readBatch(batch))));
+      read.push(...(await this.#pace(() => this.#readBatch(batch))));
     }
     return read;
   }

@@ -52,7 +52,7 @@ export const mirror = z
       }),
     ),
     servedBy: about(brickNumber.optional(), "absent while no brick serves it"),
-    connected: about(z.boolean(), "an async mirror is not connected between two resyncs"),
+    connected: about(z.boolean(), "an async mirror is not connected while writes await a resync"),
     protected: about(
       z.boolean().optional(),
       "at the primary of a synchronous mirror: the guarantee of its mode holds",

@@ -11,6 +11,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import {
   type BackupRunRecord,
+  backupSnapshotIds,
   type GivenUpRecord,
   type RepositoryRecord,
   repositoryById,
@@ -43,7 +44,7 @@ import {
   storeEndpoint,
   storeRegion,
 } from "./backup-schema.ts";
-import { backupSnapshotIds, withoutIdleSnapshots } from "./backup-snapshots.ts";
+import { withoutIdleSnapshots } from "./backup-snapshots.ts";
 
 /**
  * Commands for repositories and backup runs. After `beginBackup`, the leader takes a snapshot and a

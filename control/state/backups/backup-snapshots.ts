@@ -1,5 +1,5 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
-import type { BackupRunRecord } from "../../../brick/cluster/records/backups.ts";
+import { type BackupRunRecord, backupSnapshotIds } from "../../../brick/cluster/records/backups.ts";
 import { withoutVolumes } from "../snapshots/schedule-commands.ts";
 import { kept } from "../tables.ts";
 
@@ -38,14 +38,6 @@ function neededParts({ backupRuns, backedUp }: ClusterState): string[] {
   const runs = Object.values(backupRuns);
   const read = runs.flatMap(({ snapshot, uuids }) => uuids.map((uuid) => snapshot + uuid));
   return [...read, ...backedUp.map(({ snapshot, uuid }) => snapshot + uuid)];
-}
-
-/**
- * The ids of the snapshots that backups read or build on. An id stays reserved if its snapshot is
- * deleted: a later one in its place would make the next backup skip what was written in between.
- */
-export function backupSnapshotIds({ backupRuns, backedUp }: ClusterState): Set<string> {
-  return new Set([...Object.values(backupRuns), ...backedUp].map(({ snapshot }) => snapshot));
 }
 
 /** Forgets the backups of a volume that was destroyed. They stay in their repositories. */

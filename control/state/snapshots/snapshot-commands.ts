@@ -12,11 +12,12 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
+import { backupSnapshotIds } from "../../../brick/cluster/records/backups.ts";
 import { areSameLabels, labelled } from "../../../brick/cluster/records/labels.ts";
 import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { snapshotText } from "../../../brick/volume/attach/snapshot-taker.ts";
-import { backupSnapshotIds, runReading, withoutBackupsOf } from "../backups/backup-snapshots.ts";
+import { runReading, withoutBackupsOf } from "../backups/backup-snapshots.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import {
   addingCommand,

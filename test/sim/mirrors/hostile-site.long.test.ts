@@ -205,7 +205,12 @@ test("a record that no primary would send ends the session, and crashes no brick
 test("a request that no primary would make ends the session, and crashes no brick", async () => {
   const { scene, open } = await beginImpostor();
   const bodies = [encodeRequest(1, [0]), encodeRequest(0, [2 ** 47]), Buffer.alloc(1)];
-  for (const type of [sessionMessage.look, sessionMessage.hash, sessionMessage.greeting]) {
+  for (const type of [
+    sessionMessage.look,
+    sessionMessage.hash,
+    sessionMessage.skip,
+    sessionMessage.greeting,
+  ]) {
     for (const body of [...bodies, encodeRequest(0, new Array(129).fill(0))]) {
       const session = await open();
       session.ask(type, body);

@@ -145,7 +145,10 @@ export class MirrorScene {
       if (!theirs.isConsistent || ours.snapshot !== null) return false;
       if (ours.isProtected !== isSynchronous(ours.settings.mode)) return false;
       if (ours.members.some(({ isCopied }) => !isCopied)) return false;
-      if (ours.settings.mode === "async") return ours.syncedMs >= sinceMs;
+      if (ours.settings.mode === "async") {
+        const lagMs = this.report(primary)?.lagMs ?? Number.POSITIVE_INFINITY;
+        return ours.syncedMs >= sinceMs || wallStartMs + this.nowMs - lagMs > sinceMs + 1;
+      }
       const { lagMs = null, isConnected = false } = this.report(secondary) ?? {};
       // Only a stream takes the secondary beyond the time that its resync has committed.
       const reachesMs = wallStartMs + this.nowMs - (lagMs ?? Number.POSITIVE_INFINITY);
