@@ -8,7 +8,7 @@ import {
   type VolumeRecord,
 } from "./cluster-state.ts";
 import { mayHoldChunks } from "./placement/placement.ts";
-import type { LossChecksRecord, ShardLoss } from "./records/loss-records.ts";
+import { bytesIn, type LossChecksRecord, type ShardLoss } from "./records/loss-records.ts";
 
 /** Queries of the cluster state about lost data. */
 
@@ -25,6 +25,21 @@ export function isLossCheckDue(state: ClusterState, shard: number): boolean {
 /** The losses that loss checks have found, one for each affected shard. */
 export function shardLosses(state: ClusterState): ShardLoss[] {
   return Object.values(lossChecksOf(state).shards).flatMap(({ loss }) => loss ?? []);
+}
+
+/** What the volume lacks as it is now, for each shard in which it lacks something. */
+export function presentLosses(state: ClusterState, volume: VolumeRecord) {
+  return volume.shards.flatMap((shard) => {
+    const { round, loss } = lossChecksOf(state).shards[shard] ?? { round: 0 };
+    const lost = loss?.branches.find(({ branch }) => branch === volume.branch)?.present;
+    if (!lost?.bytes) return [];
+    return {
+      shard,
+      round,
+      ...lost,
+      isListed: !loss!.isPartial && bytesIn(lost.ranges) >= lost.bytes,
+    };
+  });
 }
 
 /** Whether every brick that may hold records of the shard is gone for good. */

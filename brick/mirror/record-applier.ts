@@ -140,6 +140,8 @@ export class RecordApplier {
     if (kind === "write") checkStored(gateway, await gateway.write(offset, [data]));
     if (kind === "atomicWrite") checkStored(gateway, await gateway.writeAtomic(offset, [data]));
     if (kind === "unmap") checkStored(gateway, await gateway.unmap(offset, lengthBytes));
+    if (kind === "lost" && offset + lengthBytes > gateway.attached.record.sizeBytes)
+      throw new MirrorFault("a lost range is beyond the end of its volume");
     if (kind !== "endOfResync") return;
     assert(this.#started.length === 1, "a resync ends when all of it is durable");
     this.#hasResyncEnded = true;

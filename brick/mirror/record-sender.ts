@@ -75,6 +75,12 @@ export class RecordSender {
     this.#append({ kind: isAtomic ? "atomicWrite" : "write", ...range }, data);
   }
 
+  /** Says that the primary cannot read this range. The secondary keeps what it has there. */
+  appendLost(member: number, offset: number, lengthBytes: number): void {
+    this.changeCount += 1;
+    this.#append({ kind: "lost", member, offset, lengthBytes, after: 0 }, []);
+  }
+
   /** Without streaming, the resync has only the writes from before the session. */
   endResync(isStreaming: boolean): void {
     assert(this.resyncEndBytes === Number.POSITIVE_INFINITY, "a session has one resync");

@@ -7,7 +7,7 @@ import { grainBytes } from "../sizes.ts";
  * data of a write. The link protects the bytes, so records have no checksum of their own.
  *
  *     offset  bytes  field
- *          0      1  kind: 1 write, 2 atomic write, 3 unmap, 4 end of resync, 5 time
+ *          0      1  kind: 1 write, 2 atomic write, 3 unmap, 4 end of resync, 5 time, 6 lost
  *          1      1  the volume, as an index into the session's list
  *          2      2  zero
  *          4      4  the length of the range, in bytes
@@ -24,7 +24,7 @@ export interface RecordHeader {
   readonly after: number;
 }
 
-const kinds = ["write", "atomicWrite", "unmap", "endOfResync", "time"] as const;
+const kinds = ["write", "atomicWrite", "unmap", "endOfResync", "time", "lost"] as const;
 export const recordHeaderBytes = 24;
 /** The data of the largest piece that a gateway commits at once. */
 const recordDataBytesMax = groupPartsMax * grainBytes;

@@ -1,5 +1,5 @@
 import { deflateRawSync, inflateRawSync } from "node:zlib";
-import { outboardOf } from "../chunk/outboard.ts";
+import { outboardBytes, outboardOf } from "../chunk/outboard.ts";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
 import { grainState } from "../cluster/snapshot-source.ts";
 import { grainBytes } from "../sizes.ts";
@@ -12,12 +12,14 @@ import { MirrorFault, sessionMessage } from "./mirror-session.ts";
  *
  * - `look` lists runs of 1,024 grains. The reply has a `grainState` for each grain, deflated.
  * - `hash` lists grains. The reply has the sixteen slice hashes of each (chunk/outboard.ts).
+ *   Those of a grain with lost bytes are zeros, so all of it differs.
  * - `skip` lists runs. The reply has `SnapshotReader.nextRun` of each, in 6 bytes.
  */
 
 /** The most runs or grains in one request. */
 export const askedMax = 128;
 const numberBytes = 6;
+const noHashes = Buffer.alloc(outboardBytes(grainBytes));
 /** The most grains that are held in memory at once. */
 export const readGrainsMax = 16;
 
@@ -59,8 +61,9 @@ export async function replyTo(
   }
   const hashes: Buffer[] = [];
   for (let at = 0; at < count; at += readGrainsMax) {
-    const grains = await snapshot.read(numbers.slice(at, at + readGrainsMax));
-    hashes.push(...grains.map((grain) => outboardOf(grain)));
+    const [grains, lost] = [numbers.slice(at, at + readGrainsMax), new Set<number>()];
+    const read = await snapshot.read(grains, (grain) => lost.add(grain));
+    hashes.push(...read.map((bytes, at) => (lost.has(grains[at]!) ? noHashes : outboardOf(bytes))));
   }
   return Buffer.concat(hashes);
 }

@@ -1,5 +1,6 @@
 import { hashSliceBytes, outboardBytes, outboardOf } from "../chunk/outboard.ts";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
+import { type ByteRange, withoutRange } from "../cluster/records/loss-records.ts";
 import { grainState } from "../cluster/snapshot-source.ts";
 import { zeros } from "../memory/zero-block.ts";
 import { grainBytes } from "../sizes.ts";
@@ -33,6 +34,8 @@ export interface ResyncedVolume {
   readonly snapshot: SnapshotReader;
   /** Whether the secondary has a bookmark, and so may have changes of its own. */
   readonly hasOwnChanges: boolean;
+  /** What the secondary has lost or holds for stale. It is compared even if it is unchanged. */
+  readonly wanted: readonly ByteRange[];
   /** The volume's gateway if the hosts' writes are streamed, and otherwise null. */
   readonly streamed: Gateway | null;
 }
@@ -57,6 +60,9 @@ interface Difference {
   readonly offsetBytes: number;
   readonly isZero: boolean;
   readonly slices: Buffer[];
+  lengthBytes: number;
+  /** The snapshot has lost this range, which has no slices. */
+  readonly isLost?: true;
 }
 
 /**
@@ -108,9 +114,11 @@ async function* partsOf(deps: PartResyncDeps) {
 
 /** Where the runs from `first` on end that are unchanged at both sites, or empty at both. */
 async function equalRunsEnd(deps: PartResyncDeps, first: number): Promise<number> {
-  const { snapshot, stream, member, hasOwnChanges } = deps;
+  const { snapshot, stream, member, hasOwnChanges, wanted } = deps;
+  const ahead = wanted.filter(([, endBytes]) => endBytes > first * runBytes);
   for (const isFull of [false, true]) {
     let end = await snapshot.nextRun(first, isFull);
+    if (!isFull) end = Math.min(end, ...ahead.map(([from]) => Math.floor(from / runBytes)));
     if (isFull || hasOwnChanges) {
       // A short stretch is not worth a round trip.
       if (end - first <= askedMax) continue;
@@ -171,11 +179,15 @@ class PartResync {
   }
 
   async #compareRuns(runs: readonly number[]): Promise<void> {
-    const { snapshot, hasOwnChanges } = this.#deps;
+    const { snapshot, hasOwnChanges, wanted } = this.#deps;
     const ours = await lookAt(snapshot, runs, false);
     const theirs = hasOwnChanges ? await this.#lookAtSecondary(runs, false) : [];
     const changed = runs
-      .map((run, at) => ({ run, here: ours[at]!, there: theirs[at] ?? allSame }))
+      .map((run, at) => ({
+        run,
+        here: ours[at]!,
+        there: withWanted(theirs[at] ?? allSame, run, wanted),
+      }))
       .filter(({ here, there }) => !here.equals(allSame) || !there.equals(allSame));
     if (changed.length === 0) return;
     const changedRuns = changed.map(({ run }) => run);
@@ -240,10 +252,17 @@ class PartResync {
     hashes: ReadonlyMap<number, Buffer>,
   ): Promise<Difference[]> {
     const filled = batch.filter(({ isEmptyHere }) => !isEmptyHere).map(({ grain }) => grain);
-    const read = await this.#deps.snapshot.read(filled);
+    const losses = new Map<number, ByteRange[]>();
+    const read = await this.#deps.snapshot.read(filled, (grain, range) =>
+      losses.set(grain, [...(losses.get(grain) ?? []), range]),
+    );
     const differences: Difference[] = [];
     for (const { grain, isEmptyHere, isEmptyThere } of batch) {
       const bytes = isEmptyHere ? zeroGrain : read.shift()!;
+      if (losses.has(grain)) {
+        differences.push(...aroundLosses(grain * grainBytes, bytes, losses.get(grain)!));
+        continue;
+      }
       const theirs = hashes.get(grain);
       const ours = theirs && outboardOf(bytes);
       for (let at = 0; at < grainBytes; at += hashSliceBytes) {
@@ -260,14 +279,17 @@ class PartResync {
   }
 
   async #send(differences: readonly Difference[]): Promise<void> {
-    const { streamed } = this.#deps;
+    const { streamed, stream, member } = this.#deps;
     if (streamed === null) {
-      for (const { offsetBytes, slices } of differences) this.#append(offsetBytes, slices, 0);
+      for (const { offsetBytes, lengthBytes, slices, isLost } of differences) {
+        if (isLost) stream.appendLost(member, offsetBytes, lengthBytes);
+        else this.#append(offsetBytes, slices, 0);
+      }
     } else await Promise.all(differences.map((range) => this.#sendCurrent(streamed, range)));
   }
 
   /** Sends what the range holds now. The snapshot's data could overwrite a newer write. */
-  #sendCurrent(gateway: Gateway, { offsetBytes, slices }: Difference): Promise<void> {
+  #sendCurrent(gateway: Gateway, { offsetBytes, lengthBytes, isLost }: Difference): Promise<void> {
     const { link, session } = this.#deps.stream;
     const place = `byte ${offsetBytes} of volume ${gateway.attached.record.name}`;
     let after = 0;
@@ -275,10 +297,13 @@ class PartResync {
       after = link.lengthBytes;
     };
     return new Promise((resolve) => {
-      gateway.readBetweenWrites(offsetBytes, slices.length * hashSliceBytes, locked, (read) => {
+      gateway.readBetweenWrites(offsetBytes, lengthBytes, locked, (read) => {
         if (read.ok) {
           this.#append(offsetBytes, read.buffers, after);
           read.release?.();
+        } else if (isLost && read.fault.code === "lost") {
+          // Whatever hosts have written there since the snapshot is in the stream.
+          this.#deps.stream.appendLost(this.#deps.member, offsetBytes, lengthBytes);
         } else session.end(`${place} cannot be read: ${read.fault.code}`);
         resolve();
       });
@@ -292,11 +317,46 @@ class PartResync {
   }
 }
 
+/** The states of a run's grains, in which the wanted ones count as changed. */
+function withWanted(states: Buffer, run: number, wanted: readonly ByteRange[]): Buffer {
+  let marked = states;
+  for (const [from, to] of wanted) {
+    const first = Math.max(0, Math.floor((from - run * runBytes) / grainBytes));
+    const end = Math.min(grainsPerShardRun, Math.ceil((to - run * runBytes) / grainBytes));
+    if (first < end) marked = Buffer.from(marked).fill(grainState.changed, first, end);
+  }
+  return marked;
+}
+
+/** Losses need not end at slices, so all that is left of their grain is sent without comparing. */
+function aroundLosses(
+  startBytes: number,
+  grain: Buffer,
+  losses: readonly ByteRange[],
+): Difference[] {
+  const placeOf = ([from, to]: ByteRange) => ({
+    offsetBytes: from,
+    lengthBytes: to - from,
+    isZero: false,
+  });
+  const left = losses.reduce<ByteRange[]>(withoutRange, [[startBytes, startBytes + grainBytes]]);
+  return [
+    ...left.map((range) => {
+      return {
+        ...placeOf(range),
+        slices: [grain.subarray(range[0] - startBytes, range[1] - startBytes)],
+      };
+    }),
+    ...losses.map((range) => ({ ...placeOf(range), slices: [], isLost: true as const })),
+  ];
+}
+
 function addSlice(differences: Difference[], offsetBytes: number, slice: Buffer): void {
   const last = differences.at(-1);
-  const next = { offsetBytes, isZero: isZero(slice), slices: [slice] };
-  const follows =
-    last !== undefined && last.offsetBytes + last.slices.length * hashSliceBytes === offsetBytes;
-  if (follows && last.isZero === next.isZero) last.slices.push(slice);
-  else differences.push(next);
+  const next = { offsetBytes, lengthBytes: slice.length, isZero: isZero(slice), slices: [slice] };
+  const follows = last !== undefined && last.offsetBytes + last.lengthBytes === offsetBytes;
+  if (follows && !last.isLost && last.isZero === next.isZero) {
+    last.slices.push(slice);
+    last.lengthBytes += slice.length;
+  } else differences.push(next);
 }

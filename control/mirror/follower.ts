@@ -1,4 +1,5 @@
 import { brickOf, isHeld } from "../../brick/cluster/cluster-state.ts";
+import { type MirrorRecord, uuidsOf } from "../../brick/cluster/records/mirrors.ts";
 import { inheritedForm } from "../../brick/cluster/volume-codes.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
@@ -11,8 +12,11 @@ import {
   mirrorCommands,
   quotaFault,
 } from "../state/mirrors/mirror-commands.ts";
+import { isOpenTo, offeredVolume, withPrimaryNames } from "../state/mirrors/mirror-copies.ts";
+import { adoptionObstacle } from "../state/mirrors/mirror-volume-commands.ts";
 import { pendingKeyLifeMs } from "../state/volumes/pending-keys.ts";
 import { takenName } from "../state/volumes/volume-commands.ts";
+import { alignVolumes } from "./alignment.ts";
 import {
   type Answer,
   type Description,
@@ -29,7 +33,8 @@ const keyTurnPollMs = 100;
 
 /**
  * Answers the greetings of other sites. A site is trusted with nothing but its own mirrors: it may
- * create volumes within its quota and write them, and of other volumes it can learn only the names.
+ * create volumes within its quota and write them, and of other volumes it can learn only the names,
+ * unless an admin here has offered them to it.
  */
 export class Follower {
   readonly #deps: ServingDeps;
@@ -64,7 +69,9 @@ export class Follower {
       throw new MirrorFault("the mirror's id is taken");
     const isFollowing = (known?.role ?? "secondary") === "secondary";
     let more: Partial<Answer> = {};
-    if (asked.ask === "check") this.#checkLimits(site, asked, asked.newBytes);
+    if (asked.ask === "check") await this.#check(site, asked, asked.newBytes);
+    else if (asked.ask === "obstacles" && known?.role === "primary")
+      more = await this.#obstacles(known);
     else if (asked.ask === "follow" && isFollowing) {
       more = await this.exclusively(id, () => this.#follow(site, session, asked));
     } else if (asked.ask === "follow" && asked.term > known!.term) {
@@ -74,19 +81,25 @@ export class Follower {
     } else if (asked.ask === "handOver" && !isFollowing) {
       await commit(deps, { type: "setMirrorTask", id, task: "handOver", term: asked.term }, site);
     } else if (asked.ask === "release" && known?.role === "secondary" && known.task === null) {
-      await commit(deps, { type: "deleteMirror", id }, site);
+      await commit(deps, { type: "deleteMirror", id, isReleased: true }, site);
     }
     const { mirrors, sites } = deps.state();
-    const { role = null, term = 1 } = mirrors[id] ?? {};
-    return { role, term, mayTakeOver: sites[site]?.mayTakeOver ?? false, ...more };
+    const { role = null, term = 1, task = null } = mirrors[id] ?? {};
+    const isFailingOver = task !== null && task !== "delete";
+    return { role, term, isFailingOver, mayTakeOver: sites[site]?.mayTakeOver ?? false, ...more };
+  }
+
+  async #obstacles(mirror: MirrorRecord): Promise<Partial<Answer>> {
+    const deps = this.#deps;
+    const brick = holderOf(deps.state(), mirror)?.brick ?? deps.self;
+    const [use, reports] = await Promise.all([deps.useOf(uuidsOf(mirror)), deps.reportsOf(brick)]);
+    return { use, fault: reports.find(({ id }) => id === mirror.id)?.fault };
   }
 
   async #follow(site: string, session: MirrorSession, asked: Follow): Promise<Partial<Answer>> {
     const deps = this.#deps;
     const { id, name, settings, term, volumes } = asked;
-    const members = volumes.map(({ id, isRemoteSync, sizeBytes }) => {
-      return { id, isRemoteSync, sizeBytes };
-    });
+    const members = volumes.map(sizedMemberFor);
     const mirror = { id, name, site, settings, term, members };
     const command = { type: "followMirror", ...mirror, session: asked.session } as const;
     // A late greeting must not end the session that has replaced it.
@@ -95,14 +108,19 @@ export class Follower {
     const before = await this.#whenServed(id, session);
     if (typeof before === "string") return { redirect: before };
     await before?.drain();
-    this.#checkLimits(site, asked, 0);
+    await this.#check(site, asked, 0);
     await commit(deps, command, site);
-    for (const volume of volumes) {
-      if (memberVolume(deps.state(), id, volume.id) !== undefined) continue;
-      if (volume.isEncrypted) await this.#takeKeyTurn(site, session);
+    // A new volume may need the name that another one gives up.
+    await alignVolumes(deps, site, asked);
+    const added = volumes.filter((volume) => !memberVolume(deps.state(), id, volume.id));
+    for (const volume of added) {
+      const offered = offeredVolume(deps.state(), site, volume.name);
+      if (volume.isEncrypted && !offered) await this.#takeKeyTurn(site, session);
       session.check();
-      await this.#create(site, asked, volume);
+      if (offered) await this.#adopt(site, asked, volume, offered.uuid);
+      else await this.#create(site, asked, volume);
     }
+    if (added.length > 0) await alignVolumes(deps, site, asked);
     const served = await this.#whenServed(id, session);
     if (typeof served === "string") return { redirect: served };
     if (served === undefined) throw new MirrorFault("the mirror was deleted meanwhile");
@@ -149,41 +167,94 @@ export class Follower {
   async #create(
     site: string,
     { id: mirror, session }: Follow,
-    wanted: Description["volumes"][number],
+    wanted: DescribedVolume,
   ): Promise<void> {
     const deps = this.#deps;
-    const { id, isRemoteSync, name, sizeBytes, copies, isEncrypted } = wanted;
+    const { name, sizeBytes, copies, isEncrypted, project } = wanted;
     const uuid = deps.random(16).toString("hex");
     const key = isEncrypted ? await deps.keys.make(uuid, copies) : null;
     if (key?.ok === false)
       throw new MirrorFault(`cannot create volume ${name} encrypted: ${key.reason}`);
     const encryption = key && { keyDomain: key.domain };
     const form = inheritedForm(deps.state(), wanted);
-    const volume = { name, uuid, sizeBytes, copies, ...form, degradedWrites: true, ...encryption };
-    const member = { id, isRemoteSync };
+    // As any new volume of a project, it admits no host, not even at loopback portals.
+    const access = project && isOpenTo(deps.state(), site, project) && { loopback: false as const };
+    const volume = {
+      name,
+      uuid,
+      sizeBytes,
+      copies,
+      ...form,
+      degradedWrites: true,
+      ...encryption,
+      ...access,
+    };
+    const member = memberFor(wanted);
     await commit(deps, { type: "createMirrorVolume", mirror, session, member, volume }, site);
     if (isEncrypted) this.#keyTurnEndsMs.delete(site);
   }
 
-  /** Throws unless this site can take the mirror, and `newBytes` of data in its new volumes. */
-  #checkLimits(site: string, wanted: Description, newBytes: number): void {
-    const state = this.#deps.state();
-    const mirror = { ...wanted, site };
-    const fault = identityFault(state, mirror) ?? quotaFault(state, mirror, wanted.volumes);
+  async #adopt(
+    site: string,
+    { id: mirror, session }: Follow,
+    wanted: DescribedVolume,
+    uuid: string,
+  ): Promise<void> {
+    const deps = this.#deps;
+    const { clock, volumes, self } = deps;
+    const deadlineMs = clock.nowMs() + attachMsMax;
+    while (!volumes.attachments.moveOn(uuid, self) && clock.nowMs() < deadlineMs)
+      await volumes.changed(deadlineMs);
+    const { sizeBytes, isEncrypted } = wanted;
+    const volume = { member: memberFor(wanted), sizeBytes, isEncrypted };
+    const adoption = deps.random(16).toString("hex");
+    await commit(deps, { type: "adoptMirrorVolume", mirror, session, ...volume, adoption }, site);
+  }
+
+  /** Rejects unless this site can take the mirror, and `newBytes` of data in its new volumes. */
+  async #check(site: string, wanted: Description, newBytes: number): Promise<void> {
+    const deps = this.#deps;
+    // The date of an idle cluster's state is old, and an offer may have expired since.
+    const state = { ...deps.state(), wallTimeMs: deps.clock.wallMs() };
+    const [mirror, members] = [{ ...wanted, site }, wanted.volumes.map(sizedMemberFor)];
+    const fault = identityFault(state, mirror) ?? quotaFault(state, mirror, members);
     if (fault !== null) throw new MirrorFault(fault.message);
+    const known = members.flatMap(({ id, nameThere }) => {
+      const uuid = memberVolume(state, wanted.id, id)?.uuid;
+      return uuid === undefined ? [] : { uuid, nameThere };
+    });
+    const renamed = withPrimaryNames(state, site, known);
     const added = wanted.volumes.filter(({ id }) => !memberVolume(state, wanted.id, id));
-    const taken = added.find(({ name }) => takenName(state, name) !== null);
-    if (taken !== undefined) {
-      throw new MirrorFault(
-        `it has a volume ${taken.name} already; rename one of the two, or delete the one there`,
-      );
-    }
+    const adopted = added
+      .filter(({ name }) => takenName(renamed, name) !== null)
+      .map((volume) => {
+        const offered = offeredVolume(state, site, volume.name);
+        const why = offered
+          ? adoptionObstacle(state, offered, volume)
+          : `it has a volume ${volume.name} already; rename one of the two, delete the one there, or let the mirror overwrite it with \`endisk site offer\` there`;
+        if (why !== null) throw new MirrorFault(why);
+        return offered!;
+      });
+    const use = await deps.useOf(adopted.map(({ uuid }) => uuid));
+    if (use !== undefined) throw new MirrorFault(`${use.text}, so it cannot be adopted yet`);
+    const mapped = adopted.length > 0 ? await deps.mappedBytes() : null;
+    const heldBytes = adopted.reduce((sum, { branch }) => sum + (mapped?.get(branch) ?? 0), 0);
     const copies = Math.max(1, ...added.map((volume) => volume.copies));
-    const { freeBytes } = spaceOf(state, { copies }, 0);
+    const freeBytes = spaceOf(state, { copies }, 0).freeBytes + heldBytes;
     if (newBytes > freeBytes) {
       throw new MirrorFault(
         `the volumes hold ${sizeText(newBytes)}, and only ${sizeText(freeBytes)} fit there; add a brick there`,
       );
     }
   }
+}
+
+type DescribedVolume = Description["volumes"][number];
+
+function memberFor({ id, isRemoteSync, name, project }: DescribedVolume) {
+  return { id, isRemoteSync, nameThere: name, ...(project && { projectThere: project }) };
+}
+
+function sizedMemberFor(volume: DescribedVolume) {
+  return { ...memberFor(volume), sizeBytes: volume.sizeBytes };
 }

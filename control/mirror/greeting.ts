@@ -1,23 +1,39 @@
 import { z } from "zod";
 import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
+import type { Labels } from "../../brick/cluster/records/labels.ts";
 import type { MirrorMember, MirrorRecord } from "../../brick/cluster/records/mirrors.ts";
 import { parseVersioned, unreadableText, withVersion } from "../../brick/format-versions.ts";
 import { mirrorBufferBytesMin } from "../../brick/memory/memory-budget.ts";
 import { MirrorFault, MirrorSession, sessionMessage } from "../../brick/mirror/mirror-session.ts";
+import { printable } from "../../brick/printable.ts";
 import { counter, id128 } from "../state/command-row.ts";
 import {
+  byteRanges,
   claimedTerm,
   mirrorName,
   mirrorSettings,
   sessionId,
+  staleRangesMax,
 } from "../state/mirrors/mirror-schema.ts";
 import { snapshotVolumesMax } from "../state/snapshots/snapshot-schema.ts";
-import { address, volumeName, wrongCopies, wrongVolumeSize } from "../state/values.ts";
-import type { MirrorDeps } from "./served-mirror.ts";
+import {
+  address,
+  labelKey,
+  labelSet,
+  projectName,
+  volumeName,
+  wrongCopies,
+  wrongVolumeSize,
+} from "../state/values.ts";
+import { type MirrorDeps, traitsOf } from "./served-mirror.ts";
 
 /** The first request on each connection between two sites' mirrors, and its answer, as JSON. */
 
 const hex = (bytes: number) => z.string().regex(new RegExp(`^[0-9a-f]{${2 * bytes}}$`));
+
+/** The most ranges of one volume that a secondary asks for. */
+export const wantedRangesMax = 256;
+const reason = z.string().transform((text) => printable(text.slice(0, 1000)));
 
 const description = z.object({
   id: id128,
@@ -35,6 +51,10 @@ const description = z.object({
         dataFragments: z.literal([2, 4]).optional(),
         compress: z.literal(true).optional(),
         isEncrypted: z.boolean(),
+        project: projectName.optional(),
+        /** The values are in base64: JSON's escapes could make the greeting too long. */
+        labels: z.record(labelKey, z.string()).optional(),
+        stale: byteRanges(staleRangesMax).optional(),
       }),
     )
     .min(1)
@@ -57,8 +77,15 @@ export const greeting = z.discriminatedUnion("ask", [
   }),
   /** Asks whether a session would be accepted, with this much new data to store. */
   description.extend({ ask: z.literal("check"), newBytes: counter }),
-  /** Asks for the role alone, for a planned failover, or that the secondary delete its record. */
-  z.object({ ask: z.enum(["role", "handOver", "release"]), id: id128, term: claimedTerm }),
+  /**
+   * Asks for the role alone, for what is in the way of a failover, for a planned failover, or that
+   * the secondary delete its record.
+   */
+  z.object({
+    ask: z.enum(["role", "obstacles", "handOver", "release"]),
+    id: id128,
+    term: claimedTerm,
+  }),
 ]);
 export type Greeting = z.infer<typeof greeting>;
 export type Follow = Extract<Greeting, { ask: "follow" }>;
@@ -68,13 +95,25 @@ const answer = z.object({
   role: z.enum(["primary", "secondary", "fenced"]).nullable(),
   term: claimedTerm,
   mayTakeOver: z.boolean(),
+  /** The site is carrying out a failover, as either of its ends. */
+  isFailingOver: z.boolean(),
+  /** For `obstacles`: why the primary's sessions fail, and which hosts use its volumes. */
+  fault: reason.optional(),
+  use: z.object({ text: reason, isCertain: z.boolean() }).optional(),
   /** The site port of the brick that serves the mirror, if that is another one. */
   redirect: address.optional(),
   /** Present if the session has begun. The volumes are in the greeting's order. */
   welcome: z
     .object({
       windowBytes: counter.min(mirrorBufferBytesMin),
-      volumes: z.array(z.object({ hasBookmark: z.boolean(), isCopied: z.boolean() })),
+      volumes: z.array(
+        z.object({
+          hasBookmark: z.boolean(),
+          isCopied: z.boolean(),
+          name: volumeName,
+          wanted: byteRanges(wantedRangesMax),
+        }),
+      ),
     })
     .optional(),
 });
@@ -89,14 +128,34 @@ type Described = Pick<MirrorRecord, "id" | "name" | "settings"> & {
 export function describe(state: ClusterState, mirror: Described): Description {
   const { id, name, settings, members } = mirror;
   const volumes = members.map(({ id, uuid, isRemoteSync }) => {
-    const { name, sizeBytes, copies, dataFragments, compress, keyDomain } = volumeByUuid(
-      state,
-      uuid,
-    )!;
+    const volume = volumeByUuid(state, uuid)!;
+    const { sizeBytes, copies, dataFragments, compress, keyDomain } = volume;
     const form = { copies, ...(dataFragments && { dataFragments }), ...(compress && { compress }) };
-    return { id, isRemoteSync, name, sizeBytes, ...form, isEncrypted: keyDomain !== undefined };
+    const traits = { ...traitsOf(volume), labels: recoded(volume.labels, "utf8", "base64") };
+    return {
+      id,
+      isRemoteSync,
+      sizeBytes,
+      ...traits,
+      ...form,
+      isEncrypted: keyDomain !== undefined,
+    };
   });
   return { id, name, settings, volumes };
+}
+
+/** The volume's labels at the primary. Throws a `MirrorFault` if they are malformed. */
+export function labelsOf({ labels, name }: Description["volumes"][number]): Labels {
+  const { data } = labelSet.safeParse(recoded(labels, "base64", "utf8"));
+  if (data === undefined) throw new MirrorFault(`the labels of volume ${name} are malformed`);
+  return data;
+}
+
+function recoded(labels: Labels | undefined, from: BufferEncoding, to: BufferEncoding): Labels {
+  const pairs = Object.entries(labels ?? {});
+  return Object.fromEntries(
+    pairs.map(([key, text]) => [key, Buffer.from(text, from).toString(to)]),
+  );
 }
 
 /** Encodes a greeting or its answer. Their version stands for all messages of the session. */

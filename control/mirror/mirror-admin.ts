@@ -3,12 +3,14 @@ import {
   type MirrorRecord,
   type MirrorSettings,
   mirrorOf,
+  uuidsOf,
 } from "../../brick/cluster/records/mirrors.ts";
 import { faultText } from "../../brick/mirror/mirror-session.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
 import type { CommandFault, CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
 import { setFault } from "../state/mirrors/mirror-commands.ts";
-import { askSite, describe } from "./greeting.ts";
+import { type Answer, askSite, describe } from "./greeting.ts";
 import type { MirrorDeps } from "./served-mirror.ts";
 
 /** Submits a command in the name of the operator who asked for it. */
@@ -28,6 +30,24 @@ export interface MirrorWanted {
 
 /** How long it may take until one brick serves all volumes of a mirror. */
 const moveMsMax = 10_000;
+/** Within this time the primary has tried another session, so a fault that has passed is gone. */
+const retryMsMax = 10_000;
+/** Long enough for a silent brick to be declared down, and for its hosts to log in again. */
+const silenceMsMax = 25_000;
+const forcedAskMsMax = 2000;
+const askAgainMs = 500;
+
+interface Obstacle {
+  readonly why: string;
+  /** It may pass within this time. */
+  readonly waitMs?: number;
+}
+
+function useObstacle(use: Answer["use"], override = ", or use --disconnect"): Obstacle | null {
+  if (use === undefined) return null;
+  if (use.isCertain) return { why: `${use.text}; log out there first${override}` };
+  return { why: `${use.text}; try again${override}`, waitMs: silenceMsMax };
+}
 
 const refusal = (code: CommandFault["code"], message: string): CommandResult => ({
   ok: false,
@@ -74,15 +94,68 @@ export class MirrorAdmin {
   }
 
   /** Sets the task. The serving brick carries it out, and then clears `MirrorRecord.task`. */
-  async failOver(id: string, isForced: boolean, submit: Submit): Promise<CommandResult> {
+  async failOver(
+    id: string,
+    { force, disconnect }: { force: boolean; disconnect: boolean },
+    submit: Submit,
+  ): Promise<CommandResult> {
     const mirror = this.#deps.state().mirrors[id];
-    const why = isForced || mirror === undefined ? null : await this.#failoverObstacle(mirror);
-    if (why !== null) return refusal("not_now", `cannot fail over mirror ${mirror!.name}: ${why}`);
-    return submit({ type: "setMirrorTask", id, task: isForced ? "forcedFailover" : "failover" });
+    const task = force ? "forcedFailover" : "failover";
+    if (mirror !== undefined && mirror.role !== "primary" && mirror.task !== task) {
+      const why = await this.#lasting(() =>
+        force
+          ? this.#forcedObstacle(mirror, disconnect)
+          : this.#plannedObstacle(mirror, disconnect),
+      );
+      if (why !== null) return refusal("not_now", `cannot fail over mirror ${mirror.name}: ${why}`);
+    }
+    return submit({ type: "setMirrorTask", id, task });
   }
 
-  demote(id: string, submit: Submit): Promise<CommandResult> {
+  /** Makes this site a secondary. At a secondary, it cancels a planned failover. */
+  async demote(id: string, disconnect: boolean, submit: Submit): Promise<CommandResult> {
+    const mirror = this.#deps.state().mirrors[id];
+    if (mirror?.role === "primary" && !disconnect) {
+      const why = await this.#lasting(async () =>
+        useObstacle(await this.#deps.useOf(uuidsOf(mirror))),
+      );
+      if (why !== null) return refusal("not_now", `cannot demote mirror ${mirror.name}: ${why}`);
+    }
     return submit({ type: "setMirrorTask", id, task: "demote" });
+  }
+
+  /** After a cancelled failover: waits for the other site, and says whether it serves again. */
+  async cancellationText({ id, name, site, term }: MirrorRecord): Promise<string> {
+    const there = this.#siteName(site);
+    const why = await this.#lasting(async () => {
+      const other = await askSite(this.#deps, site, { ask: "role", id, term }).catch(faultText);
+      const advice = `run \`endisk mirror failover ${name}\` at the site that should`;
+      if (typeof other === "string") {
+        return {
+          why: `${other}. Unless ${there} had handed over already, it serves again within minutes; if no site does, ${advice}`,
+        };
+      }
+      if (other.role === "primary") return null;
+      return {
+        why: `NO SITE SERVES the hosts: ${advice}`,
+        waitMs: other.isFailingOver ? retryMsMax : 0,
+      };
+    });
+    return `The failover is cancelled, ${why === null ? `and ${there} serves its hosts` : `but ${why}`}.`;
+  }
+
+  /** Lets the site's mirrors adopt these volumes, unless hosts use them. */
+  async offer(
+    site: string,
+    uuids: string[],
+    withdraw: boolean,
+    submit: Submit,
+  ): Promise<CommandResult> {
+    const why = withdraw
+      ? null
+      : await this.#lasting(async () => useObstacle(await this.#deps.useOf(uuids), ""));
+    if (why !== null) return refusal("not_now", `cannot make the offer: ${why}`);
+    return submit({ type: "offerVolumes", site, uuids, withdraw });
   }
 
   /** Without force, the primary deletes the mirror at both sites. With it, only this site does. */
@@ -91,18 +164,62 @@ export class MirrorAdmin {
     return submit({ type: "setMirrorTask", id, task: "delete" });
   }
 
-  /** Asks the other site, and returns why a planned failover cannot begin, or null if it can. */
-  async #failoverObstacle({ id, site, term, role, task }: MirrorRecord): Promise<string | null> {
-    if (role === "primary" || task === "failover") return null;
-    const other = await askSite(this.#deps, site, { ask: "role", id, term }).catch(faultText);
-    if (typeof other === "string") return `${other}; if that site is lost, use --force`;
-    if (other.role === null) return "the other site has no such mirror; use --force";
-    const willHandOver = role === "secondary" && (other.role === "fenced" || other.mayTakeOver);
-    if (other.role === "secondary" || willHandOver) return null;
-    if (role === "fenced" && other.role === "primary") {
-      return "the other site is the primary now; to fail back with its writes, demote this site first";
+  /** Returns why something cannot be done, once the obstacle has had its time to pass, or null. */
+  async #lasting(find: () => Promise<Obstacle | null>): Promise<string | null> {
+    const { clock } = this.#deps;
+    for (const begunMs = clock.nowMs(); ; await pauseFor(clock, askAgainMs)) {
+      const { why = null, waitMs = 0 } = (await find()) ?? {};
+      if (clock.nowMs() - begunMs >= waitMs) return why;
     }
-    return "the other site must give it up first; run `endisk mirror demote` there";
+  }
+
+  async #plannedObstacle(mirror: MirrorRecord, disconnect: boolean): Promise<Obstacle | null> {
+    const { id, site, term, role } = mirror;
+    const other = await askSite(this.#deps, site, { ask: "obstacles", id, term }).catch(faultText);
+    if (typeof other === "string") return { why: `${other}; if that site is lost, use --force` };
+    if (other.role === null) return { why: "the other site has no such mirror; use --force" };
+    if (other.role === "secondary" || (role === "secondary" && other.role === "fenced"))
+      return null;
+    if (role === "fenced" && other.role === "primary") {
+      return {
+        why: "the other site is the primary now; to fail back with its writes, demote this site first",
+      };
+    }
+    if (role === "fenced" || !other.mayTakeOver) {
+      return { why: "the other site must give it up first; run `endisk mirror demote` there" };
+    }
+    const stale = uuidsOf(mirror)
+      .map((uuid) => volumeByUuid(this.#deps.state(), uuid))
+      .find((it) => it?.stale);
+    if (stale !== undefined) {
+      return {
+        why: `volume ${stale.name} has stale bytes here, which \`endisk status\` names; mend them at the other site, or accept them by running \`endisk mirror demote\` there first`,
+      };
+    }
+    if (other.fault) {
+      const why = `it is failing, so the last writes could not come here: ${other.fault}; mend that first, or give them up with --force`;
+      return { why, waitMs: retryMsMax };
+    }
+    return disconnect ? null : this.#useThere(site, other);
+  }
+
+  /** A forced failover cannot wait for the other site, but it heeds one that answers at once. */
+  async #forcedObstacle(
+    { id, site, term }: MirrorRecord,
+    disconnect: boolean,
+  ): Promise<Obstacle | null> {
+    if (disconnect) return null;
+    const asking = askSite(this.#deps, site, { ask: "obstacles", id, term }).catch(faultText);
+    const other = await Promise.race([asking, pauseFor(this.#deps.clock, forcedAskMsMax)]);
+    return typeof other === "object" && other.use?.isCertain ? this.#useThere(site, other) : null;
+  }
+
+  #useThere(site: string, { use }: Answer): Obstacle | null {
+    return useObstacle(use && { ...use, text: `at site ${this.#siteName(site)}, ${use.text}` });
+  }
+
+  #siteName(id: string): string {
+    return this.#deps.state().sites[id]?.name ?? id;
   }
 
   /** Takes a step towards serving the volumes where the first served one is. True once they are. */

@@ -9,7 +9,7 @@ import {
   MirrorSession,
   sessionMessage,
 } from "../../brick/mirror/mirror-session.ts";
-import { backoffMs } from "../../brick/platform/pause.ts";
+import { backoffMs, pauseFor } from "../../brick/platform/pause.ts";
 import type { SiteConnection } from "../../brick/platform/site-network.ts";
 import type { MirrorGate } from "../../brick/volume/gateway/mirror-gate.ts";
 import { holderOf } from "../state/mirrors/mirror-commands.ts";
@@ -28,6 +28,11 @@ const againMsMaxProtected = 500;
 const unstreamedEveryMs = 5000;
 /** A connection that has begun no session by then is closed. */
 const greetingMsMax = 10_000;
+/** A handover that still fails after this time is abandoned, and the primary serves again. */
+const handoverMsMax = 60_000;
+/** The secondary stops asking before that, or it would begin the next handover at once. */
+const askingMsMax = handoverMsMax / 2;
+const cancelPollMs = 1000;
 
 /** When a mirror's next step is due, unless its record gets another revision first. */
 interface Schedule {
@@ -81,6 +86,7 @@ export class Mirrors extends MirrorAdmin {
       else if (mirror.role !== "secondary" && mirror.revision !== served.sessionRevision)
         served.session?.end("");
       served.gate.review();
+      if (mirror?.task === null) served.failoverSinceMs = null;
     }
     for (const mirror of Object.values(state.mirrors)) this.#serve(mirror)?.worker.wake(0);
   }
@@ -104,6 +110,7 @@ export class Mirrors extends MirrorAdmin {
     const step = () => this.#stepIfDue(served, schedule);
     const served: ServedMirror = new ServedMirror(this.#deps, mirror, step);
     this.#served.set(mirror.id, served);
+    if (mirror.task === "handOver") void this.#watchForCancellation(served);
     return served;
   }
 
@@ -135,8 +142,11 @@ export class Mirrors extends MirrorAdmin {
     if (mirror === undefined || (mirror.role === "secondary" && mirror.task === null)) return null;
     if (!isHeld(state(), holderOf(state(), mirror)!)) return againMsMax;
     const isDue = mirror.revision !== schedule.revision || begunMs >= schedule.dueMs;
-    if (!isDue) return schedule.dueMs - begunMs;
+    if (!isDue && !served.hasNewTraits()) return schedule.dueMs - begunMs;
     schedule.revision = mirror.revision;
+    served.noteTraits();
+    if (mirror.task === "failover" || mirror.task === "handOver")
+      served.failoverSinceMs ??= begunMs;
     try {
       schedule.dueMs = begunMs + (await this.#step(served, mirror));
       if (mirror.role !== "secondary") served.session?.end("");
@@ -146,6 +156,8 @@ export class Mirrors extends MirrorAdmin {
       const pauseMsMax = mirror.isProtected ? againMsMaxProtected : againMsMax;
       schedule.dueMs = clock.nowMs() + backoffMs(schedule.failures, againMsFirst, pauseMsMax);
       await this.#noteFailure(served, faultText(error));
+      if (mirror.task === "handOver" && this.#hasTaken(served, handoverMsMax))
+        await this.#abandon(served, mirror);
     }
     return 0;
   }
@@ -159,11 +171,15 @@ export class Mirrors extends MirrorAdmin {
       await commit(deps, { type: "deleteMirror", id });
     } else if (task === "failover" || task === "forcedFailover") {
       if (task === "failover") {
-        const ask = role === "secondary" ? "handOver" : "role";
+        const isLate = this.#hasTaken(served, askingMsMax);
+        const ask = role === "secondary" && !isLate ? "handOver" : "role";
         const other = await askSite(deps, site, { ask, id, term });
-        if (other.role === "fenced" && role === "secondary") return againMsMaxProtected;
-        if (other.role !== "secondary")
+        if (other.role === "fenced" && other.isFailingOver && role === "secondary")
+          return againMsMaxProtected;
+        if (other.role !== "secondary") {
+          if (isLate) await this.#abandon(served, mirror);
           throw new MirrorFault("the other site does not hand the mirror over");
+        }
       }
       await this.#follower.exclusively(id, () => this.#promote(served, task));
     } else {
@@ -172,6 +188,27 @@ export class Mirrors extends MirrorAdmin {
       if (role === "fenced" || deps.clock.nowMs() < served.holdOffEndMs) return unstreamedEveryMs;
     }
     return 0;
+  }
+
+  #hasTaken({ failoverSinceMs }: ServedMirror, durationMs: number): boolean {
+    return failoverSinceMs !== null && this.#deps.clock.nowMs() - failoverSinceMs >= durationMs;
+  }
+
+  async #abandon({ idAndEpoch }: ServedMirror, { revision }: MirrorRecord): Promise<void> {
+    await this.#deps.submit({ type: "abandonFailover", ...idAndEpoch, revision });
+  }
+
+  /** A primary asks, so that no crash of the secondary can keep a cancellation from it. */
+  async #watchForCancellation(served: ServedMirror): Promise<void> {
+    for (;;) {
+      await pauseFor(this.#deps.clock, cancelPollMs);
+      const mirror = served.record();
+      if (served.isClosed || mirror?.task !== "handOver") return;
+      const { id, site, term } = mirror;
+      const other = await askSite(this.#deps, site, { ask: "role", id, term }).catch(faultText);
+      if (typeof other !== "string" && other.role === "secondary" && !other.isFailingOver)
+        await this.#abandon(served, mirror);
+    }
   }
 
   async #promote(served: ServedMirror, task: MirrorRecord["task"]): Promise<void> {

@@ -1,3 +1,4 @@
+import { bytesIn } from "../../brick/cluster/records/loss-records.ts";
 import {
   isSynchronous,
   type MirrorRecord,
@@ -14,6 +15,7 @@ import {
 } from "../../brick/mirror/mirror-session.ts";
 import { RecordSender } from "../../brick/mirror/record-sender.ts";
 import { resync } from "../../brick/mirror/resync.ts";
+import { MiB } from "../../brick/sizes.ts";
 import { spaceOf } from "../../brick/volume/attach/space.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
 import { type Answer, callSite, describe, type Follow, fecOf, type Welcome } from "./greeting.ts";
@@ -24,6 +26,8 @@ const bookmarkEveryMs = 10_000;
 const bookmarkEveryRecords = 4096;
 const bookmarkEveryMsMin = 1000;
 const watchEveryMs = 1000;
+/** The most that hosts wait for of what the secondary asks for besides the changes. */
+const awaitedBytesMax = 64 * MiB;
 
 /**
  * One session as the primary runs it (docs/internals/mirroring.md):
@@ -48,6 +52,7 @@ export class PrimarySession {
   readonly #precondition;
   /** How many of the stream's changes came before the newest bookmark. */
   #bookmarkedCount = 0;
+  #isResynced = false;
   /** Whether no volume has been written since the session began. */
   readonly #isUnchanged: () => boolean;
 
@@ -85,6 +90,13 @@ export class PrimarySession {
       await commit(deps, { type: "endSplitBrain", ...served.idAndEpoch });
       served.fault = "";
     }
+    if (this.#mirror.task === "handOver" && !answer.isFailingOver) return this.#serveAgain();
+    const { volumes } = answer.welcome;
+    if (
+      this.#mirror.isProtected &&
+      bytesIn(volumes.flatMap(({ wanted }) => wanted)) > awaitedBytesMax
+    )
+      return commit(deps, { type: "unprotectMirror", ...this.#precondition });
     session.check();
     served.trace("mirror.connected", { address, isStreaming: this.#isStreaming });
     const stream = this.#openStream(session, asked, answer.welcome, address);
@@ -101,7 +113,12 @@ export class PrimarySession {
     served.trace("mirror.synced");
     const { task } = served.current();
     if (task === "handOver" || task === "demote") return this.#demote(snapshot, true);
-    await this.#advanceBookmark(snapshot, syncedMs);
+    await this.#advanceBookmark(
+      snapshot,
+      syncedMs,
+      volumes.map(({ name }) => name),
+    );
+    this.#isResynced = true;
     served.noteSynced(syncedMs);
     served.worker.noteProgress();
     while (this.#isStreaming) await this.#advanceAfterWrites(stream);
@@ -145,6 +162,10 @@ export class PrimarySession {
     throw new MirrorFault("both sites have been the primary; demote one");
   }
 
+  #serveAgain(): Promise<void> {
+    return commit(this.#served.deps, { type: "abandonFailover", ...this.#precondition });
+  }
+
   #demote(snapshot: string, isHandedOver: boolean): Promise<void> {
     const { deps } = this.#served;
     return commit(deps, { type: "demoteMirror", ...this.#precondition, snapshot, isHandedOver });
@@ -185,6 +206,8 @@ export class PrimarySession {
   #watchStream(stream: RecordSender, before: { acknowledgedBytes: number; atMs: number }): void {
     const { clock } = this.#served.deps;
     const { link, session } = stream;
+    // Not before: renames in a row could keep a resync from ever ending.
+    if (this.#isResynced && this.#served.hasNewTraits()) session.end("");
     if (session.endReason !== null) return;
     const { acknowledgedBytes } = link;
     const nowMs = clock.nowMs();
@@ -218,6 +241,7 @@ export class PrimarySession {
         member,
         snapshot: served.openSnapshot(snapshotId, uuid, since, this.#isAwaited()),
         hasOwnChanges: volumes[member]!.hasBookmark,
+        wanted: volumes[member]!.wanted,
         streamed: this.#isStreaming ? this.#gateways[member]! : null,
       };
     });
@@ -255,8 +279,8 @@ export class PrimarySession {
     await session.until(() => link.acknowledgedBytes >= lengthBytes);
   }
 
-  #advanceBookmark(snapshot: string, syncedMs: number): Promise<void> {
-    const synced = { snapshot, syncedMs, isProtected: this.#isProtecting() };
+  #advanceBookmark(snapshot: string, syncedMs: number, names: string[] = []): Promise<void> {
+    const synced = { snapshot, syncedMs, names, isProtected: this.#isProtecting() };
     return commit(this.#served.deps, { type: "advanceBookmark", ...this.#precondition, ...synced });
   }
 

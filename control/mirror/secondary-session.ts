@@ -1,17 +1,29 @@
+import type { VolumeRecord } from "../../brick/cluster/cluster-state.ts";
+import { presentLosses } from "../../brick/cluster/losses.ts";
+import {
+  type ByteRange,
+  coveringRanges,
+  withoutRange,
+} from "../../brick/cluster/records/loss-records.ts";
 import { memberOf } from "../../brick/cluster/records/mirrors.ts";
 import { StreamReceiver } from "../../brick/mirror/link/stream-receiver.ts";
-import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
+import { faultText, MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
 import { checkStored, RecordApplier } from "../../brick/mirror/record-applier.ts";
+import type { RecordHeader } from "../../brick/mirror/records.ts";
 import { replyTo } from "../../brick/mirror/resync-messages.ts";
 import { pauseFor } from "../../brick/platform/pause.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
-import { type Follow, fecOf, type Welcome } from "./greeting.ts";
+import { memberVolume } from "../state/mirrors/mirror-commands.ts";
+import { staleRangesMax } from "../state/mirrors/mirror-schema.ts";
+import { alignVolumes } from "./alignment.ts";
+import { type Follow, fecOf, type Welcome, wantedRangesMax } from "./greeting.ts";
 import { commit, type ServedMirror } from "./served-mirror.ts";
 
 /** While writes arrive, the time up to which the secondary has them is committed this often. */
 const commitTimeEveryMs = 60_000;
 /** How long UDP packets may trail the news that their session has ended. */
 const lastPacketsMs = 100;
+const reviewEveryMs = 5000;
 
 /**
  * Begins a session at the secondary: takes a snapshot, becomes inconsistent, and then stores the
@@ -45,7 +57,20 @@ export async function acceptSession(
     served.fault = session.endReason!;
     served.trace("mirror.failed", { why: served.fault });
   });
-  served.drain = receiveStream(served, session, asked, gateways);
+  const records = volumesOf(served, asked);
+  const losses = records.map((volume) => lossesOf(served, volume));
+  const wanted = records.map(({ stale = [] }, at) => {
+    const lost = losses[at]!.flatMap(({ isNew, ranges }) => (isNew ? ranges : []));
+    const unsent = (asked.volumes[at]!.stale ?? []).reduce(withoutRange, stale);
+    return coveringRanges([...lost, ...unsent], wantedRangesMax);
+  });
+  const names = records.map(({ name }) => name);
+  served.drain = receiveStream(served, session, asked, gateways, () => {
+    served.askedLosses = new Set(losses.flat().map(({ key }) => key));
+    void endWhenOutdated(served, session, asked, names).catch((error) =>
+      session.end(faultText(error)),
+    );
+  });
   for (const [at, gateway] of gateways.entries()) {
     // This volume may have grown in a split brain. What the primary lacks has to go.
     const { sizeBytes } = asked.volumes[at]!;
@@ -57,8 +82,40 @@ export async function acceptSession(
   );
   session.onRequest = (type, body) => replyTo(type, body, snapshots);
   served.current();
-  const volumes = members.map(({ bookmark, isCopied }) => ({ hasBookmark: !!bookmark, isCopied }));
+  const volumes = members.map(({ bookmark, isCopied }, at) => {
+    return { hasBookmark: !!bookmark, isCopied, name: names[at]!, wanted: wanted[at]! };
+  });
   return { windowBytes: deps.receiveBuffer.sizeBytes, volumes };
+}
+
+function volumesOf(served: ServedMirror, { id, volumes }: Follow): VolumeRecord[] {
+  return volumes.flatMap((volume) => memberVolume(served.deps.state(), id, volume.id) ?? []);
+}
+
+/** A loss is new once in each round of checks, because the primary may lack these bytes too. */
+function lossesOf(served: ServedMirror, volume: VolumeRecord) {
+  return presentLosses(served.deps.state(), volume).map(({ shard, round, isListed, ranges }) => {
+    const key = `${volume.uuid} ${shard} ${round}`;
+    const all: ByteRange[] = [[0, volume.sizeBytes]];
+    return { key, isNew: !served.askedLosses.has(key), ranges: isListed ? ranges : all };
+  });
+}
+
+/** Makes the primary begin a new session once this site has lost data, or has other names. */
+async function endWhenOutdated(
+  served: ServedMirror,
+  session: MirrorSession,
+  asked: Follow,
+  names: readonly string[],
+): Promise<void> {
+  const isOutdated = (volume: VolumeRecord, at: number) =>
+    volume.name !== names[at] || lossesOf(served, volume).some(({ isNew }) => isNew);
+  for (;;) {
+    await pauseFor(served.deps.clock, reviewEveryMs);
+    if (session.endReason !== null) return;
+    await alignVolumes(served.deps, served.current().site, asked);
+    if (volumesOf(served, asked).some(isOutdated)) session.end("");
+  }
 }
 
 /**
@@ -70,6 +127,7 @@ function receiveStream(
   session: MirrorSession,
   asked: Follow,
   gateways: readonly Gateway[],
+  resynced: () => void,
 ): () => Promise<void> {
   const { deps, idAndEpoch, counts } = served;
   const { clock, receiveBuffer, packetReceivers } = deps;
@@ -77,6 +135,7 @@ function receiveStream(
   if (packetReceivers.has(tag)) throw new MirrorFault("another session has the same tag");
   // The primary counts from the moment when it has the answer, which is later than this one.
   const begunMs = clock.wallMs();
+  const stale = new StaleBytes(asked, gateways);
   const endResync = (sessionMs: number) => {
     const syncedMs = Math.floor(Math.min(begunMs + sessionMs, clock.wallMs()));
     return { type: "endResync", ...idAndEpoch, session: asked.session, syncedMs } as const;
@@ -87,7 +146,7 @@ function receiveStream(
   const commitTime = () => {
     hasNewWrites = false;
     committedMs = storedMs;
-    return deps.submit(endResync(storedMs));
+    return deps.submit({ ...endResync(storedMs), stale: stale.byUuid() });
   };
   const failed = (why: string) => {
     link.close();
@@ -96,13 +155,15 @@ function receiveStream(
   const applier = new RecordApplier({
     ...{ clock, gateways, failed },
     endResync: async (sessionMs) => {
-      await commit(deps, endResync(sessionMs));
+      await commit(deps, { ...endResync(sessionMs), stale: stale.byUuid() });
+      resynced();
       storedMs = committedMs = sessionMs;
       hasNewWrites = false;
       served.noteSynced(endResync(sessionMs).syncedMs);
       served.fault = "";
     },
-    changed: () => {
+    changed: (header) => {
+      stale.note(header);
       hasNewWrites = true;
     },
     stored: (lengthBytes, sessionMs) => {
@@ -148,4 +209,38 @@ function receiveStream(
     if (storedMs > committedMs) await commitTime();
   };
   return () => (drained ??= drain());
+}
+
+/** The bytes that the primary has called lost in one session, and that no write has replaced. */
+class StaleBytes {
+  readonly #volumes;
+
+  constructor({ volumes }: Follow, gateways: readonly Gateway[]) {
+    this.#volumes = gateways.map(({ attached }, at) => {
+      return {
+        uuid: attached.record.uuid,
+        there: volumes[at]!.stale ?? [],
+        lost: [] as ByteRange[],
+      };
+    });
+  }
+
+  note({ kind, member, offset, lengthBytes }: RecordHeader): void {
+    const volume = this.#volumes[member]!;
+    if (kind !== "lost" && volume.lost.length === 0) return;
+    const range = [offset, offset + lengthBytes] as const;
+    const lost = kind === "lost" ? [...volume.lost, range] : withoutRange(volume.lost, range);
+    volume.lost = coveringRanges(lost, staleRangesMax);
+  }
+
+  /** Includes what is stale at the primary itself, or a failback would hide it. */
+  byUuid(): Record<string, ByteRange[]> {
+    const marked = this.#volumes.filter(({ there, lost }) => there.length + lost.length > 0);
+    return Object.fromEntries(
+      marked.map(({ uuid, there, lost }) => [
+        uuid,
+        coveringRanges([...there, ...lost], staleRangesMax),
+      ]),
+    );
+  }
 }

@@ -1,4 +1,10 @@
-import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { isDeepStrictEqual } from "node:util";
+import {
+  type ClusterState,
+  type VolumeRecord,
+  volumeByUuid,
+} from "../../brick/cluster/cluster-state.ts";
+import { lostShards, volumesIn } from "../../brick/cluster/losses.ts";
 import { type Bookmark, type MirrorRecord, uuidsOf } from "../../brick/cluster/records/mirrors.ts";
 import type { KeyService } from "../../brick/crypt/key-service.ts";
 import { AnswerGate } from "../../brick/mirror/answer-gate.ts";
@@ -32,6 +38,10 @@ export interface MirrorDeps {
   state(): ClusterState;
   /** The mapped bytes of all volumes, by branch. */
   mappedBytes(): Promise<ReadonlyMap<number, number>>;
+  /** Says which hosts use one of the volumes, or which bricks do not tell. Undefined if none. */
+  useOf(uuids: readonly string[]): Promise<{ text: string; isCertain: boolean } | undefined>;
+  /** What a brick says of the mirrors that it serves; nothing if it is silent. */
+  reportsOf(brick: BrickNumber): Promise<readonly MirrorReport[]>;
   submit(command: Command, by?: string): Promise<CommandResult>;
   /** Brings `state` up to date. Resolves to false if the control plane is unreachable. */
   refresh(): Promise<boolean>;
@@ -68,6 +78,11 @@ export async function refresh(deps: ServingDeps): Promise<void> {
   if (!(await deps.refresh())) throw new MirrorFault("the cluster has no quorum");
 }
 
+/** What each session passes on of a volume, though a change of it makes no new revision. */
+export function traitsOf({ name, project, labels, stale }: VolumeRecord) {
+  return { name, project, labels, stale };
+}
+
 /** What a brick knows of a mirror while it serves it, under one epoch and so in one role. */
 export class ServedMirror {
   readonly deps: ServingDeps;
@@ -92,7 +107,12 @@ export class ServedMirror {
   hasFallenBehind = false;
   /** No writes are streamed before this time, or a faulty secondary could stall hosts for ever. */
   holdOffEndMs = 0;
+  /** At a secondary: the losses that the last complete resync has asked for (`lossesOf`). */
+  askedLosses: ReadonlySet<string> = new Set();
+  /** Since when this brick has been working on the planned failover, if there is one. */
+  failoverSinceMs: number | null = null;
   isClosed = false;
+  #toldTraits: unknown = null;
   #timeouts = 0;
   #isUnprotecting = false;
 
@@ -138,6 +158,13 @@ export class ServedMirror {
     const id = this.deps.random(16).toString("hex");
     const name = `${mirrorPrefix}${id.slice(0, 8)}`;
     const uuids = uuidsOf(this.current());
+    const state = this.deps.state();
+    const dead = volumesIn(state, lostShards(state)).find(({ uuid }) => uuids.includes(uuid));
+    if (dead !== undefined) {
+      throw new MirrorFault(
+        `volume ${dead.name} has lost a part of its address map; take it out with \`endisk mirror set --remove\`, and the others go on`,
+      );
+    }
     const taken = await this.deps.volumes.snapshots.take({ id, name, kind: "mirror", uuids });
     if (!taken.ok) throw new MirrorFault(taken.fault.message);
     await refresh(this.deps);
@@ -168,6 +195,21 @@ export class ServedMirror {
       site: mirror && sites[mirror.site]?.name,
       ...fields,
     });
+  }
+
+  /** Call it when a session is about to describe the volumes. */
+  noteTraits(): void {
+    this.#toldTraits = this.#traits();
+  }
+
+  /** Whether the `traitsOf` a volume have changed since `noteTraits`. */
+  hasNewTraits(): boolean {
+    return !isDeepStrictEqual(this.#toldTraits, this.#traits());
+  }
+
+  #traits() {
+    const state = this.deps.state();
+    return this.record()?.members.map(({ uuid }) => traitsOf(volumeByUuid(state, uuid)!));
   }
 
   noteSynced(syncedMs: number): void {

@@ -60,7 +60,7 @@ import { type Installation, serveRestart } from "./installed-build.ts";
 import { ProjectMeter } from "./project-meter.ts";
 import { SecretRotation } from "./secret-rotation.ts";
 import { StartedJobs } from "./started-jobs.ts";
-import { serveVolumeUsers } from "./volume-users.ts";
+import { describeUse, serveVolumeUsers } from "./volume-users.ts";
 
 /**
  * Assembles a brick from its parts on any `Platform`, so that the simulator runs the same code as
@@ -359,6 +359,8 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     bufferBytes: memory.parts.mirrorBufferBytes,
     refresh: () => control.refresh(),
     mappedBytes: async () => mappedBytes(await askAllStats(calls, state)),
+    useOf: (uuids) => describeUse(calls, state(), uuids),
+    reportsOf: async (brick) => (await askStats(calls, brick))?.mirrors ?? [],
   });
   const repair = new Repair({
     ...deps,

@@ -1,7 +1,11 @@
 import { z } from "zod";
+import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
+import { initiatorNameOf } from "../../brick/logical-unit/iscsi-name.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
+import { bricksText, counted, listText } from "../state/counted-text.ts";
+import { volumesText } from "../state/snapshots/event-rules-snapshots.ts";
 import { orphansPerVolumeMax } from "../state/volumes/deletion-commands.ts";
 
 /** Asks a brick's portal which initiator ports use a volume. */
@@ -28,10 +32,52 @@ export function serveVolumeUsers(
 }
 
 /** Resolves to null if the brick does not answer. */
-export async function askVolumeUsers(
+async function askVolumeUsers(
   calls: Calls,
   brick: BrickNumber,
   uuid: string,
 ): Promise<readonly string[] | null> {
   return (await calls.request(brick, volumeUsersMessage, { uuid }))?.ports ?? null;
+}
+
+/** Collects the volume's sessions. `unknown` lists the silent bricks, which may have more. */
+export async function askAllUsers(
+  calls: Calls,
+  state: ClusterState,
+  uuid: string,
+): Promise<{ ports: string[]; unknown: number[] }> {
+  const { bricks, clusterTimeMs, attachments } = state;
+  const asked = Object.values(bricks).filter(
+    (brick) =>
+      isReachable(brick) ||
+      (brick.downSinceMs > 0 && clusterTimeMs - brick.downSinceMs < hostsReturnMs),
+  );
+  const answers = await Promise.all(
+    asked.map((brick) => (isReachable(brick) ? askVolumeUsers(calls, brick.number, uuid) : null)),
+  );
+  const ports = new Set(answers.flatMap((found) => found ?? []));
+  // Silent bricks do not matter if the volume is not attached, since no host can be doing I/O.
+  const silent = attachments[uuid] === undefined ? [] : asked.filter((_, at) => !answers[at]);
+  return {
+    ports: [...ports].sort().slice(0, orphansPerVolumeMax),
+    unknown: silent.map(({ number }) => number),
+  };
+}
+
+export function usersText(ports: readonly string[]): string {
+  const hosts = [...new Set(ports.map(initiatorNameOf))];
+  return `it is used by ${listText(hosts)} (${counted(ports.length, "session")})`;
+}
+
+/** Says which hosts use one of the volumes, or which bricks do not tell. Undefined if none. */
+export async function describeUse(calls: Calls, state: ClusterState, uuids: readonly string[]) {
+  const all = await Promise.all(uuids.map((uuid) => askAllUsers(calls, state, uuid)));
+  const used = uuids.filter((_, at) => all[at]!.ports.length > 0);
+  if (used.length > 0) {
+    const text = `${volumesText(state, used)}: ${usersText(all.flatMap(({ ports }) => ports))}`;
+    return { text, isCertain: true };
+  }
+  const silent = [...new Set(all.flatMap(({ unknown }) => unknown))];
+  const text = `${bricksText(silent)} did not say whether hosts are logged in`;
+  return silent.length === 0 ? undefined : { text, isCertain: false };
 }

@@ -31,6 +31,7 @@ import {
 import { afterPowerLoss, unitCommands } from "./hosts/unit-commands.ts";
 import { mirrorCommands } from "./mirrors/mirror-commands.ts";
 import { mirrorSessionCommands } from "./mirrors/mirror-session-commands.ts";
+import { mirrorVolumeCommands } from "./mirrors/mirror-volume-commands.ts";
 import { siteCommands } from "./mirrors/site-commands.ts";
 import { projectCommands, unknownProject } from "./projects/project-commands.ts";
 import { exceededQuota } from "./projects/project-quotas.ts";
@@ -160,6 +161,7 @@ export const commandTable = {
   ...lossCommands,
   ...mirrorCommands,
   ...mirrorSessionCommands,
+  ...mirrorVolumeCommands,
   ...pinCommands,
   ...projectCommands,
   ...receiverCommands,

@@ -97,6 +97,11 @@ export const eventKinds = {
     "mirror_unprotected",
     "mirror_role_changed",
     "mirror_split_brain",
+    "mirror_failover_abandoned",
+    "mirror_volume_adopted",
+    "mirror_copy_removed",
+    "mirror_data_stale",
+    "mirror_data_current",
     "mirror_deleted",
   ],
   SCSI: [

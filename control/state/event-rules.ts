@@ -186,6 +186,12 @@ function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
   if (old.name !== name) {
     events.push(onVolume(volume, "volume_renamed", `volume ${old.name} is renamed to ${name}`));
   }
+  if (volume.stale && !old.stale) {
+    const text = `volume ${name} has bytes that its mirror could not copy`;
+    events.push(onVolume(volume, "mirror_data_stale", text, "critical"));
+  } else if (old.stale && !volume.stale) {
+    events.push(onVolume(volume, "mirror_data_current", `volume ${name} has no stale bytes now`));
+  }
   if (old.sizeBytes !== volume.sizeBytes) {
     const text = `volume ${name} resized from ${exactSizeText(old.sizeBytes)} to ${exactSizeText(volume.sizeBytes)}`;
     events.push(onVolume(volume, "volume_resized", text));

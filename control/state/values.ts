@@ -39,6 +39,8 @@ export const backupPrefix = "backup-";
 export const mirrorPrefix = "mirror-";
 /** Begins the name of the snapshot that a primary keeps when it becomes a secondary. */
 export const demotionPrefix = "before-demotion-";
+/** Begins the name of the snapshot that keeps what a volume had before a mirror adopted it. */
+export const adoptionPrefix = "before-adoption-";
 /** Begins the name of the snapshot with which a rollback can be undone. */
 export const undoPrefix = "before-rollback-";
 

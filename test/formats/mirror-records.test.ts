@@ -21,7 +21,7 @@ test("a record of a mirror has the documented bytes, and reads back", () => {
 });
 
 test("a record of an unknown kind, with reserved bits, or with too much data is refused", () => {
-  for (const start of ["00", "06", "020300010", "0203000000110001"]) {
+  for (const start of ["00", "07", "020300010", "0203000000110001"]) {
     assert.equal(decodeRecordHeader(Buffer.from(start + golden.slice(start.length), "hex")), null);
   }
 });

@@ -11,6 +11,8 @@ export interface RealSitesOptions extends RealClusterOptions {
   readonly delayMs: number;
   /** For UDP packets. */
   readonly lossChance: number;
+  /** Overrides the options for the second site. */
+  readonly oslo?: RealClusterOptions;
 }
 
 /** Two real clusters, which reach each other only through a proxy that acts as a long link. */
@@ -24,7 +26,12 @@ export class RealSites {
   constructor(options: RealSitesOptions) {
     this.bern = new RealCluster({ ...options, siteHost: proxyHost });
     // Oslo gets only a volume of its own, so that it has no name in common with Bern.
-    this.oslo = new RealCluster({ ...options, siteHost: proxyHost, volumes: ["local:1MiB"] });
+    this.oslo = new RealCluster({
+      ...options,
+      siteHost: proxyHost,
+      volumes: ["local:1MiB"],
+      ...options.oslo,
+    });
     this.link = new LinkProxy(options);
     this.bricks = Array.from({ length: options.bricks }, (_, at) => at + 1);
   }

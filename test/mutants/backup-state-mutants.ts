@@ -20,7 +20,7 @@ export const backupStateMutants: readonly Mutant[] = [
     },
     {
       name: "the snapshot that the next backup compares with is deleted",
-      file: "control/state/backups/backup-snapshots.ts",
+      file: "brick/cluster/records/backups.ts",
       text: "[...Object.values(backupRuns), ...backedUp]",
       instead: "[...Object.values(backupRuns)]",
       scenario: "a backup's snapshot is kept until each of its volumes has a newer backup",

@@ -4,7 +4,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 export const operatorMutants: readonly Mutant[] = [
   {
     name: "operator: a brick that is down is asked for its hosts for ever",
-    file: "control/api/volumes/volume-use.ts",
+    file: "control/node/volume-users.ts",
     text: "clusterTimeMs - brick.downSinceMs < hostsReturnMs",
     instead: "clusterTimeMs > 0",
     caughtBy: ["test/sim/verbs/brick-down.long.test.ts"],
@@ -37,7 +37,7 @@ export const operatorMutants: readonly Mutant[] = [
   ...inFile("test/sim/volumes/deleted-volumes.test.ts", [
     {
       name: "operator: a volume that no host ever used waits for hosts",
-      file: "control/api/volumes/volume-use.ts",
+      file: "control/node/volume-users.ts",
       text: "attachments[uuid] === undefined ? []",
       instead: "attachments === undefined ? []",
       scenario: "deleting a volume that was never used does not wait for hosts to log in again",

@@ -31,7 +31,7 @@ export const verbMutants: readonly Mutant[] = [
   ...inFile("test/sim/volumes/deleted-volumes.test.ts", [
     {
       name: "a volume is deleted before the hosts of a dead brick can log in again",
-      file: "control/api/volumes/volume-use.ts",
+      file: "control/node/volume-users.ts",
       text: "clusterTimeMs - brick.downSinceMs < hostsReturnMs",
       instead: "clusterTimeMs - brick.downSinceMs < 0",
       scenario:

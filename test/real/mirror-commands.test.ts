@@ -122,4 +122,6 @@ test("the commands of mirrors wait for their result, and say what an operator mu
   assert.match(await mirror(oslo, "status db"), /^mirror +db, primary /);
   assert.match(await mirror(oslo, "delete db --force"), /is deleted, and its volumes stay/);
   assert.match(await mirror(oslo, "status"), /^no mirrors/);
+  const offered = await oslo.endisk("site", "offer", "bern", "--volume", "data");
+  assert.match(offered, /^site bern may adopt and OVERWRITE volume data until 20/m);
 });

@@ -65,3 +65,20 @@ export function joinedRanges(ranges: readonly ByteRange[]): ByteRange[] {
 export function bytesIn(ranges: readonly ByteRange[]): number {
   return ranges.reduce((sum, [first, end]) => sum + end - first, 0);
 }
+
+export function withoutRange(ranges: readonly ByteRange[], [from, to]: ByteRange): ByteRange[] {
+  return ranges
+    .flatMap(([first, end]): ByteRange[] => [
+      [first, Math.min(end, from)],
+      [Math.max(first, to), end],
+    ])
+    .filter(([first, end]) => first < end);
+}
+
+/** Covers the ranges with at most `countMax`, by closing the narrowest gaps between them. */
+export function coveringRanges(ranges: readonly ByteRange[], countMax: number): ByteRange[] {
+  const joined = joinedRanges(ranges);
+  const gaps = joined.slice(1).map(([first], at): ByteRange => [joined[at]![1], first]);
+  gaps.sort((a, b) => bytesIn([b]) - bytesIn([a]));
+  return joinedRanges([...joined, ...gaps.slice(countMax - 1)]);
+}

@@ -34,6 +34,8 @@ export interface MirrorRecord {
   readonly task: MirrorTask | null;
   /** Both sites have been the primary at the same time, and no operator has demoted one yet. */
   readonly isSplitBrain: boolean;
+  /** With the task `handOver`: what this site goes back to if the failover is abandoned. */
+  readonly beforeHandover?: Pick<MirrorRecord, "role" | "isProtected">;
 }
 
 /** A `fenced` site is a primary that serves no hosts. */
@@ -54,6 +56,12 @@ export interface MirrorMember {
   readonly isCopied: boolean;
   /** All that the other site may lack has changed since. Null: this site has only followed. */
   readonly bookmark: Bookmark | null;
+  /** The volume's name at the other site, as of the last session. */
+  readonly nameThere?: string | undefined;
+  /** At a secondary: the volume's project at the primary, if it has one. */
+  readonly projectThere?: string | undefined;
+  /** Until an adopted volume is copied: the id of the snapshot that keeps what it had before. */
+  readonly adoption?: string;
 }
 
 /** Where a snapshot was. Like a bookmark of ZFS, it keeps no data, but changes can be listed. */

@@ -15,6 +15,10 @@ export interface SiteRecord {
   readonly mayTakeOver: boolean;
   /** The most that the volumes which the other site mirrors to this one may add up to; 0: any. */
   readonly quotaBytes: number;
+  /** The projects here that its mirrors may put volumes into. Absent: none. */
+  readonly projects?: readonly string[];
+  /** The volumes here that its mirrors may adopt: by uuid, until when, in ms since 1970. */
+  readonly offers?: { readonly [uuid: string]: number };
   /** The other site's cluster id, as it has claimed it. */
   readonly clusterId: string;
   /** 1 if this cluster made the token, and 2 if it used it. */

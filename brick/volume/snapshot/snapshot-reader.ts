@@ -8,15 +8,17 @@ import {
   snapshotById,
   type VolumeRecord,
 } from "../../cluster/cluster-state.ts";
+import type { ByteRange } from "../../cluster/records/loss-records.ts";
 import type { Bookmark } from "../../cluster/records/mirrors.ts";
 import { grainState, type SnapshotSource } from "../../cluster/snapshot-source.ts";
 import type { CipherSource, VolumeCipher } from "../../crypt/volume-cipher.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { pauseFor } from "../../platform/pause.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
-import { grainBytes } from "../../sizes.ts";
+import { grainBytes, sectorBytes } from "../../sizes.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
+import { searchName } from "../chunks/fetch-outcome.ts";
 import { GrainChunks, type GrainRead } from "./grain-chunks.ts";
 import { SnapshotFault } from "./snapshot-fault.ts";
 import { type GrainRange, type Pace, SnapshotMap } from "./snapshot-map.ts";
@@ -27,6 +29,8 @@ const batchGrains = 32;
 const rangeGrainsMax = 64;
 const againMs = 100;
 const notCompared = { since: 0, end: 0 };
+
+type OnLost = (grain: number, range: ByteRange) => void;
 
 export interface SnapshotReaderDeps {
   readonly context: ChunkContext;
@@ -133,11 +137,12 @@ export class SnapshotReader implements SnapshotSource {
     return this.#map.skip(runs, grainState.same, since, this.#pace);
   }
 
-  async read(grains: readonly number[]): Promise<Buffer[]> {
+  /** With `onLost`, lost bytes read as zeros, and are reported to it. */
+  async read(grains: readonly number[], onLost?: OnLost): Promise<Buffer[]> {
     const read: Buffer[] = [];
     for (let at = 0; at < grains.length; at += batchGrains) {
       const batch = grains.slice(at, at + batchGrains);
-      read.push(...(await this.#pace(() => this.#readBatch(batch))));
+      read.push(...(await this.#pace(() => this.#readBatch(batch, onLost))));
     }
     return read;
   }
@@ -172,12 +177,12 @@ export class SnapshotReader implements SnapshotSource {
     throw new SnapshotFault("unavailable", `this brick lacks the key of volume ${volume.name}`);
   }
 
-  async #readBatch(grains: readonly number[]): Promise<Buffer[]> {
+  async #readBatch(grains: readonly number[], onLost?: OnLost): Promise<Buffer[]> {
     const cipher = this.#cipher();
     const found = await Promise.all(rangesOf(grains).map((range) => this.#map.extents(range)));
     const extents = new Map(found.flatMap((grainExtents) => [...grainExtents]));
     return Promise.all(
-      grains.map((grain) => this.#readGrain(grain, extents.get(grain) ?? [], cipher)),
+      grains.map((grain) => this.#readGrain(grain, extents.get(grain) ?? [], cipher, onLost)),
     );
   }
 
@@ -189,30 +194,46 @@ export class SnapshotReader implements SnapshotSource {
     grain: number,
     extents: readonly Extent[],
     cipher: VolumeCipher | null,
+    onLost?: OnLost,
   ): Promise<Buffer> {
-    const { platform, options } = this.#deps.context;
-    const deadlineMs = platform.clock.nowMs() + options.operationDeadlineMs;
+    const { platform, options, hooks } = this.#deps.context;
+    let deadlineMs = platform.clock.nowMs() + options.operationDeadlineMs;
     let lostName: string | null = null;
-    let read = await this.#grains.read(grain, extents, cipher);
+    const skipped = new Set<string>();
+    const isSkipped = (extent: Extent) => skipped.size > 0 && skipped.has(searchName(extent));
+    let found = extents;
+    let read = await this.#grains.read(grain, found, cipher);
     while (!read.ok) {
-      if (read.fault === "lost") {
-        if (lostName === read.name) throw await this.#lostOrDeleted(grain);
-        lostName = read.name;
+      if (read.fault === "lost" && lostName === read.name) {
+        // This brick's cluster state may not show yet that the snapshot is deleted.
+        if (!(await this.confirm())) throw deleted();
+        if (onLost === undefined) throw lost(grain);
+        skipped.add(read.name);
+        deadlineMs = platform.clock.nowMs() + options.operationDeadlineMs;
+      } else {
+        if (read.fault === "lost") lostName = read.name;
+        if (platform.clock.nowMs() >= deadlineMs) throw unreadable(grain, read);
+        await pauseFor(platform.clock, againMs);
+        found = (await this.#map.extents({ firstGrain: grain, grainCount: 1 })).get(grain) ?? [];
       }
-      if (platform.clock.nowMs() >= deadlineMs) throw unreadable(grain, read);
-      await pauseFor(platform.clock, againMs);
-      const again = await this.#map.extents({ firstGrain: grain, grainCount: 1 });
-      read = await this.#grains.read(grain, again.get(grain) ?? [], cipher);
+      read = await this.#grains.read(
+        grain,
+        found.filter((extent) => !isSkipped(extent)),
+        cipher,
+      );
+    }
+    for (const { key, firstSector, sectorCount } of found.filter(isSkipped)) {
+      const offsetBytes = grain * grainBytes + firstSector * sectorBytes;
+      hooks.chunkLost?.(key);
+      onLost!(grain, [offsetBytes, offsetBytes + sectorCount * sectorBytes]);
     }
     return read.bytes;
   }
+}
 
-  /** Tells data loss from a deleted snapshot, which this brick's cluster state may not show yet. */
-  async #lostOrDeleted(grain: number): Promise<SnapshotFault> {
-    if (!(await this.confirm())) return deleted();
-    const offset = `${grain * grainBytes}`;
-    return new SnapshotFault("lost", `no brick has the data at byte ${offset} of the snapshot`);
-  }
+function lost(grain: number): SnapshotFault {
+  const offset = `${grain * grainBytes}`;
+  return new SnapshotFault("lost", `no brick has the data at byte ${offset} of the snapshot`);
 }
 
 function deleted(): SnapshotFault {

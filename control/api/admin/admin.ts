@@ -13,6 +13,7 @@ import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllStats } from "../../node/brick-stats.ts";
 import type { Deliver } from "../../notify/message.ts";
 import type { Command } from "../../state/commands.ts";
+import { followingObstacle } from "../../state/mirrors/mirror-copies.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
 import { secretInForce } from "../secret-seal.ts";
 import type { Attempts } from "./attempts.ts";
@@ -168,6 +169,11 @@ export class Admin {
 
   /** Commits a change to the volume `command.name`, and returns the updated volume. */
   async changeVolume(command: Command & { name: string }): Promise<Volume> {
+    const why = followingObstacle(
+      { ...this.state, sites: this.node.control.state().sites },
+      command,
+    );
+    if (why !== null) throw new Refusal("conflict", why);
     await this.submit(command);
     return this.showVolume(command.name);
   }

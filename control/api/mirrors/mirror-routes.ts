@@ -21,6 +21,10 @@ import { changedMembers, changedSettings } from "./mirror-changes.ts";
 
 const named = z.object({ name: mirrorName });
 const volumes = z.array(volumeName).max(snapshotVolumesMax);
+const disconnect = about(
+  z.boolean().default(false),
+  "even if hosts use the primary's volumes; their commands then fail",
+);
 const options = {
   ...mirrorOptions.partial().shape,
   remoteSync: about(volumes.optional(), "network-sync: all volumes that wait as in remote-sync"),
@@ -99,11 +103,12 @@ export const mirrorRoutes = {
     commands: ["mirror failover"],
     input: named.extend({
       force: about(z.boolean().default(false), "without the other site; this can lose writes"),
+      disconnect,
     }),
     reply: mirror,
-    act: async (admin, { name, force }) => {
+    act: async (admin, { name, ...how }) => {
       const { id } = await freshMirror(admin, name);
-      await carryOut(admin, (submit) => admin.node.mirrors.failOver(id, force, submit));
+      await carryOut(admin, (submit) => admin.node.mirrors.failOver(id, how, submit));
       return showMirror(admin, name);
     },
   }),
@@ -111,12 +116,20 @@ export const mirrorRoutes = {
     summary: "Stop serving hosts, and begin to make this site a secondary",
     role: "admin",
     commands: ["mirror demote"],
-    input: named,
-    reply: mirror,
-    act: async (admin, { name }) => {
-      const { id } = await freshMirror(admin, name);
-      await carryOut(admin, (submit) => admin.node.mirrors.demote(id, submit));
-      return showMirror(admin, name);
+    input: named.extend({ disconnect }),
+    reply: mirror.extend({
+      cancellation: about(
+        z.string().optional(),
+        "if this has cancelled a planned failover: which site serves hosts now, in words",
+      ),
+    }),
+    act: async (admin, { name, disconnect }) => {
+      const { mirrors } = admin.node;
+      const before = await freshMirror(admin, name);
+      await carryOut(admin, (submit) => mirrors.demote(before.id, disconnect, submit));
+      const cancels = before.role === "secondary" && before.task === "failover";
+      const cancellation = cancels ? await mirrors.cancellationText(before) : undefined;
+      return { ...(await showMirror(admin, name)), cancellation };
     },
   }),
   "POST /v1/mirrors/{name}/delete": route({
@@ -126,11 +139,20 @@ export const mirrorRoutes = {
     input: named.extend({
       force: about(z.boolean().default(false), "at this site alone, without the other one"),
     }),
-    reply: z.object({ mirror: about(mirror.optional(), "absent once it is deleted") }),
+    reply: z.object({
+      mirror: about(mirror.optional(), "absent once it is deleted"),
+      uncopied: about(
+        z.array(z.string()),
+        "volumes whose first copy was not complete; the secondary removes it",
+      ),
+    }),
     act: async (admin, { name, force }) => {
-      const { id } = await freshMirror(admin, name);
+      const { id, members } = await freshMirror(admin, name);
+      const uncopied = members.flatMap(({ uuid, isCopied }) =>
+        isCopied ? [] : admin.volume(uuid).name,
+      );
       await carryOut(admin, (submit) => admin.node.mirrors.delete(id, force, submit));
-      return { mirror: mirrorViews(await factsOf(admin)).find((left) => left.id === id) };
+      return { mirror: mirrorViews(await factsOf(admin)).find((left) => left.id === id), uncopied };
     },
   }),
 };
@@ -151,7 +173,7 @@ async function factsOf(admin: Admin): Promise<MirrorFacts> {
 }
 
 /** Makes a change in the caller's name. One without effect succeeds, so it is safe to repeat. */
-async function carryOut(admin: Admin, change: (submit: Submit) => Promise<CommandResult>) {
+export async function carryOut(admin: Admin, change: (submit: Submit) => Promise<CommandResult>) {
   const by = admin.requester.caller?.by;
   const result = await change((command) => admin.node.control.submit(command, by));
   if (!result.ok && result.fault.code !== "no_change") throw refusalOf(result.fault);

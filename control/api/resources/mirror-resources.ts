@@ -38,7 +38,7 @@ export const mirror = z
       z.enum([
         ...(["failing over", "handing over", "demoting", "deleting", "split brain"] as const),
         ...(["fenced", "no primary", "failing", "first copy", "unprotected", "behind"] as const),
-        ...(["resyncing", "ok"] as const),
+        ...(["resyncing", "damaged", "ok"] as const),
       ]),
       "the first of these that applies",
     ),
@@ -49,6 +49,16 @@ export const mirror = z
         name: z.string(),
         remoteSync: about(z.boolean(), "its writes wait as in remote-sync"),
         copied: about(z.boolean(), "its first copy is complete"),
+        nameThere: about(z.string().optional(), "its name at the other site, if that differs"),
+        projectThere: about(
+          z.string().optional(),
+          "at a secondary: its project at the primary, if that differs; empty for none",
+        ),
+        lostBytes: about(bytes.optional(), "what no brick of this site has any more"),
+        staleBytes: about(
+          bytes.optional(),
+          "what may be out of date here, as the primary had lost it",
+        ),
       }),
     ),
     servedBy: about(brickNumber.optional(), "absent while no brick serves it"),

@@ -1,14 +1,17 @@
 import { z } from "zod";
+import { volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { type SiteRecord, siteNamed } from "../../../brick/cluster/records/sites.ts";
 import { printable } from "../../../brick/printable.ts";
 import { noSitePort, ownAddresses } from "../../site/pairing.ts";
 import { parseSiteToken, siteTokenText, tokenPairing } from "../../site/site-token.ts";
-import { mirrorNamesOf, siteAddresses } from "../../state/mirrors/site-commands.ts";
-import { siteName } from "../../state/values.ts";
+import { mirrorNamesOf, siteAddresses, siteProjects } from "../../state/mirrors/site-commands.ts";
+import { snapshotVolumesMax } from "../../state/snapshots/snapshot-schema.ts";
+import { siteName, volumeName } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal, refusalOf } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
+import { carryOut } from "../mirrors/mirror-routes.ts";
 import { about, bytes, listOf, time, timeOf, tokenMinutes } from "../resources/fields.ts";
 
 const quotaBytes = about(
@@ -16,6 +19,7 @@ const quotaBytes = about(
   "the most that the volumes which it mirrors to here may add up to; 0: no limit",
 );
 const mayTakeOver = about(z.boolean(), "whether a failover there may stop this site's primaries");
+const projectsText = "the projects here that its mirrors may put volumes into";
 
 const site = z
   .object({
@@ -23,6 +27,11 @@ const site = z
     addresses: about(z.array(z.string()), "the site ports of its bricks"),
     quotaBytes,
     mayTakeOver,
+    projects: about(z.array(z.string()), projectsText),
+    offers: about(
+      z.array(z.object({ volume: z.string(), until: time })),
+      "the volumes here that its mirrors may adopt",
+    ),
     mirrors: about(z.array(z.string()), "the names of the mirrors to and from it"),
     answers: about(z.boolean().optional(), "absent unless the site was called"),
     fault: about(z.string().optional(), "why it does not answer"),
@@ -101,12 +110,30 @@ export const siteRoutes = {
       addresses: about(siteAddresses.optional(), "where it is now; it then reports its own again"),
       quotaBytes: quotaBytes.optional(),
       mayTakeOver: mayTakeOver.optional(),
+      projects: about(siteProjects.optional(), projectsText),
     }),
     reply: site,
     act: async (admin, { name, to = name, ...settings }) => {
       const { id } = await freshSite(admin, name);
       await admin.submit({ type: "changeSite", id, name: to, ...settings });
       return siteView(admin, await freshSite(admin, to));
+    },
+  }),
+  "POST /v1/sites/{name}/offer": route({
+    summary: "Let a site's mirrors adopt volumes as their copies, and so read and overwrite them",
+    role: "admin",
+    commands: ["site offer"],
+    input: z.object({
+      name: siteName,
+      volumes: z.array(volumeName).min(1, "name at least one volume").max(snapshotVolumesMax),
+      withdraw: about(z.boolean().default(false), "take the offer back"),
+    }),
+    reply: site,
+    act: async (admin, { name, volumes, withdraw }) => {
+      const { id } = await freshSite(admin, name);
+      const uuids = volumes.map((volume) => admin.volume(volume).uuid);
+      await carryOut(admin, (submit) => admin.node.mirrors.offer(id, uuids, withdraw, submit));
+      return siteView(admin, await freshSite(admin, name));
     },
   }),
   "POST /v1/sites/{name}/remove": route({
@@ -126,8 +153,14 @@ async function freshSite(admin: Admin, name: string): Promise<SiteRecord> {
   return record;
 }
 
-function siteView({ state }: Admin, record: SiteRecord): Site {
+function siteView(admin: Admin, record: SiteRecord): Site {
+  const { state } = admin;
   const { id, name, addresses, quotaBytes, mayTakeOver } = record;
   const mirrors = mirrorNamesOf(state, id);
-  return { name, addresses: [...addresses], quotaBytes, mayTakeOver, mirrors };
+  const offers = Object.entries(record.offers ?? {}).flatMap(([uuid, untilMs]) => {
+    const volume = volumeByUuid(state, uuid)?.name;
+    return volume && admin.wallMs() < untilMs ? { volume, until: timeOf(untilMs) } : [];
+  });
+  const projects = [...(record.projects ?? [])];
+  return { name, addresses: [...addresses], quotaBytes, mayTakeOver, projects, offers, mirrors };
 }

@@ -1,10 +1,8 @@
-import { isReachable, type VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
-import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
+import type { VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
-import { askVolumeUsers, hostsReturnMs } from "../../node/volume-users.ts";
-import { bricksText, counted, listText } from "../../state/counted-text.ts";
-import { orphansPerVolumeMax } from "../../state/volumes/deletion-commands.ts";
+import { askAllUsers, usersText } from "../../node/volume-users.ts";
+import { bricksText } from "../../state/counted-text.ts";
 import { Refusal } from "../admin/refusal.ts";
 
 /**
@@ -34,7 +32,7 @@ export async function checkUse(
   const untilMs = clock.nowMs() + waitMsMax;
   const refusal = `cannot ${action} volume ${name}`;
   for (;;) {
-    const { ports, unknown } = await usersOf(node, uuid);
+    const { ports, unknown } = await askAllUsers(node.calls, node.control.state(), uuid);
     if (force || ports.length + unknown.length === 0) return ports;
     if (ports.length > 0) {
       const message = `${refusal}: ${usersText(ports)}; log out there first, or use --force`;
@@ -46,32 +44,4 @@ export async function checkUse(
     }
     await pauseFor(clock, askAgainMs);
   }
-}
-
-/** Collects the volume's sessions. `unknown` lists the silent bricks, which may have more. */
-async function usersOf(
-  { control, calls }: BrickNode,
-  uuid: string,
-): Promise<{ ports: string[]; unknown: number[] }> {
-  const { bricks, clusterTimeMs, attachments } = control.state();
-  const asked = Object.values(bricks).filter(
-    (brick) =>
-      isReachable(brick) ||
-      (brick.downSinceMs > 0 && clusterTimeMs - brick.downSinceMs < hostsReturnMs),
-  );
-  const answers = await Promise.all(
-    asked.map((brick) => (isReachable(brick) ? askVolumeUsers(calls, brick.number, uuid) : null)),
-  );
-  const ports = new Set(answers.flatMap((found) => found ?? []));
-  // Silent bricks do not matter if the volume is not attached, since no host can be doing I/O.
-  const silent = attachments[uuid] === undefined ? [] : asked.filter((_, at) => !answers[at]);
-  return {
-    ports: [...ports].sort().slice(0, orphansPerVolumeMax),
-    unknown: silent.map(({ number }) => number),
-  };
-}
-
-function usersText(ports: readonly string[]): string {
-  const hosts = [...new Set(ports.map(initiatorNameOf))];
-  return `it is used by ${listText(hosts)} (${counted(ports.length, "session")})`;
 }

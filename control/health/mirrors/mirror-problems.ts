@@ -72,12 +72,30 @@ export const mirrorRules = {
       advice: `${linkAdvice(mirror)}; if hosts outrun the link, raise --rate or --rpo`,
     }),
   },
+  mirror_names_differ: {
+    applies: ({ volumes }) => volumes.some(({ nameThere }) => nameThere),
+    words: ({ name, site, volumes }) => ({
+      what: `mirror ${name} has other names at site ${site}: ${listText(volumes.flatMap((it) => (it.nameThere ? `${it.name} is ${it.nameThere} there` : [])))}`,
+      doing:
+        "the secondary takes the primary's names as soon as it can; until then, a failover gives hosts the wrong disk, or none",
+      advice:
+        "at the secondary, free the name, log out the volume's hosts, and open its project with `endisk site set --project`",
+    }),
+  },
   mirror_first_copy: {
     applies: isInFirstCopy,
     words: ({ name }) => ({
       what: `the first copy of mirror ${name} is not complete, so a failover cannot give all its volumes`,
       doing: "the primary copies them, and resumes after an interruption",
       advice: `\`endisk mirror status ${name}\` at the primary shows how far it is`,
+    }),
+  },
+  mirror_projects_differ: {
+    applies: ({ volumes }) => volumes.some(({ projectThere }) => projectThere !== undefined),
+    words: ({ name, site, volumes }) => ({
+      what: `mirror ${name} has other projects at site ${site}: ${listText(volumes.flatMap((it) => (it.projectThere === undefined ? [] : `${it.name} is in ${it.projectThere || "none"} there`)))}`,
+      doing: "a volume joins its project here only if that is open to the site, and has the quota",
+      advice: `create the project, and run \`endisk site set ${site} --project PROJECT\`; or use \`endisk volume move\``,
     }),
   },
 } satisfies Partial<Record<ProblemCode, Rule>>;

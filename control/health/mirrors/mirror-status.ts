@@ -1,6 +1,9 @@
 import { type ClusterState, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
+import { presentLosses } from "../../../brick/cluster/losses.ts";
+import { bytesIn } from "../../../brick/cluster/records/loss-records.ts";
 import {
   isSynchronous,
+  type MirrorMember,
   type MirrorRecord,
   type MirrorSettings,
   type MirrorTask,
@@ -62,10 +65,7 @@ function mirrorView(facts: MirrorFacts, record: MirrorRecord, report?: MirrorRep
     ...{ id, name, site: state.sites[record.site]?.name ?? record.site, role, term },
     pending: record.task !== null,
     settings: optionsOf(settings),
-    volumes: record.members.map(({ uuid, isRemoteSync, isCopied }) => {
-      const name = volumeByUuid(state, uuid)?.name ?? uuid;
-      return { name, remoteSync: isRemoteSync, copied: isCopied };
-    }),
+    volumes: record.members.map((member) => memberView(state, record, member)),
     servedBy: holderOf(state, record)?.brick || undefined,
     connected: report?.isConnected ?? false,
     protected: isPromising ? record.isProtected : undefined,
@@ -82,6 +82,25 @@ function mirrorView(facts: MirrorFacts, record: MirrorRecord, report?: MirrorRep
     fault: report?.fault || undefined,
   };
   return { ...view, state: stateOf(record, view) };
+}
+
+function memberView(
+  state: ClusterState,
+  { role }: MirrorRecord,
+  member: MirrorMember,
+): Mirror["volumes"][number] {
+  const volume = volumeByUuid(state, member.uuid);
+  const { name = member.uuid, project = "", stale } = volume ?? {};
+  const { nameThere = name, projectThere = "" } = member;
+  const lostBytes =
+    volume && presentLosses(state, volume).reduce((sum, { bytes }) => sum + bytes, 0);
+  return {
+    ...{ name, remoteSync: member.isRemoteSync, copied: member.isCopied },
+    ...(nameThere !== name && { nameThere }),
+    ...(role === "secondary" && projectThere !== project && { projectThere }),
+    ...(lostBytes && { lostBytes }),
+    ...(stale && { staleBytes: bytesIn(stale) }),
+  };
 }
 
 function stateOf(record: MirrorRecord, view: Omit<Mirror, "state">): Mirror["state"] {
@@ -101,7 +120,10 @@ function stateOf(record: MirrorRecord, view: Omit<Mirror, "state">): Mirror["sta
   const hasOwnWrites =
     record.role === "secondary" && record.members.some(({ bookmark }) => bookmark);
   const isResyncing = view.resync !== undefined || !record.isConsistent;
-  return isResyncing || isDue || hasOwnWrites ? "resyncing" : "ok";
+  if (isResyncing || isDue || hasOwnWrites) return "resyncing";
+  return view.volumes.some(({ lostBytes, staleBytes }) => lostBytes ?? staleBytes)
+    ? "damaged"
+    : "ok";
 }
 
 export function isInFirstCopy({ volumes }: Pick<Mirror, "volumes">): boolean {

@@ -12,8 +12,10 @@ import {
   bytesIn,
   joinedRanges,
 } from "../../../brick/cluster/records/loss-records.ts";
+import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { bricksText, counted, listText } from "../../state/counted-text.ts";
+import { mirrorUsing } from "../../state/mirrors/mirror-rules.ts";
 import { snapshotsOf } from "../../state/snapshots/snapshot-commands.ts";
 import { causesOf, diskOf, type Finding, type HealthInput, notedAt } from "../health-input.ts";
 import { downBricks } from "../safety.ts";
@@ -25,7 +27,24 @@ const rangesNamedMax = 16;
 const snapshotsNamedMax = 8;
 
 export function lossProblems(facts: HealthInput): Finding[] {
-  return [...lostMaps(facts), ...lostChunks(facts)];
+  return [...lostMaps(facts), ...lostChunks(facts), ...staleBytes(facts)];
+}
+
+function staleBytes(facts: HealthInput): Finding[] {
+  return Object.values(facts.state.volumes).flatMap(({ name, uuid, stale }): Finding | [] => {
+    if (stale === undefined) return [];
+    const isFollowing = mirrorOf(facts.state, uuid)?.role === "secondary";
+    return {
+      code: "data_stale",
+      subject: `volume ${name}`,
+      what: `volume ${name} may have old data at ${rangesText(stale, 0)}: its mirror could not copy them`,
+      sinceMs: notedAt(facts, "mirror_data_stale", `volume ${name}`),
+      doing: "these bytes read as they last arrived here, or as zeros, and without an error",
+      advice: isFollowing
+        ? "do what `endisk status` says at the primary site, and this one follows"
+        : `check or restore the files there, and then run \`endisk volume trust ${name}\``,
+    };
+  });
 }
 
 /** Reports that END is still checking for lost data, after disk damage or the loss of a brick. */
@@ -95,8 +114,7 @@ function lostChunks({ state }: HealthInput): Finding[] {
       ...(bytes > 0 ? [own] : []),
       ...(past === null ? [] : [`in ${past.names} of ${volume}, ${past.ranges} are lost for good`]),
     ];
-    const overwrite =
-      "restore the volume or the files there from a backup or an intact snapshot, or overwrite or trim these bytes";
+    const overwrite = mendingAdvice(state, uuid);
     const advice =
       state.deleted[uuid] === undefined
         ? [...(bytes > 0 ? [overwrite] : []), ...(past?.advice ?? [])].join("; ")
@@ -114,6 +132,16 @@ function lostChunks({ state }: HealthInput): Finding[] {
       },
     ];
   });
+}
+
+function mendingAdvice(state: ClusterState, uuid: string): string {
+  const mirror = mirrorOf(state, uuid);
+  if (mirror?.role === "secondary")
+    return `wait until mirror ${mirror.name} has fetched these bytes from its primary`;
+  const usual =
+    "restore the volume or the files there from a backup or an intact snapshot, or overwrite or trim these bytes";
+  if (mirror === undefined) return usual;
+  return `fail mirror ${mirror.name} over, if \`endisk status\` at its other site names no stale or lost bytes: that mends both sites. Otherwise ${usual}`;
 }
 
 /** Describes the data lost from a volume's snapshots and journal; null if there is none. */
@@ -136,12 +164,16 @@ function pastLoss(state: ClusterState, uuid: string, byBranch: Map<number, Branc
   const list = listText(snapshotNames, snapshotsNamedMax);
   const [word, those] = snapshots.length === 1 ? ["snapshot", "that"] : ["snapshots", "those"];
   const hasSnapshots = snapshots.length > 0;
+  const isOfMirror = hasSnapshots && snapshots.every(({ id }) => mirrorUsing(state, id));
   const names = [
     ...(hasSnapshots ? [`${word} ${list}`] : []),
     ...(lines.length > 0 ? ["the journal"] : []),
   ];
   const advice = [
-    ...(hasSnapshots ? [`delete ${those} ${word}: \`endisk snapshot delete NAME\``] : []),
+    ...(isOfMirror ? ["wait until the mirror has deleted its snapshot"] : []),
+    ...(hasSnapshots && !isOfMirror
+      ? [`delete ${those} ${word}: \`endisk snapshot delete NAME\``]
+      : []),
     ...(lines.length > 0
       ? ["wait until those recovery points leave the journal, or switch it off"]
       : []),

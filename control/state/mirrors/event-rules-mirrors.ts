@@ -2,11 +2,13 @@ import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import {
   isSynchronous,
   type MirrorRecord,
+  memberOf,
   uuidsOf,
 } from "../../../brick/cluster/records/mirrors.ts";
 import type { EventKind } from "../event-kinds.ts";
 import type { EventDraft, Severity } from "../events.ts";
 import { volumesText } from "../snapshots/event-rules-snapshots.ts";
+import { unfinishedCopies } from "./mirror-copies.ts";
 
 type Change = readonly [kind: EventKind, severity: Severity, text: string];
 
@@ -18,15 +20,34 @@ export function mirrorEvents(before: ClusterState, after: ClusterState): EventDr
     if (old === now) return [];
     const changes: Change[] =
       now === undefined
-        ? [["mirror_deleted", "info", "deleted; its volumes stay"]]
+        ? [["mirror_deleted", "info", "deleted; its complete volumes stay"]]
         : old === undefined
           ? [["mirror_created", "info", `created: ${shapeText(after, now)}`]]
           : changesOf(after, old, now);
+    if (old !== undefined) changes.push(...copyChanges(before, old, now));
     const subject = `mirror ${name}`;
     return changes.map(([kind, severity, text]) => {
       return { kind, severity, subject, text: `${subject} ${text}` };
     });
   });
+}
+
+function copyChanges(before: ClusterState, old: MirrorRecord, now?: MirrorRecord): Change[] {
+  const left = unfinishedCopies(old).filter(({ id }) => !memberOf(now, id));
+  const adopted = now?.members.filter(({ id, adoption }) => adoption && !memberOf(old, id)) ?? [];
+  return [
+    ...left.map(({ uuid, adoption }): Change => {
+      const fate = adoption ? "has its own data again" : "is deleted";
+      return [
+        "mirror_copy_removed",
+        "warning",
+        `never completed its copy of ${volumesText(before, [uuid])}, which ${fate}`,
+      ];
+    }),
+    ...adopted.map(({ uuid }): Change => {
+      return ["mirror_volume_adopted", "info", `adopts ${volumesText(before, [uuid])}`];
+    }),
+  ];
 }
 
 function changesOf(state: ClusterState, old: MirrorRecord, now: MirrorRecord): Change[] {
@@ -43,6 +64,12 @@ function changesOf(state: ClusterState, old: MirrorRecord, now: MirrorRecord): C
   }
   if (now.isSplitBrain && !old.isSplitBrain) {
     changes.push(["mirror_split_brain", "critical", "has had two primaries; demote one of them"]);
+  }
+  const goal =
+    old.task === "failover" ? "primary" : old.task === "handOver" ? "secondary" : now.role;
+  if (now.task === null && now.role !== goal) {
+    const text = "has given up a planned failover, which was cancelled or could not end";
+    changes.push(["mirror_failover_abandoned", "warning", text]);
   }
   if (old.role !== now.role) {
     const isForced = old.task === "forcedFailover" && now.role === "primary";

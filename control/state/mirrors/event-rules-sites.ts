@@ -1,8 +1,10 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { exactSizeText } from "../../../brick/metrics/size-text.ts";
 import type { Command } from "../commands.ts";
+import { listText } from "../counted-text.ts";
 import type { EventKind } from "../event-kinds.ts";
 import type { EventDraft } from "../events.ts";
+import { volumesText } from "../snapshots/event-rules-snapshots.ts";
 
 /** Events about paired sites. New addresses make none, or another site could flood the log. */
 export function siteEvents(before: ClusterState, after: ClusterState, command: Command) {
@@ -24,6 +26,11 @@ export function siteEvents(before: ClusterState, after: ClusterState, command: C
       site.name !== old.name && `is named ${site.name}`,
       site.quotaBytes !== old.quotaBytes && `has ${quota}`,
       site.mayTakeOver !== old.mayTakeOver && `may ${site.mayTakeOver ? "" : "not "}take over`,
+      site.projects !== old.projects &&
+        `may put volumes into ${site.projects?.length ? `project ${listText(site.projects)}` : "no project"}`,
+      command.type === "offerVolumes" &&
+        site.id === command.site &&
+        `may ${command.withdraw ? "not " : ""}adopt ${volumesText(after, command.uuids)}`,
     ].filter(Boolean);
     return changes.length === 0 ? [] : event("site_changed", `${changes.join(" and ")} now`);
   });

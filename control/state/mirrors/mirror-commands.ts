@@ -25,10 +25,13 @@ import { withRollback } from "../snapshots/clone-commands.ts";
 import { withoutPendingSnapshots } from "../snapshots/snapshot-commands.ts";
 import { snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
 import { wrongVolumeSize } from "../values.ts";
+import { keepDeletedMs } from "../volumes/deletion-commands.ts";
 import { volumeCommands, withVolume } from "../volumes/volume-commands.ts";
+import { offeredVolume, withoutUnfinishedCopies } from "./mirror-copies.ts";
 import { withAttachments, withMirror, withNewEpoch, withOneHolder } from "./mirror-rules.ts";
 import {
   claimedTerm,
+  followedMember,
   mirrorName,
   mirrorSettings,
   mirrorsMax,
@@ -65,13 +68,13 @@ export const mirrorCommands = {
     ...identity,
     term: claimedTerm,
     session: sessionId,
-    members: membersOf(member.extend({ sizeBytes: counter })),
+    members: membersOf(followedMember.extend({ sizeBytes: counter })),
   }),
   /** Creates a volume at the secondary, as a member of its mirror from the start. */
   createMirrorVolume: addingCommand(createMirrorVolume, {
     mirror: id128,
     session: sessionId,
-    member,
+    member: followedMember,
     volume: z.object(volumeCommands.createVolume.fields).omit({ restore: true, project: true }),
   }),
   /** Gives the serving brick something to carry out. */
@@ -88,8 +91,12 @@ export const mirrorCommands = {
     /** Whether the other site serves hosts. */
     isServing: z.boolean(),
   }),
-  /** Forgets the mirror at this site. Its volumes stay, each in its last consistent state. */
-  deleteMirror: plainCommand(deleteMirror, { id: id128 }),
+  /** Forgets the mirror at this site. Its volumes stay, if they have had a consistent state. */
+  deleteMirror: plainCommand(deleteMirror, {
+    id: id128,
+    /** The primary has asked for it, and so has the data that unfinished copies lack. */
+    isReleased: z.literal(true).optional(),
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof mirrorCommands, Type>;
 type Identity = Pick<MirrorRecord, keyof typeof identity>;
@@ -138,20 +145,27 @@ export function setFault(
   const wrong = wrongSettings(settings);
   if (wrong !== null) return faultOf("bad_value", wrong);
   for (const { uuid } of members) {
-    const volume = volumeByUuid(state, uuid);
-    if (volume === undefined) return faultOf("unknown", `there is no volume ${uuid}`);
-    const is = (code: CommandFault["code"], what: string) =>
-      faultOf(code, `volume ${volume.name} is ${what}`);
-    const other = mirrorOf(state, uuid);
-    if (other && other.id !== id) return is("taken", `in mirror ${other.name} already`);
+    const fault = memberFault(state, uuid, id);
+    if (fault !== null) return fault;
     const isTwice = members.filter((member) => member.uuid === uuid).length > 1;
-    if (isTwice) return is("bad_value", "named twice");
-    if (volume.readOnly) return is("bad_value", "read-only; mirror a writable clone of it");
-    const restoring = restoreObstacle(volume);
-    if (restoring !== null) return faultOf("not_now", restoring);
-    if (state.units[uuid]?.sanitize) return is("not_now", "being sanitized");
+    if (isTwice)
+      return faultOf("bad_value", `volume ${volumeByUuid(state, uuid)!.name} is named twice`);
   }
   return null;
+}
+
+/** Returns why the volume cannot be in the mirror with this id, or without one, in a new mirror. */
+export function memberFault(state: ClusterState, uuid: string, id?: string): CommandFault | null {
+  const volume = volumeByUuid(state, uuid);
+  if (volume === undefined) return faultOf("unknown", `there is no volume ${uuid}`);
+  const is = (code: CommandFault["code"], what: string) =>
+    faultOf(code, `volume ${volume.name} is ${what}`);
+  const other = mirrorOf(state, uuid);
+  if (other && other.id !== id) return is("taken", `in mirror ${other.name} already`);
+  if (volume.readOnly) return is("bad_value", "read-only; mirror a writable clone of it");
+  const restoring = restoreObstacle(volume);
+  if (restoring !== null) return faultOf("not_now", restoring);
+  return state.units[uuid]?.sanitize ? is("not_now", "being sanitized") : null;
 }
 
 /** Returns why no mirror can have this id and name with this site. */
@@ -178,7 +192,7 @@ export function identityFault(state: ClusterState, wanted: Identity): CommandFau
 export function quotaFault(
   state: ClusterState,
   { id, site }: Pick<MirrorRecord, "id" | "site">,
-  members: readonly { readonly id: string; readonly sizeBytes: number }[],
+  members: readonly (Pick<MirrorMember, "id" | "nameThere"> & { readonly sizeBytes: number })[],
 ): CommandFault | null {
   const theirs = keptVolumes(state).filter(({ uuid, createdBySite }) => {
     const mirror = mirrorOf(state, uuid);
@@ -186,7 +200,10 @@ export function quotaFault(
   });
   let [addedCount, growthBytes] = [0, 0];
   for (const member of members) {
-    const volume = memberVolume(state, id, member.id);
+    // A copy that the site has once created counts already.
+    const offered = offeredVolume(state, site, member.nameThere);
+    const volume =
+      memberVolume(state, id, member.id) ?? (offered?.createdBySite === site ? offered : undefined);
     if (volume === undefined) addedCount += 1;
     growthBytes += Math.max(0, member.sizeBytes - (volume?.sizeBytes ?? 0));
   }
@@ -248,7 +265,10 @@ function followMirror(state: ClusterState, command: CommandOf<"followMirror">): 
   const wanted = new Map(command.members.map((member) => [member.id, member]));
   const members = before.members
     .filter(({ id }) => wanted.has(id))
-    .map((member) => ({ ...member, isRemoteSync: wanted.get(member.id)!.isRemoteSync }));
+    .map(({ projectThere: _old, ...member }) => {
+      const { sizeBytes: _size, ...described } = wanted.get(member.id)!;
+      return { ...member, ...described };
+    });
   const leaving = before.members.filter(({ id }) => !wanted.has(id));
   const changes = { name, settings, session, members, term: Math.max(term, before.term) };
   const mirror = { ...before, ...changes, revision: before.revision + 1 };
@@ -259,7 +279,21 @@ function followMirror(state: ClusterState, command: CommandOf<"followMirror">): 
       after = withVolume(after, { ...volume, sizeBytes });
     }
   }
-  return done(withMirror(after, mirror));
+  return done(withoutUnfinishedCopies(withMirror(after, mirror), before, 0));
+}
+
+/** The secondary, if it is still in this session, and can take this new member. */
+export function waitingMirror(
+  state: ClusterState,
+  command: Pick<CommandOf<"createMirrorVolume">, "mirror" | "session" | "member">,
+): MirrorRecord | undefined {
+  const mirror = state.mirrors[command.mirror];
+  const isDue =
+    mirror?.role === "secondary" &&
+    isDeepStrictEqual(mirror.session, command.session) &&
+    mirror.members.length < snapshotVolumesMax &&
+    mirror.members.every(({ id }) => id !== command.member.id);
+  return isDue ? mirror : undefined;
 }
 
 function createMirrorVolume(
@@ -267,13 +301,8 @@ function createMirrorVolume(
   command: CommandOf<"createMirrorVolume">,
 ): Applied {
   const { member, volume } = command;
-  const mirror = state.mirrors[command.mirror];
-  const isDue =
-    mirror?.role === "secondary" &&
-    isDeepStrictEqual(mirror.session, command.session) &&
-    mirror.members.length < snapshotVolumesMax &&
-    mirror.members.every(({ id }) => id !== member.id);
-  if (!isDue) return refuse(state, "stale", `no mirror waits for volume ${volume.name} any more`);
+  const mirror = waitingMirror(state, command);
+  if (!mirror) return refuse(state, "stale", `no mirror waits for volume ${volume.name} any more`);
   const fault = quotaFault(state, mirror, [{ id: member.id, sizeBytes: volume.sizeBytes }]);
   if (fault !== null) return refuse(state, fault.code, fault.message);
   const made = volumeCommands.createVolume.apply(state, { type: "createVolume", ...volume });
@@ -322,7 +351,9 @@ function setMirrorTask(state: ClusterState, command: CommandOf<"setMirrorTask">)
       return refused("not_now", "may not be taken over; run `endisk mirror demote` there first");
     }
   }
-  return done(withNewEpoch(state, { ...asked, role: "fenced" }, holderOf(state, mirror)));
+  const beforeHandover = { role, isProtected: mirror.isProtected };
+  const fenced = { ...asked, role: "fenced", beforeHandover } as const;
+  return done(withNewEpoch(state, fenced, holderOf(state, mirror)));
 }
 
 /** There is no witness between the sites, so the lower term yields. Nothing is overwritten. */
@@ -345,13 +376,15 @@ function noteSplitBrain(state: ClusterState, command: CommandOf<"noteSplitBrain"
   return done(withMirror(state, after));
 }
 
-function deleteMirror(state: ClusterState, { id }: CommandOf<"deleteMirror">): Applied {
+function deleteMirror(state: ClusterState, { id, isReleased }: CommandOf<"deleteMirror">): Applied {
   const mirror = state.mirrors[id];
   if (mirror === undefined) return unknownMirror(state, id);
   const recovered = withRecovered(state, mirror, mirror.members);
   const after = withMirror(recovered, { ...mirror, snapshot: null, recovery: null });
   const { [id]: _deleted, ...mirrors } = after.mirrors;
-  return done({ ...after, mirrors });
+  return done(
+    withoutUnfinishedCopies({ ...after, mirrors }, mirror, isReleased ? 0 : keepDeletedMs),
+  );
 }
 
 /**

@@ -94,7 +94,10 @@ export function withOneHolder(state: ClusterState, uuids: readonly string[]): Cl
 }
 
 export function mirrorUsing({ mirrors }: ClusterState, id: string): MirrorRecord | undefined {
-  return Object.values(mirrors).find((mirror) => id === mirror.snapshot || id === mirror.recovery);
+  return Object.values(mirrors).find(
+    ({ snapshot, recovery, members }) =>
+      id === snapshot || id === recovery || members.some(({ adoption }) => adoption === id),
+  );
 }
 
 /** Whether the volume is at a secondary, and is not in a state that the primary ever had. */

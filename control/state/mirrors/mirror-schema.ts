@@ -6,8 +6,8 @@ import {
   type SessionId,
 } from "../../../brick/cluster/records/mirrors.ts";
 import { GiB, KiB } from "../../../brick/sizes.ts";
-import { counter } from "../command-row.ts";
-import { shortName } from "../values.ts";
+import { counter, id128 } from "../command-row.ts";
+import { projectName, shortName, volumeName } from "../values.ts";
 
 /** Schemas and limits for mirrors. What the other site sends passes the same checks. */
 
@@ -37,6 +37,25 @@ export const mirrorSettings = z.object({
   dataPackets: whole(1, 48, "must be from 1 to 48 data packets"),
   repairPackets: whole(1, 16, "must be from 1 to 16 repair packets"),
 }) satisfies z.ZodType<MirrorSettings>;
+
+/** The most stale ranges of a volume. More are joined, and then include good bytes too. */
+export const staleRangesMax = 32;
+
+export function byteRanges(countMax: number) {
+  const range = z.tuple([counter, counter]).readonly();
+  return z
+    .array(range.refine(([first, end]) => first < end))
+    .max(countMax)
+    .readonly();
+}
+
+/** A volume of a mirror, as the primary describes it to the secondary. */
+export const followedMember = z.object({
+  id: id128,
+  isRemoteSync: z.boolean(),
+  nameThere: volumeName.optional(),
+  projectThere: projectName.optional(),
+});
 
 export const sessionId = z.tuple([counter, counter]).readonly() satisfies z.ZodType<SessionId>;
 /** Far below the largest exact number, so that no lie about a term keeps a site from raising it. */

@@ -5,6 +5,7 @@ import {
   type SnapshotRecord,
   snapshotById,
 } from "../../../brick/cluster/cluster-state.ts";
+import type { ByteRange } from "../../../brick/cluster/records/loss-records.ts";
 import {
   type Bookmark,
   type MirrorMember,
@@ -16,10 +17,13 @@ import { type Applied, done, refuse } from "../command-result.ts";
 import { counter, id128, plainCommand } from "../command-row.ts";
 import { rolledBackUnit } from "../hosts/unit-commands.ts";
 import { withoutPendingSnapshots } from "../snapshots/snapshot-commands.ts";
-import { demotionPrefix } from "../values.ts";
+import { snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
+import { adoptionPrefix, demotionPrefix, volumeName } from "../values.ts";
+import { keepDeletedMs } from "../volumes/deletion-commands.ts";
 import { holderOf, unknownMirror, withRecovered } from "./mirror-commands.ts";
+import { unfinishedCopies, withoutUnfinishedCopies, withStale } from "./mirror-copies.ts";
 import { withMirror, withNewEpoch } from "./mirror-rules.ts";
-import { sessionId } from "./mirror-schema.ts";
+import { byteRanges, sessionId, staleRangesMax } from "./mirror-schema.ts";
 
 /**
  * The commands of the brick that serves a mirror. They may be applied long after they were sent, so
@@ -67,11 +71,15 @@ export const mirrorSessionCommands = {
     ...served,
     session: sessionId,
     syncedMs: counter,
+    /** By uuid: the bytes that the primary could not send. A volume that is absent has none. */
+    stale: z.record(id128, byteRanges(staleRangesMax)).optional(),
   }),
   /** The secondary has acknowledged all writes of the snapshot, which becomes the bookmark. */
   advanceBookmark: plainCommand(whileCurrent(advanceBookmark), {
     ...withSnapshot,
     isProtected: z.boolean(),
+    /** The names of the volumes at the secondary. */
+    names: z.array(volumeName).max(snapshotVolumesMax).readonly().optional(),
     syncedMs: counter,
   }),
   /** Lets the primary answer without the secondary. The revision refuses a late `isProtected`. */
@@ -93,6 +101,8 @@ export const mirrorSessionCommands = {
     ),
     { ...served, dropped: id128 },
   ),
+  /** Gives up a planned failover, at either site. One that was handing over serves again. */
+  abandonFailover: plainCommand(whileCurrent(abandonFailover), atRevision),
   /** Makes this site the primary. The snapshot holds all that it has received. */
   promoteMirror: plainCommand(whileCurrent(promoteMirror), withSnapshot),
   /** Makes a fenced site the secondary. The snapshot becomes an ordinary one. */
@@ -114,16 +124,35 @@ function withNewConsistency(state: ClusterState, mirror: MirrorRecord): ClusterS
 
 function beginResync(state: ClusterState, mirror: MirrorRecord): ClusterState {
   const recovery = mirror.isConsistent ? mirror.snapshot : mirror.recovery;
-  return withNewConsistency(state, { ...mirror, isConsistent: false, recovery });
+  const taken = snapshotById(state, mirror.snapshot!)!;
+  const kept = mirror.members.flatMap(({ uuid, adoption: id }): SnapshotRecord | [] => {
+    if (id === undefined || snapshotById(state, id) !== undefined) return [];
+    return {
+      ...taken,
+      id,
+      name: `${adoptionPrefix}${id.slice(0, 8)}`,
+      volumes: { [uuid]: taken.volumes[uuid]! },
+    };
+  });
+  const after = withNewConsistency(state, { ...mirror, isConsistent: false, recovery });
+  return kept.length === 0 ? after : { ...after, snapshots: [...after.snapshots, ...kept] };
 }
 
+type StaleRanges = Record<string, readonly ByteRange[]>;
+
 function endResync(
-  state: ClusterState,
+  before: ClusterState,
   mirror: MirrorRecord,
-  { syncedMs }: Precondition & { syncedMs: number },
+  { syncedMs, stale }: Precondition & { syncedMs: number; stale?: StaleRanges | undefined },
 ): ClusterState {
+  const state = uuidsOf(mirror).reduce(
+    (left, uuid) => withStale(left, uuid, stale?.[uuid]),
+    before,
+  );
   if (mirror.isConsistent) return withMirror(state, { ...mirror, syncedMs });
-  const members = mirror.members.map((member) => ({ ...member, isCopied: true, bookmark: null }));
+  const members = mirror.members.map(({ adoption: _done, ...member }) => {
+    return { ...member, isCopied: true, bookmark: null };
+  });
   const consistent = { isConsistent: true, isSplitBrain: false, recovery: null, snapshot: null };
   return withNewConsistency(state, { ...mirror, ...consistent, members, syncedMs });
 }
@@ -131,17 +160,39 @@ function endResync(
 function advanceBookmark(
   state: ClusterState,
   mirror: MirrorRecord,
-  { isProtected, syncedMs }: Precondition & { isProtected: boolean; syncedMs: number },
+  command: Precondition & {
+    isProtected: boolean;
+    syncedMs: number;
+    names?: readonly string[] | undefined;
+  },
 ): ClusterState {
-  const members = mirror.members.map((member) => {
-    return { ...member, isCopied: true, bookmark: bookmarkOf(state, mirror, member) };
+  const { isProtected, syncedMs, names = [] } = command;
+  const members = mirror.members.map((member, at) => {
+    const named = names[at] && { nameThere: names[at] };
+    return { ...member, ...named, isCopied: true, bookmark: bookmarkOf(state, mirror, member) };
   });
   const synced = { isProtected, syncedMs, snapshot: null };
   return withMirror(state, { ...mirror, ...synced, members });
 }
 
+/**
+ * The secondary takes over only once it has seen the primary demoted, so the primary may go back
+ * alone. It has answered no host meanwhile, so it is as protected as it was.
+ */
+function abandonFailover(state: ClusterState, mirror: MirrorRecord): ClusterState {
+  const idle = { ...mirror, task: null, revision: mirror.revision + 1 };
+  if (mirror.task !== "handOver")
+    return mirror.task === "failover" ? withMirror(state, idle) : state;
+  const resumed = { ...idle, ...mirror.beforeHandover, snapshot: null };
+  return withNewEpoch(state, resumed, holderOf(state, mirror));
+}
+
 function promoteMirror(state: ClusterState, mirror: MirrorRecord): ClusterState {
-  const members = mirror.members.map((member) => {
+  // An unfinished copy leaves, or it would overwrite its original once that site follows.
+  const unfinished = unfinishedCopies(mirror);
+  const staying = mirror.members.filter((member) => !unfinished.includes(member));
+  if (staying.length === 0) return withMirror(state, { ...mirror, task: null });
+  const members = staying.map((member) => {
     const own = member.isCopied ? bookmarkOf(state, mirror, member) : voidBookmark;
     // An older bookmark stays: it covers what this site wrote when it was the primary before.
     return { ...member, bookmark: member.bookmark ?? own };
@@ -155,7 +206,8 @@ function promoteMirror(state: ClusterState, mirror: MirrorRecord): ClusterState 
   };
   const recovered = withRecovered(state, mirror, mirror.members);
   const noticed = uuidsOf(mirror).reduce(rolledBackUnit, recovered);
-  return withNewEpoch(noticed, promoted, holderOf(state, mirror));
+  const after = withNewEpoch(noticed, promoted, holderOf(state, mirror));
+  return withoutUnfinishedCopies(after, mirror, keepDeletedMs);
 }
 
 function demoteMirror(

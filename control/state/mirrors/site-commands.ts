@@ -18,7 +18,8 @@ import {
   plainCommand,
 } from "../command-row.ts";
 import { makerRefusal } from "../hosts/credential-commands.ts";
-import { reachableAddress, siteName, tokenValidMsMax } from "../values.ts";
+import { unknownProject } from "../projects/project-commands.ts";
+import { projectName, reachableAddress, siteName, tokenValidMsMax } from "../values.ts";
 
 /** The commands that pair this cluster with other sites. site/pairing.ts describes the steps. */
 
@@ -26,6 +27,7 @@ const sitesMax = 16;
 const siteTokensMax = 16;
 
 export const siteAddresses = z.array(reachableAddress).min(1).max(siteAddressesMax).readonly();
+export const siteProjects = z.array(projectName).max(256).readonly();
 
 export const siteCommands = {
   addSiteToken: addingCommand(addSiteToken, {
@@ -49,6 +51,7 @@ export const siteCommands = {
     addresses: siteAddresses.optional(),
     quotaBytes: counter.optional(),
     mayTakeOver: z.boolean().optional(),
+    projects: siteProjects.optional(),
   }),
   removeSite: plainCommand(removeSite, { id: id128 }),
   /** Records where other sites reach a brick. Null means that its site port is closed. */
@@ -121,7 +124,17 @@ function changeSite(state: ClusterState, command: CommandOf<"changeSite">): Appl
   if (site === undefined) return refuse(state, "unknown", "the site has been removed");
   const { name = site.name, addresses = site.addresses } = command;
   const { quotaBytes = site.quotaBytes, mayTakeOver = site.mayTakeOver } = command;
-  const changed = { ...site, name, addresses, quotaBytes, mayTakeOver };
+  const { projects } = command;
+  const unknown = projects?.find((project) => !Object.hasOwn(state.projects, project));
+  if (unknown !== undefined) return unknownProject(state, unknown);
+  const changed = {
+    ...site,
+    name,
+    addresses,
+    quotaBytes,
+    mayTakeOver,
+    ...(projects && { projects }),
+  };
   if (isDeepStrictEqual(changed, site)) {
     return refuse(state, "no_change", `site ${name} has these settings already`);
   }
@@ -152,6 +165,6 @@ function setSiteAddress(state: ClusterState, command: CommandOf<"setSiteAddress"
   return done({ ...state, bricks: { ...state.bricks, [number]: changed } });
 }
 
-function withSite(state: ClusterState, site: SiteRecord): ClusterState {
+export function withSite(state: ClusterState, site: SiteRecord): ClusterState {
   return { ...state, sites: { ...state.sites, [site.id]: site } };
 }

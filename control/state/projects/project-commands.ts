@@ -134,6 +134,12 @@ function deleteProject(state: ClusterState, { name }: CommandOf<"deleteProject">
     const message = `cannot delete project ${name}: it has ${left.join(", ")}; remove those first${how}${kept}`;
     return refuse(state, "not_now", message);
   }
+  // A later project of this name would be open to the site too.
+  const site = Object.values(state.sites).find(({ projects }) => projects?.includes(name));
+  if (site !== undefined) {
+    const message = `cannot delete project ${name}: it is open to site ${site.name}; change that with \`endisk site set\` first`;
+    return refuse(state, "not_now", message);
+  }
   const { [name]: _deleted, ...projects } = state.projects;
   const links = kept(state.accounts.links, ({ project }) => project !== name);
   const attachTokens = kept(state.attachTokens, ({ project }) => project !== name);

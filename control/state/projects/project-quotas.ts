@@ -47,6 +47,7 @@ const checkedCommands: ReadonlySet<string> = new Set([
   "restoreVolume",
   "moveVolume",
   "followMirror",
+  "adoptMirrorVolume",
   "beginSnapshot",
   "lockSnapshot",
   "setSchedule",

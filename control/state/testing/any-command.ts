@@ -80,6 +80,21 @@ const examples: Examples = {
   unprotectMirror: [{ type: "unprotectMirror", ...served, revision: 1 }],
   endSplitBrain: [{ type: "endSplitBrain", ...served }],
   dropMirrorSnapshot: [{ type: "dropMirrorSnapshot", ...served, dropped: uuid(73) }],
+  abandonFailover: [{ type: "abandonFailover", ...served, revision: 1 }],
+  offerVolumes: [
+    { type: "offerVolumes", site: mirror.site, uuids: [exampleVolume.uuid], withdraw: false },
+  ],
+  adoptMirrorVolume: [
+    {
+      type: "adoptMirrorVolume",
+      ...{ mirror: mirror.id, session, member: { ...member, nameThere: exampleVolume.name } },
+      ...{ sizeBytes: 2 ** 30, isEncrypted: false, adoption: uuid(75) },
+    },
+  ],
+  renameMirrorVolumes: [
+    { type: "renameMirrorVolumes", mirror: mirror.id, session, uuids: [uuid(74)] },
+  ],
+  trustVolume: [{ type: "trustVolume", name: exampleVolume.name }],
   promoteMirror: [{ type: "promoteMirror", ...withSnapshot }],
   demoteMirror: [{ type: "demoteMirror", ...withSnapshot, isHandedOver: true }],
   createProject: [

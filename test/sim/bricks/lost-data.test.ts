@@ -4,6 +4,7 @@ import { lossChecksOf, shardLosses } from "../../../brick/cluster/losses.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
 import { clusterGauges } from "../../../tools/endisk/server/metrics/brick-metrics.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
+import { flipBit, rot } from "../testing/bit-flips.ts";
 import { copiesOf, keyOf } from "../testing/replication.ts";
 import { eventTexts, healthAt, problemsAt, statusAt, untilProblems } from "../testing/status.ts";
 
@@ -16,25 +17,6 @@ const grainOne = `bytes ${grainBytes} to ${2 * grainBytes - 1}`;
 async function writeGrain(cluster: SimCluster, grain: number, text: string) {
   await cluster.disk.writeText(1, grain, text, grainBytes);
   return copiesOf(cluster, grain);
-}
-
-/** Flips a bit in each brick's copy of the chunk that begins with the text. */
-async function rot(cluster: SimCluster, text: string, bricks: readonly BrickNumber[]) {
-  for (const brick of bricks) cluster.node(brick).store.checkpoint();
-  await cluster.run(1000);
-  for (const brick of bricks) flipBit(cluster, text, brick);
-}
-
-function flipBit(cluster: SimCluster, text: string, brick: BrickNumber): void {
-  const { disk } = cluster.world.machine(brick);
-  for (const path of disk.paths().filter((name) => name.startsWith("log/"))) {
-    const file = disk.file(path)!;
-    const atBytes = file.read(0, file.sizeBytes).indexOf(text);
-    if (atBytes < 0) continue;
-    file.flipBit((atBytes + 100) * 8);
-    return;
-  }
-  assert.fail(`brick ${brick} has no copy of "${text}"`);
 }
 
 async function restartAll(cluster: SimCluster): Promise<void> {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
 import { sized } from "../../tiers/run-size.ts";
@@ -21,6 +22,8 @@ type SiteName = "bern" | "oslo";
 
 interface Verb {
   readonly at: SiteName;
+  /** The site that does most of the work, if that is the other one. */
+  readonly victim?: SiteName;
   prepare(scene: MirrorScene): Promise<unknown>;
   ask(api: Api): Promise<AdminReply<unknown>>;
   /** The `shapeOf` the mirror when the command is complete. */
@@ -35,20 +38,37 @@ async function mirrored(scene: MirrorScene): Promise<void> {
   await scene.fill();
 }
 
+const create: Verb = {
+  at: "bern",
+  prepare: (scene) => scene.fill(),
+  ask: (api) =>
+    api("POST /v1/mirrors", {
+      name,
+      to: "oslo",
+      volumes: ["data", "log"],
+      mode: "remote-sync",
+      id: "1".repeat(32),
+    }),
+  whole: /^primary remote-sync 2, secondary remote-sync 2, 2 volumes$/,
+  check: (scene) => scene.checkEqual(),
+};
+
 const verbs: Record<string, Verb> = {
-  create: {
-    at: "bern",
-    prepare: (scene) => scene.fill(),
-    ask: (api) =>
-      api("POST /v1/mirrors", {
-        name,
-        to: "oslo",
-        volumes: ["data", "log"],
-        mode: "remote-sync",
-        id: "1".repeat(32),
-      }),
-    whole: /^primary remote-sync 2, secondary remote-sync 2, 2 volumes$/,
-    check: (scene) => scene.checkEqual(),
+  create,
+  "create that adopts": {
+    ...create,
+    victim: "oslo",
+    prepare: async (scene) => {
+      await scene.fill();
+      await scene.oslo.createVolume("log", { sizeBytes: MiB });
+      await scene.oslo.write("log", 0, Buffer.alloc(grainBytes, 9));
+      await scene.oslo.call("POST /v1/sites/{name}/offer", { name: "bern", volumes: ["log"] });
+    },
+    check: async (scene) => {
+      await scene.checkEqual();
+      const [kept, ...more] = scene.oslo.state.snapshots;
+      assert.deepEqual([(await scene.oslo.readSnapshot(kept!.id, "log", [0]))[0], more], [9, []]);
+    },
   },
   set: {
     at: "bern",
@@ -150,7 +170,10 @@ async function runWithCut(verb: Verb, victim: SiteName, step: number): Promise<n
 }
 
 for (const [command, verb] of Object.entries(verbs)) {
-  for (const victim of sized<SiteName[]>({ gate: [verb.at], release: ["bern", "oslo"] })) {
+  for (const victim of sized<SiteName[]>({
+    gate: [verb.victim ?? verb.at],
+    release: ["bern", "oslo"],
+  })) {
     test(`mirror ${command} is whole or absent after a power cut in ${victim}`, async (t) => {
       const stepCount = await runWithCut(verb, victim, 0);
       const stride = Math.ceil(stepCount / cutsMax);

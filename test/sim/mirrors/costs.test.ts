@@ -13,8 +13,8 @@ import type { SimSite } from "./testing/two-sites.ts";
 const lagAt = async (site: SimSite) =>
   (await site.order((api) => api("GET /v1/mirrors/{name}", { name }))).lagSeconds!;
 
-for (const mode of sized<MirrorMode[]>({ gate: ["async", "remote-sync"], release: allModes })) {
-  test(`${mode}: an idle mirror writes nothing, and both sites know its lag`, async () => {
+test("an idle mirror writes nothing, and both sites know its lag", async () => {
+  for (const mode of sized<MirrorMode[]>({ gate: ["async", "remote-sync"], release: allModes })) {
     const scene = await MirrorScene.begin(mode, {}, small);
     const { bern, oslo, sites } = scene;
     await scene.fill();
@@ -32,8 +32,8 @@ for (const mode of sized<MirrorMode[]>({ gate: ["async", "remote-sync"], release
     await oslo.restart();
     const lagSeconds = await lagAt(oslo);
     assert.ok(lagSeconds >= 15 && lagSeconds < 30, `${lagSeconds} s`);
-  });
-}
+  }
+});
 
 test("the lag of an idle async mirror counts from its next write", async () => {
   const scene = await MirrorScene.begin("async", { everySeconds: 30 }, small);

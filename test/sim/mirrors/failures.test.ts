@@ -2,23 +2,15 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sessionMessage } from "../../../brick/mirror/mirror-session.ts";
 import { grainBytes, KiB, MiB, sectorBytes } from "../../../brick/sizes.ts";
-import type { RouteName } from "../../../control/api/client/api-call.ts";
 import { sized } from "../../tiers/run-size.ts";
 import { valuesOf } from "./testing/mirror-load.ts";
 import { logSector, MirrorScene, name, small } from "./testing/mirror-scene.ts";
-import type { SimSite } from "./testing/two-sites.ts";
 
 /** What happens to a mirror when a part of it fails, or an operator acts. */
 
 const timeoutSeconds = 3;
 /** The timeout, and the time to commit "unprotected" and to carry out the commands behind it. */
 const answerMsMax = 1000 * timeoutSeconds + 1000;
-
-async function refusal(site: SimSite, route: RouteName, fields: object): Promise<string> {
-  const reply = await site.ask<unknown>((api) => api(route, fields as never));
-  assert.ok(!reply.ok, `${route} accepted ${JSON.stringify(fields)}`);
-  return reply.fault.message;
-}
 
 for (const role of ["primary", "secondary"] as const) {
   test(`when the ${role}'s brick dies, another takes all volumes, and protection lasts`, async () => {
@@ -133,9 +125,9 @@ test("what would break a mirror is refused at both sites", async () => {
   const { bern, oslo } = scene;
   for (const site of [bern, oslo]) {
     const smaller = { name: "log", sizeBytes: MiB, shrink: true };
-    assert.match(await refusal(site, "POST /v1/volumes/{name}/resize", smaller), /in mirror db/);
+    assert.match(await site.refusal("POST /v1/volumes/{name}/resize", smaller), /in mirror db/);
     const log = { name: "log", force: true };
-    assert.match(await refusal(site, "POST /v1/volumes/{name}/delete", log), /in mirror db/);
+    assert.match(await site.refusal("POST /v1/volumes/{name}/delete", log), /in mirror db/);
     const nexus = { initiatorPort: "iqn.2026-01.example:host,i,0x000000000001", targetPort: 1 };
     const erase = {
       type: "sanitizeStart",
@@ -147,7 +139,7 @@ test("what would break a mirror is refused at both sites", async () => {
     assert.deepEqual(erased, { ok: true, outcome: "data_shared" });
   }
   const back = { name: "log", snapshot: `s${await scene.snapshot(oslo)}`, force: true };
-  assert.match(await refusal(oslo, "POST /v1/volumes/{name}/rollback", back), /not the primary/);
+  assert.match(await oslo.refusal("POST /v1/volumes/{name}/rollback", back), /not the primary/);
   assert.equal(oslo.state.snapshots.length, 1, "the refused rollback has taken no snapshot");
   const volume = oslo.node.volumes.open("log")!;
   const answers = [volume.read(0, sectorBytes), volume.write(0, [Buffer.alloc(sectorBytes, 1)])];
@@ -161,7 +153,7 @@ test("what would break a mirror is refused at both sites", async () => {
   for (const site of [bern, oslo]) {
     const { name } = site.state.snapshots.at(-1)!;
     assert.match(
-      await refusal(site, "POST /v1/snapshots/{name}/delete", { name }),
+      await site.refusal("POST /v1/snapshots/{name}/delete", { name }),
       /mirror db uses/,
     );
   }
@@ -174,7 +166,7 @@ test("a failover is refused before the first copy is complete", async () => {
   await scene.create("async");
   await scene.until(() => looks.count() > 0);
   const forced = { name, force: true };
-  assert.match(await refusal(scene.oslo, "POST /v1/mirrors/{name}/failover", forced), /first copy/);
+  assert.match(await scene.oslo.refusal("POST /v1/mirrors/{name}/failover", forced), /first copy/);
 });
 
 test("a clone at the secondary can be written while mirroring goes on", async () => {

@@ -169,6 +169,11 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
     ...{ name: await has.site(), to: has.name() },
     ...{ addresses: ["10.9.0.1:3290"], quotaBytes: sizeBytes, mayTakeOver: false },
   }),
+  "POST /v1/sites/{name}/offer": async (has) => ({
+    name: await has.site(),
+    volumes: [await has.volume()],
+  }),
+  "POST /v1/volumes/{name}/trust": async (has) => ({ name: await has.volume() }),
   "POST /v1/sites/{name}/remove": async (has) => ({ name: await has.site() }),
   "GET /v1/mirrors": none,
   "POST /v1/mirrors": async (has) => ({

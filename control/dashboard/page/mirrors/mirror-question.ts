@@ -1,4 +1,4 @@
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import type { Mirror } from "../../../api/resources/mirror-resources.ts";
 import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
@@ -14,38 +14,51 @@ export function MirrorQuestion(props: { mirror: Mirror; verb: MirrorVerb; onClos
   const atRisk = role === "fenced" ? `whatever ${site} has written as the primary` : mirror.atRisk;
   const { say } = usePage();
   const [isAlone, setAlone] = useState(false);
+  const [disconnect, setDisconnect] = useState(false);
+  const outcome = useRef<string>(undefined);
+  const asked = { name, ...(disconnect && { disconnect }) };
+  const stopsHosts = verb === "demote" ? role === "primary" : verb !== "delete";
   const [button, text, act] = (
     {
       failover: [
         "Fail over",
         `${site} stops serving its hosts and sends all that is left. Then this site serves hosts. No write is lost.`,
-        () => api("POST /v1/mirrors/{name}/failover", { name }),
+        () => api("POST /v1/mirrors/{name}/failover", asked),
       ],
       force: [
         "Force failover",
         `This loses ${atRisk}. ${site} may still serve its hosts: stop them, and demote that site when it is back.`,
-        () => api("POST /v1/mirrors/{name}/failover", { name, force: true }),
+        () => api("POST /v1/mirrors/{name}/failover", { ...asked, force: true }),
       ],
       demote: [
         "Demote",
         role === "secondary"
           ? "This cancels the planned failover. This site stays the secondary."
           : `Hosts lose these volumes here, and this site follows ${site}. A snapshot keeps what the volumes hold now.`,
-        () => api("POST /v1/mirrors/{name}/demote", { name }),
+        async () => {
+          const reply = await api("POST /v1/mirrors/{name}/demote", asked);
+          if (reply.ok) outcome.current = reply.value.cancellation;
+          return reply;
+        },
       ],
       delete: [
         "Delete",
-        "Nothing is mirrored any more. Both sites keep their volumes.",
+        "Nothing is mirrored any more. Both sites keep their volumes, except copies that were never complete.",
         () => api("POST /v1/mirrors/{name}/delete", { name, force: isAlone }),
       ],
     } as const
   )[verb];
   const onDone = () => {
-    say(`${button} ${name}: begun`);
+    say(outcome.current ?? `${button} ${name}: begun`);
     onClose();
   };
   return html`<${Confirm} title=${`${button} ${name}?`} verb=${button} mustType=${name} act=${act}
     onDone=${onDone} onClose=${onClose}><p>${text}</p>
+    ${
+      stopsHosts &&
+      html`<label class="check"><input type="checkbox" onChange=${() => setDisconnect(!disconnect)} />
+        <span>Even if hosts still use the volumes: they get errors</span></label>`
+    }
     ${
       verb === "delete" &&
       html`<label class="check"><input type="checkbox" onChange=${() => setAlone(!isAlone)} />

@@ -51,7 +51,9 @@ export function MirrorsPage() {
 function mirrorTable(mirrors: readonly Mirror[], ask: ((asked: Asked) => void) | null) {
   const row = (mirror: Mirror) => {
     const { id, name, role, site, settings, lagSeconds, atRisk } = mirror;
-    const volumes = mirror.volumes.map(({ name }) => name);
+    const volumes = mirror.volumes.map(({ name, nameThere }) =>
+      nameThere ? `${name} (${nameThere} at ${site})` : name,
+    );
     const item = (verb: MirrorVerb | "change", text: string, isDanger = false) => {
       return { text, isDanger, act: () => ask!({ verb, id }) };
     };

@@ -109,8 +109,10 @@ export class RandomHistory {
       await site.ask((api) => api("POST /v1/mirrors/{name}/failover", { name, force: false }));
       // A command without a reply may still be committed. A later one settles that.
       await scene.snapshot(site);
-      const { role, task } = scene.record(site)!;
-      if (role !== "primary" && task === null) return;
+      // Faults may last until both sites give it up.
+      const isSettled = (at: SimSite) => scene.record(at)!.task === null;
+      await scene.until(() => isSettled(site) && isSettled(this.#primary));
+      if (scene.record(this.#primary)!.role === "primary") return;
       await scene.finishFailover(site, false);
       this.#serveHostsAt(site);
     },

@@ -5,7 +5,7 @@ import { Prng } from "../../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB } from "../../../../brick/sizes.ts";
 import type { Volume, VolumeFault } from "../../../../brick/volume/volume.ts";
 import type { AdminReply } from "../../../../control/api/api.ts";
-import type { Api } from "../../../../control/api/client/api-call.ts";
+import type { Api, FieldsOf, RouteName } from "../../../../control/api/client/api-call.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
 import { emptyClusterState } from "../../../../control/state/cluster-machine.ts";
 import { patiently } from "../../engine/scene.ts";
@@ -167,6 +167,35 @@ export class SimSite {
       assert.ok(code === "unavailable" && attempt < attemptsMax, `${this.name}: ${message}`);
       await this.#sites.run(retryAfterMs);
     }
+  }
+
+  call<Name extends RouteName>(route: Name, ...fields: FieldsOf<Name>) {
+    return this.order((api) => api(route, ...fields));
+  }
+
+  /** Sends a request that must be refused, and returns why it was. */
+  async refusal<Name extends RouteName>(route: Name, ...fields: FieldsOf<Name>): Promise<string> {
+    const reply = await this.ask((api) => api(route, ...fields));
+    assert.ok(!reply.ok, `${route} accepted ${JSON.stringify(fields)}`);
+    return reply.fault.message;
+  }
+
+  /** What status says about mirrors and data, as lines of "code: what". */
+  async problems(): Promise<string> {
+    const { problems } = (await this.call("GET /v1/status")).health;
+    return problems
+      .flatMap((problem) => [problem, ...problem.effects])
+      .flatMap(({ code, what }) =>
+        /^(?:mirror_|data_lost|data_stale)/.test(code) ? `${code}: ${what}` : [],
+      )
+      .join("\n");
+  }
+
+  /** Makes the portals say that the host `sql` is logged in to these volumes, and to no others. */
+  logIn(...names: string[]): void {
+    const uuids = names.map((name) => this.state.volumes[name]!.uuid);
+    const port = "iqn.2026-11.example:sql,i,0x00023d000001";
+    for (const node of this.awake) node.usersOf = (uuid) => (uuids.includes(uuid) ? [port] : []);
   }
 
   /** Returns the volume's uuid. */

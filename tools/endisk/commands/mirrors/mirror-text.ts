@@ -48,7 +48,19 @@ export function mirrorText(mirror: Mirror): string {
   };
   return Object.entries(lines)
     .flatMap(([head, text]) => (text ? [`${head.padEnd(9)}${text}`] : []))
+    .concat(volumeWarnings(mirror))
     .join("\n");
+}
+
+/** One line for each way in which a volume here is not what its name promises. */
+export function volumeWarnings({ volumes, site }: Mirror): string[] {
+  return volumes.flatMap(({ name, nameThere, lostBytes, staleBytes }) =>
+    [
+      nameThere && `is ${nameThere} at ${site}`,
+      lostBytes && `has lost ${sizeText(lostBytes)} here`,
+      staleBytes && `may have ${sizeText(staleBytes)} of old data here`,
+    ].flatMap((text) => (text ? `WARNING: volume ${name} ${text}; see \`endisk status\`` : [])),
+  );
 }
 
 /** Says what a forced failover has left this site with. `before` is its last view until then. */
@@ -58,7 +70,9 @@ export function forcedFailoverText({ name, role, site, syncedAt, volumes }: Mirr
   if (role === "fenced") return `It lacks whatever ${site} has written as the primary.\n${warning}`;
   return [
     `It has all that ${site} wrote before ${timeText(syncedAt)}, and may lack later writes.`,
-    ...(uncopied.length > 0 ? [`NOT COPIED yet, so do not use: ${uncopied.join(", ")}`] : []),
+    ...(uncopied.length > 0
+      ? [`NEVER COPIED in full, so this site keeps no copy: ${uncopied.join(", ")}`]
+      : []),
     warning,
   ].join("\n");
 }

@@ -19,12 +19,12 @@ import {
   withClusterOptions,
 } from "../admin.ts";
 import { noteOnInterrupt, pollEveryMs, showJob } from "../wait-for-job.ts";
-import { forcedFailoverText, mirrorsText, mirrorText } from "./mirror-text.ts";
+import { forcedFailoverText, mirrorsText, mirrorText, volumeWarnings } from "./mirror-text.ts";
 
 type Options = AdminOptions &
   Partial<Record<"to" | "mode" | "rate" | "every" | "timeout" | "rpo" | "fec", string>> &
   Partial<Record<"volume" | "add" | "remove", string[]>> &
-  Partial<Record<"strict" | "compareAll" | "wait" | "force", boolean>> & {
+  Partial<Record<"strict" | "compareAll" | "wait" | "force" | "disconnect", boolean>> & {
     remoteSync?: string[] | false;
   };
 
@@ -64,13 +64,16 @@ export function addMirror(endisk: Command): void {
       .description("Make this site the primary; the other one stops serving hosts first"),
   )
     .option("--force", "without the other site; writes that have not arrived here are lost")
+    .option("--disconnect", "even if hosts use the volumes at the other site; they get errors")
     .action(failOver);
 
   withClusterOptions(
     mirror
       .command("demote <NAME>")
       .description("Stop serving hosts, and make this site a secondary; a snapshot keeps its data"),
-  ).action(demote);
+  )
+    .option("--disconnect", "even if hosts use the volumes; they get errors")
+    .action(demote);
 
   withClusterOptions(
     mirror.command("delete <NAME>").description("End a mirror; both sites keep its volumes"),
@@ -78,10 +81,16 @@ export function addMirror(endisk: Command): void {
     .option("--force", "at this site alone, if the other one cannot be reached")
     .action(async (given: string, options: Options) => {
       const [name, force] = [nameOf(given), options.force === true];
-      const { mirror } = await ask(options, "POST /v1/mirrors/{name}/delete", { name, force });
+      const { mirror, uncopied } = await ask(options, "POST /v1/mirrors/{name}/delete", {
+        name,
+        force,
+      });
       if (mirror !== undefined) await follow(options, mirror);
       const other = force ? ` and serve hosts here; run the same command at the other site` : "";
-      print(options, {}, () => `mirror ${name} is deleted, and its volumes stay${other}`);
+      const text = [`mirror ${name} is deleted, and its volumes stay${other}`];
+      if (uncopied.length > 0)
+        text.push(`NEVER COPIED in full, so the secondary keeps no copy: ${uncopied.join(", ")}`);
+      print(options, { uncopied }, () => text.join("\n"));
     });
 }
 
@@ -164,26 +173,32 @@ function volumesOf(option: string, given: readonly string[] | undefined): string
 }
 
 async function showChanged(options: Options, changed: Mirror): Promise<void> {
-  const isOver: Check = ({ state, role }) => state === "ok" || role !== "primary";
+  const isOver: Check = ({ state, role }) =>
+    state === "ok" || state === "damaged" || role !== "primary";
   const mirror = options.wait ? await reach(options, changed, "primary", isOver) : changed;
   print(options, mirror, () => mirrorText(mirror));
 }
 
 async function failOver(given: string, options: Options): Promise<void> {
   const [name, force] = [nameOf(given), options.force === true];
+  const { disconnect } = options;
   const before = await ask(options, "GET /v1/mirrors/{name}", { name });
-  const begun = await ask(options, "POST /v1/mirrors/{name}/failover", { name, force });
+  const begun = await ask(options, "POST /v1/mirrors/{name}/failover", { name, force, disconnect });
   const mirror = await reach(options, begun, "primary");
   const text = [`This site is the primary of mirror ${name}, and serves its hosts.`];
   if (before.role === "primary")
     text.push(`Nothing has changed. To move it, run this at ${before.site}.`);
   else if (force) text.push(forcedFailoverText(before));
+  text.push(...volumeWarnings(mirror));
   print(options, { ...mirror, before }, () => text.join("\n"));
 }
 
 async function demote(given: string, options: Options): Promise<void> {
   const name = nameOf(given);
-  const begun = await ask(options, "POST /v1/mirrors/{name}/demote", { name });
+  const { disconnect } = options;
+  const begun = await ask(options, "POST /v1/mirrors/{name}/demote", { name, disconnect });
+  const { cancellation } = begun;
+  if (cancellation !== undefined) return print(options, begun, () => cancellation);
   const mirror = await reach(options, begun, "secondary");
   const { items } = await ask(options, "GET /v1/snapshots", { volume: mirror.volumes[0]?.name });
   const snapshot = items.find(({ name }) => name.startsWith(demotionPrefix))?.name;

@@ -5,7 +5,7 @@ import { parseAddress } from "../../../../brick/rpc/address.ts";
 import { writePrivateFile } from "../../../../control/api/api-secret-io.ts";
 import type { Site } from "../../../../control/api/sites/site-routes.ts";
 import { isLoopback } from "../../../../control/state/hosts/access.ts";
-import { siteName } from "../../../../control/state/values.ts";
+import { projectName, siteName, volumeName } from "../../../../control/state/values.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
 import { timeText } from "../../command-line/health-text.ts";
 import { withExamples } from "../../command-line/help.ts";
@@ -27,6 +27,7 @@ type SetOptions = AdminOptions & {
   address?: string[];
   quota?: string;
   takeover?: boolean;
+  project?: string[] | false;
 };
 
 export function addSite(endisk: Command): void {
@@ -54,7 +55,13 @@ export function addSite(endisk: Command): void {
     .option("--quota <SIZE>", "limit for the sizes of the volumes that it mirrors to here, or none")
     .option("--takeover", "let a failover there stop this site's primaries (default)")
     .option("--no-takeover", "do not let it")
+    .option("--project <PROJECT...>", "all projects here that its mirrors may put volumes into")
+    .option("--no-project", "none (default)")
     .action(set);
+  verb("offer <NAME>", "Let a site's mirrors adopt volumes, and so read and overwrite them")
+    .option("--volume <VOLUMES...>", "named as at that site; the offer lasts a day (required)")
+    .option("--withdraw", "take the offer back")
+    .action(offer);
   verb("remove <NAME>", "End the pairing with a site that has no mirrors").action(remove);
 }
 
@@ -92,16 +99,32 @@ async function remove(given: string, options: AdminOptions): Promise<void> {
   await askAndPrint(options, "POST /v1/sites/{name}/remove", { name }, () => text);
 }
 
+async function offer(
+  given: string,
+  options: AdminOptions & { volume?: string[]; withdraw?: boolean },
+): Promise<void> {
+  const volumes = options.volume?.map((volume) => parseOption("--volume", volume, volumeName));
+  if (volumes === undefined) throw new UsageError("--volume is missing");
+  const fields = {
+    name: parseOption("NAME", given, siteName),
+    volumes,
+    withdraw: options.withdraw,
+  };
+  await askAndPrint(options, "POST /v1/sites/{name}/offer", fields, (site) => sitesText([site]));
+}
+
 async function set(given: string, options: SetOptions): Promise<void> {
-  const { quota } = options;
+  const { quota, project } = options;
   const changes = {
     to: parseOptional("--name", options.name, siteName) ?? undefined,
     addresses: options.address?.map((text) => parseOption("--address", text, reachedAddressSchema)),
     quotaBytes: quota === "none" ? 0 : (parseOptional("--quota", quota, sizeSchema) ?? undefined),
     mayTakeOver: options.takeover,
+    projects:
+      project === false ? [] : project?.map((name) => parseOption("--project", name, projectName)),
   };
   if (Object.values(changes).every((value) => value === undefined)) {
-    throw new UsageError("give --name, --address, --quota, --takeover or --no-takeover");
+    throw new UsageError("give --name, --address, --quota, --project, --takeover or --no-takeover");
   }
   const name = parseOption("NAME", given, siteName);
   const site = await ask(options, "POST /v1/sites/{name}/set", { name, ...changes });
@@ -119,6 +142,13 @@ function sitesText(sites: readonly Site[]): string {
     addresses.join(" "),
   ]);
   const faults = sites.flatMap(({ name, fault }) => (fault ? `\nsite ${name}: ${fault}` : []));
+  const rights = sites.flatMap(({ name, projects, offers }) => [
+    ...(projects.length > 0 ? [`site ${name} may put volumes into: ${projects.join(", ")}`] : []),
+    ...offers.map(
+      ({ volume, until }) =>
+        `site ${name} may adopt and OVERWRITE volume ${volume} until ${timeText(until)}`,
+    ),
+  ]);
   const heads = ["name", "answers", "mirrors", "quota", "takeover", "addresses"];
-  return [table(heads, rows), ...faults].join("\n");
+  return [table(heads, rows), ...rights, ...faults].join("\n");
 }

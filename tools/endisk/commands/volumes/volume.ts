@@ -46,6 +46,7 @@ import {
 } from "./volume-limit.ts";
 import { addVolumePin, pinText } from "./volume-pin.ts";
 import { addVolumeTransfer } from "./volume-transfer.ts";
+import { addVolumeTrust } from "./volume-trust.ts";
 
 type ResizeOptions = AdminOptions & { size?: string; shrink?: boolean; force?: boolean };
 
@@ -130,6 +131,7 @@ export function addVolume(endisk: Command): void {
   addVolumePin(volume);
   addVolumeLimit(volume);
   addVolumeLabel(volume);
+  addVolumeTrust(volume);
   addPointInTime(volume);
   addVolumeTransfer(volume);
   addDeletion(volume);

@@ -1,0 +1,39 @@
+import { inheritedLabels } from "../../brick/cluster/records/labels.ts";
+import type { Command } from "../state/commands.ts";
+import { previewCommand } from "../state/committed-entry.ts";
+import { memberVolume } from "../state/mirrors/mirror-commands.ts";
+import { isOpenTo } from "../state/mirrors/mirror-copies.ts";
+import { type Follow, labelsOf } from "./greeting.ts";
+import { refresh, type ServingDeps } from "./served-mirror.ts";
+
+/**
+ * Gives a secondary's volumes the names, labels and projects that they have at the primary, as far
+ * as this site allows. The rest stays as it is, and status reports it: it must not stop the data.
+ * Commits nothing if nothing can change. Rejects with a `MirrorFault`.
+ */
+export async function alignVolumes(deps: ServingDeps, site: string, asked: Follow): Promise<void> {
+  const { id: mirror, session } = asked;
+  const attempt = async (command: Command) => {
+    const state = deps.state();
+    if (state.mirrors[mirror]?.role !== "secondary" || !previewCommand(state, command).ok) return;
+    await deps.submit(command, `paired site ${state.sites[site]?.name}`);
+    await refresh(deps);
+  };
+  const renamed: string[] = [];
+  for (const described of asked.volumes) {
+    const volume = memberVolume(deps.state(), mirror, described.id);
+    if (volume === undefined || !isOpenTo(deps.state(), site, volume.project)) continue;
+    const [{ uuid }, { name, project }] = [volume, described];
+    const set = inheritedLabels(labelsOf(described));
+    const remove = Object.keys(inheritedLabels(volume.labels));
+    await attempt({ type: "labelVolume", name: uuid, set, remove });
+    // The primary may have no project merely because it has not opened one to this site.
+    if (project !== undefined && isOpenTo(deps.state(), site, project))
+      await attempt({ type: "moveVolume", name: uuid, project });
+    if (name !== volume.name) renamed.push(uuid);
+  }
+  // A host that is logged in would find another disk under its target's name.
+  const uses = await Promise.all(renamed.map((uuid) => deps.useOf([uuid])));
+  const uuids = renamed.filter((_, at) => uses[at] === undefined);
+  if (uuids.length > 0) await attempt({ type: "renameMirrorVolumes", mirror, session, uuids });
+}

@@ -1,0 +1,147 @@
+import { isDeepStrictEqual } from "node:util";
+import {
+  type ClusterState,
+  snapshotById,
+  type VolumeRecord,
+  volumeByUuid,
+  volumeCalled,
+  volumeNamed,
+} from "../../../brick/cluster/cluster-state.ts";
+import type { ByteRange } from "../../../brick/cluster/records/loss-records.ts";
+import {
+  type MirrorMember,
+  type MirrorRecord,
+  mirrorOf,
+} from "../../../brick/cluster/records/mirrors.ts";
+import { withRollback } from "../snapshots/clone-commands.ts";
+import { deletionCommands } from "../volumes/deletion-commands.ts";
+import { takenName, withVolume } from "../volumes/volume-commands.ts";
+import { withMirror } from "./mirror-rules.ts";
+
+/**
+ * After a failover, hosts find their disks by name. So a secondary must never have a volume of the
+ * right name with the wrong content, unless status says so. These are the rules for its copies.
+ */
+
+/** Whether the site may name and label volumes in this project, or in none, and put them there. */
+export function isOpenTo(state: ClusterState, site: string, project: string | undefined): boolean {
+  return project === undefined || state.sites[site]?.projects?.includes(project) === true;
+}
+
+/** Returns why an operator may not submit the command: a mirror would undo it. */
+export function followingObstacle(
+  state: ClusterState,
+  command: {
+    type: string;
+    name: string;
+    uuid?: string | undefined;
+    project?: string | null | undefined;
+  },
+): string | null {
+  const volume = volumeCalled(state, command.uuid ?? command.name);
+  const mirror = volume && mirrorOf(state, volume.uuid);
+  if (mirror?.role !== "secondary" || !isOpenTo(state, mirror.site, volume!.project)) return null;
+  const { nameThere, projectThere } = mirror.members.find(({ uuid }) => uuid === volume!.uuid)!;
+  const project = command.project ?? undefined;
+  const isUndone: Record<string, boolean> = {
+    renameVolume: command.name !== nameThere,
+    labelVolume: true,
+    moveVolume:
+      (projectThere ?? project) !== project &&
+      [projectThere, project].every((name) => isOpenTo(state, mirror.site, name)),
+  };
+  if (!isUndone[command.type]) return null;
+  return `volume ${volume!.name} follows the primary of mirror ${mirror.name}; make the change at that site`;
+}
+
+/**
+ * Gives the mirror's volumes the names that they have at the primary, all at once, so that they can
+ * swap. A volume keeps its name if the other one is taken. Returns `state` if none is renamed.
+ */
+export function withPrimaryNames(
+  state: ClusterState,
+  site: string,
+  members: readonly Pick<MirrorMember, "uuid" | "nameThere">[],
+): ClusterState {
+  const moves = new Map<string, VolumeRecord>();
+  for (const { uuid, nameThere } of members) {
+    const volume = volumeByUuid(state, uuid)!;
+    if (nameThere && nameThere !== volume.name && isOpenTo(state, site, volume.project))
+      moves.set(nameThere, volume);
+  }
+  const isBlocked = (name: string) =>
+    takenName(state, name) !== null && ![...moves.values()].some((volume) => volume.name === name);
+  // A volume that keeps its name may block another one.
+  for (let count = 0; count !== moves.size; ) {
+    count = moves.size;
+    for (const name of moves.keys()) if (isBlocked(name)) moves.delete(name);
+  }
+  if (moves.size === 0) return state;
+  const volumes = { ...state.volumes };
+  for (const { name } of moves.values()) delete volumes[name];
+  for (const [name, volume] of moves) volumes[name] = { ...volume, name, formerName: volume.name };
+  return { ...state, volumes };
+}
+
+/** The volume of this name, if an admin here lets the site's mirrors adopt it. */
+export function offeredVolume(
+  state: ClusterState,
+  site: string,
+  name = "",
+): VolumeRecord | undefined {
+  const volume = volumeNamed(state, name);
+  const untilMs = volume && state.sites[site]?.offers?.[volume.uuid];
+  return untilMs !== undefined && state.wallTimeMs < untilMs ? volume : undefined;
+}
+
+export function withStale(
+  state: ClusterState,
+  uuid: string,
+  stale: readonly ByteRange[] = [],
+): ClusterState {
+  const { stale: before = [], ...volume } = volumeByUuid(state, uuid)!;
+  if (isDeepStrictEqual(before, stale)) return state;
+  return withVolume(state, stale.length === 0 ? volume : { ...volume, stale });
+}
+
+/** The members of which this site has only a copy that was never complete. */
+export function unfinishedCopies({ role, members }: MirrorRecord): MirrorMember[] {
+  return role === "secondary" ? members.filter(({ isCopied }) => !isCopied) : [];
+}
+
+/**
+ * Deletes the unfinished copies that have left the mirror since it was `before`. They can be
+ * undeleted for `keepMs`, and are marked as stale. An adopted volume gets its own data back.
+ */
+export function withoutUnfinishedCopies(
+  state: ClusterState,
+  before: MirrorRecord,
+  keepMs: number,
+): ClusterState {
+  let after = state;
+  for (const { uuid, adoption } of unfinishedCopies(before)) {
+    if (mirrorOf(state, uuid) !== undefined) continue;
+    const volume = volumeByUuid(after, uuid)!;
+    if (adoption === undefined) {
+      const marked = withStale(after, uuid, [[0, volume.sizeBytes]]);
+      // Without `keepSnapshots`, those of the mirror would be in the way. They are never kept.
+      const deletion = { uuid, keepMs, sessions: [], keepSnapshots: keepMs === 0 };
+      after = deletionCommands.deleteVolume.apply(marked, {
+        type: "deleteVolume",
+        ...deletion,
+      }).state;
+    } else {
+      const own = snapshotById(after, adoption)?.volumes[uuid];
+      if (own !== undefined) after = withRollback(after, volume, own);
+    }
+  }
+  const mirror = after.mirrors[before.id];
+  if (mirror === undefined || after === state) return after;
+  // A snapshot goes with its last volume.
+  const left = (id: string | null) => snapshotById(after, id ?? "")?.id ?? null;
+  return withMirror(after, {
+    ...mirror,
+    snapshot: left(mirror.snapshot),
+    recovery: left(mirror.recovery),
+  });
+}

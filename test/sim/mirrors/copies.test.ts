@@ -1,0 +1,208 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
+import { uuidsOf } from "../../../brick/cluster/records/mirrors.ts";
+import { faultText, sessionMessage } from "../../../brick/mirror/mirror-session.ts";
+import { KiB, MiB } from "../../../brick/sizes.ts";
+import { askSite, describe, type Follow } from "../../../control/mirror/greeting.ts";
+import { checkState } from "../../../control/state/testing/check-state.ts";
+import { MirrorScene, name, small } from "./testing/mirror-scene.ts";
+import type { SimSite } from "./testing/two-sites.ts";
+
+/** The secondary's volumes are what their names say, and become so only with its consent. */
+
+const rename = "POST /v1/volumes/{name}/rename";
+const label = "POST /v1/volumes/{name}/label";
+const move = "POST /v1/volumes/{name}/move";
+const offer = "POST /v1/sites/{name}/offer";
+const remove = "POST /v1/mirrors/{name}/delete";
+const hourly = { everySeconds: 3600 };
+
+function namesAt(scene: MirrorScene, site: SimSite): string {
+  return uuidsOf(scene.record(site)!)
+    .map((uuid) => volumeByUuid(site.state, uuid)!.name)
+    .join(" ");
+}
+
+async function untilNamed(scene: MirrorScene, names: string): Promise<void> {
+  await scene.until(() => namesAt(scene, scene.oslo) === names, 20_000);
+  await scene.sites.run(2000);
+  for (const site of [scene.bern, scene.oslo]) assert.equal(await site.problems(), "");
+}
+
+test("renames follow to the secondary at once, also swaps, and free the name there", async () => {
+  for (const mode of ["async", "remote-sync"] as const) {
+    const scene = await MirrorScene.begin(mode, mode === "async" ? hourly : {}, small);
+    const { bern, oslo } = scene;
+    await scene.good("write", 0);
+    await bern.call(rename, { name: "data", to: "old" });
+    await untilNamed(scene, "old log");
+    scene.dials.isCut = true;
+    for (const [name, to] of [
+      ["old", "x"],
+      ["log", "old"],
+      ["x", "log"],
+    ] as const)
+      await bern.call(rename, { name, to });
+    assert.match(await bern.problems(), /mirror_names_differ: .* log is old there/);
+    scene.dials.isCut = false;
+    await untilNamed(scene, "log old");
+    await bern.call(rename, { name: "log", to: "broken" });
+    await bern.createVolume("log");
+    await scene.set({ add: ["log"] });
+    await untilNamed(scene, "broken old log");
+    assert.match(await oslo.refusal(rename, { name: "log", to: "mine" }), /follows the primary/);
+  }
+});
+
+test("both sites report a name that cannot follow, until it can", async () => {
+  const scene = await MirrorScene.begin("async", hourly, small);
+  const { bern, oslo, sites } = scene;
+  const own = await oslo.createVolume("taken");
+  await bern.call(rename, { name: "data", to: "taken" });
+  await bern.call(rename, { name: "log", to: "data" });
+  await sites.run(7000);
+  assert.deepEqual([namesAt(scene, oslo), oslo.state.volumes.taken!.uuid], ["data log", own]);
+  assert.match(await bern.problems(), /^mirror_names_differ: .* taken is data there/);
+  assert.match(await oslo.problems(), /^mirror_names_differ: .* data is taken there/);
+  oslo.logIn("log");
+  await oslo.call(rename, { name: "taken", to: "aside" });
+  await sites.run(7000);
+  assert.equal(namesAt(scene, oslo), "taken log");
+  oslo.logIn();
+  await untilNamed(scene, "taken data");
+});
+
+test("labels follow, and a project only while it is open to the site", async () => {
+  const scene = await MirrorScene.prepare(small);
+  const { bern, oslo, sites } = scene;
+  const assertCopy = async (project: string | undefined, labels: object) => {
+    await sites.run(7000);
+    const { data } = oslo.state.volumes;
+    assert.deepEqual([data?.project, data?.labels], [project, labels]);
+  };
+  for (const site of [bern, oslo]) await site.call("POST /v1/projects", { name: "lab" });
+  await bern.call(move, { name: "data", project: "lab" });
+  await bern.call(label, { name: "data", set: { team: "w\u00e9b\n", "csi/request": "1" } });
+  await scene.create("async", hourly);
+  await assertCopy(undefined, { team: "w\u00e9b\n" });
+  assert.match(await oslo.problems(), /^mirror_projects_differ: .* data is in lab there/);
+  await oslo.call("POST /v1/sites/{name}/set", { name: "bern", projects: ["lab"] });
+  await bern.call(label, { name: "data", set: { tier: "1" }, remove: ["team"] });
+  await assertCopy("lab", { tier: "1" });
+  assert.match(await oslo.refusal(label, { name: "data", set: { a: "1" } }), /follows the primary/);
+  assert.match(await oslo.refusal(move, { name: "data" }), /follows the primary/);
+  await oslo.call("POST /v1/sites/{name}/set", { name: "bern", projects: [] });
+  await bern.call(label, { name: "data", set: { tier: "2" } });
+  await bern.call(rename, { name: "data", to: "pvc-1" });
+  await assertCopy("lab", { tier: "1" });
+});
+
+const endings: Record<string, (scene: MirrorScene) => Promise<unknown>> = {
+  "the mirror is deleted": ({ bern }) => bern.call(remove, { name }),
+  "the volume is removed": (scene) => scene.set({ remove: ["third"] }),
+  "the sites are unpaired": async ({ oslo, dials }) => {
+    dials.isCut = true;
+    await oslo.call(remove, { name, force: true });
+    await oslo.call("POST /v1/sites/{name}/remove", { name: "bern" });
+  },
+  "a failover is forced": async (scene) => {
+    await scene.failOver(scene.oslo, true);
+    await scene.demote(scene.bern);
+    await scene.untilInSync(scene.oslo);
+  },
+};
+
+test("no half of a copy is left, however its mirroring ends", async () => {
+  for (const [ending, end] of Object.entries(endings)) {
+    for (const isAdopted of [false, true]) {
+      const scene = await MirrorScene.begin("async", {}, small);
+      const { bern, oslo, sites } = scene;
+      const fill = async (site: SimSite) => {
+        const bytes = sites.prng.fill(Buffer.alloc(2 * MiB));
+        await site.createVolume("third");
+        await site.write("third", 0, bytes);
+        return async () => assert.ok(bytes.equals(await site.read("third", 0, bytes.length)));
+      };
+      const checks = [await fill(bern), ...(isAdopted ? [await fill(oslo)] : [])];
+      // The volume joins during a resync, so the recovery snapshot lacks it.
+      const looks = scene.holdBack(bern, ({ type }) => type === sessionMessage.look);
+      await scene.good("write", 0);
+      await scene.until(() => looks.count() > 0);
+      looks.drop();
+      if (isAdopted) await oslo.call(offer, { name: "bern", volumes: ["third"] });
+      await scene.set({ add: ["third"], bytesPerSecondMax: 256 * KiB });
+      await scene.until(() => (scene.report(oslo)?.link.streamBytes ?? 0) >= MiB);
+      await end(scene);
+      await scene.until(() => scene.record(oslo)?.members.length !== 3);
+      checkState(oslo.state);
+      assert.equal(Object.keys(oslo.state.volumes).length, isAdopted ? 3 : 2, ending);
+      for (const { stale } of Object.values(oslo.state.deleted))
+        assert.deepEqual(stale, [[0, 128 * MiB]]);
+      for (const check of checks) await check();
+      assert.match(JSON.stringify(await oslo.call("GET /v1/events")), /mirror_copy_removed/);
+    }
+  }
+});
+
+test("a mirror adopts offered copies, sends only what differs, and keeps what they had", async () => {
+  const scene = await MirrorScene.begin("async");
+  const { bern, oslo } = scene;
+  await scene.fill();
+  await scene.untilInSync();
+  await bern.call(remove, { name });
+  await scene.until(() => !scene.record(bern));
+  for (const [volume, brick] of [
+    ["data", 2],
+    ["log", 3],
+  ] as const)
+    assert.ok((await oslo.run(({ volumes }) => volumes.open(volume)!.moveTo(brick)))?.ok);
+  await scene.good("write", 0);
+  await oslo.write("log", 0, Buffer.alloc(4 * KiB, 9));
+  await oslo.call("POST /v1/sites/{name}/set", { name: "bern", quotaBytes: 136 * MiB });
+  await oslo.call(offer, { name: "bern", volumes: ["data", "log"] });
+  const beforeBytes = scene.sentBytes(bern);
+  await scene.create("async");
+  await scene.checkEqual();
+  assert.ok(scene.sentBytes(bern) - beforeBytes < 16 * KiB);
+  const [kept] = (await oslo.call("GET /v1/snapshots", { volume: "log" })).items;
+  assert.match(kept!.name, /^before-adoption-/);
+  assert.equal((await oslo.readSnapshot(kept!.id, "log", [0]))[0], 9);
+  assert.deepEqual((await oslo.call("GET /v1/sites")).items[0]!.offers, []);
+});
+
+test("a site gets no volume that is not offered to it, in use, or unfit", async () => {
+  const scene = await MirrorScene.begin("async", {}, small);
+  const { bern, oslo, sites } = scene;
+  await oslo.createVolume("own");
+  const mirror = scene.record(bern)!;
+  const described = describe(bern.state, mirror);
+  const claim = async (change: object = {}) => {
+    const asked: Follow = {
+      ...{ ...described, ask: "follow", id: bern.newId(), name: "theft" },
+      ...{ term: 1, isServing: true, session: [1, 1], fec: null },
+      volumes: [{ ...described.volumes[0]!, name: "own", ...change }],
+    };
+    const deps = {
+      clock: bern.node.platform.clock,
+      sites: bern.node.sites,
+      state: () => bern.state,
+    };
+    return String(await sites.complete(askSite(deps, mirror.site, asked).catch(faultText)));
+  };
+  const own = { name: "bern", volumes: ["own"] };
+  assert.match(await claim(), /has a volume own already.*site offer/);
+  await oslo.call(offer, own);
+  assert.match(await claim({ sizeBytes: MiB }), /has 128MiB, and the primary's only 1MiB/);
+  assert.match(await claim({ isEncrypted: true }), /is not encrypted/);
+  oslo.logIn("own");
+  assert.match(await claim(), /used by iqn/);
+  assert.match(await oslo.refusal(offer, own), /used by iqn/);
+  oslo.logIn();
+  await oslo.call(offer, { ...own, withdraw: true });
+  assert.match(await claim(), /has a volume own already/);
+  await oslo.call(offer, own);
+  oslo.cluster.world.machine(1).clock.wallSkewMs = 25 * 3_600_000;
+  assert.match(await claim(), /has a volume own already/);
+  assert.deepEqual(Object.keys(oslo.state.mirrors), [mirror.id]);
+});
