@@ -166,6 +166,20 @@ test("a volume that cannot be backed up waits alone, and status names it", () =>
   assert.match(scene.refused({ type: "forgetRepository", id: repository }), /all volumes are/);
 });
 
+test("a secondary's volume waits for its first copy, and is not late meanwhile", () => {
+  const scene = new Scene();
+  for (const kind of [{}, hourly]) scene.ok(schedule({}, { hourly: 2 }, kind));
+  scene.queue();
+  scene.wait(hour / 2);
+  for (const isCopied of [false, true]) {
+    const mirror = { name: "m", role: "secondary", members: [{ uuid: red, isCopied }] };
+    scene.state = { ...scene.state, mirrors: { m: mirror as never } };
+    const due = [...queuedSnapshots(scene.state, 0), ...queuedBackups(scene.state)];
+    assert.equal(due.filter(({ uuids }) => uuids.includes(red)).length, isCopied ? 2 : 0);
+    assert.equal(/snapshot_late: volume red/.test(scene.problems().join()), isCopied);
+  }
+});
+
 test("status reports late snapshots, and volumes that no backup schedule mentions", () => {
   const scene = new Scene();
   scene.add("scratch", { project: "a", labels: { scratch: "" } });
