@@ -1,6 +1,6 @@
 /**
  * A change that gets no reply may have been carried out, and sending it again is not always
- * harmless: a second `volume delete NAME --now` destroys an older deleted volume of that name. So a
+ * harmless: a second `volume rollback` discards what hosts have written since the first one. So a
  * client fails over to another brick only if the first one has certainly done nothing. Otherwise it
  * tells the operator how to find out. Routes are named as in "POST /v1/volumes".
  */

@@ -111,7 +111,7 @@ test("a blocked drain reports the volume that blocks it, even a deleted volume",
   const deleted = withState(draining, { volumes: {}, deleted: { [disk0.uuid]: record } });
   const [because] = problemsOf(deleted);
   assert.match(because!.what, /deleted volume disk0 keeps 3 copies while it can be restored/);
-  assert.match(because!.advice, new RegExp(`endisk volume delete ${disk0.uuid} --now`));
+  assert.match(because!.advice, new RegExp(`endisk volume destroy ${disk0.uuid}`));
 });
 
 test("the problem of a full cluster reports the space held by deleted volumes", () => {
@@ -124,7 +124,7 @@ test("the problem of a full cluster reports the space held by deleted volumes", 
   );
   const [problem] = problemsOf(full);
   assert.match(problem!.doing, /; 1 deleted volume can still be restored, with 3MiB$/);
-  assert.match(problem!.advice, /`endisk volume delete UUID --now`/);
+  assert.match(problem!.advice, /`endisk volume destroy UUID`/);
 });
 
 test("the advice for an unrecoverable shard lists 8 volumes and counts the rest", () => {

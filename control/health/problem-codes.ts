@@ -52,6 +52,8 @@ export const problemTable = {
   space_exhausted: ["critical", "Too few bricks have space, so new data are refused or wait."],
   writes_throttled: ["info", "Hosts overwrite faster than garbage is collected."],
   volume_nearly_full: ["info", "90 % of a volume's size is written."],
+  protection_ended: ["info", "A volume has lost a mirror, backups, a schedule or copies lately."],
+  protection_moved: ["warning", "A volume has the name of a renamed one, but not its protection."],
   quota_near: ["warning", "A project uses 80 % of its quota of space or more."],
   quota_reached: ["warning", "A project has used up its quota, so its writes are refused."],
   snapshot_late: ["warning", "A schedule could not take its snapshot for ten minutes."],

@@ -25,6 +25,7 @@ import { spaceProblems } from "./space-problems.ts";
 import { codeProblems } from "./volumes/coding.ts";
 import { doubtProblems, lossProblems } from "./volumes/loss-problems.ts";
 import { mapProblems } from "./volumes/map-problems.ts";
+import { safeguardProblems } from "./volumes/safeguard-problems.ts";
 import { snapshotProblems } from "./volumes/snapshot-problems.ts";
 
 /** Problems that get no machine names added, because they quote an event that has them. */
@@ -57,6 +58,7 @@ export function problemsOf(facts: HealthInput): Problem[] {
     ...snapshotProblems(facts),
     ...backupProblems(facts),
     ...mirrorProblems(facts),
+    ...safeguardProblems(facts),
     ...secretProblems(facts),
     ...certificateProblems(facts),
     ...receiverProblems(facts),

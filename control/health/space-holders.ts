@@ -54,7 +54,7 @@ function heldByDeleted(
   return {
     what: `${counted(sizes.length, "deleted volume")} can still be restored, with ${sizeText(bytes)}`,
     advice:
-      "`endisk volume list --deleted` shows deleted volumes, and `endisk volume delete UUID --now` frees their space",
+      "`endisk volume list --deleted` shows deleted volumes, and `endisk volume destroy UUID` frees their space",
   };
 }
 

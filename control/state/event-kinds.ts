@@ -51,6 +51,7 @@ export const eventKinds = {
     "volume_renamed",
     "volume_resized",
     "volume_protected",
+    "protection_ended",
     "copies_made",
     "pin_changed",
     "limits_changed",

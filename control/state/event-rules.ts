@@ -27,6 +27,7 @@ import { shardEvents } from "./shards/event-rules-shards.ts";
 import { snapshotEvents } from "./snapshots/event-rules-snapshots.ts";
 import { lastingSnapshots, snapshotsOf } from "./snapshots/snapshot-commands.ts";
 import { deletedMax, goneVolume } from "./volumes/deletion-commands.ts";
+import { safeguardEvents } from "./volumes/safeguards.ts";
 
 /**
  * Derives a command's events from the states before and after it. It is deterministic, so every
@@ -57,6 +58,7 @@ export function eventsOf(
     ...backupEvents(before, after, command),
     ...mirrorEvents(before, after),
     ...deletionEvents(before, after, command),
+    ...safeguardEvents(before, after),
     ...attachmentEvents(before, after),
     ...accessEvents(before, after, command),
     ...sharedNameEvents(command),

@@ -174,7 +174,7 @@ test("an admin makes a project and its user, who manages that project and sees n
   await own.getByRole("link", { name: "disk0" }).waitFor();
   await context.close();
   await cluster.callApi("POST /v1/volumes/{name}/delete", { name: "films" });
-  await cluster.callApi("POST /v1/volumes/{name}/delete", { name: "films", now: true });
+  await cluster.callApi("POST /v1/deleted-volumes/{volume}/destroy", { volume: "films" });
 });
 
 test("a volume is created, attached with the copied commands, and shown as connected", async () => {
@@ -218,6 +218,22 @@ test("a volume gets an erasure code in its dialog, which offers only what fits",
   await page.getByRole("dialog").getByRole("button", { name: "Change protection" }).click();
   await page.getByText("In code 2+1").waitFor();
   await cluster.endisk("volume", "delete", "cold", "--now");
+});
+
+test("the page warns when a name moves to a volume with less protection", async () => {
+  await cluster.endisk("volume", "create", "books");
+  await cluster.endisk("volume", "journal", "books", "--window", "1h");
+  await cluster.endisk("volume", "rename", "books", "torn");
+  await cluster.endisk("volume", "create", "mended");
+  await page.goto(at(1, "/volumes/mended"));
+  await button("More for mended").click();
+  await button("Rename").click();
+  await page.getByLabel("New name").fill("books");
+  await page.getByRole("dialog").getByRole("button", { name: "Rename" }).click();
+  await page.locator(".warnings").getByText("books no longer has a journal").waitFor();
+  await button("Dismiss").click();
+  await page.locator(".warnings").waitFor({ state: "detached" });
+  for (const name of ["books", "torn"]) await cluster.endisk("volume", "delete", name, "--now");
 });
 
 test("a snapshot is taken and cloned from the volume's page", async () => {

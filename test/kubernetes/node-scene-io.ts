@@ -254,7 +254,7 @@ export class Claim {
       ...["--object", `secret,id=chap,data=${chap.secret}`, "--image-opts", disk.join()],
       ...[...write, "-c", `read -v ${lba * 512} 512`],
     ]);
-    await cluster.callApi("POST /v1/volumes/{name}/deny", grant);
+    await cluster.callApi("POST /v1/volumes/{name}/deny", { ...grant, force: true });
     const hex = dump.match(/(?<=^[0-9a-f]+: )(?: [0-9a-f]{2}){16}/gm)!.join("");
     return String(Buffer.from(hex.replaceAll(" ", ""), "hex")).replace(/\0+$/, "");
   }

@@ -33,6 +33,7 @@ import { raftMutants } from "./raft-mutants.ts";
 import { regressionMutants } from "./regression-mutants.ts";
 import { repositoryUseMutants } from "./repository-use-mutants.ts";
 import { restoreMutants } from "./restore-mutants.ts";
+import { routeMutants } from "./route-mutants.ts";
 import { ruleMutants } from "./rule-mutants.ts";
 import { scaleMutants } from "./scale-mutants.ts";
 import { secretMutants } from "./secret-mutants.ts";
@@ -65,6 +66,7 @@ const gcRace = ["test/sim/upkeep/gc-race-main.ts", "--operations", "300000"];
 export const mutants: readonly Mutant[] = [
   ...ruleMutants,
   ...regressionMutants,
+  ...routeMutants,
   ...oldDataMutants,
   ...machineMutants,
   ...pastRecordMutants,

@@ -179,7 +179,7 @@ test("a mounted disk grows by the commands of the guide", async () => {
 test("a write that was queued when its host lost access never lands", async () => {
   const { initiator, grant } = JSON.parse(await host.sh("cat /etc/endisk/attachments/web.json"));
   const device = devicePathOf(grant.wwn);
-  await a.sh(`endisk volume deny web ${initiator}`);
+  await a.sh(`endisk volume deny web ${initiator} --force`);
   await untilPaths(3);
   await host.sh(`systemd-run --unit late dd if=/dev/urandom of=${device} count=1 oflag=direct`);
   assert.match((await host.run("endisk detach web")).stderr, /has it open.*--discard-queued/);

@@ -196,13 +196,13 @@ test("discovery requires its own CHAP credentials, if any are configured", async
 test("a denied host cannot log in, and any host can log in to an open volume", async () => {
   const early = await endisk(["host", "remove", host]);
   assert.equal(early.code, 5, early.output);
-  await done(["volume", "deny", "disk0", host]);
+  await done(["volume", "deny", "disk0", host, "--force"]);
   await done(["host", "remove", host]);
   assert.equal(await canLogIn({ secret: secrets.host }), false);
   await done(["volume", "allow", "disk0", "--no-auth"]);
   assert.equal(await canLogIn({}), true);
   assert.equal(await canLogIn({ name: "iqn.2026-11.test:anyone" }), true);
-  await done(["volume", "deny", "disk0", "--no-auth"]);
+  await done(["volume", "deny", "disk0", "--no-auth", "--force"]);
   assert.equal(await canLogIn({}), false);
 });
 

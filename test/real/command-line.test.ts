@@ -57,6 +57,7 @@ test("every command has help", async () => {
     ["volume", "limit"],
     ["volume", "label"],
     ["volume", "delete"],
+    ["volume", "destroy"],
     ["volume", "undelete"],
     ["volume", "attach-token"],
     ["attach"],

@@ -107,14 +107,21 @@ test("a destroyed volume cannot be restored, and an ambiguous name destroys noth
   assert.match(await endisk(4, "volume", "delete", "db-old"), /is already deleted/);
   await endisk(0, "volume", "create", "db-old", "--size", "64MiB");
   await endisk(0, "volume", "delete", "db-old");
-  const several = await endisk(5, "volume", "delete", "db-old", "--now");
-  assert.match(several, /2 deleted volumes had the name db-old: choose one by its uuid/);
+  const several = await endisk(5, "volume", "destroy", "db-old");
+  assert.match(several, /2 deleted volumes are called db-old, so give the id of one/);
   for (const { uuid } of await deletedVolumes()) {
-    assert.match(await endisk(0, "volume", "delete", uuid, "--now"), /is destroyed/);
+    assert.match(await endisk(0, "volume", "destroy", uuid), /is destroyed/);
   }
   await endisk(4, "volume", "undelete", "db-old");
   await endisk(0, "volume", "delete", "db", "--now");
   await endisk(4, "volume", "undelete", "db");
+});
+
+test("a command that ends a protection prints a warning", async () => {
+  await endisk(0, "volume", "create", "logs", "--size", "64MiB");
+  await endisk(0, "volume", "journal", "logs", "--window", "1h");
+  const said = await endisk(0, "volume", "journal", "logs", "--off");
+  assert.match(said, /^endisk: warning: volume logs no longer has a journal$/m);
 });
 
 test("a renamed volume keeps its WWN and LUN; its host cannot reach a later namesake", async () => {

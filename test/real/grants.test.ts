@@ -64,11 +64,12 @@ test("a write in a frozen brick does not land after a deny, though its host is a
   cluster.signal(3, "SIGSTOP");
   const queued = old.command(write("b")).catch(() => null);
   try {
-    await cluster.endisk("volume", "deny", "disk0", oldHost);
+    await cluster.endisk("volume", "deny", "disk0", oldHost, "--force");
     await allow(nextHost, secrets.next, "--exclusive");
     const next = (await connect(1, nextHost, secrets.next)).initiator;
     assert.equal((await next.command(write("c"))).status, 0);
-    await cluster.endisk("volume", "deny", "disk0", nextHost);
+    await assert.rejects(cluster.endisk("volume", "deny", "disk0", nextHost), /is used by/);
+    await cluster.endisk("volume", "deny", "disk0", nextHost, "--force");
     await allow(oldHost, secrets.again, "--read-only", "--note", "second try");
   } finally {
     cluster.signal(3, "SIGCONT");

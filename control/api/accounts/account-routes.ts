@@ -176,6 +176,7 @@ const userRoutes = {
         .optional()
         .meta({ description: "an existing user, who keeps the present role; absent: a new user" }),
     }),
+    excludes: { role: "user", project: "user" },
     reply: z.object({
       links: z
         .array(z.string())
@@ -185,13 +186,11 @@ const userRoutes = {
         description: "the fingerprint of a self-signed certificate, to compare with the browser's",
       }),
     }),
-    act: async (admin, { role, project, user, minutes }) => {
-      if (user !== undefined && project !== undefined) {
-        throw new Refusal("invalid", `user ${user} exists, and keeps its project: leave that out`);
-      }
+    act: async (admin, { role, project, user, minutes: asked }) => {
       const code = makeSecretText(admin.deps.random);
       const nowMs = admin.wallMs();
-      const link = { role, project, user, ...admin.madeByCaller(nowMs + minutes * 60_000) };
+      const link = { role, project, user, ...admin.madeByCaller(nowMs + asked * 60_000) };
+      const minutes = Math.floor(Math.round(link.expiresMs - nowMs) / 60_000);
       await admin.change({ type: "addLoginLink", hash: secretHash(code), ...link, nowMs });
       const links = Object.values(admin.state.bricks)
         .filter(isReachable)

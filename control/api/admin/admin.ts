@@ -13,7 +13,9 @@ import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllStats } from "../../node/brick-stats.ts";
 import type { Deliver } from "../../notify/message.ts";
 import type { Command } from "../../state/commands.ts";
+import { eventsSince } from "../../state/events.ts";
 import { followingObstacle } from "../../state/mirrors/mirror-copies.ts";
+import { withoutRepositories } from "../../state/volumes/safeguards.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
 import { secretInForce } from "../secret-seal.ts";
 import type { Attempts } from "./attempts.ts";
@@ -65,6 +67,8 @@ export class Admin {
   readonly requester: Requester;
   /** The caller's project. It confines `state`, the reports and all commands. */
   readonly project: string | undefined;
+  /** Whether this brick may not have applied the last change of this request yet. */
+  #isBehind = false;
 
   constructor(deps: AdminDeps, requester: Requester) {
     this.node = deps.node;
@@ -112,6 +116,7 @@ export class Admin {
   /** Returns a state that has every change committed before this call. */
   async fresh(): Promise<ClusterState> {
     await refresh(this.node);
+    this.#isBehind = false;
     return this.state;
   }
 
@@ -123,13 +128,28 @@ export class Admin {
   async submit(command: Command, by = this.requester.caller?.by): Promise<void> {
     const result = await this.node.control.submit(this.scoped(command), by);
     if (!result.ok && result.fault.code !== "no_change") throw refusalOf(result.fault);
+    this.#isBehind = true;
   }
 
   /** Commits a change, waits until this brick has applied it, and returns an empty reply. */
   async change(command: Command, by?: string): Promise<Record<string, never>> {
     await this.submit(command, by);
     await this.node.control.refresh();
+    this.#isBehind = false;
     return {};
+  }
+
+  /** Runs a change. Its reply gets `warnings` if the caller has ended a protection meanwhile. */
+  async withWarnings(act: () => Promise<unknown>): Promise<unknown> {
+    const { control } = this.node;
+    const { next } = control.events();
+    const reply = await act();
+    if (this.#isBehind) await control.refresh();
+    const warnings = eventsSince(control.events(), next - 1)
+      .filter(({ kind, by }) => kind === "protection_ended" && by === this.requester.caller?.by)
+      .filter(({ project }) => project === (this.project ?? project))
+      .map(({ text }) => (this.project === undefined ? text : withoutRepositories(text)));
+    return warnings.length === 0 ? reply : { ...(reply as object), warnings };
   }
 
   /** The current reports of the bricks that answer. */

@@ -3,6 +3,7 @@ import { type ProblemCode, problemTable } from "../../health/problem-codes.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import type { EventLog } from "../../state/events.ts";
 import { seenBy } from "../../state/projects/project-scope.ts";
+import { withoutRepositories } from "../../state/volumes/safeguards.ts";
 import type { Job, Problem } from "../resources/cluster-resources.ts";
 
 /**
@@ -32,6 +33,7 @@ export function eventsAt(viewpoint: Viewpoint): EventLog {
   ];
   const records = log.records
     .filter((record) => record.project === project)
+    .map((record) => ({ ...record, text: withoutRepositories(record.text) }))
     .map(({ by = "", ...record }) => {
       return names.some((name) => by.startsWith(`${name} from `)) ? { ...record, by } : record;
     });

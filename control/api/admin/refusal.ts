@@ -1,6 +1,7 @@
 import { noQuorumText } from "../../health/quorum.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import type { CommandFault } from "../../state/command-result.ts";
+import { listText } from "../../state/counted-text.ts";
 import type { AdminFault, AdminFaultCode, AdminReply } from "../api.ts";
 
 /**
@@ -66,4 +67,20 @@ export async function refresh(node: BrickNode): Promise<void> {
   if (!(await node.control.refresh())) {
     throw new Refusal("unavailable", await noQuorumText(node), true);
   }
+}
+
+/**
+ * Returns the one thing that the name `given` fits, or undefined if it fits none. A name that fits
+ * several is refused with `conflict`. `textOf` gives the id of each, and what tells it apart.
+ */
+export function onlyMatch<Thing>(
+  given: string,
+  noun: string,
+  found: readonly Thing[],
+  textOf: (thing: Thing) => string,
+): Thing | undefined {
+  if (found.length <= 1) return found[0];
+  const choices = listText(found.map(textOf));
+  const message = `${found.length} ${noun}s are called ${given}, so give the id of one: ${choices}`;
+  throw new Refusal("conflict", message);
 }

@@ -19,6 +19,10 @@ export interface Route<
   /** The `endisk` commands that call it. */
   readonly commands?: readonly string[];
   readonly input: Input;
+  /** Fields that mean nothing without another one, and are refused then. */
+  readonly needs?: Readonly<Record<string, string>>;
+  /** Fields that mean nothing beside another one, and are refused then. */
+  readonly excludes?: Readonly<Record<string, string>>;
   readonly reply: Reply;
   /** Set if the route streams events: first the full reply, then patches to it (live-io.ts). */
   readonly isStream?: true;

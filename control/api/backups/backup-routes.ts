@@ -269,6 +269,7 @@ export const backupRoutes = {
         .default(86_400),
       keep: about(keepRule.optional(), "the retention; absent: remove the schedule"),
     }),
+    needs: { everySeconds: "keep" },
     reply: listOf(backupSchedule),
     act: async (admin, input) => {
       const { volumes = [], repository: name, everySeconds, keep = null } = input;

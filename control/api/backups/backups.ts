@@ -20,6 +20,7 @@ import { backupStatusesOf } from "../../health/backups/backup-status.ts";
 import { mappedBytes } from "../../node/brick-stats.ts";
 import { previewCommand } from "../../state/committed-entry.ts";
 import { selectorSchedulesOf } from "../../state/schedules/coverage.ts";
+import { wrongLockLength } from "../../state/snapshots/snapshot-schema.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, refusalOf } from "../admin/refusal.ts";
 import {
@@ -141,9 +142,8 @@ export async function deleteBackup(admin: Admin, choice: BackupChoice): Promise<
 export async function lockBackup(admin: Admin, choice: BackupChoice, untilMs: number) {
   const { repository, chosen } = await chosenBackup(admin, choice, "change");
   const { backup, lockedUntilMs } = chosen;
-  if (untilMs <= admin.wallMs()) {
-    throw new Refusal("invalid", `cannot lock backup ${choice.backup}: that time is in the past`);
-  }
+  const wrong = wrongLockLength(untilMs - admin.wallMs());
+  if (wrong !== null) throw new Refusal("invalid", `cannot lock backup ${choice.backup}: ${wrong}`);
   if (untilMs < lockedUntilMs) {
     // Accept a time up to a second early, since listings round a lock's expiry to whole seconds.
     if (lockedUntilMs - untilMs < 1000) return backupView(repository.name, chosen);
@@ -164,7 +164,11 @@ interface RestoreRequest extends BackupChoice {
 
 export async function restoreBackup(admin: Admin, request: RestoreRequest) {
   const { as: name, uuid = admin.newId() } = request;
-  const made = await madeBefore(admin, { name, uuid }, {});
+  const made = await madeBefore(
+    admin,
+    { name, uuid, labels: request.labels },
+    request.project === undefined ? {} : { project: request.project ?? undefined },
+  );
   // Refuse a retry whose source differs. The backup can be compared only until the restore ends.
   if (made !== null) {
     const { restore } = volumeByUuid(admin.state, uuid) ?? {};

@@ -57,6 +57,10 @@ type NewRepository = z.output<typeof newRepository>;
  */
 export async function createRepository(admin: Admin, request: NewRepository) {
   const { name, address, endpoint, region, brick = 0, id = admin.newId() } = request;
+  const idle = foreignFields(request).find((field) => request[field] !== "");
+  if (idle !== undefined) {
+    throw new Refusal("invalid", `${idle} means nothing for ${address}; leave it out`);
+  }
   const state = await admin.fresh();
   const known = repositoryNamed(state, name);
   if (known !== undefined) return changeCredentials(admin, known, request);
@@ -94,6 +98,13 @@ export async function createRepository(admin: Admin, request: NewRepository) {
   }
 }
 
+/** The fields that only other kinds of stores have. */
+function foreignFields({ address }: NewRepository) {
+  if (address.startsWith("s3://")) return [];
+  const ofS3 = ["endpoint", "region", "ca", "accessKeyId"] as const;
+  return address.startsWith("servers:") ? ofS3 : ([...ofS3, "secretAccessKey"] as const);
+}
+
 /** Only the recovery key allows a repository's credentials to be replaced. */
 async function changeCredentials(admin: Admin, known: RepositoryRecord, request: NewRepository) {
   const { name, address, id, isEncrypted } = known;
@@ -105,6 +116,11 @@ async function changeCredentials(admin: Admin, known: RepositoryRecord, request:
     !known.isConfirmed &&
     request.encrypt === isEncrypted &&
     request.endpoint === known.endpoint &&
+    request.region === known.region &&
+    request.ca === (old.ca ?? "") &&
+    request.accessKeyId === old.accessKeyId &&
+    (request.brick ?? 0) === known.brick &&
+    (request.bytesPerSecondMax ?? 0) === known.rateBytes &&
     isSameSecret(Buffer.from(request.secretAccessKey), Buffer.from(old.secretAccessKey));
   if (address === request.address && isRepeated) return withRecoveryFile(admin, name);
   if (address === request.address && request.encrypt && !isEncrypted) {

@@ -99,6 +99,7 @@ export const brickRoutes = {
       lost: flag("it will not come back: rebuild its copies from other bricks"),
       acceptLoss: flag("with lost: even if no other brick has some of its data"),
     }),
+    needs: { acceptLoss: "lost" },
     reply: brick,
     act: async (admin, input) => {
       await removeBrick(admin, input);

@@ -42,6 +42,7 @@ const pageItemsMax = 10_000;
 export function apiOver(send: Send): Api {
   const call = async (route: RouteName, fields: object = {}) => {
     let reply = await send(requestOf(route, fields));
+    if (route.startsWith("POST")) return reply;
     const items: unknown[] = [];
     while (reply.ok && isPage(reply.value) && !("limit" in fields)) {
       const { items: more, next: after } = reply.value;
@@ -52,6 +53,11 @@ export function apiOver(send: Send): Api {
     return reply;
   };
   return call as Api;
+}
+
+/** The reply to any change may say which protection has ended by it. */
+export function warningsIn(reply: AdminReply<unknown>): readonly string[] {
+  return (reply.ok && (reply.value as { warnings?: string[] }).warnings) || [];
 }
 
 function isPage(value: unknown): value is { items: unknown[]; next?: string } {

@@ -88,3 +88,7 @@ test("a validation error shows the invalid field and its value, unless it is a s
     '400 invalid: unknown field "name": it takes colour, secret',
   );
 });
+
+test("a field that a query has twice is refused", async () => {
+  assert.match(await fault("GET", "/v1/things?limit=1&all=true&limit=2"), /"limit" is repeated/);
+});

@@ -132,7 +132,8 @@ export async function carryOut(
     const isManaging = includesRole(route.role ?? "viewer", "operator");
     if (needsLeader(name) && isManaging && !hasLease(admin)) await catchUp(route, request, admin);
     hasBegun = isChange(name);
-    return route.act(admin, input);
+    const act = () => route.act(admin, input);
+    return hasBegun && isManaging ? admin.withWarnings(act) : act();
   });
   if (reply.ok) return { status: 200, body: reply.value as object };
   const { code, message, askAnother } = reply.fault;
@@ -164,6 +165,11 @@ function checkedInput({ route, inPath }: Found, { method, query, body }: HttpReq
   if (method !== "GET" && query.size > 0) {
     throw new Refusal("invalid", `a ${method} takes no query: send its fields as a JSON body`);
   }
+  const keys = [...query.keys()].sort();
+  const repeated = keys.find((key, at) => key === keys[at + 1]);
+  if (repeated !== undefined) {
+    throw new Refusal("invalid", `field ${JSON.stringify(repeated)} is repeated: give it once`);
+  }
   const given = method === "GET" ? parsedTexts(shape, Object.fromEntries(query)) : jsonIn(body);
   const fields = Object.keys(shape).filter((field) => !(field in inPath));
   const unknown = Object.keys(given).find((field) => !fields.includes(field));
@@ -173,8 +179,32 @@ function checkedInput({ route, inPath }: Found, { method, query, body }: HttpReq
   }
   const whole = { ...given, ...parsedTexts(shape, inPath) };
   const checked = route.input.safeParse(whole);
-  if (checked.success) return checked.data;
-  throw new Refusal("invalid", wrongValuesText(checked.error, whole, hiddenFields));
+  if (!checked.success) {
+    throw new Refusal("invalid", wrongValuesText(checked.error, whole, hiddenFields));
+  }
+  const [ignored] = [...droppedKeys(whole, checked.data), ...idleFields(route, whole)];
+  if (ignored !== undefined) throw new Refusal("invalid", `${ignored}; leave it out`);
+  return checked.data;
+}
+
+/** A schema drops unknown keys of inner objects, and the key `__proto__` of a record, silently. */
+function droppedKeys(given: unknown, parsed: unknown, path = ""): string[] {
+  if (typeof given !== "object" || typeof parsed !== "object" || !given || !parsed) return [];
+  return Object.entries(given).flatMap(([key, value]) =>
+    Object.hasOwn(parsed, key)
+      ? droppedKeys(value, Reflect.get(parsed, key), `${path}${key}.`)
+      : `unknown field ${JSON.stringify(path + key)}`,
+  );
+}
+
+function idleFields({ needs = {}, excludes = {} }: Route, given: Record<string, unknown>) {
+  const has = (field: string) => (given[field] ?? false) !== false;
+  const lone = Object.entries(needs).filter(([field, other]) => has(field) && !has(other));
+  const overruled = Object.entries(excludes).filter((fields) => fields.every(has));
+  return [
+    ...lone.map(([field, other]) => `${field} means nothing without ${other}`),
+    ...overruled.map(([field, other]) => `${field} means nothing with ${other}`),
+  ];
 }
 
 /** Paths and queries have only text. This parses it where the schema wants a number or boolean. */

@@ -17,15 +17,18 @@ export async function openApi(routes: RouteTable, pause: () => Promise<void>): P
     description: "Refused: the message says what was wrong, and what would be right",
     content: { "application/json": { schema: schemaOf(fault) } },
   };
+  const texts = z.array(z.string()).optional().describe("the protection that the change has ended");
+  const warnings = schemaOf(z.object({ warnings: texts }));
   const paths: Record<string, Record<string, object>> = {};
   for (const [name, route] of Object.entries(routes)) {
     await pause();
     const [method, path] = name.split(" ") as [string, string];
     const { summary, reply, role, input } = route;
+    const schema = method === "POST" ? { allOf: [schemaOf(reply), warnings] } : schemaOf(reply);
     const content = route.isBytes
       ? { "application/octet-stream": {} }
       : {
-          [route.isStream ? "text/event-stream" : "application/json"]: { schema: schemaOf(reply) },
+          [route.isStream ? "text/event-stream" : "application/json"]: { schema },
         };
     paths[path] ??= {};
     paths[path][method.toLowerCase()] = {

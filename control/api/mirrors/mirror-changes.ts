@@ -47,6 +47,10 @@ export function changedMembers(
 ): MirrorWanted["volumes"] {
   const uuidsOf = (names: readonly string[] = []) => names.map((name) => admin.volume(name).uuid);
   const uuids = new Set([...before.map(({ uuid }) => uuid), ...uuidsOf(given.add)]);
+  const both = given.remove?.find((name) => uuidsOf(given.add).includes(admin.volume(name).uuid));
+  if (both !== undefined) {
+    throw new Refusal("invalid", `volume ${both} cannot be both added and removed; choose one`);
+  }
   for (const uuid of uuidsOf(given.remove)) uuids.delete(uuid);
   if (uuids.size === 0) {
     throw new Refusal("invalid", "a mirror needs a volume; `endisk mirror delete` ends it");

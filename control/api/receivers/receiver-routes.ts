@@ -114,6 +114,9 @@ async function addReceiver(admin: Admin, given: NewReceiver): Promise<Receiver> 
   if (Buffer.byteLength(secret) > receiverSecretBytesMax) {
     throw new Refusal("invalid", `a URL or password has at most ${receiverSecretBytesMax} bytes`);
   }
+  if (given.ca !== undefined && (given.mail?.tls === "off" || /^http:/i.test(url ?? ""))) {
+    throw new Refusal("invalid", "ca means nothing without TLS; use TLS, or leave it out");
+  }
   // Certificates are stored unsealed, and many PEM files also hold a private key.
   const ca = given.ca === undefined ? undefined : pemCertificates(given.ca).join("\n");
   if (ca !== undefined && readCertificate(ca) === null) {

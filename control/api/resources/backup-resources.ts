@@ -44,6 +44,7 @@ export const backup = z
     volume: about(z.string(), "the name that the volume had then"),
     project: about(z.string().optional(), "the project that the volume was in then"),
     labels,
+    volumeUuid: about(z.string(), "it tells apart volumes that had the same name"),
     sizeBytes: bytes,
     takenAt: about(time, "when its snapshot was taken"),
     clusterId: about(z.string(), "the cluster that it came from"),
@@ -55,8 +56,8 @@ export type Backup = z.infer<typeof backup>;
 export function backupView(repository: string, found: FoundBackup): Backup {
   const { backup: id, digest, volume, sizeBytes, clusterId, takenMs, lockedUntilMs } = found;
   const times = { takenAt: timeOf(takenMs), lockedUntil: knownTime(lockedUntilMs) };
-  const { project, labels } = found;
-  return { repository, id, digest, volume, project, labels, sizeBytes, clusterId, ...times };
+  const owner = { volume, volumeUuid: found.uuid, project: found.project, labels: found.labels };
+  return { repository, id, digest, ...owner, sizeBytes, clusterId, ...times };
 }
 
 export const backupSchedule = z

@@ -21,7 +21,7 @@ import {
   uuidTaken,
 } from "../volumes/volume-changes.ts";
 import { checkUse } from "../volumes/volume-use.ts";
-import { isCalled, takeSnapshot, volumeWithPast } from "./snapshots.ts";
+import { isCalled, onlySnapshot, takeSnapshot, volumeWithPast } from "./snapshots.ts";
 
 /** Point-in-time recovery: clones and rollbacks, from a snapshot or a journal's recovery point. */
 
@@ -216,14 +216,22 @@ async function chosenPoint(
   const source = volumeWithPast(admin, name);
   return {
     source,
-    point: at ? pointAt(admin, source, at.lastMs) : pointIn(admin, source, snapshot!),
+    point: at ? pointAt(admin, source, at.lastMs) : pointIn(admin, source, snapshot!, name),
   };
 }
 
-function pointIn({ state }: Admin, { uuid, name }: VolumeRecord, given: string): PointInTime {
-  const found = snapshotsOf(state, uuid).find((snapshot) => isCalled(snapshot, given));
-  if (found !== undefined) return { ...found.volumes[uuid]!, takenMs: found.takenMs };
-  throw new Refusal("not_found", `volume ${name} has no snapshot ${given}`);
+function pointIn(
+  { state }: Admin,
+  source: VolumeRecord,
+  name: string,
+  volume: string,
+): PointInTime {
+  const found = snapshotsOf(state, source.uuid).filter((snapshot) => isCalled(snapshot, name));
+  if (found.length === 0) {
+    throw new Refusal("not_found", `volume ${source.name} has no snapshot ${name}`);
+  }
+  const { volumes, takenMs } = onlySnapshot(state, { name, volume }, found);
+  return { ...volumes[source.uuid]!, takenMs };
 }
 
 function pointAt(admin: Admin, { uuid, name }: VolumeRecord, atMs: number): PointInTime {

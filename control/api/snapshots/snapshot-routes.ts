@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { hasLabel, labelled } from "../../../brick/cluster/records/labels.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
+import { listText } from "../../state/counted-text.ts";
 import {
   journalEveryMs,
   journalWindowMs,
@@ -9,6 +10,7 @@ import {
 } from "../../state/snapshots/snapshot-schema.ts";
 import { clientId, projectName, snapshotName, volumeName } from "../../state/values.ts";
 import { newestFirst, pageInput, pageOf } from "../admin/lists.ts";
+import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { jobIdField, startJob } from "../admin/start-job.ts";
 import { timeField } from "../read-time.ts";
@@ -37,6 +39,7 @@ import {
   snapshotViews,
   takeSnapshot,
   uuidsOf,
+  volumeNames,
 } from "./snapshots.ts";
 
 export const volumesField = z
@@ -142,6 +145,11 @@ export const snapshotRoutes = {
     reply: snapshot,
     act: async (admin, input) => {
       const found = await chosenSnapshot(admin, input);
+      const members = volumeNames(admin.state, Object.keys(found.volumes));
+      if (input.volume !== undefined && members.length > 1) {
+        const message = `cannot delete snapshot ${found.name} of ${input.volume} alone: it is one snapshot of ${listText(members)}; to delete it for all, give only its id, ${found.id}`;
+        throw new Refusal("conflict", message);
+      }
       const destroyed = Object.keys(found.volumes).flatMap(
         (uuid) => admin.state.destroyed?.[uuid] ?? [],
       );
@@ -222,6 +230,7 @@ export const snapshotRoutes = {
         "the least time between two recovery points",
       ),
     }),
+    needs: { everySeconds: "windowSeconds" },
     reply: listOf(journal),
     act: async (admin, { name, windowSeconds, everySeconds }) => {
       const { uuid } = await admin.freshVolume(name);

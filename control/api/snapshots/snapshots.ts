@@ -19,7 +19,7 @@ import { bricksText } from "../../state/counted-text.ts";
 import { selectorSchedulesOf, selects } from "../../state/schedules/coverage.ts";
 import { goneVolume } from "../../state/volumes/deletion-commands.ts";
 import type { Admin } from "../admin/admin.ts";
-import { Refusal, refusalOf } from "../admin/refusal.ts";
+import { onlyMatch, Refusal, refusalOf } from "../admin/refusal.ts";
 import { byName } from "../admin/views.ts";
 import { knownTime, timeOf } from "../resources/fields.ts";
 import type { Journal, Schedule, Snapshot } from "../resources/snapshot-resources.ts";
@@ -27,8 +27,6 @@ import { HistoryBytes } from "./history-bytes.ts";
 import { selectionView } from "./selectors.ts";
 
 /** Finds, takes and shows snapshots, schedules and journals for the routes. */
-
-const choicesShownMax = 5;
 
 /** A snapshot's name or id. `volume` is needed if several volumes have one of that name. */
 export interface SnapshotChoice {
@@ -69,16 +67,27 @@ export function isCalled({ name, id }: SnapshotRecord, given: string): boolean {
   return name === given || id === given;
 }
 
+/** Finds a snapshot in a fresh state. Refuses a name that fits none, or several. */
 export async function chosenSnapshot(admin: Admin, choice: SnapshotChoice) {
   const { name, volume } = choice;
   const found = (await snapshotsIn(admin, volume)).filter((snapshot) => isCalled(snapshot, name));
-  if (found.length === 1) return found[0]!;
   if (found.length === 0) throw new Refusal("not_found", `there is no snapshot ${name}`);
-  const choices = found.slice(0, choicesShownMax).map(({ id, volumes }) => {
-    return `${id} of ${volumeNames(admin.state, Object.keys(volumes))[0]}`;
-  });
-  const message = `${found.length} snapshots are called ${name}: choose one by --volume, or give its id (${choices.join(", ")})`;
-  throw new Refusal("conflict", message);
+  return onlySnapshot(admin.state, choice, found);
+}
+
+/** The choice also fits a snapshot that has outlived an earlier volume of the same name. */
+export function onlySnapshot(
+  state: ClusterState,
+  { name, volume }: SnapshotChoice,
+  found: readonly SnapshotRecord[],
+): SnapshotRecord {
+  const isNamesake = (uuid: string) => goneVolume(state, uuid)?.name === (volume ?? "");
+  const kept = state.snapshots.filter(
+    (snapshot) => snapshot.name === name && Object.keys(snapshot.volumes).some(isNamesake),
+  );
+  return onlyMatch(name, "snapshot", [...new Set([...found, ...kept])], ({ id, volumes }) => {
+    return `${id} of ${volumeNames(state, Object.keys(volumes))[0]}`;
+  })!;
 }
 
 export function volumeNames(state: ClusterState, uuids: readonly string[]): string[] {

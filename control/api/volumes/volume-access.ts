@@ -5,11 +5,15 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
+import { apply } from "../../state/cluster-machine.ts";
+import type { Command } from "../../state/commands.ts";
+import { losesAccess } from "../../state/hosts/access-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal, refusalOf } from "../admin/refusal.ts";
 import type { AttachGrant } from "../attach-protocol.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
 import { grantOwner, sealIvBytes, sealSecret } from "../secret-seal.ts";
+import { checkUse } from "./volume-use.ts";
 
 /**
  * A host that has lost its grant may still have commands in portals, in a gateway or on their way
@@ -28,6 +32,7 @@ const fenceMsMax = 10_000;
 interface Allowance {
   readonly name: string;
   readonly to: string;
+  readonly force: boolean;
   readonly lun?: number | undefined;
   readonly exclusive?: boolean | undefined;
   readonly readOnly?: boolean | undefined;
@@ -51,6 +56,7 @@ export async function allowVolume(
   const secret = terms.secret === undefined ? undefined : sealed(admin, uuid, to, terms.secret);
   const grant = { initiator: to, lun, exclusive, readOnly, secret, note, ifAccessVersion };
   const command = admin.scoped({ type: "allowVolume", name: uuid, ...grant } as const);
+  if (!terms.force) await checkSessions(admin, uuid, command);
   const result = await admin.node.control.submit(command, admin.requester.caller?.by);
   if (!result.ok && result.fault.code !== "no_change") {
     // A rotation of the cluster's secret is no conflict with another host: a retry succeeds.
@@ -69,15 +75,25 @@ function sealed({ clusterSecret, deps }: Admin, uuid: string, host: string, secr
 
 export async function denyVolume(
   admin: Admin,
-  { name, to, ifAccessVersion }: Pick<Allowance, "name" | "to" | "ifAccessVersion">,
+  {
+    name,
+    to,
+    force,
+    ifAccessVersion,
+  }: Pick<Allowance, "name" | "to" | "force" | "ifAccessVersion">,
 ): Promise<Volume> {
   if (to === "everyone" && ifAccessVersion !== undefined) {
     throw new Refusal("invalid", "ifAccessVersion needs a host, not everyone");
   }
-  if (to === "everyone") return admin.changeVolume({ type: "openVolume", name, open: false });
   const { uuid } = await admin.freshVolume(name);
+  const command =
+    to === "everyone"
+      ? ({ type: "openVolume", name: uuid, open: false } as const)
+      : ({ type: "denyVolume", name: uuid, initiator: to, ifAccessVersion } as const);
+  if (!force) await checkSessions(admin, uuid, command);
+  if (to === "everyone") return admin.changeVolume(command);
   try {
-    await admin.submit({ type: "denyVolume", name: uuid, initiator: to, ifAccessVersion });
+    await admin.submit(command);
   } catch (error) {
     // An earlier call may have ended the grant, and its brick may have died before it answered.
     if (error instanceof Refusal && error.code === "not_found") await awaitFence(admin, uuid);
@@ -85,6 +101,17 @@ export async function denyVolume(
   }
   await awaitFence(admin, uuid);
   return admin.showVolume(uuid);
+}
+
+/** Refuses a command that would take the volume from a host that is logged in. */
+async function checkSessions(admin: Admin, uuid: string, command: Command): Promise<void> {
+  const volume = admin.volume(uuid);
+  const before = admin.node.control.state();
+  const { state: after } = apply(before, admin.scoped(command));
+  const loses = (host: string) => losesAccess(before, after, uuid, host);
+  // Most grants take nothing from anybody, and need not wait for bricks. "" is any unlisted host.
+  if (!loses("") && !("initiator" in command && loses(command.initiator))) return;
+  await checkUse(admin.node, "change the access to", volume, false, loses);
 }
 
 /** Waits until no command can take effect whose grant ended before this call. */

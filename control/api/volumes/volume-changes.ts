@@ -27,6 +27,8 @@ export function protectionAskedFor(asked: {
   compress?: boolean | undefined;
 }): Pick<CommandOf<"protectVolume">, "copies" | "dataFragments" | "compress"> {
   const { copies, code, compress } = asked;
+  const wrong = copies === undefined ? null : wrongCopies(copies);
+  if (wrong !== null) throw new Refusal("invalid", wrong);
   const given = {
     ...(copies !== undefined && { copies }),
     ...(compress !== undefined && { compress }),
@@ -46,7 +48,7 @@ export async function createVolume(
   encrypt: boolean,
 ): Promise<Volume> {
   const { name, uuid, sizeBytes, copies, compress, project, labels } = wanted;
-  const wrong = wrongVolumeSize(sizeBytes) ?? wrongCopies(copies);
+  const wrong = wrongVolumeSize(sizeBytes);
   if (wrong !== null) throw new Refusal("invalid", wrong);
   if (encrypt && compress) throw new Refusal("invalid", encryptedNotCompressed);
   const made = await replyOf(async () => {

@@ -6,9 +6,10 @@ import {
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
 import { isRetired } from "../../../brick/crypt/key-domains.ts";
+import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { keepDeletedMs } from "../../state/volumes/deletion-commands.ts";
 import type { Admin } from "../admin/admin.ts";
-import { Refusal } from "../admin/refusal.ts";
+import { onlyMatch, Refusal } from "../admin/refusal.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
 import { checkUse } from "./volume-use.ts";
 
@@ -17,7 +18,7 @@ const keyGoneMsMax = 10_000;
 
 /**
  * Deletes a volume, and returns its uuid. `force` deletes it even while hosts use it. `now`
- * destroys its data at once, and also takes the name or uuid of a volume that is deleted already.
+ * destroys its data at once.
  */
 export async function deleteVolume(
   admin: Admin,
@@ -25,41 +26,30 @@ export async function deleteVolume(
 ): Promise<string> {
   const { name, force, now, keepSnapshots } = request;
   const state = await admin.fresh();
-  const inUse = volumeCalled(state, name);
-  const volume = inUse ?? toDestroy(state, name, now);
-  const { uuid } = volume;
-  if (inUse === undefined) {
-    await admin.submit({ type: "destroyVolume", uuid, why: "asked", keepSnapshots });
-  } else {
-    const sessions = await checkUse(admin.node, "delete", volume, force);
-    // A host that logs in after this check loses the volume when the command is applied. Its
-    // writes are kept, unless the operator wants the data destroyed.
-    await admin.submit({
-      type: "deleteVolume",
-      uuid,
-      keepMs: now ? 0 : keepDeletedMs,
-      sessions,
-      keepSnapshots,
-    });
+  const deleted = deletedCalled(state, name);
+  if (volumeCalled(state, name) === undefined && deleted.length > 0) {
+    const message = `volume ${name} is already deleted; \`endisk volume destroy ${name}\` frees its space at once`;
+    throw new Refusal("not_found", message);
   }
+  const volume = admin.volume(name);
+  const { uuid } = volume;
+  // The operator may mean a deleted volume of that name, and this could not be undone.
+  if (now) onlyMatch(name, "volume", [volume, ...deleted], (one) => choiceText(state, one));
+  const sessions = await checkUse(admin.node, "delete", volume, force);
+  // A host that logs in after this check loses the volume when the command is applied. Its
+  // writes are kept, unless the operator wants the data destroyed.
+  const keepMs = now ? 0 : keepDeletedMs;
+  await admin.submit({ type: "deleteVolume", uuid, keepMs, sessions, keepSnapshots });
   await untilKeysAreGone(admin, [volume]);
   return uuid;
 }
 
-function toDestroy(state: ClusterState, given: string, now: boolean): DeletedVolume {
-  const found = deletedCalled(state, given);
-  if (found.length === 0) throw new Refusal("not_found", `there is no volume ${given}`);
-  if (!now) {
-    const message = `volume ${given} is already deleted; \`endisk volume delete ${given} --now\` destroys it at once`;
-    throw new Refusal("not_found", message);
-  }
-  // A destruction cannot be undone, so an ambiguous name is refused.
-  if (found.length > 1) {
-    const uuids = found.map(({ uuid }) => uuid).join(", ");
-    const message = `${found.length} deleted volumes had the name ${given}: choose one by its uuid (${uuids})`;
-    throw new Refusal("conflict", message);
-  }
-  return found[0]!;
+/** Destroys a deleted volume, and returns its uuid. It never takes a live one. */
+export async function destroyVolume(admin: Admin, given: string, keepSnapshots: boolean) {
+  const volume = chosenDeleted(await admin.fresh(), given);
+  await admin.submit({ type: "destroyVolume", uuid: volume.uuid, why: "asked", keepSnapshots });
+  await untilKeysAreGone(admin, [volume]);
+  return volume.uuid;
 }
 
 /**
@@ -75,21 +65,29 @@ export async function untilKeysAreGone(admin: Admin, volumes: readonly VolumeRec
   await Promise.all(retired.map((domain) => keys.goneWhereReachable(domain, keyGoneMsMax)));
 }
 
-/** Takes a name or a uuid. If several deleted volumes had the name, the newest is restored. */
+/** Restores a deleted volume, by its name or uuid. */
 export async function undeleteVolume(admin: Admin, given: string, as?: string): Promise<Volume> {
   const state = await admin.fresh();
-  const [volume] = deletedCalled(state, given);
-  if (volume === undefined) {
-    const why =
-      volumeNamed(state, given) === undefined ? "" : "; the volume of that name is in use";
-    throw new Refusal("not_found", `there is no deleted volume ${given}${why}`);
-  }
+  const volume = chosenDeleted(state, given);
   const name = as ?? volume.name;
   if (as === undefined && volumeNamed(state, name) !== undefined) {
     const message = `cannot restore volume ${name}: another volume has that name now; give a new one with --as`;
     throw new Refusal("exists", message);
   }
   return admin.changeVolume({ type: "restoreVolume", uuid: volume.uuid, name });
+}
+
+function chosenDeleted(state: ClusterState, given: string): DeletedVolume {
+  const found = deletedCalled(state, given);
+  const volume = onlyMatch(given, "deleted volume", found, (one) => choiceText(state, one));
+  if (volume !== undefined) return volume;
+  const why = volumeCalled(state, given) ? "; the volume of that name is not deleted" : "";
+  throw new Refusal("not_found", `there is no deleted volume ${given}${why}`);
+}
+
+function choiceText({ deleted, clusterTimeMs }: ClusterState, { uuid }: VolumeRecord): string {
+  if (deleted[uuid] === undefined) return `${uuid} (live)`;
+  return `${uuid} (deleted ${durationText(clusterTimeMs - deleted[uuid].deletedMs)} ago)`;
 }
 
 /** The deleted volumes with this name or uuid, newest first. */

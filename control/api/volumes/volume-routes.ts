@@ -16,6 +16,7 @@ import {
   volumeName as name,
 } from "../../state/values.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
+import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { deletedVolumeViews, volumeViews } from "../admin/views.ts";
 import { attachGrant, attachTokenText } from "../attach-protocol.ts";
@@ -28,7 +29,7 @@ import { labelFilter, labelsField } from "./label-fields.ts";
 import { protections } from "./protections.ts";
 import { allowVolume, attachGrantOf, denyVolume } from "./volume-access.ts";
 import { createVolume, protectionAskedFor, renameVolume, resizeVolume } from "./volume-changes.ts";
-import { deleteVolume, undeleteVolume } from "./volume-deletion.ts";
+import { deleteVolume, destroyVolume, undeleteVolume } from "./volume-deletion.ts";
 
 const sizeBytes = about(z.int(), `a multiple of ${volumeBytesStep}, up to ${volumeBytesMax}`);
 export const protectionInput = {
@@ -59,6 +60,12 @@ const ifAccessVersion = about(
   accessVersion.optional(),
   "409 unless this is still the volume's accessVersion; a success raises that",
 );
+
+const keepSnapshots = about(
+  z.boolean().default(false),
+  "its snapshots stay when it is destroyed, until each is deleted",
+);
+const snapshotsLeft = about(count, "how many snapshots of it still exist");
 
 export const volumeRoutes = {
   "GET /v1/volumes": route({
@@ -145,6 +152,7 @@ export const volumeRoutes = {
       ),
       force: forceField,
     }),
+    needs: { force: "shrink" },
     reply: volume,
     act: resizeVolume,
   }),
@@ -220,8 +228,11 @@ export const volumeRoutes = {
       remove: about(z.array(labelKey).max(labelsMax).default([]), "the keys of labels to remove"),
     }),
     reply: volume,
-    act: (admin, { name, set = {}, remove }) =>
-      admin.changeVolume({ type: "labelVolume", name, set, remove }),
+    act: (admin, { name, set = {}, remove }) => {
+      const both = remove.find((key) => Object.hasOwn(set, key));
+      if (both === undefined) return admin.changeVolume({ type: "labelVolume", name, set, remove });
+      throw new Refusal("invalid", `label ${both} cannot be both set and removed; choose one`);
+    },
   }),
   "POST /v1/volumes/{name}/delete": route({
     summary: "Delete a volume; it can be restored for a day",
@@ -231,19 +242,13 @@ export const volumeRoutes = {
     input: z.object({
       name,
       force: forceField,
-      now: about(
-        z.boolean().default(false),
-        "destroy the data at once, also of a volume that is already deleted",
-      ),
-      keepSnapshots: about(
-        z.boolean().default(false),
-        "its snapshots stay when it is destroyed, until each is deleted",
-      ),
+      now: about(z.boolean().default(false), "destroy the data at once"),
+      keepSnapshots,
     }),
     reply: z.object({
       uuid: z.string(),
       deleted: about(deletedVolume.optional(), "absent: it is destroyed"),
-      snapshots: about(count, "how many snapshots of it still exist"),
+      snapshots: snapshotsLeft,
     }),
     act: async (admin, input) => {
       const uuid = await deleteVolume(admin, input);
@@ -278,6 +283,18 @@ export const volumeRoutes = {
     reply: volume,
     act: (admin, { volume, as }) => undeleteVolume(admin, volume, as),
   }),
+  "POST /v1/deleted-volumes/{volume}/destroy": route({
+    summary: "Destroy a deleted volume for good, by its name or UUID",
+    role: "operator",
+    forProjects: true,
+    commands: ["volume destroy"],
+    input: z.object({ volume: name, keepSnapshots }),
+    reply: z.object({ uuid: z.string(), snapshots: snapshotsLeft }),
+    act: async (admin, { volume, keepSnapshots }) => {
+      const uuid = await destroyVolume(admin, volume, keepSnapshots);
+      return { uuid, snapshots: lastingSnapshots(await admin.fresh(), uuid).length };
+    },
+  }),
   "POST /v1/volumes/{name}/allow": route({
     summary: "Allow a host, or everyone, to use a volume",
     role: "operator",
@@ -301,6 +318,7 @@ export const volumeRoutes = {
       ),
       note: about(grantNote.optional(), "shown with the grant; not secret"),
       ifAccessVersion,
+      force: forceField,
     }),
     reply: volume,
     act: allowVolume,
@@ -343,6 +361,7 @@ export const volumeRoutes = {
         "a host's iSCSI name, or everyone",
       ),
       ifAccessVersion,
+      force: forceField,
     }),
     reply: volume,
     act: denyVolume,

@@ -1,4 +1,5 @@
 import type { VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
+import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllUsers, usersText } from "../../node/volume-users.ts";
@@ -20,19 +21,22 @@ const askAgainMs = 200;
 
 /**
  * Checks that no host uses the volume, and otherwise refuses with `conflict`, or with `unavailable`
- * if a running brick does not answer. With `force`, it returns the hosts' ports instead.
+ * if a running brick does not answer. With `force`, it returns the hosts' ports instead. Only
+ * the hosts for which `isAffected` holds count.
  */
 export async function checkUse(
   node: BrickNode,
-  action: "delete" | "shrink" | "roll back" | "rename",
+  action: "delete" | "shrink" | "roll back" | "rename" | "change the access to",
   { uuid, name }: Pick<VolumeRecord, "uuid" | "name">,
   force: boolean,
+  isAffected: (host: string) => boolean = () => true,
 ): Promise<string[]> {
   const { clock } = node.platform;
   const untilMs = clock.nowMs() + waitMsMax;
   const refusal = `cannot ${action} volume ${name}`;
   for (;;) {
-    const { ports, unknown } = await askAllUsers(node.calls, node.control.state(), uuid);
+    const { ports: all, unknown } = await askAllUsers(node.calls, node.control.state(), uuid);
+    const ports = all.filter((port) => isAffected(initiatorNameOf(port)));
     if (force || ports.length + unknown.length === 0) return ports;
     if (ports.length > 0) {
       const message = `${refusal}: ${usersText(ports)}; log out there first, or use --force`;

@@ -13,6 +13,7 @@ import { Frame } from "./frame/frame.ts";
 import { lostBanner } from "./frame/lost-banner.ts";
 import { type Carried, Page, type PageContext } from "./frame/page-context.ts";
 import { isOpenTo, type Place, placeOf } from "./frame/places.ts";
+import { Warnings } from "./frame/warnings.ts";
 import { HostsPage } from "./hosts/hosts-page.ts";
 import { LoginPage } from "./login/login-page.ts";
 import { MirrorsPage } from "./mirrors/mirrors-page.ts";
@@ -77,6 +78,7 @@ function Dashboard({ session, onRefused, onSignOut }: DashboardProps) {
   return html`<${Page.Provider} value=${page}>
     <${Frame} live=${live} session=${session} place=${place} go=${go} onSignOut=${onSignOut} say=${say}>
       ${lostBanner(live, isFresh)}
+      <${Warnings} />
       ${shown(isOpenTo(session, place.at) ? place : { at: "unknown" }, carried)}
     <//>
     <div class="said" role="status">${said !== "" && html`<p>${said}</p>`}</div>

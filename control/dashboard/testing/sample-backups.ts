@@ -70,6 +70,7 @@ export const sampleBackups: readonly Backup[] = [52, 112, 172, 1500, 2940].map(
     id: digestOf(at + 11).slice(0, 32),
     digest: digestOf(at + 1),
     volume: "postgres-main",
+    volumeUuid: digestOf(21).slice(0, 32),
     sizeBytes: 2048 * gib,
     takenAt: timeBefore(minutes),
     clusterId: "5f0c9a527a3e4c1e9b1d000000000000",

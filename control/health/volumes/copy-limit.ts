@@ -99,5 +99,5 @@ function deletedText([first, ...others]: readonly VolumeRecord[]): string {
 /** How to get rid of a volume's data. It gives the uuid, because the name may have been reused. */
 export function riddanceText(state: ClusterState, uuid: string): string {
   if (state.destroyed?.[uuid]) return `delete all of \`endisk snapshot list --volume ${uuid}\``;
-  return `\`endisk volume delete ${uuid} --now\``;
+  return `\`endisk volume ${state.deleted[uuid] ? `destroy ${uuid}` : `delete ${uuid} --now`}\``;
 }

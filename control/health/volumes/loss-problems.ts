@@ -118,7 +118,7 @@ function lostChunks({ state }: HealthInput): Finding[] {
     const advice =
       state.deleted[uuid] === undefined
         ? [...(bytes > 0 ? [overwrite] : []), ...(past?.advice ?? [])].join("; ")
-        : `destroy it: \`endisk volume delete ${uuid} --now\``;
+        : `destroy it: \`endisk volume destroy ${uuid}\``;
     return [
       {
         code: "data_lost",

@@ -21,6 +21,7 @@ test("changes to a repository and its schedules are logged", () => {
   ]);
   assert.deepEqual(said(cluster, { ...schedule, rule: null }), [
     "backup_schedule_changed/info: volume red to offsite: no longer backed up on a schedule",
+    "protection_ended/warning: volume red no longer has scheduled backups in repository offsite",
   ]);
   const reach = { endpoint: "", region: "", rateBytes: 2 ** 20, brick: 0, sealed: "bmV3" };
   assert.deepEqual(said(cluster, { type: "changeRepository", id: offsite, ...reach }), [

@@ -15,7 +15,7 @@ import { addingCommand, type CommandIn, logOnly, plainCommand } from "../command
 import { counted } from "../counted-text.ts";
 import { projectName, volumeName } from "../values.ts";
 import { unknownVolume, withVolume } from "../volumes/volume-commands.ts";
-import { exclusiveObstacle, listsHostRecord } from "./access.ts";
+import { accessRule, exclusiveObstacle, listsHostRecord } from "./access.ts";
 import {
   accessVersion,
   chap,
@@ -178,6 +178,18 @@ function grantOf(command: CommandOf<"allowVolume">): AccessRecord {
 /** Values for comparing grants. Their ciphertexts differ even if the secrets are equal. */
 function rightsOf({ exclusive, readOnly, secret }: AccessRecord): string {
   return [exclusive, readOnly, secret?.fingerprint].join();
+}
+
+/** Whether a session that the host has with the volume may lose it by this change of the state. */
+export function losesAccess(before: ClusterState, after: ClusterState, uuid: string, host: string) {
+  const [old, now] = [volumeCalled(before, uuid)!, volumeCalled(after, uuid)!];
+  const [had = { lun: null }, has = { lun: null }] = [old.access[host], now.access[host]];
+  const isOtherGrant = rightsOf(had) !== rightsOf(has) || (had.lun ?? has.lun) !== has.lun;
+  return [true, false].some((loopback) => {
+    const login = { initiator: host, loopback };
+    const [was, is] = [accessRule(before, old, login), accessRule(after, now, login)];
+    return was !== "refused" && (isOtherGrant || (is !== was && is !== "unproven"));
+  });
 }
 
 function termsOf(grant: AccessRecord): string {

@@ -221,7 +221,7 @@ test("nothing can belong to a project that does not exist", () => {
   lab.ok(deletion(red, 1000));
   const result = lab.run({ type: "deleteProject", name: project });
   assert.match(result.ok ? "" : result.fault.message, /it has 1 deleted volume, 1 host;/);
-  assert.match(result.ok ? "" : result.fault.message, /volume delete NAME --now/);
+  assert.match(result.ok ? "" : result.fault.message, /volume destroy NAME/);
   lab.ok({ type: "destroyVolume", uuid: red, why: "asked" });
   lab.ok({ type: "moveHost", name: host });
   lab.ok({ type: "deleteProject", name: project });

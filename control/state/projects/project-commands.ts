@@ -128,7 +128,7 @@ function deleteProject(state: ClusterState, { name }: CommandOf<"deleteProject">
   });
   if (left.length > 0) {
     const hasDeleted = Object.values(state.deleted).some(({ project }) => project === name);
-    const how = hasDeleted ? " (`endisk volume delete NAME --now` destroys a deleted volume)" : "";
+    const how = hasDeleted ? " (`endisk volume destroy NAME` destroys a deleted volume)" : "";
     const hasKept = Object.values(state.destroyed ?? {}).some(({ project }) => project === name);
     const kept = hasKept ? "; a destroyed volume goes with its last snapshot" : "";
     const message = `cannot delete project ${name}: it has ${left.join(", ")}; remove those first${how}${kept}`;

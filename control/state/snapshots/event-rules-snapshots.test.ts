@@ -61,5 +61,6 @@ test("schedules and journals log changed settings and lack of space, but no rout
   ]);
   assert.deepEqual(said(cluster, { type: "setJournal", uuid: red, journal: null }), [
     "journal_changed/info: volume red has no journal any more, and its recovery points are gone",
+    "protection_ended/warning: volume red no longer has a journal",
   ]);
 });

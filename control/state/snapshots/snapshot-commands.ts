@@ -48,7 +48,7 @@ import {
 } from "../values.ts";
 import { withRecoveryPoints } from "./journal-commands.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
-import { snapshotIdsMax } from "./snapshot-schema.ts";
+import { snapshotIdsMax, wrongLockLength } from "./snapshot-schema.ts";
 
 /**
  * A snapshot takes two commands. `beginSnapshot` records a pending snapshot in `pendingSnapshots`,
@@ -60,8 +60,6 @@ import { snapshotIdsMax } from "./snapshot-schema.ts";
 /** The most snapshots in the cluster. A snapshot of several volumes counts once per volume. */
 export const snapshotsMax = 65_536;
 export const snapshotsPerVolumeMax = 1024;
-/** The longest snapshot lock. Without a limit, a wrong clock could lock a snapshot forever. */
-const lockMsMax = 10 * 366 * 24 * 3_600_000;
 /** A snapshot that is still pending after this time is aborted. */
 const cutMsMax = 60_000;
 /** Clocks drift, so locks that expire within this time of each other count as the same. */
@@ -251,10 +249,8 @@ function lockSnapshot(state: ClusterState, { id, untilMs }: CommandOf<"lockSnaps
   if (mirrored !== null) return refused("not_now", mirrored);
   if (state.wallTimeMs === 0) return refused("not_now", "the cluster does not know the date yet");
   const forMs = untilMs - state.wallTimeMs;
-  if (forMs <= 0) return refused("bad_value", "that time is in the past; give a later one");
-  if (forMs > lockMsMax) {
-    return refused("bad_value", `a lock lasts at most ${durationText(lockMsMax)}`);
-  }
+  const wrong = wrongLockLength(forMs);
+  if (wrong !== null) return refused("bad_value", wrong);
   const deleted = Object.keys(snapshot.volumes).find((uuid) => state.deleted[uuid] !== undefined);
   if (deleted !== undefined) {
     return refused(

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { liveGeneration } from "../../../brick/cluster/branches.ts";
 import type { Point } from "../../../brick/cluster/cluster-state.ts";
 import { type KeepRule, schedulePeriods } from "../../../brick/cluster/records/keep-rule.ts";
+import { durationText } from "../../../brick/metrics/duration-text.ts";
 
 /** Schemas and limits for snapshots, schedules and journals. */
 
@@ -14,6 +15,15 @@ export const journalsMax = 1024;
 const keptMax = 512;
 const second = 1000;
 const day = 24 * 3_600 * second;
+
+/** Nobody can undo a lock, so a mistyped year or a wrong clock must not make one last forever. */
+const lockMsMax = 10 * 366 * day;
+
+/** Returns why no snapshot or backup can be locked for this long from now, or null if it can. */
+export function wrongLockLength(forMs: number): string | null {
+  if (forMs <= 0) return "that time is in the past; give a later one";
+  return forMs > lockMsMax ? `a lock lasts at most ${durationText(lockMsMax)}` : null;
+}
 
 export const point = z.object({
   branch: z.number().int().min(1).max(Number.MAX_SAFE_INTEGER),

@@ -162,7 +162,12 @@ test("a repeated restore request returns the same volume, unless the backup diff
 test("repeating repository create returns the recovery file until the key is confirmed", async () => {
   const { operator, order, refusal } = await beginOperating(1, "another brick");
   const create = "POST /v1/repositories";
-  const request = { ...operator.newRepository(), secretAccessKey: "mine", id: operator.id() };
+  const request = {
+    name: "away",
+    address: "s3://end/a",
+    secretAccessKey: "mine",
+    id: operator.id(),
+  };
   const first = await order(create, request);
   assert.match(first.recoveryFile, new RegExp(memoryIdentity));
   assert.deepEqual(await order(create, request), first);
@@ -170,7 +175,10 @@ test("repeating repository create returns the recovery file until the key is con
   assert.deepEqual(await order(create, { ...request, id: operator.id() }), first);
   const differences = [
     { secretAccessKey: "guess" },
-    { address: "/srv/b" },
+    { address: "s3://end/b" },
+    { region: "north" },
+    { brick: 1 },
+    { bytesPerSecondMax: 2 ** 20 },
     { encrypt: false },
     { name: "other" },
   ];

@@ -35,8 +35,7 @@ async function startWithStore(options: SimClusterOptions = {}) {
 }
 
 function addRepository({ api }: SimCluster) {
-  const access = { accessKeyId: "me", secretAccessKey: "secret" };
-  return api("POST /v1/repositories", { name: "offsite", address, ...access });
+  return api("POST /v1/repositories", { name: "offsite", address });
 }
 
 function startBackup({ api }: SimCluster) {
@@ -244,7 +243,9 @@ test("the error for a missing repository folder names the brick that checked it"
 
 test("a repository gets new credentials only with its recovery key", async () => {
   const { cluster } = await startWithStore();
-  await addRepository(cluster);
+  const address = "s3://backup/end";
+  const first = { accessKeyId: "me", secretAccessKey: "secret" };
+  await cluster.api("POST /v1/repositories", { name: "offsite", address, ...first });
   const access = { endpoint: "", region: "", accessKeyId: "new", secretAccessKey: "other" };
   const again = {
     name: "offsite",

@@ -102,7 +102,7 @@ test("at rest, used space equals what was written and is still kept, to the byte
   await cluster.api("POST /v1/volumes/{name}/rollback", back);
   await cluster.api("POST /v1/volumes/{name}/delete", { name: disk, force: true });
   assert.deepEqual(await usedAtRest(cluster), shared);
-  await cluster.api("POST /v1/volumes/{name}/delete", { name: disk, now: true });
+  await cluster.api("POST /v1/deleted-volumes/{volume}/destroy", { volume: disk });
   assert.deepEqual(await usedAtRest(cluster), { lab: 0, other: 2 * (atNoon + 8 * KiB) });
 });
 

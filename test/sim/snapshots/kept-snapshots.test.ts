@@ -183,7 +183,7 @@ test("kept snapshots are found by id and uuid, by their project only, and never 
   }
 
   await red.api("POST /v1/volumes/{name}/delete", { name: "logs" });
-  await red.api("POST /v1/volumes/{name}/delete", { name: "logs", now: true });
+  await red.api("POST /v1/deleted-volumes/{volume}/destroy", { volume: "logs" });
   const { members } = await red.api("GET /v1/snapshots/{name}", { name: group.id });
   assert.deepEqual(
     members.map(({ name }) => name),

@@ -91,6 +91,9 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/deleted-volumes/{volume}/restore": async (has) => ({
     volume: await has.deletedVolume(),
   }),
+  "POST /v1/deleted-volumes/{volume}/destroy": async (has) => ({
+    volume: await has.deletedVolume(),
+  }),
   "POST /v1/volumes/{name}/allow": [
     ofVolume({ to: "everyone" }),
     ofVolume({ to: "loopback" }),
@@ -255,7 +258,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
 };
 
 /** How many other sites the examples of all routes use up (`beginOperating`). */
-export const exampleSites = 4;
+export const exampleSites = 5;
 
 export interface Example {
   readonly route: RouteName;

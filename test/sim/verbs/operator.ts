@@ -234,16 +234,21 @@ export const roles = ["the leader", "the gateway's brick", "another brick"] as c
 /**
  * Starts a three-brick cluster. The brick with `role` is the one that a test may kill
  * (`operator.absent`). `store.pauseMs` is how long each step of a backup, restore or verify takes.
- * The examples of every-verb.ts need `otherSites`.
+ * The examples of every-verb.ts need `otherSites`. With few `shards`, many volumes cost less.
  */
-export async function beginOperating(seed: number, role: (typeof roles)[number], otherSites = 0) {
+export async function beginOperating(
+  seed: number,
+  role: (typeof roles)[number],
+  otherSites = 0,
+  shards: { shardCount?: number } = {},
+) {
   const repositories = new MemoryRepositories();
   const store = { repositories, pauseMs: 0 };
   const step = async (): Promise<void> => {
     if (store.pauseMs > 0) await pause({ cluster }, store.pauseMs);
   };
   const backupWorker = () => new MemoryWorker(repositories, step);
-  const sizes = { volumeBytes: 64 * MiB };
+  const sizes = { volumeBytes: 64 * MiB, ...shards };
   const link = new SimSiteNetwork(new SimClock(), new Prng(seed));
   const siteOf = (number: number) => ({
     clock: link.clock,

@@ -47,7 +47,7 @@ const delicate = [
   "volume delete",
   "volume delete --now, of an encrypted one",
   "volume undelete",
-  "volume delete --now, of a deleted one",
+  "volume destroy",
   "volume create --encrypt",
   "brick drain, and remove",
   "brick remove",
@@ -93,7 +93,7 @@ test("an interrupted volume delete leaves the volume in place or restorable", as
 
 test("an interrupted volume destroy leaves the whole volume or nothing", async () => {
   await cut("volume delete --now, of an encrypted one", some(2));
-  await cut("volume delete --now, of a deleted one", some(2));
+  await cut("volume destroy", some(2));
 });
 
 test("after a power cut, a new encryption key is either used by its volume or destroyed", async () => {

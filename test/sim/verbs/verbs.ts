@@ -169,9 +169,9 @@ const afterDeletion: readonly Verb[] = [
     spareData: (effect) => (effect === "whole" ? "kept" : "gone"),
   },
   {
-    name: "volume delete --now, of a deleted one",
+    name: "volume destroy",
     prepare: withDeleted,
-    ask: (_scene, api) => api("POST /v1/volumes/{name}/delete", { name: spareName, now: true }),
+    ask: (_scene, api) => api("POST /v1/deleted-volumes/{volume}/destroy", { volume: spareName }),
     effect: ({ state }) => (Object.keys(state.deleted).length === 1 ? "absent" : "whole"),
     refusedWhenDone: "not_found",
     spareData: () => "gone",

@@ -114,7 +114,7 @@ export async function unpublishVolume(
   if (hosts.length === 0) hosts.push(hostNameOf(node ?? { name: "none", publicKey: "" }));
   let ifAccessVersion = volume.accessVersion;
   for (const to of hosts) {
-    const fields = { name: volumeId, to, ifAccessVersion };
+    const fields = { name: volumeId, to, ifAccessVersion, force: true };
     const reply = await cluster.api("POST /v1/volumes/{name}/deny", fields);
     ifAccessVersion = unwrapChange(reply).accessVersion;
   }
@@ -145,7 +145,7 @@ export function publishedNodeIds({ allowed }: Volume): string[] {
 /** Says which node or host has the volume, and how to take it away. */
 export function holderText({ name }: Volume, grant: Grant): string {
   const node = publishedBy(grant)?.node;
-  const fence = `\`endisk volume deny ${name} ${grant.host}\` fences it`;
+  const fence = `\`endisk volume deny ${name} ${grant.host} --force\` fences it`;
   if (node === undefined) return `host ${grant.host} has access to it; ${fence}`;
   return `it is published to node ${nodeIdOf(node)}; if no VolumeAttachment is left for that node, ${fence}`;
 }

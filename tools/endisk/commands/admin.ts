@@ -1,11 +1,12 @@
 import { hostname, userInfo } from "node:os";
 import { type Command, Option } from "commander";
 import { printableJson } from "../../../brick/printable.ts";
-import type {
-  FieldsOf,
-  InputOf,
-  ReplyOf,
-  RouteName,
+import {
+  type FieldsOf,
+  type InputOf,
+  type ReplyOf,
+  type RouteName,
+  warningsIn,
 } from "../../../control/api/client/api-call.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { CommandError, exitCode, exitOfFault } from "../../exit-codes.ts";
@@ -48,6 +49,7 @@ export async function ask<Name extends RouteName>(
   const api = apiClient({ ...cluster, by: personHere(), isStarting });
   const reply = await api(route, ...fields);
   if (!reply.ok) throw new CommandError(exitOfFault(reply.fault), reply.fault.message);
+  for (const text of warningsIn(reply)) process.stderr.write(`endisk: warning: ${text}\n`);
   return reply.value;
 }
 

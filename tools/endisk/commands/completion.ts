@@ -82,6 +82,10 @@ const volumeNames = source(
   (api) => api("GET /v1/volumes"),
   ({ name, sizeBytes }) => [name, sizeText(sizeBytes)],
 );
+const deletedNames = source(
+  (api) => api("GET /v1/deleted-volumes"),
+  ({ name, sizeBytes }) => [name, sizeText(sizeBytes)],
+);
 const snapshotNames = source(
   (api) => api("GET /v1/snapshots"),
   ({ name, volumes }) => [name, volumes.join(", ")],
@@ -116,10 +120,8 @@ const sources: Readonly<Record<string, Source | null>> = {
   VOLUME: volumeNames,
   "volume NAME": volumeNames,
   "volume create NAME": null,
-  "volume undelete NAME": source(
-    (api) => api("GET /v1/deleted-volumes"),
-    ({ name, sizeBytes }) => [name, sizeText(sizeBytes)],
-  ),
+  "volume undelete NAME": deletedNames,
+  "volume destroy NAME": deletedNames,
   SNAPSHOT: snapshotNames,
   "snapshot NAME": snapshotNames,
   "snapshot create NAME": null,

@@ -55,7 +55,7 @@ export async function importImage(deps: TransferDeps, request: ImportRequest): P
       ...["-n", "--target-is-zero", "-W", "-f", image.format, image.path],
       ...["--target-image-opts", volumeOptions(login)],
     ]);
-    await ask("POST /v1/volumes/{name}/deny", { ...own, to: names.host });
+    await ask("POST /v1/volumes/{name}/deny", { ...own, to: names.host, force: true });
     // The volume ends up with the access of any new one.
     if (!project) await ask("POST /v1/volumes/{name}/allow", { ...own, to: "loopback" });
     // The portal may not have noticed yet that qemu-img has closed its session.

@@ -24,7 +24,11 @@ export function AddUser({ user, onClose }: AddUserProps) {
   const { isBusy, refusal, carryOut } = useChange();
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    setMade(await carryOut(api("POST /v1/login-links", { role, project, user })));
+    setMade(
+      await carryOut(
+        api("POST /v1/login-links", user === undefined ? { role, project } : { user }),
+      ),
+    );
   };
   if (made !== null) {
     // There is one login link per brick. Prefer the one for the brick that serves this page.

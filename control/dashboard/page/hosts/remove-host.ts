@@ -12,9 +12,10 @@ export function RemoveHost({ host, onClose }: { host: Host; onClose: () => void 
   const { say } = usePage();
   const title = hostTitle(host);
   const names = host.volumes.map(({ name }) => name);
+  const force = host.connected.length > 0;
   const act = async (): Promise<AdminReply<unknown>> => {
     for (const name of names) {
-      const denied = await api("POST /v1/volumes/{name}/deny", { name, to: host.name });
+      const denied = await api("POST /v1/volumes/{name}/deny", { name, to: host.name, force });
       if (!denied.ok) return denied;
     }
     return api("POST /v1/hosts/{name}/remove", { name: host.name });
@@ -24,7 +25,7 @@ export function RemoveHost({ host, onClose }: { host: Host; onClose: () => void 
     onClose();
   };
   return html`<${Confirm} title=${`Remove ${title}?`} verb="Remove" act=${act}
-    ...${host.connected.length > 0 ? { mustType: title } : {}} onDone=${onDone} onClose=${onClose}>
+    ...${force ? { mustType: title } : {}} onDone=${onDone} onClose=${onClose}>
     <p>${names.length === 0 ? "It may use no volume." : `It loses access to ${listed(names)} at once.`} No data is deleted.</p>
   <//>`;
 }

@@ -40,7 +40,8 @@ export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesP
       if (!set.ok) return set;
     }
     if (hours === (journal?.windowSeconds ?? 0) / 3600) return { ok: true, value: null };
-    const window = hours === 0 ? {} : { windowSeconds: hours * 3600 };
+    const window =
+      hours === 0 ? {} : { windowSeconds: hours * 3600, everySeconds: journal?.everySeconds };
     return api("POST /v1/volumes/{name}/journal", { name: volume, ...window });
   };
   const onDone = () => {

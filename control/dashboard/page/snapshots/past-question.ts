@@ -26,7 +26,11 @@ export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) 
   const hosts = new Set(connected.map(({ host }) => host)).size;
   const text = exactText(new Date(recoveryPoint.ms), now);
   const act = () =>
-    api("POST /v1/volumes/{name}/rollback", { name, ...choiceOf(recoveryPoint), force: isForced });
+    api("POST /v1/volumes/{name}/rollback", {
+      name: volume.uuid,
+      ...choiceOf(recoveryPoint),
+      force: isForced,
+    });
   const onDone = () => {
     say(`${name} is rolled back to ${text}`);
     onClose();

@@ -16,7 +16,7 @@ export function DeleteVolume({ volume, onClose }: { volume: Volume; onClose: () 
   const hosts = new Set(volume.connected.map(({ host }) => host)).size;
   const act = () =>
     api("POST /v1/volumes/{name}/delete", {
-      name,
+      name: volume.uuid,
       force: hosts > 0,
       now: isForGood,
       keepSnapshots,

@@ -77,7 +77,7 @@ function Restore({ volume, onClose }: DeletedProps) {
 
 function Destroy({ volume, onClose }: DeletedProps) {
   const { say } = usePage();
-  const act = () => api("POST /v1/volumes/{name}/delete", { name: volume.uuid, now: true });
+  const act = () => api("POST /v1/deleted-volumes/{volume}/destroy", { volume: volume.uuid });
   const onDone = () => {
     say(`${volume.name} is destroyed`);
     onClose();

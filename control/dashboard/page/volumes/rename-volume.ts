@@ -26,7 +26,7 @@ export function RenameVolume({ volume, onClose }: { volume: Volume; onClose: () 
       <input id=${id} class="field" autocomplete="off" spellcheck=${false} required value=${to}
         onInput=${(event: Event) => setTo(typed(event))} />
       <p class="hint">Its iSCSI target gets this name, too, so hosts must be attached again. Its data,
-        snapshots and backups stay.</p></div>
+        snapshots, backups and mirror stay with it, not with the old name.</p></div>
     ${
       hosts > 0 &&
       notice(

@@ -8,7 +8,7 @@ import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
-import { tag } from "../parts/notice.ts";
+import { notice, tag } from "../parts/notice.ts";
 import { listed } from "../text/words.ts";
 import { AllowHost } from "./allow-host.ts";
 
@@ -59,25 +59,32 @@ export function VolumeHosts({ volume }: { volume: Volume }) {
     <p class="soft pad">${accessTexts[access]}</p>
     ${names.size > 0 && html`<table class="table volume-hosts"><tbody>${[...names].map(row)}</tbody></table>`}
     ${isAdding && html`<${AllowHost} volume=${name} onClose=${() => setAdding(false)} />`}
-    ${denied !== null && html`<${DenyHost} volume=${name} host=${denied} onClose=${() => deny(null)} />`}
+    ${
+      denied !== null &&
+      html`<${DenyHost} volume=${name} host=${denied}
+      force=${connected.some(({ host }) => host === denied)} onClose=${() => deny(null)} />`
+    }
   </section>`;
 }
 
 interface DenyHostProps {
   readonly volume: string;
   readonly host: string;
+  /** The host is connected, and the dialog says so. */
+  readonly force: boolean;
   readonly onClose: () => void;
 }
 
-function DenyHost({ volume, host, onClose }: DenyHostProps) {
+function DenyHost({ volume, host, force, onClose }: DenyHostProps) {
   const { say } = usePage();
-  const act = () => api("POST /v1/volumes/{name}/deny", { name: volume, to: host });
+  const act = () => api("POST /v1/volumes/{name}/deny", { name: volume, to: host, force });
   const onDone = () => {
     say(`${host} may no longer use ${volume}`);
     onClose();
   };
   return html`<${Confirm} title="Revoke access?" verb="Revoke access" act=${act}
     onDone=${onDone} onClose=${onClose}>
-    <p><b>${host}</b> loses ${volume} at once, even while it writes.</p>
+    <p><b>${host}</b> loses ${volume} at once.</p>
+    ${force && notice("warning", html`<b>It uses the disk now.</b> Unmount it there first.`)}
   <//>`;
 }

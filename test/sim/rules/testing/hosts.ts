@@ -43,7 +43,7 @@ export function askDeny(
   const asked: { outcome: string | null } = { outcome: null };
   cluster
     .at(at)
-    .send("POST /v1/volumes/{name}/deny", { name, to })
+    .send("POST /v1/volumes/{name}/deny", { name, to, force: true })
     .then((reply) => {
       asked.outcome = reply.ok ? "ok" : reply.fault.code;
     });

@@ -24,7 +24,7 @@ export function addLogin(endisk: Command): void {
       await askAndPrint(
         options,
         "POST /v1/login-links",
-        { role, user, project: givenProject(options) },
+        { ...(user === undefined ? { role } : { user }), project: givenProject(options) },
         linkText,
       );
     });

@@ -44,6 +44,7 @@ test("ids are abbreviated, but stay long enough to tell the backups apart", () =
   const backup = {
     repository: "offsite",
     volume: "disk0",
+    volumeUuid: "01",
     sizeBytes: gib,
     takenAt: timeOf(wallMs),
     clusterId: "",
@@ -52,6 +53,9 @@ test("ids are abbreviated, but stay long enough to tell the backups apart", () =
   const text = backupsText(ids.map((id) => ({ ...backup, id, digest: id })));
   const shown = text.split("\n").map((line) => line.split(" ")[0]);
   assert.deepEqual(shown, ["id", "aaaaaaaaaab", "aaaaaaaaaac", "d0000000000"]);
+  assert.doesNotMatch(text, /\(01\)/);
+  const namesakes = ["01", "02"].map((id) => ({ ...backup, id, digest: id, volumeUuid: id }));
+  assert.match(backupsText(namesakes), /disk0 \(01\).*\n.*disk0 \(02\)/);
 });
 
 test("a list shows project, claim and labels, without a tenant's escape sequences", () => {

@@ -20,9 +20,12 @@ export function backupsText(backups: readonly Backup[]): string {
   if (backups.length === 0) return "no backups";
   const ids = abbreviated(backups.map(({ id }) => id));
   const digests = abbreviated(backups.map(({ digest }) => digest));
+  const uuids = new Map(backups.map(({ volume, volumeUuid }) => [volume, volumeUuid]));
+  const others = backups.filter(({ volume, volumeUuid }) => uuids.get(volume) !== volumeUuid);
+  const sharedNames = new Set(others.map(({ volume }) => volume));
   const rows = backups.map((one, at) => [
     ids[at]!,
-    one.volume,
+    sharedNames.has(one.volume) ? `${one.volume} (${one.volumeUuid})` : one.volume,
     timeText(one.takenAt),
     exactSizeText(one.sizeBytes),
     digests[at]!,

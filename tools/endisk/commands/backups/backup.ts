@@ -113,7 +113,7 @@ function addSchedule(backup: Command): void {
     withSelectorOptions(backup.command("schedule [VOLUMES...]"))
       .description("Back up volumes on a schedule, and expire old backups")
       .option("--to <REPOSITORY>", toHelp)
-      .option("--every <DURATION>", "time between two backups, from 5m to 31d", "1d")
+      .option("--every <DURATION>", "time between two backups, from 5m to 31d (default: 1d)")
       .option("--keep <RULE>", "retention, as in daily=7,weekly=5 (required unless --off)")
       .option("--off", "remove the schedule; its backups stay"),
   )
@@ -124,13 +124,14 @@ function addSchedule(backup: Command): void {
     .action(
       async (
         given: string[],
-        options: ToOptions & SelectorOptions & { every: string; keep?: string },
+        options: ToOptions & SelectorOptions & { every?: string; keep?: string },
       ) => {
         const selection = selectionIn(given, options);
         if ((options.off === true) === (options.keep !== undefined)) {
           throw new UsageError("give either --keep, as in --keep daily=7,weekly=5, or --off");
         }
-        const everySeconds = parseOption("--every", options.every, everySchema) / 1000;
+        const everyMs = parseOptional("--every", options.every, everySchema);
+        const everySeconds = everyMs === null ? undefined : everyMs / 1000;
         const keep = parseOptional("--keep", options.keep, keepSchema) ?? undefined;
         const repository = await chosenRepository("--to", options.to, options);
         const fields = { ...selection, repository, everySeconds, keep };

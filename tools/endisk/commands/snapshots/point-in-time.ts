@@ -27,7 +27,7 @@ type CloneOptions = ProjectOptions &
   LimitOptions &
   LabelOptions & { size?: string; from?: string; at?: string; readOnly?: boolean };
 type RollbackOptions = AdminOptions & { to?: string; at?: string; force?: boolean };
-type JournalOptions = AdminOptions & { window?: string; every: string; off?: boolean };
+type JournalOptions = AdminOptions & { window?: string; every?: string; off?: boolean };
 
 const atHelp = 'the newest state from that time or before, as in "2026-12-23 21:17:05" or 15m';
 
@@ -66,7 +66,10 @@ export function addPointInTime(volume: Command): void {
       .command("journal <NAME>")
       .description("Keep recovery points of a volume, for point-in-time recovery")
       .option("--window <DURATION>", "retention time, from 1h to 30d (required unless --off)")
-      .option("--every <DURATION>", "least time between two recovery points, from 1s to 1h", "10s")
+      .option(
+        "--every <DURATION>",
+        "least time between two recovery points, from 1s to 1h (default: 10s)",
+      )
       .option("--off", "keep none; snapshots stay"),
   )
     .addHelpText(
@@ -82,8 +85,12 @@ day. The retention shrinks automatically before bricks fill up. \`endisk volume 
         throw new UsageError("give either --window, as in --window 2d, or --off");
       }
       const windowMs = parseOptional("--window", options.window, windowSchema);
-      const everySeconds = parseOption("--every", options.every, everySchema) / 1000;
-      const fields = { name, everySeconds, ...(windowMs && { windowSeconds: windowMs / 1000 }) };
+      const everyMs = parseOptional("--every", options.every, everySchema);
+      const fields = {
+        name,
+        ...(everyMs && { everySeconds: everyMs / 1000 }),
+        ...(windowMs && { windowSeconds: windowMs / 1000 }),
+      };
       await askAndPrint(options, "POST /v1/volumes/{name}/journal", fields, ({ items }) =>
         journalsText(items),
       );

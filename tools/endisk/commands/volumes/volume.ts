@@ -150,7 +150,7 @@ function list(options: AdminOptions & { deleted?: boolean; label?: string }): Pr
 
 const renameHelp = `
 The volume's iSCSI target gets the new name, so hosts must log in to that one. Its WWN, access,
-snapshots, schedules and backups stay as they are.`;
+snapshots, schedules, backups and mirror stay with it, and not with its old name.`;
 
 function addRename(volume: Command): void {
   withClusterOptions(
@@ -230,7 +230,7 @@ function snapshotsFateText(reply: ReplyOf<"POST /v1/volumes/{name}/delete">): st
   if (deleted === undefined || deleted.keepSnapshots) {
     return `\nEND keeps ${its}; \`endisk volume clone ${uuid} NEW --from SNAPSHOT\` makes a volume of one`;
   }
-  return `\n${its} will be destroyed with it; \`endisk volume delete ${uuid} --now --keep-snapshots\` destroys the volume alone`;
+  return `\n${its} will be destroyed with it; \`endisk volume destroy ${uuid} --keep-snapshots\` destroys the volume alone`;
 }
 
 type DeleteOptions = AdminOptions & { force?: boolean; now?: boolean; keepSnapshots?: boolean };
@@ -244,7 +244,7 @@ function addDeletion(volume: Command): void {
       ),
   )
     .option("--force", "delete it even while hosts use it")
-    .option("--now", "destroy the data at once, also of a volume that is already deleted")
+    .option("--now", "destroy the data at once; for a deleted volume, use `volume destroy`")
     .option("--keep-snapshots", "keep its snapshots; otherwise they are destroyed with it")
     .action(async (given: string, options: DeleteOptions) => {
       const name = parseOption("NAME", given, volumeName);
@@ -254,6 +254,22 @@ function addDeletion(volume: Command): void {
         "POST /v1/volumes/{name}/delete",
         { name, force, now, keepSnapshots },
         (reply) => deletionText(name, reply.deleted, now) + snapshotsFateText(reply),
+      );
+    });
+
+  withClusterOptions(
+    volume
+      .command("destroy <NAME>")
+      .description("Destroy a deleted volume for good, by its name or UUID"),
+  )
+    .option("--keep-snapshots", "keep its snapshots; otherwise they are destroyed with it")
+    .action(async (given: string, options: DeleteOptions) => {
+      const volume = parseOption("NAME", given, volumeName);
+      await askAndPrint(
+        options,
+        "POST /v1/deleted-volumes/{volume}/destroy",
+        { volume, keepSnapshots: options.keepSnapshots },
+        (reply) => `deleted volume ${volume} is destroyed${snapshotsFateText(reply)}`,
       );
     });
 
@@ -286,7 +302,7 @@ function deletedText(volumes: readonly DeletedVolume[]): string {
   return table(["volume", "size", "used", "deleted", "can be restored until", "uuid"], rows);
 }
 
-type AccessOptions = AdminOptions & { auth: boolean; loopback?: boolean };
+type AccessOptions = AdminOptions & { auth: boolean; loopback?: boolean; force?: boolean };
 type AllowOptions = AccessOptions & {
   lun?: string;
   exclusive?: boolean;
@@ -316,6 +332,7 @@ function addAccess(volume: Command): void {
     .option("--note <TEXT>", "text to show with the grant")
     .option("--no-auth", `allow ${everyone}`)
     .option("--loopback", "allow everyone at loopback portals, as for a new volume")
+    .option("--force", "even if a host that is logged in loses the volume by it")
     .addHelpText("after", allowHelp)
     .action(async (given: string, host: string | undefined, options: AllowOptions) => {
       const { exclusive, readOnly, secretFile } = options;
@@ -339,6 +356,7 @@ function addAccess(volume: Command): void {
       .description("Revoke a host's access to a volume, and wait until its commands are fenced"),
   )
     .option("--no-auth", `revoke the access of ${everyone}`)
+    .option("--force", "even while the host is logged in, or a brick cannot tell")
     .action(async (given: string, host: string | undefined, options: AccessOptions) => {
       const fields = accessFields(given, host, options);
       await askAndPrint(options, "POST /v1/volumes/{name}/deny", fields, accessText);
@@ -354,7 +372,11 @@ function accessFields(given: string, host: string | undefined, options: AccessOp
     );
   }
   const others = options.auth ? "loopback" : "everyone";
-  return { name, to: parseOptional("HOST", host, initiatorNameSchema) ?? others };
+  return {
+    name,
+    to: parseOptional("HOST", host, initiatorNameSchema) ?? others,
+    force: options.force,
+  };
 }
 
 function accessText({ name, access, allowed }: Volume): string {
