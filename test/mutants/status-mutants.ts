@@ -166,7 +166,7 @@ export const statusMutants: readonly Mutant[] = [
       name: "status: forwarded commands that wait are not noticed",
       file: "brick/volume/portal/volumes.ts",
       text: "this.stats.noteStalled(uuid, nowMs);",
-      instead: "",
+      instead: "continue;",
       scenario: "status is not OK while forwarded writes get no answer",
     },
     {

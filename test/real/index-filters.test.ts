@@ -12,7 +12,9 @@ const lookUps = 2000;
 /** The cache is smaller than the index's key filters (250 KiB), as it is on a large brick. */
 const memory = { kvCacheBytes: 64 * KiB, kvMemtableBytes: 4 * MiB, kvThreads: 0 } as const;
 
-const bytesRead = () => Number(/rchar: (\d+)/.exec(readFileSync("/proc/self/io", "utf8"))![1]);
+/** Only this thread counts: RocksDB's own threads may be compacting meanwhile. */
+const bytesRead = () =>
+  Number(/rchar: (\d+)/.exec(readFileSync("/proc/thread-self/io", "utf8"))![1]);
 
 test("a key that is not in a large index is rejected without reading the index", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "endisk-filters-"));
@@ -20,7 +22,6 @@ test("a key that is not in a large index is rejected without reading the index",
   const filled = await openRealKv(folder, memory);
   for (let done = 0; done < keyCount; done += 1000) {
     const keys = Array.from({ length: 1000 }, (_, at) => {
-      // Write keys in sorted order to avoid compaction, whose reads would distort the count below.
       const key = Buffer.alloc(33);
       key.writeUInt32BE(done + at);
       return { key, value: randomBytes(20) };
