@@ -290,7 +290,11 @@ const movingField =
   /^(?:version|deletedAt|restorableUntil|(?:memory|used|free|writable|reclaimable|reserve)Bytes)$/;
 
 function parseSteady(json: string) {
-  return JSON.parse(json, (key, value) => (movingField.test(key) ? typeof value : value));
+  return JSON.parse(json, (key, value) => {
+    // A worker wakes and is idle again between any two requests.
+    if (key === "workers") return value.map(({ name }: { name: string }) => name);
+    return movingField.test(key) ? typeof value : value;
+  });
 }
 
 test("with --json, every list and show command prints exactly the HTTP API's reply", async () => {
