@@ -15,6 +15,13 @@ test("a failure domain that must hold a copy of every chunk limits the free spac
   assert.equal(Math.round(1000 * freeWith(2)), 2000);
 });
 
+test("a cluster with fewer bricks than copies has free space", () => {
+  const cluster = makeCluster(1);
+  for (const brick of [2, 3, 4]) cluster.setBrick(brick, { status: "removed" });
+  const { freeBytes } = spaceOf(cluster.state, { copies: 2 }, 0);
+  assert.equal(freeBytes, cluster.state.bricks["1"]!.capacityBytes);
+});
+
 test("draining and full bricks add no free space, and failed ones leave the pool", () => {
   const cluster = makeCluster(1);
   const { capacityBytes } = cluster.state.bricks["1"]!;

@@ -16,16 +16,19 @@ export function spaceOf(
 ): VolumeSpace {
   let poolBytes = 0;
   let poolUsedBytes = 0;
+  let brickCount = 0;
   const free = new Map<BrickNumber, number>();
   for (const brick of Object.values(state.bricks)) {
     const { status, spare } = brick;
     if (status === "removed" || status === "failed" || spare) continue;
     poolBytes += brick.capacityBytes;
     poolUsedBytes += brick.usedBytes;
+    if (brick.capacityBytes > 0) brickCount += 1;
     if (brick.status !== "up" || !isReachable(brick) || brick.full) continue;
     free.set(brick.number, freeBytesOf(brick));
   }
-  const freeBytes = writableBytesOn(state, free, volume.copies);
+  // A cluster with fewer bricks than copies, as a small second site, keeps one on each.
+  const freeBytes = writableBytesOn(state, free, Math.min(volume.copies, Math.max(1, brickCount)));
   const quota = quotaPoolOf(state, volume);
   if (quota === null) return { usedBytes, freeBytes, poolUsedBytes, poolBytes };
   // Hosts are warned at a share of the pool, so the one with the smaller free share is reported.
