@@ -3,9 +3,11 @@ import { type DialGroup, dialGroups } from "./engine/fault-dials.ts";
 import { type SimulationReport, simulate } from "./engine/simulate.ts";
 import { addRun, drawRun, noRuns, runLine, sumLine } from "./engine/soak.ts";
 import { readRecord, writeRecord } from "./engine/soak-record-io.ts";
+import { runTogether } from "./together/together-run.ts";
 
 const help = `npm run sim -- [--seed N] [--bricks N] [--hours H] [--pause MS] [--clients N] [--dials LIST] [--damage MS] [--gc MS] [--log]
 npm run sim -- --soak [--minutes M] [--runs N] [--record FILE] [--seed N] [--bricks N] [--hours H] [--pause MS] [--dials LIST] [--damage MS]
+npm run sim -- --together [--seed N] [--runs N] [--log]
 
 Runs a whole cluster in the simulator: simulated clock, network and disks, the product's own code.
 The same options always give the same hash. Exit status: 0 when every invariant held, 1 when one was
@@ -30,6 +32,8 @@ violated (it is printed), 2 when the options are wrong.
   --runs N      number of runs after which a soak ends
   --record FILE keep totals in this file: the next soak continues with the next seed and adds to
                 them. Use one file for each kind of run
+  --together    use all features together on full bricks, and check that their work ends; one run,
+                or --runs seeds in a row
 `;
 
 function number(
@@ -87,6 +91,7 @@ const { values } = parseArgs({
     minutes: { type: "string" },
     runs: { type: "string" },
     record: { type: "string" },
+    together: { type: "boolean" },
     soak: { type: "boolean" },
     damage: { type: "string" },
     gc: { type: "string" },
@@ -155,4 +160,26 @@ async function soak(): Promise<boolean> {
   return sum.violations === 0;
 }
 
-process.exit((await (values.soak ? soak() : runOne())) ? 0 : 1);
+async function together(): Promise<boolean> {
+  const other = Object.keys(values).find((name) => !/^(together|seed|runs|log)$/.test(name));
+  if (other !== undefined) {
+    process.stderr.write(`--${other} does not apply to --together\n\n${help}`);
+    process.exit(2);
+  }
+  const runs = number("runs", values.runs, 1, 1, 2 ** 32);
+  let violations = 0;
+  for (let at = seed; at < seed + runs; at += 1) {
+    const { hash, counts, violation } = await runTogether(at, say);
+    const happened = Object.entries(counts).map(([name, count]) => `${name} ${count}`);
+    const verdict = violation === null ? "ok" : `VIOLATED: ${violation}`;
+    process.stdout.write(
+      `--together --seed ${at}  hash=${hash}  ${happened.join(", ")}  ${verdict}\n`,
+    );
+    if (violation !== null) violations += 1;
+  }
+  process.stdout.write(`${runs} runs, ${violations} violations\n`);
+  return violations === 0;
+}
+
+const run = values.together ? together : values.soak ? soak : runOne;
+process.exit((await run()) ? 0 : 1);

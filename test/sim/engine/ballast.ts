@@ -1,4 +1,4 @@
-import type { Prng } from "../../../brick/platform/prng.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { KiB, MiB } from "../../../brick/sizes.ts";
 import type { Volume, VolumeDone, VolumeFault } from "../../../brick/volume/volume.ts";
 import type { SimCluster } from "../sim-cluster.ts";
@@ -15,6 +15,8 @@ const longCount = MiB / blockBytes;
 const retryMs = 100;
 /** Longer than any fault of the simulator lasts. */
 const giveUpMs = 600_000;
+const versionsPerSeries = 2 ** 24;
+const noise = new Prng(1).fill(Buffer.alloc(256 * KiB));
 
 export interface BlockRun {
   readonly first: number;
@@ -36,9 +38,14 @@ export class Ballast {
   readonly #unsure = new Map<number, number[]>();
   /** Blocks with a command in flight. */
   readonly #busy = new Set<number>();
-  #versionNext = 1;
+  #versionNext: number;
 
-  constructor(cluster: SimCluster, name: string, sizeBytes: number) {
+  /**
+   * Volumes of different `series`, up to 255, share no data. The data of series 0 compress to almost
+   * nothing, and those of the others by about half.
+   */
+  constructor(cluster: SimCluster, name: string, sizeBytes: number, series = 0) {
+    this.#versionNext = series * versionsPerSeries + 1;
     this.#cluster = cluster;
     this.name = name;
     this.#versions = new Uint32Array(sizeBytes / blockBytes);
@@ -55,6 +62,14 @@ export class Ballast {
 
   rollBack(content: Uint32Array): void {
     this.#versions = content.slice();
+  }
+
+  /** A clone or a mirror's copy, which must hold what this volume holds now. */
+  expectIn(cluster: SimCluster, name: string, series = 0): Ballast {
+    const copy = new Ballast(cluster, name, this.blockCount * blockBytes, series);
+    copy.rollBack(this.#versions);
+    for (const [block, versions] of this.#unsure) copy.#unsure.set(block, versions);
+    return copy;
   }
 
   /** Writes the range in large commands until one is refused. Returns the blocks written. */
@@ -170,5 +185,8 @@ function bytesOf(block: number, version: number, into = Buffer.allocUnsafe(block
   if (version === 0) return into.fill(0);
   const stamp = Buffer.alloc(8);
   stamp.writeUInt32BE(version, stamp.writeUInt32BE(block));
-  return into.fill(stamp);
+  into.fill(stamp);
+  const half = blockBytes / 2;
+  if (version >= versionsPerSeries) noise.copy(into, half, (block * half) % noise.length);
+  return into;
 }

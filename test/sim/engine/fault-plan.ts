@@ -6,6 +6,8 @@ import type { Convergence } from "./convergence.ts";
 import { type FaultDials, never } from "./fault-dials.ts";
 import { Partitions } from "./partitions.ts";
 
+type Calm = Pick<Convergence, "calm" | "healed">;
+
 export interface FaultCounts {
   crashes: number;
   /** The number of crashes that hit several bricks of one machine at once. */
@@ -44,10 +46,10 @@ export class FaultInjector {
   readonly #cluster: SimCluster;
   readonly #prng: Prng;
   readonly #dials: FaultDials;
-  readonly #convergence: Convergence;
+  readonly #convergence: Calm;
   #stopped = false;
 
-  constructor(cluster: SimCluster, prng: Prng, dials: FaultDials, convergence: Convergence) {
+  constructor(cluster: SimCluster, prng: Prng, dials: FaultDials, convergence: Calm) {
     this.#cluster = cluster;
     this.#prng = prng;
     this.#dials = dials;

@@ -61,6 +61,7 @@ export interface SimClusterOptions {
   readonly encrypt?: boolean;
   /** The capacity of each brick. Setting it also makes the log segments small. */
   readonly capacityBytes?: number;
+  readonly segmentBytes?: number;
   /** The capacities of the first bricks, if they differ. */
   readonly capacitiesBytes?: readonly number[];
   /** The failure domain names of the first bricks. */
@@ -381,7 +382,8 @@ export class SimBricks {
     const { gcEveryMs, capacityBytes, capacitiesBytes } = this.options;
     const usual = (gcEveryMs ?? capacityBytes) === undefined ? largeBytes : smallBytes;
     const givenBytes = capacitiesBytes?.[brick - 1] ?? capacityBytes;
-    return { ...usual, capacityBytes: givenBytes ?? usual.capacityBytes };
+    const { segmentBytes = usual.segmentBytes } = this.options;
+    return { segmentBytes, capacityBytes: givenBytes ?? usual.capacityBytes };
   }
 
   #bootstrap(): Bootstrap {

@@ -1,0 +1,63 @@
+import type { Prng } from "../../../brick/platform/prng.ts";
+import { KiB } from "../../../brick/sizes.ts";
+import { type Ballast, type BlockRun, blockBytes, type Outcome } from "../engine/ballast.ts";
+import { pause, type Scene } from "../engine/scene.ts";
+
+const pauseMsMax = 1000;
+/** Most writes go to the first bytes of a volume. So the others become cold, and are coded. */
+const hotBlocks = (512 * KiB) / blockBytes;
+const hotShare = 0.9;
+const unmapShare = 0.03;
+/** Writes that travel in map entries, that cover one grain, and that span several. */
+const blockCounts = [1, 2, 2, 16, 16, 24];
+
+/** A host that keeps overwriting one volume, with one command at a time. */
+export class Host {
+  readonly disk: Ballast;
+  /** The simulated time of its last write that was answered with GOOD. */
+  writtenMs = 0;
+  readonly #scene: Pick<Scene, "cluster">;
+  readonly #prng: Prng;
+  readonly #onFault: (outcome: Outcome) => void;
+  #isWriting = false;
+  #ended = Promise.resolve();
+
+  constructor(
+    scene: Pick<Scene, "cluster">,
+    disk: Ballast,
+    prng: Prng,
+    onFault: (outcome: Outcome) => void,
+  ) {
+    this.#scene = scene;
+    this.disk = disk;
+    this.#prng = prng;
+    this.#onFault = onFault;
+  }
+
+  start(): void {
+    this.#isWriting = true;
+    this.#ended = this.#keepWriting();
+  }
+
+  /** Runs the simulation until the command in flight has ended. */
+  stop(): Promise<void> {
+    this.#isWriting = false;
+    return this.#scene.cluster.world.complete(this.#ended, 120_000);
+  }
+
+  async #keepWriting(): Promise<void> {
+    while (this.#isWriting) {
+      const isUnmap = this.#prng.chance(unmapShare);
+      const outcome = await this.disk[isUnmap ? "unmap" : "write"](this.#drawRun());
+      if (outcome !== "good") this.#onFault(outcome);
+      else if (!isUnmap) this.writtenMs = this.#scene.cluster.world.clock.nowMs;
+      await pause(this.#scene, this.#prng.unit() * pauseMsMax);
+    }
+  }
+
+  #drawRun(): BlockRun {
+    const count = this.#prng.pick(blockCounts);
+    const within = this.#prng.chance(hotShare) ? hotBlocks : this.disk.blockCount;
+    return { first: count * this.#prng.between(0, Math.floor(within / count) - 1), count };
+  }
+}

@@ -1,0 +1,204 @@
+import assert from "node:assert/strict";
+import { Prng } from "../../../brick/platform/prng.ts";
+import { GiB } from "../../../brick/sizes.ts";
+import type { Outcome } from "../engine/ballast.ts";
+import { misplacedFragment } from "../engine/code-watch.ts";
+import { missingOnPin, replicasThatDiffer, shortOfCopies } from "../engine/copies.ts";
+import { drawCrashDials, drawMoreDials, quickened } from "../engine/fault-dials.ts";
+import { FaultInjector } from "../engine/fault-plan.ts";
+import { TwoSites } from "../mirrors/testing/two-sites.ts";
+import { brickSizes, neededShare, usableBytes } from "./needed-space.ts";
+import { type Feature, features, mirror, Operator, project } from "./operator.ts";
+import { untilIdle, untilJobsEnd } from "./work-ends.ts";
+
+/**
+ * Features that work alone can undo or wait for each other, above all when space is short. This run
+ * uses them together, on bricks that are 70 % full, and checks that their work ends:
+ *
+ * 1. An operator uses features at random, while hosts write and bricks crash.
+ * 2. The faults end. Every job must finish and `/ready` must pass, while the hosts keep writing.
+ * 3. The hosts stop. Both sites must go idle.
+ * 4. Every volume and snapshot must have its data, and so must the second site after a failover.
+ */
+
+const filledShare = 0.7;
+/** From this share on status warns, and the operator adds a brick. Below it, all writes must fit. */
+const warningShare = 0.8;
+const requestCount = 16;
+const requestsMs = 24_000;
+/** A write may be refused this long after the reason has gone. */
+const refusalLateMs = 30_000;
+
+export interface TogetherReport {
+  readonly hash: string;
+  readonly violation: string | null;
+  /** How often the cluster has accepted each feature, and what else has happened. */
+  readonly counts: Readonly<Record<string, number>>;
+}
+
+/** The same seed gives the same run. `onLog` gets the requests, and the logs of all bricks. */
+export async function runTogether(
+  seed: number,
+  onLog: ((line: string) => void) | null = null,
+): Promise<TogetherReport> {
+  const prng = new Prng(seed + 0.5 * 2 ** 32);
+  const sites = await TwoSites.begin({
+    seed,
+    bricks: prng.between(4, 6),
+    shardCount: 4,
+    ...brickSizes,
+    defragOptions: { coldAfterMs: prng.pick([2000, 10_000]) },
+    oslo: { bricks: 2, shardCount: 2, capacityBytes: GiB },
+  });
+  const run = new TogetherRun(sites, onLog);
+  const violation = await run.go().then(
+    () => null,
+    (error: Error) => (error instanceof assert.AssertionError ? error.message : error.stack!),
+  );
+  const { world } = sites.bern.cluster;
+  const seconds = Math.round(world.clock.nowMs / 1000);
+  const counts = { ...run.counts, reboots: world.crashes.length, seconds };
+  return { hash: world.traceHash, violation, counts };
+}
+
+class TogetherRun {
+  readonly counts: Record<string, number> = {};
+  readonly #sites: TwoSites;
+  readonly #operator: Operator;
+  readonly #say: (line: string) => void;
+  #mayRefuseUntilMs = 0;
+
+  constructor(sites: TwoSites, onLog: ((line: string) => void) | null) {
+    this.#sites = sites;
+    this.#say = (line) => onLog?.(`[${sites.clock.nowMs.toFixed(1)}] ${line}`);
+    for (const { name, cluster } of [sites.bern, sites.oslo]) {
+      cluster.world.onLog = (brick, line) => this.#say(`${name} ${brick}: ${line}`);
+    }
+    this.#operator = new Operator(sites, this.#say, (...fault) => this.#judge(...fault));
+  }
+
+  async go(): Promise<void> {
+    const { bern, oslo, prng } = this.#sites;
+    const { cluster } = bern;
+    const operator = this.#operator;
+    await this.#sites.pair();
+    await operator.fill((filledShare * cluster.bricks.length * usableBytes) / 2);
+    // By default, rebalancing waits for idle hosts on purpose.
+    assert.ok(await operator.ask("POST /v1/rebalance", { mode: "on" }));
+    if (prng.chance(0.4)) await this.#addBrick();
+    await this.#useFeatures();
+
+    this.#say("the faults have ended");
+    await untilJobsEnd(cluster, () => this.#watchSpace());
+    await untilJobsEnd(oslo.cluster, () => this.#watchSpace());
+    await this.#untilAllHostsWrite();
+
+    this.#say("the hosts stop");
+    for (const host of operator.hosts) await host.stop();
+    await untilIdle([cluster, oslo.cluster]);
+
+    this.#say("both sites are idle");
+    for (const check of [shortOfCopies, missingOnPin, misplacedFragment, replicasThatDiffer]) {
+      assertNone(check(cluster));
+    }
+    await this.#checkData();
+  }
+
+  async #useFeatures(): Promise<void> {
+    const { bern, prng } = this.#sites;
+    const { cluster } = bern;
+    const drawn = {
+      ...drawCrashDials(prng, cluster.bricks.length),
+      ...drawMoreDials(prng, new Set(["disk"])),
+      restartMsMax: prng.pick([500, 5000]),
+      partitionMsMax: prng.pick([500, 5000]),
+    };
+    const neverCalm = { calm: false, healed: () => {} };
+    const dials = quickened(drawn, 2 * requestsMs);
+    const faults = new FaultInjector(cluster, prng.fork(), dials, neverCalm);
+    faults.begin();
+    const wanted: Feature[] = [...features, "protect", "protect", "clone"];
+    while (wanted.length < requestCount) wanted.push(prng.pick(features));
+    while (wanted.length > 0) {
+      const feature = wanted.splice(prng.between(0, wanted.length - 1), 1)[0]!;
+      if (await this.#operator.use(feature)) this.#count(feature);
+      await cluster.run((2 * requestsMs * prng.unit()) / requestCount);
+    }
+    faults.end();
+    await cluster.until(() => cluster.bricks.every((brick) => cluster.nodes.has(brick)));
+    await bern.order((api) => api("GET /v1/status"));
+  }
+
+  /** Snapshots and clones grow as hosts write, until the data really need another brick. */
+  async #watchSpace(): Promise<void> {
+    if (this.#isTooFull()) await this.#addBrick();
+  }
+
+  #isTooFull(): boolean {
+    const isTooFull = neededShare(this.#sites.bern.cluster) >= warningShare;
+    if (isTooFull) this.#mayRefuseUntilMs = this.#sites.clock.nowMs + refusalLateMs;
+    return isTooFull;
+  }
+
+  async #addBrick(): Promise<void> {
+    const { cluster } = this.#sites.bern;
+    this.#say(`a brick is added at ${Math.round(100 * neededShare(cluster))} %`);
+    await cluster.join();
+    this.#count("added");
+  }
+
+  /** A host may be told to try again. It is refused only for a quota, or if the data do not fit. */
+  #judge(volume: string, outcome: Outcome): void {
+    const { bern, clock } = this.#sites;
+    if (outcome === "unavailable") return;
+    this.#count(outcome);
+    const hasQuota = bern.state.volumes[volume]?.project !== undefined && "quota" in this.counts;
+    const mayRefuse = hasQuota || clock.nowMs < this.#mayRefuseUntilMs || this.#isTooFull();
+    const percent = () => Math.round(100 * neededShare(bern.cluster));
+    if (outcome !== "no_space" || !mayRefuse)
+      assert.fail(`${volume}: ${outcome} at ${percent()} %`);
+  }
+
+  async #untilAllHostsWrite(): Promise<void> {
+    const { bern, clock } = this.#sites;
+    const noQuota = { name: project, usedBytesMax: null };
+    assert.ok(await this.#operator.ask("POST /v1/projects/{name}/set", noQuota));
+    const sinceMs = clock.nowMs;
+    await bern.cluster.poll(async () => {
+      await this.#watchSpace();
+      return [...this.#operator.hosts].every(({ writtenMs }) => writtenMs > sinceMs);
+    });
+  }
+
+  async #checkData(): Promise<void> {
+    const { bern, oslo } = this.#sites;
+    const operator = this.#operator;
+    for (const { disk } of operator.hosts) assertNone(await this.#sites.complete(disk.check()));
+    for (const { name, host, content } of operator.snapshots) {
+      const wanted = { name: host.disk.name, snapshot: name, as: name, readOnly: true };
+      await bern.order((api) => api("POST /v1/volumes/{name}/clone", wanted));
+      assertNone(await this.#sites.complete(host.disk.check(name, content)));
+    }
+    const [mirrored] = Object.values(bern.state.mirrors);
+    if (mirrored === undefined) return;
+    // The first site is lost, so the failover cannot make up for what the idle mirror has missed.
+    bern.cluster.bricks.forEach((brick) => void bern.cluster.dismiss(brick));
+    await oslo.order((api) =>
+      api("POST /v1/mirrors/{name}/failover", { name: mirror, force: true }),
+    );
+    await oslo.cluster.until(() => Object.values(oslo.state.mirrors)[0]!.role === "primary");
+    const disks = [...operator.hosts].flatMap(({ disk }) =>
+      disk.name in oslo.state.volumes ? disk.expectIn(oslo.cluster, disk.name) : [],
+    );
+    assert.equal(disks.length, mirrored.members.length);
+    for (const disk of disks) assertNone(await this.#sites.complete(disk.check()));
+  }
+
+  #count(what: string): void {
+    this.counts[what] = (this.counts[what] ?? 0) + 1;
+  }
+}
+
+function assertNone(finding: string | null): void {
+  if (finding !== null) assert.fail(finding);
+}
