@@ -22,3 +22,18 @@ test("a grain that keeps failing is retried ever less often, until a pass succee
     [2, 4, 8, 16, 32, 32, 0, 2],
   );
 });
+
+test("data that become cold during a round wait for the next one", () => {
+  const walk = new CodeWalk(0, 1, 100, () => new Map());
+  const passes = [{ hasTasks: true }, { hasTasks: true }, {}, { hasTasks: true }];
+  const coldOps = [...passes, { hasFailed: true }, {}].map((found, at) => {
+    const nowMs = 1000 * (at + 1);
+    walk.begin(nowMs);
+    walk.noteCommit(nowMs, at + 2);
+    Object.assign(walk.found, found);
+    walk.finish(nowMs);
+    return walk.coldOp;
+  });
+  // A grain that keeps failing does not hold back the others.
+  assert.deepEqual(coldOps, [1, 1, 1, 4, 4, 6]);
+});

@@ -26,12 +26,18 @@ export class CodeWalk extends ShardWalk {
   found = nothingFound();
   /** The operators' requests to treat all data as cold that have been carried out. */
   metRequests: Requests = new Map();
+  /**
+   * Records whose op is at most this are cold. It stays until a scan has found all of them coded:
+   * while hosts write, each scan would otherwise find new cold data, and the job would never end.
+   */
+  coldOp = 0;
+  #keepsColdOp = false;
   readonly #requests: () => Requests;
   #requestsAtBegin: Requests = new Map();
   readonly #coldAfterMs: number;
   /** Ascending: each op had committed by that time. */
   readonly #ages: { op: number; readonly byMs: number }[];
-  #coldOp = 0;
+  #agedOp = 0;
   #begunMs = 0;
   #isChanged = false;
   #nextScanMs = 0;
@@ -44,19 +50,18 @@ export class CodeWalk extends ShardWalk {
     this.#ages = [{ op, byMs: nowMs }];
   }
 
-  /** Records whose op is at most this are cold. */
-  coldOp(nowMs: number): number {
+  #agedOpAt(nowMs: number): number {
     while (this.#ages.length > 0 && this.#ages[0]!.byMs + this.#coldAfterMs <= nowMs) {
-      this.#coldOp = this.#ages.shift()!.op;
+      this.#agedOp = this.#ages.shift()!.op;
     }
-    return this.#coldOp;
+    return this.#agedOp;
   }
 
   noteCommit(nowMs: number, op: number): void {
     const last = this.#ages.at(-1);
     if (last !== undefined && nowMs <= last.byMs) last.op = op;
     else this.#ages.push({ op, byMs: nowMs + ageShare * this.#coldAfterMs });
-    this.coldOp(nowMs);
+    this.#agedOpAt(nowMs);
   }
 
   /** Asks for another scan, because the counts may be out of date. */
@@ -70,11 +75,13 @@ export class CodeWalk extends ShardWalk {
     this.isRewriting = false;
     this.counted = null;
     this.rank = 0;
+    this.#keepsColdOp = false;
   }
 
   override begin(nowMs: number): void {
     super.begin(nowMs);
     this.found = nothingFound();
+    if (!this.#keepsColdOp) this.coldOp = this.#agedOpAt(nowMs);
     this.#begunMs = nowMs;
     this.#requestsAtBegin = this.#requests();
     this.#isChanged = false;
@@ -85,6 +92,7 @@ export class CodeWalk extends ShardWalk {
     const { counts, hasTasks, hasFailed, isBlocked, isWarm } = this.found;
     const wasRewriting = this.isRewriting;
     this.isRewriting = !wasRewriting && hasTasks;
+    this.#keepsColdOp = (wasRewriting || hasTasks) && !hasFailed;
     // The other shards go first, and scans before all rewrites, so that the counts are complete.
     this.rank = this.isRewriting ? nowMs : 0;
     if (!wasRewriting) this.counted = counts;

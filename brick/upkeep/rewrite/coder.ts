@@ -195,8 +195,7 @@ export class Coder {
         (it) => hasChunk(it) && isRaisedByCoder(state, own, form, it),
       );
     });
-    const coldOp =
-      isAllCold || isRaised ? Infinity : walk.coldOp(this.#deps.platform.clock.nowMs());
+    const coldOp = isAllCold || isRaised ? Infinity : walk.coldOp;
     const wanted = { ...this.#rewriter.redundancyOf(records), ...form };
     // A branch has one code, so that records which share a chunk agree on its fragments.
     if (form.dataFragments) wanted.copies = this.#branches.copiesOf(state, at.branch)!;
