@@ -161,6 +161,7 @@ export const tiers: readonly Tier[] = [
     name: "search",
     scripts: [
       "sim -- --soak --minutes 20",
+      "sim -- --together --runs 50",
       "fuzz",
       "mutants -- --part 1/2",
       "mutants -- --part 2/2",

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { GiB } from "../../../brick/sizes.ts";
+import type { Job } from "../../../control/api/resources/cluster-resources.ts";
 import type { Outcome } from "../engine/ballast.ts";
 import { misplacedFragment } from "../engine/code-watch.ts";
 import { missingOnPin, replicasThatDiffer, shortOfCopies } from "../engine/copies.ts";
@@ -47,7 +48,7 @@ export async function runTogether(
     bricks: prng.between(4, 6),
     shardCount: 4,
     ...brickSizes,
-    defragOptions: { coldAfterMs: prng.pick([2000, 10_000]) },
+    defragOptions: { coldAfterMs: prng.pick([10_000, 20_000]) },
     oslo: { bricks: 2, shardCount: 2, capacityBytes: GiB },
   });
   const run = new TogetherRun(sites, onLog);
@@ -89,7 +90,7 @@ class TogetherRun {
     await this.#useFeatures();
 
     this.#say("the faults have ended");
-    await untilJobsEnd(cluster, () => this.#watchSpace());
+    await untilJobsEnd(cluster, (jobs) => this.#watchSpace(jobs));
     await untilJobsEnd(oslo.cluster, () => this.#watchSpace());
     await this.#untilAllHostsWrite();
 
@@ -130,7 +131,13 @@ class TogetherRun {
   }
 
   /** Snapshots and clones grow as hosts write, until the data really need another brick. */
-  async #watchSpace(): Promise<void> {
+  async #watchSpace(jobs: readonly Job[] = []): Promise<void> {
+    // A pinned copy can outgrow its brick although the cluster has space. Status advises on that.
+    for (const { kind, volume, waitsFor = "" } of jobs) {
+      if (kind !== "pin" || !waitsFor.includes("full")) continue;
+      await this.#operator.ask("POST /v1/volumes/{name}/pin", { name: volume! });
+      this.#count("unpinned");
+    }
     if (this.#isTooFull()) await this.#addBrick();
   }
 

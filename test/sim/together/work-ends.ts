@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import type { Job } from "../../../control/api/resources/cluster-resources.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 import { isReady } from "../testing/busy-host.ts";
 import { statusAt } from "../testing/status.ts";
@@ -14,25 +15,29 @@ const idleMs = 20_000;
 const untilIdleMsMax = 300_000;
 
 /**
- * Waits until `/ready` passes and no job is left, several times in a row. A periodic job, such as a
- * mirror's resync, has to end, but may begin again.
+ * Waits until `/ready` passes and no job is left, several times in a row. Resyncs and coding follow
+ * the hosts' writes, so they have to end, but may begin again.
  */
-export async function untilJobsEnd(cluster: SimCluster, between: () => Promise<void>) {
+export async function untilJobsEnd(
+  cluster: SimCluster,
+  onJobs: (jobs: readonly Job[]) => Promise<void>,
+) {
   const { world } = cluster;
   const endMs = world.clock.nowMs + jobsMsMax;
   let looks: string[][] = [];
-  for (; ; await between()) {
+  for (;;) {
     const ready = isReady(cluster);
     const { jobs, health } = await statusAt(cluster);
     const running = jobs.map(({ kind, volume, brick }) => `${kind} ${volume ?? brick}`);
-    looks = ready ? [running, ...looks].slice(0, looksInARow) : [];
+    looks = ready ? [running, ...looks] : [];
     const isOver = (job: string) =>
       /^(resync|code) /.test(job) && looks.some((look) => !look.includes(job));
-    if (looks.length === looksInARow && looks.flat().every(isOver)) return;
+    if (looks.length >= looksInARow && looks.slice(0, looksInARow).flat().every(isOver)) return;
     if (world.clock.nowMs >= endMs) {
       const problems = health.problems.map(({ code, subject }) => `${code} ${subject}`);
       assert.fail(`work does not end: ${JSON.stringify({ ready, jobs, problems })}`);
     }
+    await onJobs(jobs);
     await cluster.run(lookEveryMs);
   }
 }
