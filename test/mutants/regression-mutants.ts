@@ -106,4 +106,20 @@ export const regressionMutants: Mutant[] = [
     caughtBy: ["brick/cluster/placement/fill-weights.slow.test.ts"],
     scenario: "a gateway's local copies leave no space unusable on a machine with several bricks",
   },
+  {
+    name: "regression: a site with fewer bricks than copies has no free space",
+    file: "brick/volume/attach/space.ts",
+    text: "Math.min(volume.copies, Math.max(1, brickCount))",
+    instead: "volume.copies",
+    caughtBy: ["brick/volume/attach/space.test.ts"],
+    scenario: "a cluster with fewer bricks than copies has free space",
+  },
+  {
+    name: "regression: coding chases the data that become cold",
+    file: "brick/upkeep/rewrite/code-walk.ts",
+    text: "if (!this.#keepsColdOp) ",
+    instead: "",
+    caughtBy: ["brick/upkeep/rewrite/code-walk.test.ts"],
+    scenario: "data that become cold during a round wait for the next one",
+  },
 ];

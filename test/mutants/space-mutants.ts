@@ -203,7 +203,7 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: free space ignores machines",
       file: "brick/volume/attach/space.ts",
-      text: "writableBytesOn(state, free, volume.copies)",
+      text: "writableBytesOn(state, free, copies)",
       instead: "[...free.values()].reduce((sum, bytes) => sum + bytes, 0) / volume.copies",
       scenario: "a failure domain that must hold a copy of every chunk limits the free space",
     },

@@ -28,7 +28,8 @@ export function spaceOf(
     free.set(brick.number, freeBytesOf(brick));
   }
   // A cluster with fewer bricks than copies, as a small second site, keeps one on each.
-  const freeBytes = writableBytesOn(state, free, Math.min(volume.copies, Math.max(1, brickCount)));
+  const copies = Math.min(volume.copies, Math.max(1, brickCount));
+  const freeBytes = writableBytesOn(state, free, copies);
   const quota = quotaPoolOf(state, volume);
   if (quota === null) return { usedBytes, freeBytes, poolUsedBytes, poolBytes };
   // Hosts are warned at a share of the pool, so the one with the smaller free share is reported.
