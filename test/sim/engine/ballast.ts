@@ -41,7 +41,7 @@ export class Ballast {
   #versionNext: number;
 
   /**
-   * Volumes of different `series`, up to 255, share no data. The data of series 0 compress to almost
+   * Volumes of different `series`, up to 255, share no data. Those of series 0 compress to almost
    * nothing, and those of the others by about half.
    */
   constructor(cluster: SimCluster, name: string, sizeBytes: number, series = 0) {

@@ -56,7 +56,7 @@ export class Operator {
     this.#onFault = onFault;
   }
 
-  /** Creates volumes of about this size in all, fills them, and overwrites parts of their chunks. */
+  /** Creates volumes of about this size in all, fills them, and overwrites parts of them. */
   async fill(totalBytes: number): Promise<void> {
     const prng = this.#prng;
     assert.ok(await this.ask("POST /v1/projects", { name: project }));

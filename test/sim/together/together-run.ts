@@ -23,7 +23,7 @@ import { untilIdle, untilJobsEnd } from "./work-ends.ts";
  */
 
 const filledShare = 0.7;
-/** From this share on status warns, and the operator adds a brick. Below it, all writes must fit. */
+/** From this share on status warns, and the operator adds a brick. Below it, writes must fit. */
 const warningShare = 0.8;
 const requestCount = 16;
 const requestsMs = 24_000;
