@@ -12,6 +12,8 @@ export const grainBytes = 64 * KiB;
 export const sectorsPerGrain = grainBytes / sectorBytes;
 /** Small enough that the sum of any two volume sizes or offsets is exact in JavaScript. */
 export const volumeBytesMax = 4096 * TiB;
+/** A backup needs about 80 bytes of memory for each 16 MiB of its volume. */
+export const backedUpBytesMax = 64 * TiB;
 /** Volumes grow and shrink in whole steps of this size. */
 export const volumeBytesStep = 1 * MiB;
 

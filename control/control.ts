@@ -32,7 +32,6 @@ import { applyEntry } from "./state/committed-entry.ts";
 import type { EventLog } from "./state/events.ts";
 import { earlyRefusal } from "./state/hosts/unit-commands.ts";
 import { decodeSnapshot, emptyMachine, encodeSnapshot } from "./state/replicated-machine.ts";
-import { spaceRefusal } from "./state/state-size.ts";
 
 interface ControlOptions {
   readonly platform: Platform;
@@ -117,8 +116,6 @@ export class Control {
   #machine = emptyMachine;
   /** The cached result of `loggedState`, which every HTTP request calls. */
   #logged: { key: string; state: ClusterState } | null = null;
-  /** The size of the last Raft snapshot that was made or restored. */
-  #stateBytes = 0;
   #raft!: RaftPort;
   #leadership: Leadership | null = null;
   #ledTerm = 0;
@@ -159,7 +156,7 @@ export class Control {
       const { commands, newest } = this.#levels;
       const message = levelTooLow(this.state(), command, commands) ?? levelUnknown(command, newest);
       if (message !== null) return { code: "not_now", message } as const;
-      return spaceRefusal(this.#stateBytes, command) ?? earlyRefusal(this.state(), id, command);
+      return earlyRefusal(this.state(), id, command);
     };
     this.#submitter = new Submitter({ platform, calls, self, raft, proposals, timeMs, refusal });
     this.#recoveries = new Recoveries({
@@ -413,13 +410,10 @@ export class Control {
   }
 
   #snapshot(): Buffer {
-    const snapshot = encodeSnapshot(this.#machine);
-    this.#stateBytes = snapshot.length;
-    return snapshot;
+    return encodeSnapshot(this.#machine);
   }
 
   #restore(snapshot: Buffer): void {
-    this.#stateBytes = snapshot.length;
     const decoded = decodeSnapshot(snapshot);
     if (!decoded.ok) this.#options.platform.crash(new Error(decoded.message));
     this.#machine = decoded.machine;

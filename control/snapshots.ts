@@ -3,6 +3,7 @@ import { areBricksFull } from "../brick/cluster/placement/full-bricks.ts";
 import type { Platform } from "../brick/platform/platform.ts";
 import type { SnapshotRequest, SnapshotTaken } from "../brick/volume/attach/snapshot-taker.ts";
 import {
+  backupObstacles,
   backupSnapshotsDue,
   backupSnapshotsGivenUp,
   backupsDue,
@@ -96,9 +97,10 @@ export class SnapshotKeeper {
     const { decide, platform, timeMs } = this.#deps;
     const state = this.#deps.state();
     for (const command of abandonedSnapshots(state, timeMs())) decide(command);
+    // Backups come first, because tenants can keep every turn busy with their schedules.
+    this.#followBackups(state);
     this.#followSelectors(state);
     this.#followSchedules(state);
-    this.#followBackups(state);
     this.#followJournals(state);
     this.#makeSpace(state);
     this.#trimJournals(state);
@@ -168,6 +170,7 @@ export class SnapshotKeeper {
       if (uuids.length === 0) decide({ type: "endBackup", id: run, backups: [], sentBytes: 0 });
       else if (!this.#pausedRuns.has(run)) {
         this.#take({ id, name, kind: "backup", uuids }, takesMax, (taken) => {
+          if (!taken.ok && this.#skipObstacles(run)) return;
           const fault = taken.ok ? "" : taken.fault.message.slice(0, backupFaultMax);
           decide({ type: "noteBackupFault", id: run, fault });
           if (taken.ok) return;
@@ -176,6 +179,16 @@ export class SnapshotKeeper {
         });
       }
     }
+  }
+
+  /** From its second failure on, a run goes on without the volumes that cause it. True if so. */
+  #skipObstacles(id: string): boolean {
+    const state = this.#deps.state();
+    const run = state.backupRuns[id];
+    if (!run?.fault || run.snapshot in state.pendingSnapshots) return false;
+    const obstacles = backupObstacles(state, run.uuids);
+    for (const obstacle of obstacles) this.#deps.decide({ type: "skipBackup", id, ...obstacle });
+    return obstacles.length > 0;
   }
 
   #followJournals(state: ClusterState): void {

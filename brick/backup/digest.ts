@@ -1,6 +1,6 @@
 import { chunkKey } from "../chunk/key.ts";
 import { sizeText } from "../metrics/size-text.ts";
-import { grainBytes, TiB } from "../sizes.ts";
+import { backedUpBytesMax, grainBytes } from "../sizes.ts";
 import { StoreError } from "./store/backup-store.ts";
 
 /**
@@ -32,18 +32,19 @@ export function digestOf(sizeBytes: number, top: Buffer): Buffer {
   return chunkKey([digestStart, size, top]);
 }
 
-/** The size limit: a backup needs about 80 bytes of memory for each 16 MiB of the volume. */
-const backedUpBytesMax = 64 * TiB;
+/** Returns why a volume is too large to back up, or null if it is not. */
+export function oversizeText(sizeBytes: number): string | null {
+  if (sizeBytes <= backedUpBytesMax) return null;
+  return `backups support volumes of up to ${sizeText(backedUpBytesMax)}, and this one has ${sizeText(sizeBytes)}`;
+}
 
 /**
  * Returns the number of pages on each level of a volume's Merkle tree, from the leaves to the root.
  * Throws a StoreError ("unsupported") if the volume is too large to back up.
  */
 export function pageCounts(sizeBytes: number): number[] {
-  if (sizeBytes > backedUpBytesMax) {
-    const text = `backups support volumes of up to ${sizeText(backedUpBytesMax)}`;
-    throw new StoreError("unsupported", `${text}, and this one has ${sizeText(sizeBytes)}`);
-  }
+  const fault = oversizeText(sizeBytes);
+  if (fault !== null) throw new StoreError("unsupported", fault);
   const counts = [Math.max(1, Math.ceil(sizeBytes / grainBytes / fanOut))];
   while (counts.at(-1)! > 1) counts.push(Math.ceil(counts.at(-1)! / fanOut));
   return counts;

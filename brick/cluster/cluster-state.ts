@@ -324,7 +324,7 @@ export interface VolumeRecord extends Owned {
   readonly stale?: readonly ByteRange[];
   /** No initiator may write to it. */
   readonly readOnly: boolean;
-  /** The number of the volume's encryption key, 1 to 65535. Absent if it is not encrypted. */
+  /** The number of the volume's encryption key. Absent if it is not encrypted. */
   readonly keyDomain?: number;
   /** A check value (32 hex digits) that identifies the encryption key, together with `keyUuid`. */
   readonly keyCheck?: string;
@@ -443,7 +443,7 @@ export interface DeletedVolume extends VolumeRecord {
 }
 
 /** A key that was made for a volume that does not exist yet. */
-export interface PendingKey {
+export interface PendingKey extends Owned {
   /** The uuid of the volume that will use the key. */
   readonly uuid: string;
   readonly check: string;

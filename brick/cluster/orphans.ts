@@ -1,8 +1,10 @@
+import type { Owned } from "./records/projects.ts";
+
 /**
  * An initiator that loses its volume logs in again automatically, with its file system still
  * mounted. This record stops it from reaching a different volume that now has the same name.
  */
-export interface OrphanedSession {
+export interface OrphanedSession extends Owned {
   /** The iSCSI TransportID: the initiator's name and ISID. */
   readonly initiatorPort: string;
   /** The uuid of the volume that the session used, and the volume's name at the time. */

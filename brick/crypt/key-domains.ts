@@ -25,6 +25,15 @@ export interface WantedKey {
  * Clones share a key. Snapshots need no entry, because their volume's record stays while they do.
  */
 export function liveKeys(state: ClusterState): WantedKey[] {
+  return [...liveKeysByDomain(state).values()];
+}
+
+/** Each brick looks up all its keys after each change of the state, so this must be cached. */
+const liveByState = new WeakMap<ClusterState, ReadonlyMap<number, WantedKey>>();
+
+function liveKeysByDomain(state: ClusterState): ReadonlyMap<number, WantedKey> {
+  const known = liveByState.get(state);
+  if (known !== undefined) return known;
   const live = new Map<number, WantedKey>();
   for (const { keyDomain, keyCheck, keyUuid } of keptVolumes(state)) {
     if (keyDomain === undefined || keyCheck === undefined || keyUuid === undefined) continue;
@@ -35,14 +44,15 @@ export function liveKeys(state: ClusterState): WantedKey[] {
   )) {
     live.set(domain, { domain, uuid, check });
   }
-  return [...live.values()];
+  liveByState.set(state, live);
+  return live;
 }
 
 /** The record of the key with number `domain`, or null if that key has been retired. */
 export function wantedKey(state: ClusterState, domain: number): WantedKey | null {
   const pending = state.pendingKeys[domain];
   if (pending !== undefined) return { domain, uuid: pending.uuid, check: pending.check };
-  return liveKeys(state).find((key) => key.domain === domain) ?? null;
+  return liveKeysByDomain(state).get(domain) ?? null;
 }
 
 /** Whether key number `domain` must be destroyed. False if it is too new to be in `state`. */

@@ -60,14 +60,16 @@ test("a key file decrypts only with the right master key, key number and cluster
   moved.writeUInt32BE(crc32(moved.subarray(0, 124)), 124);
   const elsewhere = decodeKeyFile(masterKey, { clusterId, domain: 0x0103 }, moved);
   assert.deepEqual(elsewhere, { ok: false, fault: "damaged" });
+  const sameShort = { clusterId, domain: owner.domain + 65_535 };
+  assert.deepEqual(decodeKeyFile(masterKey, sameShort, golden), { ok: false, fault: "damaged" });
   const stranger = { clusterId: "f".repeat(32), domain: owner.domain };
   assert.deepEqual(decodeKeyFile(masterKey, stranger, golden), { ok: false, fault: "damaged" });
 });
 
 test("a key file's name gives its key number, and other file names are rejected", () => {
   assert.equal(keyFileName(7), "00007.key");
-  assert.equal(domainOfName("65535.key"), 65_535);
-  for (const name of ["00000.key", "65536.key", "7.key", "00007.key.new", "x"]) {
+  assert.equal(domainOfName(keyFileName(2 ** 40)), 2 ** 40);
+  for (const name of ["00000.key", "065536.key", "7.key", "00007.key.new", "x"]) {
     assert.equal(domainOfName(name), null, name);
   }
 });

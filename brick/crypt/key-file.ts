@@ -18,6 +18,7 @@ import { dataKeyBytes, isDataKey } from "./xts.ts";
  *     32 sealed key[64]   96 tag[16]   112 zero[12] crc32[4] of all before it
  *
  * `masterId` tells which master key it is sealed under, so that the wrong one is told from damage.
+ * `domain` is the short one. The whole number is in the name, and the seal covers it.
  */
 export const keyFileBytes = 128;
 const magic = Buffer.from("ENDk");
@@ -26,7 +27,17 @@ const at = { masterId: 8, nonce: 16, sealed: 32, zero: 112, sum: 124 } as const;
 const sealedBytes = dataKeyBytes + tagBytes;
 
 export const keysFolder = "keys";
-export const keyDomainMax = 65_535;
+/** At a thousand new keys a second, the numbers last for 280,000 years. */
+export const keyDomainMax = Number.MAX_SAFE_INTEGER;
+export const shortDomainMax = 65_535;
+
+/**
+ * The 16 bits, never 0, by which extents and key files name a key. They only check it: the volume's
+ * record chooses the key. No two keys that exist at one time have the same.
+ */
+export function shortDomain(domain: number): number {
+  return ((domain - 1) % shortDomainMax) + 1;
+}
 
 export function keyFileName(domain: number): string {
   return `${String(domain).padStart(5, "0")}.key`;
@@ -34,7 +45,7 @@ export function keyFileName(domain: number): string {
 
 /** Parses the key number (domain) from a key file's name. Null for any other file. */
 export function domainOfName(name: string): number | null {
-  const digits = /^(\d{5})\.key$/.exec(name)?.[1];
+  const digits = /^(\d{5}|[1-9]\d{5,15})\.key$/.exec(name)?.[1];
   const domain = Number(digits);
   return digits !== undefined && domain >= 1 && domain <= keyDomainMax ? domain : null;
 }
@@ -55,7 +66,7 @@ export function encodeKeyFile(
   const out = Buffer.alloc(keyFileBytes);
   magic.copy(out);
   out[4] = version;
-  out.writeUInt16BE(owner.domain, 6);
+  out.writeUInt16BE(shortDomain(owner.domain), 6);
   masterIdOf(masterKey).copy(out, at.masterId);
   nonce.copy(out, at.nonce);
   const sealed = seal(sealingKey(masterKey, "key file"), nonce, ownerBytes(owner), key);
@@ -78,7 +89,7 @@ export function decodeKeyFile(masterKey: Buffer, owner: KeyFileOwner, bytes: Buf
     bytes.subarray(0, magic.length).equals(magic) &&
     bytes[4] === version &&
     bytes[5] === 0 &&
-    bytes.readUInt16BE(6) === owner.domain;
+    bytes.readUInt16BE(6) === shortDomain(owner.domain);
   if (!whole) return { ok: false, fault: "damaged" };
   const masterId = bytes.subarray(at.masterId, at.masterId + masterIdBytes);
   if (!masterId.equals(masterIdOf(masterKey))) return { ok: false, fault: "other_master" };

@@ -7,6 +7,7 @@ import {
   type VolumeRecord,
 } from "../cluster/cluster-state.ts";
 import { areTogether } from "../cluster/placement/failure-domain.ts";
+import type { Owned } from "../cluster/records/projects.ts";
 import { pauseFor } from "../platform/pause.ts";
 import { isNoSpace, type Platform } from "../platform/platform.ts";
 import type { Worker, Workers } from "../platform/workers.ts";
@@ -27,7 +28,7 @@ import { type CipherSource, VolumeCipher } from "./volume-cipher.ts";
 import { dataKeyBytes, isDataKey } from "./xts.ts";
 
 export type KeyCommand =
-  | { readonly type: "reserveKeyDomain"; readonly uuid: string; readonly check: string }
+  | ({ readonly type: "reserveKeyDomain"; readonly uuid: string; readonly check: string } & Owned)
   | { readonly type: "rekeyVolume"; readonly uuid: string; readonly keyDomain: number };
 
 type Submitted =
@@ -141,7 +142,7 @@ export class KeyService implements CipherSource {
 
   /** Gives the volume a new key. Its old key is retired when this resolves true. */
   async rekey(volume: VolumeRecord): Promise<boolean> {
-    const made = await this.make(volume.uuid, volume.copies);
+    const made = await this.make(volume.uuid, volume.copies, volume.project);
     if (!made.ok) return false;
     const { uuid } = volume;
     const done = await this.#deps.submit({ type: "rekeyVolume", uuid, keyDomain: made.domain });
@@ -175,7 +176,7 @@ export class KeyService implements CipherSource {
   }
 
   /** Creates a new numbered key for a volume, and stores it durably on enough bricks. */
-  async make(uuid: string, copies: number): Promise<NewKey> {
+  async make(uuid: string, copies: number, project?: string): Promise<NewKey> {
     const { submit, state } = this.#deps;
     const all = keepers(state());
     const down = all.filter((brick) => !isReachable(brick)).map(({ number }) => `brick ${number}`);
@@ -187,7 +188,7 @@ export class KeyService implements CipherSource {
     }
     const key = this.#newKey();
     const check = keyCheckOf(key, state().clusterId, uuid);
-    const reserved = await submit({ type: "reserveKeyDomain", uuid, check });
+    const reserved = await submit({ type: "reserveKeyDomain", uuid, check, project });
     if (!reserved.ok) return { ok: false, reason: reserved.fault.message };
     const domain = reserved.value;
     const shortage = await this.#distribute({ domain, uuid, check }, key, copies);

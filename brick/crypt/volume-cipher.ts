@@ -2,6 +2,7 @@ import type { VolumeRecord } from "../cluster/cluster-state.ts";
 import type { Extent } from "../map/table/grain.ts";
 import { sectorBytes, sectorsPerGrain } from "../sizes.ts";
 import type { Piece } from "../volume/piece.ts";
+import { shortDomain } from "./key-file.ts";
 import { wholeUnits, type Xts } from "./xts.ts";
 
 /** Provides volume ciphers to gateways, and replaces keys for SCSI SANITIZE. */
@@ -37,11 +38,12 @@ export interface Wanted {
  * is its address in the volume: equal content at different addresses is not deduplicated.
  */
 export class VolumeCipher {
+  /** The key's short domain, as extents have it. */
   readonly domain: number;
   readonly #xts: Xts;
 
   constructor(domain: number, xts: Xts) {
-    this.domain = domain;
+    this.domain = shortDomain(domain);
     this.#xts = xts;
   }
 

@@ -33,6 +33,18 @@ export function oldestOfBusiest<Entry extends Grouped>(
   return left[0];
 }
 
+/** Evicts from `records`, which are in order of age, until at most `countMax` are left. */
+export function withoutBusiest<Item>(
+  records: readonly Item[],
+  countMax: number,
+  groupsOf: (record: Item) => readonly string[],
+): readonly Item[] {
+  if (records.length <= countMax) return records;
+  const entries = new Set(records.map((record) => ({ record, groups: groupsOf(record) })));
+  while (entries.size > countMax) entries.delete(oldestOfBusiest(entries)!);
+  return [...entries].map(({ record }) => record);
+}
+
 /** The groups of a caller that is known only by its IP address. */
 export function addressGroups(address: string): string[] {
   const plain = plainAddress(address);

@@ -115,6 +115,7 @@ export interface VolumeInfo {
   readonly wwn: string;
   /** The id of the volume's encryption key. Absent if the volume is not encrypted. */
   readonly keyDomain?: number;
+  readonly project?: string | undefined;
   /** True if hosts may not write to the volume. */
   readonly readOnly?: boolean;
   /** The size may change while the volume is attached, so do not cache it. */

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { connect, createServer, type Socket } from "node:net";
 import { test } from "node:test";
 import { hangMsMax } from "../../test/harness/wait-io.ts";
-import { volumesMax } from "../state/volumes/volume-commands.ts";
+import { limits } from "../state/limits/limits.ts";
 import { refresh, replyOf } from "./admin/refusal.ts";
 import type { JoinDetails } from "./api.ts";
 import { startApiServer } from "./api-server-io.ts";
@@ -400,7 +400,7 @@ test("the reply size limit allows a list of the maximum of volumes with 64 hosts
     });
     const volume = JSON.stringify({ ...(made.ok && made.value), allowed });
     assert.ok(
-      made.ok && volume.length * volumesMax <= replyBytesMax,
+      made.ok && volume.length * limits.volumes.max <= replyBytesMax,
       `${volume.length} bytes each`,
     );
   });

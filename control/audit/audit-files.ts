@@ -181,5 +181,5 @@ export class AuditFiles {
 }
 
 function mayEvict(share: Share): boolean {
-  return share === "operator" || share === "admin";
+  return share === "project" || share === "operator" || share === "admin";
 }

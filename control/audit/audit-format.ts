@@ -11,8 +11,8 @@ import { crc32 } from "../../brick/crc32.ts";
  */
 
 /** Each role has its own share of the log, so that none can push out the entries of another. */
-export type Share = Role | "stranger";
-const shares: readonly Share[] = ["stranger", ...roles];
+export type Share = Role | "stranger" | "project";
+const shares: readonly Share[] = ["stranger", "project", ...roles];
 
 export interface AuditFileName {
   /** The wall clock and the cluster time when the file began. No entry is older. */

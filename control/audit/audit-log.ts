@@ -134,7 +134,8 @@ export class AuditLog {
 
   #append(draft: AuditDraft): void {
     const { platform, self: brick, boot } = this.#deps;
-    const share = draft.role ?? "stranger";
+    const { role = "stranger", project } = draft;
+    const share = role === "operator" && project !== undefined ? "project" : role;
     if (this.#files.isClosed(share)) {
       if (!this.#closed.has(share))
         platform.log(`audit log: the share of ${share}s is full`, "warn");

@@ -35,7 +35,7 @@ export class AuditRepeats {
 
   /** Returns true if the request needs an entry now. Otherwise it is counted. */
   admit(draft: AuditDraft, wallMs: number): boolean {
-    const { who, role, action, outcome } = draft;
+    const { who, role, project, action, outcome } = draft;
     if (isManager(draft) && outcome === "ok" && action.startsWith("POST ")) return true;
     const day = Math.floor(wallMs / dayMs);
     if (day !== this.#day) this.#spent.clear();
@@ -48,7 +48,12 @@ export class AuditRepeats {
       return true;
     } else {
       this.#count(
-        { ...(role && { who, role }), action: otherRequests, outcome: "various" },
+        {
+          ...(role && { who, role }),
+          ...(project && { project }),
+          action: otherRequests,
+          outcome: "various",
+        },
         wallMs,
       );
     }

@@ -134,8 +134,7 @@ test("a backup is abandoned if data of its snapshot is lost", async () => {
   await scene.pass(minute / 6);
   const [id] = Object.keys(scene.state.backupRuns);
   assert.deepEqual(scene.submitted, [
-    { type: "noteBackupFault", id, fault: "no brick has byte 0" },
-    { type: "endBackup", id, backups: [], sentBytes: 0 },
+    { type: "skipBackup", id, uuid: red, fault: "no brick has byte 0" },
   ]);
 });
 

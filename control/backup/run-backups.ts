@@ -1,3 +1,4 @@
+import { oversizeText } from "../../brick/backup/digest.ts";
 import { StoreError } from "../../brick/backup/store/backup-store.ts";
 import type {
   BackupReport,
@@ -59,8 +60,8 @@ interface Active {
   readonly abort: AbortController;
   /** The latest progress report for each volume, by uuid. */
   readonly reports: Map<string, BackupReport>;
-  /** The error message if a read has found that snapshot data is lost, or else empty. */
-  lost: string;
+  /** Why volumes cannot be backed up from this snapshot, by uuid. */
+  readonly unfit: Map<string, string>;
 }
 
 interface Pause {
@@ -167,7 +168,7 @@ export class BackupRunner {
   ): Promise<void> {
     const begunMs = this.#deps.platform.clock.nowMs();
     const abort = new AbortController();
-    const active: Active = { run, begunMs, abort, reports: new Map(), lost: "" };
+    const active: Active = { run, begunMs, abort, reports: new Map(), unfit: new Map() };
     this.#active.set(run.repository, active);
     const about = { repository: repository.name, snapshot: snapshot.name };
     this.#deps.platform.trace("backup.begun", about);
@@ -185,7 +186,7 @@ export class BackupRunner {
       const failures = this.#tryLater(run);
       const fault = error instanceof StoreError ? error.fault : undefined;
       this.#deps.platform.trace("backup.failed", { ...about, failures, fault });
-      if (active.lost !== "") await this.#giveUp(active);
+      if (active.unfit.size > 0) await this.#giveUp(active);
       else if (!active.abort.signal.aborted) this.#noteFailure(run, error, failures);
     } finally {
       this.#active.delete(run.repository);
@@ -202,6 +203,11 @@ export class BackupRunner {
     const access = keys.accessTo(repository);
     if (access === null) throw new Error("this brick lacks the key of the repository");
     const opened = this.#volumesOf(active, snapshot);
+    for (const { uuid, source } of opened) {
+      const fault = oversizeText(source.sizeBytes);
+      if (fault !== null) active.unfit.set(uuid, fault);
+    }
+    if (active.unfit.size > 0) throw new Error("a volume is too large");
     const { id, name, takenMs, volumes } = snapshot;
     return worker.run(access, {
       clusterId: state().clusterId,
@@ -236,8 +242,11 @@ export class BackupRunner {
         const older = isThere ? last.snapshot : "";
         const opened = this.#deps.openSnapshot({ snapshot: id, volume: uuid, older });
         if (opened === null) throw new Error("the snapshot was deleted");
-        const source = watched(opened, (why) => {
-          active.lost = why;
+        const source = watched(opened, ({ code, message }) => {
+          // With one copy, a volume is unavailable for as long as any brick is down.
+          const isHoldingUp = uuids.length > 1 && keptVolume(state, uuid)?.copies === 1;
+          const isRetry = this.#pauses.has(active.run.id);
+          if (code === "lost" || (isHoldingUp && isRetry)) active.unfit.set(uuid, message);
         });
         const { name = uuid, project, labels } = keptVolume(state, uuid) ?? {};
         return { uuid, name, project, labels, base: isThere ? last.digest : "", source };
@@ -278,14 +287,14 @@ export class BackupRunner {
   }
 
   /**
-   * Abandons a run whose snapshot has lost data, since no retry can succeed. The next run takes a
-   * new snapshot, in which hosts may have overwritten the lost range.
+   * Takes the volumes out of the run that no retry would help. The next run takes a new snapshot,
+   * in which hosts may have overwritten a lost range.
    */
-  async #giveUp({ run, lost }: Active): Promise<void> {
-    const { id } = run;
-    const fault = lost.slice(0, backupFaultMax);
-    await this.#deps.submit({ type: "noteBackupFault", id, fault });
-    await this.#deps.submit({ type: "endBackup", id, backups: [], sentBytes: 0 });
+  async #giveUp({ run: { id }, unfit }: Active): Promise<void> {
+    for (const [uuid, why] of unfit) {
+      const fault = why.slice(0, backupFaultMax);
+      await this.#deps.submit({ type: "skipBackup", id, uuid, fault });
+    }
   }
 
   /** Deletes the backups that the schedule's retention rule does not keep. */
@@ -342,11 +351,11 @@ function retentionOf(state: ClusterState, { repository, schedule, uuids }: Backu
   return named && { uuids: named.uuids, keep: named.keep };
 }
 
-/** Wraps a snapshot so that `lost` is called when a read finds that data is lost. */
-function watched(source: OpenSnapshot, lost: (why: string) => void): OpenSnapshot {
+/** Wraps a snapshot so that `failed` is called when it cannot be read. */
+function watched(source: OpenSnapshot, failed: (fault: SnapshotFault) => void): OpenSnapshot {
   const watch = <Value>(answer: Promise<Value>): Promise<Value> => {
     answer.catch((error: unknown) => {
-      if (error instanceof SnapshotFault && error.code === "lost") lost(error.message);
+      if (error instanceof SnapshotFault) failed(error);
     });
     return answer;
   };

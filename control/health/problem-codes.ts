@@ -56,6 +56,7 @@ export const problemTable = {
   protection_moved: ["warning", "A volume has the name of a renamed one, but not its protection."],
   quota_near: ["warning", "A project uses 80 % of its quota of space or more."],
   quota_reached: ["warning", "A project has used up its quota, so its writes are refused."],
+  limit_near: ["warning", "80 % of a limit are used, or of a tenant's share of it."],
   snapshot_late: ["warning", "A schedule could not take its snapshot for ten minutes."],
   journals_short: ["warning", "Journals lost retention, because the bricks are nearly full."],
   journals_regrowing: ["info", "Journals lost retention, but there is space again."],

@@ -14,6 +14,7 @@ import { secretProblems } from "./bricks/secret-problems.ts";
 import { starvationProblems } from "./bricks/starvation-problems.ts";
 import { voterProblems } from "./bricks/voter-problems.ts";
 import type { Finding, HealthInput } from "./health-input.ts";
+import { limitProblems } from "./limit-problems.ts";
 import { mirrorProblems } from "./mirrors/mirror-problems.ts";
 import { problemSeverity } from "./problem-codes.ts";
 import { projectProblems } from "./project-problems.ts";
@@ -55,6 +56,7 @@ export function problemsOf(facts: HealthInput): Problem[] {
     ...codeProblems(facts),
     ...serviceProblems(facts),
     ...projectProblems(facts),
+    ...limitProblems(facts),
     ...snapshotProblems(facts),
     ...backupProblems(facts),
     ...mirrorProblems(facts),

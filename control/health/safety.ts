@@ -173,7 +173,14 @@ export function hasDamagedLog({ damagedRanges, logLoss }: BrickStats): boolean {
 }
 
 /** Whether the reports name data that has no copy outside these bricks. */
-export function hasDataOnlyOn({ state, stats }: Facts, bricks: readonly number[]): boolean {
+function hasDataOnlyOn(facts: Facts, bricks: readonly number[]): boolean {
+  const single = [...facts.stats.values()].flatMap(({ singleHolders }) => singleHolders);
+  const isAmongThem = (holder: number) => bricks.includes(holder) && !isGone(facts.state, holder);
+  return single.some(isAmongThem) || lacksCopiesOutside(facts, bricks);
+}
+
+/** Like `hasDataOnlyOn`, but only for data that should have more than one copy. */
+export function lacksCopiesOutside({ state, stats }: Facts, bricks: readonly number[]): boolean {
   const isAmongThem = (holders: readonly number[]) => {
     const left = holders.filter((holder) => !isGone(state, holder));
     // An empty list means that the chunk's location is unknown, so assume the worst.

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { shardsMax } from "../../brick/cluster/cluster-state.ts";
 import { json, message } from "../../brick/rpc/message.ts";
 import { brickHealth, spacePressure } from "../state/bricks/brick-commands.ts";
-import { journalsMax } from "../state/snapshots/snapshot-schema.ts";
+import { limits } from "../state/limits/limits.ts";
 
 /**
  * What a brick sends to the Raft leader every `keepaliveEveryMs`. The answer is the brick's lease.
@@ -67,7 +67,7 @@ const keepalive = z.object({
   /** The result of the check of this GC epoch's marks, while the leader waits for it. */
   marksChecked: z.object({ epoch: counter, hasPassed: z.boolean() }).optional(),
   /** Uuids of volumes written since their last recovery point, in shards where it is primary. */
-  changed: z.array(text).max(journalsMax).optional(),
+  changed: z.array(text).max(limits.journals.max).optional(),
 });
 export type Keepalive = z.infer<typeof keepalive>;
 

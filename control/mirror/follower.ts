@@ -154,7 +154,7 @@ export class Follower {
     }
   }
 
-  /** Key numbers are never reused. So a site waits for a minute if its last key was wasted. */
+  /** An unused key keeps its place for a minute, so a site that wasted one waits that long. */
   async #takeKeyTurn(site: string, session: MirrorSession): Promise<void> {
     const { clock } = this.#deps;
     while (clock.nowMs() < (this.#keyTurnEndsMs.get(site) ?? 0)) {

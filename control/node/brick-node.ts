@@ -162,6 +162,8 @@ export interface BrickNode
   readonly lossCheck: LossCheck;
   /** Returns the initiator ports that use a volume at this brick's portal; null while unknown. */
   usersOf: (uuid: string) => readonly string[] | null;
+  /** Set once the portal is open: its sessions, and how many it takes. */
+  sessions?: () => { count: number; max: number };
   /** Returns the health of the disks under this brick; undefined if nothing checks it. */
   disks: () => DiskReport[] | undefined;
   /** Stops serving, then closes the log cleanly. */

@@ -99,6 +99,8 @@ const statsSchema = z.object({
   chunksInDoubt: z.boolean(),
   /** For chunks that are under-replicated or have one copy: the sets of bricks that hold them. */
   thinHolders: z.array(z.array(count)),
+  /** The bricks with data of volumes that want only one copy. */
+  singleHolders: z.array(count),
   /** True while the log may lack acknowledged records that other replicas must restore. */
   logLoss: z.boolean(),
   /**
@@ -126,6 +128,8 @@ const statsSchema = z.object({
   levels: z.object({ oldest: count, newest: count }),
   /** The build that a restart would run. It is absent unless a package runs the brick. */
   installed: installedBuild.optional(),
+  /** The iSCSI sessions of the portal, and how many it takes. Absent while it is closed. */
+  sessions: z.object({ count, max: count }).optional(),
   /** The memory budget of the process (0 means no limit), and its resident size. */
   memoryBytes: count,
   residentBytes: count,
@@ -224,6 +228,7 @@ interface StatsSources {
   readonly levels: LevelRange;
   readonly build: string;
   readonly installation: Installation | undefined;
+  readonly sessions?: () => BrickStats["sessions"];
   disks(): DiskReport[] | undefined;
   readonly memory: { readonly budgetBytes: number; residentBytes(): number };
 }
@@ -264,6 +269,7 @@ export function brickStats(node: StatsSources): BrickStats {
     healedChunks: node.heal.counters.healedChunks,
     healingChunks: node.heal.queuedCount,
     chunksInDoubt: node.heal.queuedCount > 0 || node.lossCheck.isSuspicious,
+    singleHolders: [...repair.singleHolders],
     thinHolders: repair.thinHolders.map((holders) => [...holders]),
     awaitsElection:
       node.control.term() > 0 && node.control.term() === node.store.superblock.lineage.termFloor,
@@ -278,6 +284,7 @@ export function brickStats(node: StatsSources): BrickStats {
     build: node.build,
     levels: { oldest, newest },
     installed: node.installation?.build(),
+    sessions: node.sessions?.(),
     memoryBytes: node.memory.budgetBytes,
     residentBytes: node.memory.residentBytes(),
     wallMs: Math.max(0, node.platform.clock.wallMs()),

@@ -4,8 +4,11 @@ import {
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
 import { type BackupScheduleRecord, repositoryById } from "../../brick/cluster/records/backups.ts";
+import { isWhollyLed } from "../../brick/volume/attach/snapshot-taker.ts";
 import { runReading } from "../state/backups/backup-snapshots.ts";
 import { earlyFreeShareMin, isShortOfSpace } from "../state/bricks/free-space.ts";
+import { firstCopyObstacle } from "../state/mirrors/mirror-rules.ts";
+import { snapshotObstacle } from "../state/snapshots/snapshot-commands.ts";
 import { backupPrefix } from "../state/values.ts";
 import { nameAt } from "./schedule-planner.ts";
 
@@ -66,6 +69,22 @@ export function backupSnapshotsDue(state: ClusterState, wallMs: number): Snapsho
     const inUse = uuids.filter((uuid) => volumeByUuid(state, uuid) !== undefined);
     const name = freeName(state, nameAt(prefix, wallMs));
     return [{ run: id, id: snapshot, name, uuids: inUse }];
+  });
+}
+
+/**
+ * The volumes that keep a run from taking its snapshot, with the reasons. If none of them is
+ * available, the fault is the cluster's, and the run waits.
+ */
+export function backupObstacles(state: ClusterState, uuids: readonly string[]) {
+  const volumes = uuids.flatMap((uuid) => volumeByUuid(state, uuid) ?? []);
+  const isAnyLed = volumes.some((volume) => isWhollyLed(state, volume));
+  return volumes.flatMap((volume) => {
+    const { uuid, name } = volume;
+    const isAway = isAnyLed && !isWhollyLed(state, volume);
+    const away = isAway ? `a part of volume ${name} is not available` : null;
+    const fault = firstCopyObstacle(state, uuid) ?? snapshotObstacle(state, volume) ?? away;
+    return fault === null ? [] : { uuid, fault };
   });
 }
 

@@ -9,6 +9,8 @@ import { decodeRecoveryPoints, newestRecoveryPoint } from "../../brick/cluster/r
 import { isSpaceComing } from "../../brick/cluster/space-freed.ts";
 import { earlyFreeShareMin, isShortOfSpace } from "../state/bricks/free-space.ts";
 import type { CommandOf } from "../state/commands.ts";
+import { isCrowded } from "../state/limits/shares.ts";
+import { tenantOf } from "../state/limits/usage.ts";
 import { isInconsistent } from "../state/mirrors/mirror-rules.ts";
 import { thinned } from "../state/snapshots/journal-commands.ts";
 import { snapshotObstacle } from "../state/snapshots/snapshot-commands.ts";
@@ -30,7 +32,7 @@ export function recoveryPointsDue(
   const due = Object.entries(state.journals).filter(([uuid, journal]) => {
     const volume = volumeByUuid(state, uuid);
     if (volume === undefined || snapshotObstacle(state, volume) !== null) return false;
-    if (isInconsistent(state, uuid)) return false;
+    if (isInconsistent(state, uuid) || isCrowded(state, tenantOf(volume))) return false;
     const newest = newestRecoveryPoint(journal);
     if (newest === null) return true;
     const intervalOf = (ms: number) => Math.floor(ms / journal.everyMs);

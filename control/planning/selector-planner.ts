@@ -5,16 +5,15 @@ import {
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import { keptBy, retentionMs } from "../../brick/cluster/records/keep-rule.ts";
-import { backupRunsMax } from "../state/backups/backup-schema.ts";
 import { restoreObstacle } from "../state/backups/restore-commands.ts";
 import type { CommandOf } from "../state/commands.ts";
+import { limits } from "../state/limits/limits.ts";
 import { firstCopyObstacle } from "../state/mirrors/mirror-rules.ts";
 import {
   exposureObstacle,
   queuedVolumes,
   selectorSchedulesOf,
 } from "../state/schedules/coverage.ts";
-import { selectorSchedulesMax } from "../state/schedules/selector-commands.ts";
 import { lockText } from "../state/snapshots/snapshot-commands.ts";
 import { snapshotVolumesMax } from "../state/snapshots/snapshot-schema.ts";
 import { scheduledPrefix } from "../state/values.ts";
@@ -25,7 +24,7 @@ import { isDue, nameAt } from "./schedule-planner.ts";
 
 /** A repository does one run at a time. More waiting runs would only let their snapshots age. */
 const runsPerScheduleMax = 3;
-assert(runsPerScheduleMax * selectorSchedulesMax < backupRunsMax);
+assert(runsPerScheduleMax * limits.selectorSchedules.max < limits.backupRuns.max);
 
 /** Begins the periods that are due. One catches up on all that were missed. */
 export function periodsDue(state: ClusterState, wallMs: number): CommandOf<"queueVolumes">[] {

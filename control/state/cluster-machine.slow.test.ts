@@ -3,9 +3,10 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { ownLevels } from "../../brick/rpc/feature-level.ts";
 import { identityMismatch, mismatchCode } from "../membership/membership.ts";
-import { bricksMax, noHealth } from "./bricks/brick-commands.ts";
+import { noHealth } from "./bricks/brick-commands.ts";
 import type { Command, CommandOf, Envelope } from "./commands.ts";
 import { commandBytesMax, decodeEnvelope, encodeEnvelope } from "./commands.ts";
+import { limits } from "./limits/limits.ts";
 import {
   applyEnvelope,
   decodeSnapshot,
@@ -442,14 +443,14 @@ test("a Raft snapshot round-trips, and a flipped bit is detected", () => {
 test("at the limit of bricks, the oldest removed brick is evicted and stays refused", () => {
   const cluster = new TestCluster(2, 1);
   const remove = { type: "removeBrick", drained: false, force: true } as const;
-  for (let number = 3; number <= bricksMax + 50; number += 1) {
+  for (let number = 3; number <= limits.bricks.max + 50; number += 1) {
     cluster.ok({ type: "advanceTime", toMs: number * 1000 });
     cluster.join(number);
     cluster.down(number);
     cluster.ok({ ...remove, number });
   }
-  assert.equal(Object.keys(cluster.state.bricks).length, bricksMax);
-  const [forgotten, kept] = [3, bricksMax + 50];
+  assert.equal(Object.keys(cluster.state.bricks).length, limits.bricks.max);
+  const [forgotten, kept] = [3, limits.bricks.max + 50];
   assert.equal(cluster.state.bricks[forgotten], undefined);
   assert.equal(cluster.state.bricks[kept]?.status, "removed");
   // Both the evicted and the still recorded brick are refused as "removed" if they return.

@@ -29,6 +29,7 @@ import {
   withoutUsedJoinTokens,
 } from "./hosts/credential-commands.ts";
 import { afterPowerLoss, unitCommands } from "./hosts/unit-commands.ts";
+import { exceededLimit } from "./limits/shares.ts";
 import { mirrorCommands } from "./mirrors/mirror-commands.ts";
 import { mirrorSessionCommands } from "./mirrors/mirror-session-commands.ts";
 import { mirrorVolumeCommands } from "./mirrors/mirror-volume-commands.ts";
@@ -111,8 +112,6 @@ export const emptyClusterState: ClusterState = {
   certificate: null,
   joinTokens: {},
 };
-
-const joinTokensMax = 1024;
 
 const clusterCommands = {
   advanceTime: leaderCommand(applyTime, { toMs: counter }),
@@ -200,7 +199,10 @@ export function apply(
   const applied =
     scope === undefined ? applyRow(state, command) : applyScoped(state, command, scope, applyRow);
   const exceeded = applied.result.ok ? exceededQuota(state, applied.state, command) : null;
-  return exceeded === null ? finish(state, applied) : refuse(state, "quota_exceeded", exceeded);
+  if (exceeded !== null) return refuse(state, "quota_exceeded", exceeded);
+  const isAdding = applied.result.ok && commandTable[command.type].isAdding;
+  const full = isAdding ? exceededLimit(state, applied.state, command) : null;
+  return full === null ? finish(state, applied) : refuse(state, "limit", full);
 }
 
 /** Applies the command's row, unless the command names a project that does not exist. */
@@ -308,10 +310,6 @@ function addJoinToken(state: ClusterState, command: CommandOf<"addJoinToken">): 
   if (refusal !== null) return refusal;
   if (state.joinTokens[id] !== undefined) {
     return refuse(state, "taken", `cannot add join token ${id}: it exists; make a new one`);
-  }
-  if (Object.keys(state.joinTokens).length >= joinTokensMax) {
-    const message = `cannot add join token ${id}: there are ${joinTokensMax} already; wait until some have expired`;
-    return refuse(state, "limit", message);
   }
   const expiresMs = state.clusterTimeMs + lifeMs;
   const token = { hash, expiresMs, ...(uses && { uses }), ...(maker && { maker }) };

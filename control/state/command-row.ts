@@ -21,7 +21,7 @@ export const leaderCommand: typeof plainCommand = (apply, fields) => ({
   isLeaderOnly: true,
 });
 
-/** A command that enlarges the state, and is refused near the size limit (state-size.ts). */
+/** A command that enlarges the state, and is refused beyond a limit or a share (limits/). */
 export const addingCommand: typeof plainCommand = (apply, fields) => ({
   ...plainCommand(apply, fields),
   isAdding: true,

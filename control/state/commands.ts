@@ -1,4 +1,6 @@
 import { z } from "zod";
+import { assert } from "../../brick/assert.ts";
+import { raftLimits } from "../raft/raft-limits.ts";
 import { commandTable } from "./cluster-machine.ts";
 import { brickNumber, type CommandIn, counter, type InScope } from "./command-row.ts";
 import { projectName } from "./values.ts";
@@ -17,6 +19,7 @@ const envelopeVersion = 1;
 
 const byCharactersMax = 200;
 export const commandBytesMax = 256 * 1024;
+assert(commandBytesMax <= raftLimits.payloadBytesMax);
 
 export type Command = CommandIn<typeof commandTable> & InScope;
 export type CommandOf<Type extends Command["type"]> = Extract<Command, { type: Type }>;

@@ -57,6 +57,15 @@ test("a host that keeps moving its volume does not push the bricks' events out",
   assert.equal(log.records[0]!.kind, "brick_down");
 });
 
+test("a project, a site or a host that floods the log pushes out only its own events", () => {
+  const floods = [{ project: "lab" }, { kind: "mirror_changed" }, { kind: "unit_reset" }] as const;
+  for (const flood of floods) {
+    const first = withEvents(emptyEventLog, [down, { ...down, project: "shop" }], at(0));
+    const log = withEvents(first, Array(eventsMax).fill({ ...down, ...flood }), at(1));
+    assert.deepEqual(log.records.slice(0, 2), first.records);
+  }
+});
+
 test("similar events about several shards are merged, under a new sequence number", () => {
   let log = withEvents(emptyEventLog, [led(1)], at(0));
   assert.equal(eventText(log.records[0]!), "1 map shard led by brick 3 now");

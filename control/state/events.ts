@@ -1,3 +1,4 @@
+import { withoutBusiest } from "../../brick/rpc/eviction.ts";
 import { counted } from "./counted-text.ts";
 import type { EventKind } from "./event-kinds.ts";
 
@@ -83,16 +84,30 @@ export function withEvents(
     if (gathered === undefined) records.push(record);
     else records.push({ ...record, gathered: gather(records, record, gathered) });
   }
-  // Sites and projects can cause events at will, so theirs go first if they fill half the log.
-  const foreign = records.length > eventsMax ? records.filter(mayComeFromGuest) : [];
-  const evicted = new Set(foreign.slice(0, -eventsMax / 2).slice(0, records.length - eventsMax));
-  return { next, records: records.filter((record) => !evicted.has(record)).slice(-eventsMax) };
+  return { next, records: withoutBusiest(records, eventsMax, sourceOf) };
 }
 
-function mayComeFromGuest({ kind, project, by = "" }: EventRecord): boolean {
-  if (project !== undefined) return true;
-  const isOfHost = kind === "volume_attached" || kind === "volume_moved";
-  return kind.startsWith("mirror_") || isOfHost || by.startsWith("paired site ");
+/** Events without a project that a tenant can cause, most of them by logins and SCSI commands. */
+const tenantKinds: ReadonlySet<string> = new Set<EventKind>([
+  "volume_attached",
+  "volume_moved",
+  "initiator_name_shared",
+  "unit_reset",
+  "tasks_cleared",
+  "reservations_preempted",
+  "sanitize_begun",
+  "sanitize_ended",
+  "key_retired",
+  "key_destroyed",
+  "backup_given_up",
+  "protection_ended",
+]);
+
+/** Tenants can cause events at will. Once they fill half the log, the busiest loses its own. */
+function sourceOf({ kind, project, by = "" }: EventRecord): string[] {
+  if (project !== undefined) return ["tenants", `project ${project}`];
+  if (kind.startsWith("mirror_") || by.startsWith("paired site ")) return ["tenants", "sites"];
+  return tenantKinds.has(kind) ? ["tenants", "others"] : ["cluster"];
 }
 
 /** Removes an earlier, similar event from `records`, so that the new one can replace it. */

@@ -106,3 +106,16 @@ test("sessions of a grant with its own secret do not count against another host 
   const granted = named.map((session) => ({ ...session, provenGrantId: 7 }));
   assert.equal(sessionRefusal(granted, limits, host), null);
 });
+
+test("all hosts of a project together get as many sessions as one host", () => {
+  const attachedUnits = [{ unit: { volume: { info: { project: "lab" } } } }];
+  const sessions = many(limits.sessionsPerHostMax, (at) => {
+    return {
+      ...connection(`192.0.2.${at}`, "session").session,
+      attachedUnits,
+    } as unknown as Session;
+  });
+  const host = { initiatorName: "iqn.2026-11.test:new", address: "192.0.2.99" };
+  assert.match(sessionRefusal(sessions, limits, host, "lab") ?? "", /^its project has 15 of/);
+  assert.equal(sessionRefusal(sessions, limits, host, "shop"), null);
+});

@@ -25,24 +25,29 @@ export function isStranger({ session }: Connection): boolean {
 /**
  * Why a further session of a host is refused, or null if it is admitted. Any project can make a
  * grant with a secret for any name, so the sessions of such grants count by their address alone.
+ * A project can add hosts at will, so all sessions to its volumes get as much as one host.
  */
 export function sessionRefusal(
   sessions: Iterable<Session>,
   limits: ConnectionLimits,
   host: { initiatorName: string; address: string; provenGrantId?: number | undefined },
+  project?: string,
 ): string | null {
   let allSessions = 0;
   let hostSessions = 0;
-  for (const { identity, connection, provenGrantId } of sessions) {
+  let projectSessions = 0;
+  for (const { identity, connection, provenGrantId, attachedUnits } of sessions) {
     if (identity.discovery) continue;
     allSessions += 1;
+    if (project && attachedUnits[0]?.unit.volume.info.project === project) projectSessions += 1;
     const isByName = provenGrantId === undefined && host.provenGrantId === undefined;
     const isSame = isByName && identity.initiatorName === host.initiatorName;
     if (isSame || connection.address === host.address) hostSessions += 1;
   }
   const why = `as many as the brick's ${limits.boundBy} allow`;
   if (allSessions >= limits.sessionsMax) return `the portal has ${allSessions} sessions, ${why}`;
-  if (hostSessions < limits.sessionsPerHostMax) return null;
-  const ofAll = `${hostSessions} of the ${limits.sessionsMax} sessions that the portal takes`;
-  return `its host has ${ofAll}, ${why}`;
+  const most = Math.max(hostSessions, projectSessions);
+  if (most < limits.sessionsPerHostMax) return null;
+  const ofAll = `${most} of the ${limits.sessionsMax} sessions that the portal takes`;
+  return `its ${most === hostSessions ? "host" : "project"} has ${ofAll}, ${why}`;
 }

@@ -129,7 +129,8 @@ function admit(
   if (discovery) return null;
   const view = portalGroup.authority.target(initiatorName, targetName);
   if (view === "forbidden") return refuse(loginStatus.notAuthorized);
-  if (volumesOf(portalGroup, identity).size === 0) {
+  const [first] = volumesOf(portalGroup, identity).values();
+  if (first === undefined) {
     if (view === "absent" || !isOrphanOf(portalGroup, identity, view))
       return refuse(loginStatus.notFound);
     const why = `its volume was deleted or renamed, and ${targetName} is a new one: log out and log in again; QEMU needs another initiator name or volume name for a day`;
@@ -138,10 +139,9 @@ function admit(
   // A session that replaces an older one is always admitted.
   if (portalGroup.nexuses.has(nexusKey(identity))) return null;
   const provenGrantId = grantIdOf(portalGroup.authority.proof(initiatorName, targetName));
-  const full = sessionRefusal(portalGroup.sessions.values(), portalGroup.connectionLimits, {
-    ...identity,
-    provenGrantId,
-  });
+  const { sessions, connectionLimits } = portalGroup;
+  const host = { ...identity, provenGrantId };
+  const full = sessionRefusal(sessions.values(), connectionLimits, host, first.info.project);
   return full === null ? null : refuse(loginStatus.outOfResources, full);
 }
 

@@ -79,8 +79,8 @@ export const grantMutants: readonly Mutant[] = [
     {
       name: "grants: a denied host's change of the unit is applied",
       file: "brick/volume/attach/unit-coordinator.ts",
-      text: "let result = await this.#deps.submit(uuid, change, noticeNext);",
-      instead: "let result = await this.#deps.submit(uuid, change, 2 ** 40);",
+      text: "this.#deps.submit(uuid, change, noticeNext)",
+      instead: "this.#deps.submit(uuid, change, 2 ** 40)",
       scenario: sanitize,
     },
     {

@@ -44,6 +44,7 @@ import { snapshotMutants } from "./snapshot-mutants.ts";
 import { spaceMutants } from "./space-mutants.ts";
 import { statusMutants } from "./status-mutants.ts";
 import { storeMutants } from "./store-mutants.ts";
+import { tenantMutants } from "./tenant-mutants.ts";
 import { verbMutants } from "./verb-mutants.ts";
 import { walkMutants } from "./walk-mutants.ts";
 
@@ -102,6 +103,7 @@ export const mutants: readonly Mutant[] = [
   ...nodePluginMutants,
   ...grantMutants,
   ...projectMutants,
+  ...tenantMutants,
   ...notifyMutants,
   ...scaleMutants,
   ...walkMutants,

@@ -48,7 +48,7 @@ export const projectMutants: readonly Mutant[] = [
     {
       name: "projects: a project replaces the secret of another's host",
       file: "control/state/hosts/access-commands.ts",
-      text: "(command.project ?? project) !== project",
+      text: "command.project !== project",
       instead: "false",
       scenario: "a conflict with another project's object is refused without naming it",
     },

@@ -76,9 +76,10 @@ test("installing restarts nothing, and running bricks keep all files of their bu
   await assert.rejects(a.sh("endisk upgrade --finish"), /must first restart.*exit code 5/s);
 });
 
-test("the upgrade waits for a volume that has no copy elsewhere, and restarts nothing", async () => {
+test("a volume with one copy is named, and keeps no machine from stopping", async () => {
   await a.sh("endisk volume create single --size 1GiB --copies 1");
-  await assert.rejects(a.sh("endisk upgrade --timeout 2s"), /cannot stop: .*--allow-pause/);
+  const said = await a.sh("until endisk brick can-stop 1 --whole-machine; do sleep 1; done");
+  assert.match(said, /can stop: volumes with one copy may pause \(single\)/);
   await a.sh("endisk volume delete single --now");
   assert.deepEqual(await overview(), ["a old 1", "b old 1", "b old 1", "c old 1"]);
 });

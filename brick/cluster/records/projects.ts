@@ -3,7 +3,7 @@ import { bytesPerSecondMin, type IoLimits } from "./io-limits.ts";
 
 /**
  * A project is a tenant: volumes and hosts that belong together, and share quotas. What has no
- * project has no quota. A setting that is absent sets no bound.
+ * project has no quota. A setting that is absent sets no bound, unless it says otherwise.
  */
 export interface ProjectRecord {
   readonly name: string;
@@ -14,6 +14,10 @@ export interface ProjectRecord {
   readonly snapshotsMax?: number;
   /** The copies that it may give a volume. It may always give as many as any volume has. */
   readonly copiesMax?: number;
+  /** Its part of what others leave of each limit of the cluster. Absent: `sharePercentDefault`. */
+  readonly sharePercent?: number;
+  /** How far ahead its accounts may lock a snapshot. Absent: they may not lock. */
+  readonly lockSecondsMax?: number;
   /** The quota of used space, and the limits, without what its bricks earn. */
   readonly usedBytesMax?: number;
   readonly iopsMax?: number;
@@ -28,6 +32,8 @@ export interface ProjectRecord {
   readonly contributions?: { readonly [brick: string]: number };
   readonly averagedMs?: number;
 }
+
+export const sharePercentDefault = 25;
 
 /** A record that may belong to a project. */
 export interface Owned {

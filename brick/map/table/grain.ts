@@ -31,7 +31,7 @@ export interface Extent extends ChunkForm {
    * holder i has fragment i, and 0 stands for a missing fragment. Decoding drops zeros at the end.
    */
   readonly holders: readonly BrickNumber[];
-  /** The domain of the chunk's encryption key (crypt/). Absent if the chunk is not encrypted. */
+  /** The `shortDomain` of the chunk's key (crypt/). Absent if the chunk is not encrypted. */
   readonly keyDomain?: number | undefined;
 }
 

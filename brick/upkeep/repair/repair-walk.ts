@@ -45,9 +45,12 @@ export class RepairWalk extends ShardWalk {
   deferred = { count: 0, blockedBytes: 0 };
   #foundDeferred = { count: 0, blockedBytes: 0 };
   #begunMs = 0;
-  /** The distinct sets of bricks that hold under-replicated or single-copy chunks. */
+  /** The distinct sets of bricks that hold under-replicated chunks. */
   #thin = new Map<string, readonly BrickNumber[]>();
   #foundThin = new Map<string, readonly BrickNumber[]>();
+  /** The bricks with chunks that want only one copy. */
+  singleHolders = new Set<BrickNumber>();
+  #foundSingle = new Set<BrickNumber>();
   /** The backlog found so far by the scan in progress. */
   #found = new Shortage();
   #foundStuck = 0;
@@ -90,7 +93,11 @@ export class RepairWalk extends ShardWalk {
     return this.#thin.values();
   }
 
-  /** Records which bricks hold a chunk that is under-replicated or has a single copy. */
+  noteSingle(holder: BrickNumber): void {
+    for (const bricks of [this.singleHolders, this.#foundSingle]) bricks.add(holder);
+  }
+
+  /** Records which bricks hold a chunk that is under-replicated. */
   noteThin(holders: readonly BrickNumber[]): void {
     for (const sets of [this.#thin, this.#foundThin]) {
       const set = sets.size < thinSetsMax ? holders : [];
@@ -120,6 +127,7 @@ export class RepairWalk extends ShardWalk {
     this.#foundDeferred = { count: 0, blockedBytes: 0 };
     this.#begunMs = nowMs;
     this.#foundThin = new Map();
+    this.#foundSingle = new Set();
     this.#missed = 0;
   }
 
@@ -152,6 +160,7 @@ export class RepairWalk extends ShardWalk {
     this.#short = this.#found;
     this.#stuck = this.#foundStuck;
     this.#thin = this.#foundThin;
+    this.singleHolders = this.#foundSingle;
     this.scannedGoal = this.goal;
     if (this.#short.extents.size > 0) {
       // A raise that was deferred may have become possible, under the same goal.

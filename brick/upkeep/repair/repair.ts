@@ -60,8 +60,10 @@ export interface RepairProgress {
   readonly uncounted: number;
   /** The bytes copied (since startup) and still to copy for each draining or lost brick. */
   readonly moves: readonly DataMove[];
-  /** The sets of bricks whose chunks have one copy, too few copies or too few failure domains. */
+  /** The sets of bricks whose chunks have too few copies or too few failure domains. */
   readonly thinHolders: readonly (readonly BrickNumber[])[];
+  /** The bricks with chunks that want only one copy. */
+  readonly singleHolders: ReadonlySet<BrickNumber>;
 }
 
 /** The progress of replacing a draining or lost brick's copies, in this primary's shards. */
@@ -195,6 +197,7 @@ export class Repair {
     let blockedBytes = 0;
     let leftBytes = 0;
     const leftOf = new Map<BrickNumber, number>();
+    const singleHolders = new Set<BrickNumber>();
     const thin = new Map<string, readonly BrickNumber[]>();
     for (const replica of this.#deps.map.led()) {
       const walk = this.#walkOf(replica);
@@ -202,6 +205,7 @@ export class Repair {
       short += walk.left;
       stuck += walk.stuck;
       blockedBytes += walk.deferred.blockedBytes;
+      for (const brick of walk.singleHolders) singleHolders.add(brick);
       for (const holders of walk.thinHolders) thin.set(holders.join(), holders);
       for (const [brick, bytes] of walk.leftBytes) {
         leftBytes += bytes;
@@ -228,6 +232,7 @@ export class Repair {
       uncounted,
       moves,
       thinHolders: [...thin.values()],
+      singleHolders,
     };
   }
 
@@ -355,7 +360,7 @@ function noteThin(
   chunks: readonly HeldChunk[],
 ): void {
   for (const chunk of chunks) {
-    const { copies } = copiesFor(wanted, chunk);
+    const { copies, copiesMade } = copiesFor(wanted, chunk);
     if (chunk.dataFragments !== undefined) {
       for (const bricks of fatalSets(state, copies, chunk)) walk.noteThin(bricks);
       continue;
@@ -363,6 +368,7 @@ function noteThin(
     const left = chunk.holders.filter((brick) => !isGone(state, brick));
     // Skip a chunk with no copy left: the loss check reports it as lost.
     const isThin = left.length < Math.max(2, copies) || areTogether(state, left, copies);
-    if (left.length > 0 && isThin) walk.noteThin(left.sort((a, b) => a - b));
+    if (copiesMade === 1 && left.length === 1) walk.noteSingle(left[0]!);
+    else if (left.length > 0 && isThin) walk.noteThin(left.sort((a, b) => a - b));
   }
 }

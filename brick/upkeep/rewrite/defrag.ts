@@ -3,6 +3,7 @@ import type { VolumeRecord } from "../../cluster/cluster-state.ts";
 import { isPinOpen } from "../../cluster/placement/pins.ts";
 import { packSlackMin, slackOf } from "../../cluster/placement/slack.ts";
 import { changesForm } from "../../cluster/volume-codes.ts";
+import { shortDomain } from "../../crypt/key-file.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import { isAsWritten } from "../../map/table/grain.ts";
@@ -103,7 +104,7 @@ export class Defrag {
       const volume = volumes.get(branch);
       if (volume === undefined || extents.length < 2) return [];
       // Skip data encrypted with a retired key: it will never be read again.
-      if (extents[0]!.keyDomain !== volume.keyDomain) return [];
+      if (extents[0]!.keyDomain !== (volume.keyDomain && shortDomain(volume.keyDomain))) return [];
       const at = this.#rewriter.grainAt(replica, branch, grain);
       // Packing is a part of coding (coder.ts), and must not turn fragments back into copies.
       if (changesForm(at.branches.coldFormOf(state, branch)) || !extents.every(isAsWritten))

@@ -281,6 +281,6 @@ interface CutOf extends HoldRequest {
 }
 
 /** Whether every shard of the volume has a primary that is up. */
-function isWhollyLed(state: ClusterState, { shards }: VolumeRecord): boolean {
+export function isWhollyLed(state: ClusterState, { shards }: VolumeRecord): boolean {
   return shards.every((shard) => isLed(state, state.shards[shard]!));
 }

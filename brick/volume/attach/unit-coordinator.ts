@@ -7,6 +7,7 @@ import {
 import type { UnitChange } from "../../logical-unit/unit-changes.ts";
 import type { UnitOutcome } from "../../logical-unit/unit-record.ts";
 import { newUnit, type UnitRecord } from "../../logical-unit/unit-record.ts";
+import { KeyedTurns } from "../../platform/keyed-turns.ts";
 import { backoffMs, pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
@@ -21,6 +22,9 @@ import { unitSettleMessage } from "./attach-messages.ts";
 /** The polling interval for bricks that have not applied a change. It doubles each time. */
 const askAgainMsFirst = 2;
 const askAgainMsMax = 50;
+/** A brick has 128 commands of the cluster state in flight at most, and hosts may not take all. */
+const submitsOfVolumeMax = 4;
+const submitsOfProjectMax = 16;
 
 /** `value` is the new version of the volume's SCSI state. `outcome` is the SCSI result, if any. */
 export type Submitted =
@@ -59,6 +63,8 @@ interface Watched {
 export class UnitCoordinator {
   readonly #deps: UnitCoordinatorDeps;
   readonly #watched = new Map<string, Watched>();
+  readonly #volumeTurns = new KeyedTurns(submitsOfVolumeMax);
+  readonly #projectTurns = new KeyedTurns(submitsOfProjectMax);
 
   constructor(deps: UnitCoordinatorDeps) {
     this.#deps = deps;
@@ -105,10 +111,12 @@ export class UnitCoordinator {
     const { clock } = this.#deps.platform;
     const { noticeNext } = this.unit(uuid);
     const sinceMs = clock.nowMs();
-    let result = await this.#deps.submit(uuid, change, noticeNext);
+    const submit = () =>
+      this.#inTurn(uuid, deadlineMs, () => this.#deps.submit(uuid, change, noticeNext));
+    let result = await submit();
     while (!result.ok && result.fault.code === "not_now" && clock.nowMs() < deadlineMs) {
       await this.#deps.changed(deadlineMs);
-      result = await this.#deps.submit(uuid, change, noticeNext);
+      result = await submit();
     }
     this.#noteWait(uuid, sinceMs, () => "the Raft leader to commit it");
     // The change itself is invalid, so a retry cannot help.
@@ -130,6 +138,17 @@ export class UnitCoordinator {
   async settle(uuid: string, limitMs: number): Promise<boolean> {
     const deadlineMs = this.#deps.platform.clock.nowMs() + limitMs;
     return this.#settleEverywhere(uuid, this.unit(uuid).version, deadlineMs);
+  }
+
+  #inTurn(uuid: string, deadlineMs: number, submit: () => Promise<Submitted>): Promise<Submitted> {
+    const { platform, state } = this.#deps;
+    const late = {
+      ok: false,
+      fault: { code: "limit", message: "its turn came too late" },
+    } as const;
+    const unlessLate = async () => (platform.clock.nowMs() > deadlineMs ? late : submit());
+    const project = volumeByUuid(state(), uuid)?.project ?? "";
+    return this.#volumeTurns.run(uuid, () => this.#projectTurns.run(project, unlessLate));
   }
 
   #noteWait(uuid: string, sinceMs: number, cause: () => string): void {

@@ -47,6 +47,7 @@ const plainCodes: ReadonlySet<string> = new Set([
   "data_stale",
   "volume_nearly_full",
   "snapshot_late",
+  "limit_near",
 ]);
 
 /** A project's own problems, and in general terms those of the cluster that all projects share. */
@@ -67,7 +68,7 @@ export function problemsAt(viewpoint: Viewpoint, problems: Problem[]): Problem[]
       advice: "ask an admin",
     };
     if (kind === "project") return name === project ? [{ ...problem, effects }] : [];
-    if (kind === "repository" || kind === "mirror" || kind === "receiver") return [];
+    if (["repository", "mirror", "site", "receiver"].includes(kind!)) return [];
     if (kind !== "volume")
       return problem.severity === "info" ? [] : [{ ...told, subject: "cluster" }];
     // A deleted volume of another project may have had the same name.

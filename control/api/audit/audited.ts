@@ -88,17 +88,20 @@ function outcomeOf(answer: Answer | null): string {
   return answer.status === 200 ? "ok" : (answer.body as { error: AdminFault }).error.code;
 }
 
-function signedIn(outcome: string, answer: Answer | null): Pick<AuditDraft, "who" | "role"> {
+function signedIn(
+  outcome: string,
+  answer: Answer | null,
+): Pick<AuditDraft, "who" | "role" | "project"> {
   if (outcome !== "ok") return {};
-  const { user, role } = answer!.body as Session;
-  return { who: `user ${user}`, role };
+  const { user, role, project } = answer!.body as Session;
+  return { who: `user ${user}`, role, ...(project && { project }) };
 }
 
 /** The command line proves only the cluster secret. The person's name is its own claim. */
-function callerOf({ requester: { caller } }: Admin): Pick<AuditDraft, "who" | "role"> {
+function callerOf({ requester: { caller } }: Admin): Pick<AuditDraft, "who" | "role" | "project"> {
   if (caller === null) return {};
-  const { account, by, role } = caller;
-  if (account !== null) return { who: accountText(account), role };
+  const { account, by, role, project } = caller;
+  if (account !== null) return { who: accountText(account), role, ...(project && { project }) };
   return { who: by === "" ? "cluster secret" : `cluster secret (${by})`, role };
 }
 

@@ -1,10 +1,10 @@
 import { z } from "zod";
 import { brickOf } from "../../../brick/cluster/cluster-state.ts";
 import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
-import { stopObstacles } from "../../health/bricks/stopping.ts";
+import { pausingVolumes, stopObstacles } from "../../health/bricks/stopping.ts";
 import { jobsOf } from "../../health/jobs.ts";
 import { forceQuorum } from "../../node/force-quorum.ts";
-import { bricksMax } from "../../state/bricks/brick-commands.ts";
+import { limits } from "../../state/limits/limits.ts";
 import { joinTokenUses } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { brickViews, healthInput } from "../admin/cluster-status.ts";
@@ -50,6 +50,7 @@ export const brickRoutes = {
       canStop: z.boolean(),
       bricks: about(z.array(number), "the bricks that would stop"),
       reasons: about(z.array(z.string()), "why not"),
+      pausing: about(z.array(z.string()), "the volumes with one copy, which may pause anyway"),
     }),
     act: async (admin, { number, machine }) => {
       await admin.fresh();
@@ -64,7 +65,8 @@ export const brickRoutes = {
         .map((brick) => brick.number)
         .filter((other) => (machine ? machineOf(other) === machineOf(number) : other === number));
       const reasons = stopObstacles({ state, stats }, bricks);
-      return { canStop: reasons.length === 0, bricks, reasons };
+      const pausing = pausingVolumes({ state, stats }, bricks);
+      return { canStop: reasons.length === 0, bricks, reasons, pausing };
     },
   }),
   "POST /v1/bricks/{number}/drain": route({
@@ -111,7 +113,10 @@ export const brickRoutes = {
     role: "admin",
     commands: ["force-quorum"],
     input: z.object({
-      lost: about(z.array(number).min(1).max(bricksMax), "all bricks that will never come back"),
+      lost: about(
+        z.array(number).min(1).max(limits.bricks.max),
+        "all bricks that will never come back",
+      ),
       acceptLoss: flag("without it, the refusal says what would be at risk"),
     }),
     reply: z.object({ lost: z.array(number) }),

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { secretOf } from "../../../brick/cluster/records/secret-record.ts";
 import { rotationProgress } from "../../health/bricks/secret-problems.ts";
-import { bricksMax } from "../../state/bricks/brick-commands.ts";
+import { limits } from "../../state/limits/limits.ts";
 import { route } from "../admin/route.ts";
 import { about, brickNumber, knownTime, time } from "../resources/fields.ts";
 
@@ -31,7 +31,7 @@ export const secretRoutes = {
     commands: ["secret rotate"],
     input: z.object({
       without: about(
-        z.array(brickNumber).max(bricksMax).default([]),
+        z.array(brickNumber).max(limits.bricks.max).default([]),
         "bricks that are down, and do not get the new secret",
       ),
       revokeTokens: about(

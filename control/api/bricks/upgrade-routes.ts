@@ -2,7 +2,7 @@ import { z } from "zod";
 import { brickOf } from "../../../brick/cluster/cluster-state.ts";
 import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import { levelRefusal } from "../../../brick/rpc/feature-level.ts";
-import { stopObstacles } from "../../health/bricks/stopping.ts";
+import { avoidableObstacles, pausingVolumes, stopObstacles } from "../../health/bricks/stopping.ts";
 import { askRestart } from "../../node/installed-build.ts";
 import { bricksBelowLevel } from "../../state/bricks/levels.ts";
 import { bricksText } from "../../state/counted-text.ts";
@@ -21,9 +21,12 @@ export const upgradeRoutes = {
     commands: ["upgrade"],
     input: z.object({
       number: brickNumber,
-      allowPause: about(z.boolean().default(false), "even if volumes are not served meanwhile"),
+      allowPause: about(z.boolean().default(false), "even if too few machines are left to serve"),
     }),
-    reply: z.object({ bricks: about(z.array(brickNumber), "the bricks that restart now") }),
+    reply: z.object({
+      bricks: about(z.array(brickNumber), "the bricks that restart now"),
+      pausing: about(z.array(z.string()), "the volumes with one copy, which may pause meanwhile"),
+    }),
     act: upgradeMachine,
   }),
   "POST /v1/upgrade/finish": route({
@@ -45,19 +48,24 @@ async function upgradeMachine(admin: Admin, input: { number: number; allowPause:
   const { state } = admin;
   const [, machineOf] = domainsOf(state).levels;
   const bricks = bricksToRestart(stats).filter((other) => machineOf(other) === machineOf(number));
-  if (bricks.length === 0) return { bricks };
+  if (bricks.length === 0) return { bricks, pausing: [] };
   const named = bricksText(bricks);
   const { build, levels } = stats.get(bricks[0]!)!.installed!;
   const unfit = levelRefusal(state.level, levels);
   if (unfit !== null) throw new Refusal("conflict", `${named} cannot run ${build}: ${unfit}`);
-  const obstacles = allowPause ? [] : stopObstacles({ state, stats }, bricks);
+  const facts = { state, stats };
+  const avoidable = avoidableObstacles(facts, bricks);
+  const obstacles = allowPause ? avoidable : stopObstacles(facts, bricks);
   if (obstacles.length > 0) {
-    const how = "if hosts may wait meanwhile, add --allow-pause";
+    const how =
+      avoidable.length > 0
+        ? "the cluster must recover first"
+        : "if hosts may wait meanwhile, add --allow-pause";
     throw new Refusal("unavailable", `${named} cannot stop: ${obstacles.join("; ")}; ${how}`);
   }
   const answers = await Promise.all(bricks.map((brick) => askRestart(admin.node.calls, brick)));
   if (answers.includes(false)) throw new Refusal("unavailable", `no answer from ${named}`);
-  return { bricks };
+  return { bricks, pausing: pausingVolumes(facts, bricks) };
 }
 
 async function finishUpgrade(admin: Admin) {

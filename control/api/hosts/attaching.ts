@@ -58,6 +58,9 @@ export function attachingAt(deps: AttachingDeps): Attaching {
       return faultReply("refused", "");
     }
     const { details, key, nonce } = proven;
+    const { attachTokens, initiators } = node.control.state();
+    const { project } =
+      ("tokenId" in details ? attachTokens[details.tokenId] : initiators[details.host]) ?? {};
     const reply = await replyOf(() => answer(deps, proven));
     if (details.action !== "show") {
       const { host } = details;
@@ -65,7 +68,7 @@ export function attachingAt(deps: AttachingDeps): Attaching {
       const fields = { action: details.action, host };
       const outcome = reply.ok ? "ok" : reply.fault.code;
       // With a role, the entry is outside the share of the log that strangers can use up.
-      const role = reply.ok ? ({ role: "operator" } as const) : {};
+      const role = reply.ok ? ({ role: "operator", ...(project && { project }) } as const) : {};
       await node.auditLog.record({ who, ...role, from, action, fields, outcome });
     }
     const text = Buffer.from(JSON.stringify(reply));

@@ -76,7 +76,7 @@ export const hostRoutes = {
       const { record = null, secret } = chap === undefined ? {} : sealed(admin, name, chap);
       const known = own((await admin.fresh()).initiators, name);
       // A repeated call with the same credentials succeeds.
-      const isThere = known !== undefined && (project ?? known.project) === known.project;
+      const isThere = known !== undefined && (project ?? admin.project) === known.project;
       if (!isThere || credentialsKey(known.chap) !== credentialsKey(record)) {
         await admin.submit({ type: "setInitiator", name, chap: record, replace, project });
       }
@@ -87,7 +87,11 @@ export const hostRoutes = {
     summary: "Give a host to a project or to none",
     role: "admin",
     commands: ["host move"],
-    input: z.object({ name, project: projectField }),
+    input: z.object({
+      name,
+      project: projectField,
+      keepSecret: about(z.boolean().optional(), "even if its old project knows its secret"),
+    }),
     reply: host,
     act: async (admin, input) => {
       await admin.submit({ type: "moveHost", ...input });

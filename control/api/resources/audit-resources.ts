@@ -9,6 +9,7 @@ export const auditEntry = z
     brick: brickNumber,
     who: about(z.string().optional(), "absent: a stranger, who has proven nothing"),
     role: z.enum(roles).optional(),
+    project: about(z.string().optional(), "the project to which the role is confined"),
     from: about(z.string().optional(), "the caller's address"),
     action: about(z.string(), 'the route, or "other requests" if only their number is recorded'),
     fields: about(z.record(z.string(), z.unknown()).optional(), "those that are never secret"),

@@ -16,6 +16,8 @@ export const project = z
     snapshots: about(count, "its snapshots; a schedule counts as all that it may keep"),
     snapshotsMax: quota,
     copiesMax: about(count.optional(), "the copies that it may give a volume, if none has as many"),
+    sharePercent: about(count.optional(), "its part of what others leave of a limit; absent: 25"),
+    lockSecondsMax: about(count.optional(), "how far ahead it may lock; absent: it may not"),
     usedBytes: about(bytes, "its data and their past, all copies counted; it lags by minutes"),
     usedBytesMax: about(bytes.optional(), "the part of quotaBytes that is not earned"),
     quotaBytes: about(bytes.optional(), "the quota of usedBytes; absent: there is none"),

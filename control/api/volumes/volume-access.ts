@@ -38,6 +38,7 @@ interface Allowance {
   readonly readOnly?: boolean | undefined;
   readonly secret?: string | undefined;
   readonly note?: string | undefined;
+  readonly hostProject?: string | undefined;
   readonly ifAccessVersion?: number | undefined;
 }
 
@@ -52,10 +53,10 @@ export async function allowVolume(
     return admin.changeVolume({ type: "openVolume", name, open: true });
   }
   const { uuid } = await admin.freshVolume(name);
-  const { lun = null, exclusive, readOnly, note, ifAccessVersion } = terms;
+  const { lun = null, exclusive, readOnly, note, hostProject, ifAccessVersion } = terms;
   const secret = terms.secret === undefined ? undefined : sealed(admin, uuid, to, terms.secret);
   const grant = { initiator: to, lun, exclusive, readOnly, secret, note, ifAccessVersion };
-  const command = admin.scoped({ type: "allowVolume", name: uuid, ...grant } as const);
+  const command = admin.scoped({ type: "allowVolume", name: uuid, hostProject, ...grant } as const);
   if (!terms.force) await checkSessions(admin, uuid, command);
   const result = await admin.node.control.submit(command, admin.requester.caller?.by);
   if (!result.ok && result.fault.code !== "no_change") {

@@ -102,11 +102,11 @@ async function newKey(admin: Admin, wanted: NewVolume): Promise<number> {
   if (volumeNamed(await admin.fresh(), name) !== undefined) {
     throw new Refusal("exists", `there is a volume ${name} already`);
   }
-  // Key numbers are never reused, so none is spent on a volume that will be refused.
+  // An unused key stays for a minute, so none is made for a volume that will be refused.
   const command = admin.scoped({ type: "createVolume", ...wanted, degradedWrites: true } as const);
   const tried = previewCommand(admin.node.control.state(), command);
   if (!tried.ok) throw refusalOf(tried.fault);
-  const made = await admin.node.keys.make(uuid, copies);
+  const made = await admin.node.keys.make(uuid, copies, admin.project ?? wanted.project);
   if (made.ok) return made.domain;
   throw new Refusal("unavailable", `cannot create volume ${name} encrypted: ${made.reason}`);
 }

@@ -14,6 +14,7 @@ import {
   labelKey,
   labelsMax,
   volumeName as name,
+  projectName,
 } from "../../state/values.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";
@@ -317,6 +318,7 @@ export const volumeRoutes = {
         "the CHAP secret of this grant alone; the host need not be known",
       ),
       note: about(grantNote.optional(), "shown with the grant; not secret"),
+      hostProject: about(projectName.optional(), "needed for a host of another project"),
       ifAccessVersion,
       force: forceField,
     }),

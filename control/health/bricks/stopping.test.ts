@@ -9,13 +9,14 @@ import {
   withState,
   withStats,
 } from "../testing/healthy-input.ts";
-import { isRecovered, stopObstacles } from "./stopping.ts";
+import { avoidableObstacles, isRecovered, pausingVolumes, stopObstacles } from "./stopping.ts";
 
 const well = healthyInput();
 
 test("in a healthy cluster any one brick can stop, but not two", () => {
   assert.ok(isRecovered(well));
   for (const brick of [1, 2, 3]) assert.deepEqual(stopObstacles(well, [brick]), []);
+  assert.deepEqual(avoidableObstacles(well, [1, 2]), []);
   assert.deepEqual(stopObstacles(well, [1, 2]), [
     "1 of 3 voters would be left, which is no quorum",
     "4 map shards would have no complete replica",
@@ -38,18 +39,30 @@ test("no brick can stop until the cluster has recovered what the others would ne
   for (const [facts, reason] of cases) {
     assert.match(stopObstacles(facts, [1])[0] ?? "", reason);
     assert.equal(isRecovered(facts), false, String(reason));
+    assert.match(avoidableObstacles(facts, [1])[0] ?? "", reason, "also if a pause is accepted");
   }
 });
 
-test("a volume with one copy keeps every brick from stopping, though nothing is to recover", () => {
+test("a volume with one copy is named, and keeps no brick from stopping", () => {
   const facts = withState(well, {
     volumes: { disk0: { ...well.state.volumes.disk0!, copies: 1 } },
   });
-  assert.deepEqual(stopObstacles(facts, [3]), ["some data of disk0 may be only on brick 3"]);
+  assert.deepEqual(stopObstacles(facts, [3]), []);
+  assert.deepEqual(pausingVolumes(facts, [3]), ["disk0"]);
   assert.ok(isRecovered(facts));
 });
 
 test("a volume that takes no writes with fewer copies needs that many bricks to remain", () => {
   const disk0 = { ...well.state.volumes.disk0!, copies: 3, degradedWrites: false };
   assert.match(stopObstacles(withState(well, { volumes: { disk0 } }), [3])[0]!, /^writes to disk0/);
+});
+
+test("with more copies than bricks, the cluster has recovered once every brick has one", () => {
+  const wide = withState(well, {
+    volumes: { disk0: { ...well.state.volumes.disk0!, copies: 4 } },
+    shards: well.state.shards.map((shard) => ({ ...shard, members: [1, 2, 3] })),
+  });
+  const isWith = (holders: number[]) =>
+    isRecovered(withStats(wide, 1, { repairShort: 1, thinHolders: [holders] }));
+  assert.deepEqual([isWith([1, 2]), isWith([1, 2, 3])], [false, true]);
 });

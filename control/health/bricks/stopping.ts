@@ -1,4 +1,5 @@
-import { isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { isReachable, type VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
+import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { bricksText, counted, isAre, listText } from "../../state/counted-text.ts";
 import { liveMembers, replicasNow } from "../../state/shards/shard-commands.ts";
@@ -6,16 +7,19 @@ import {
   dataBricks,
   downBricks,
   type Facts,
-  hasDataOnlyOn,
   isCounted,
+  lacksCopiesOutside,
   mayLackChunks,
   volumesNeeding,
 } from "../safety.ts";
+import { repairLimit } from "../volumes/copy-limit.ts";
 
 /**
  * A rolling restart is safe only if each stop waits until the cluster has recovered from the one
  * before. A brick counts as up as soon as it returns. But it may still lack the map records and
  * chunks that hosts wrote while it was down.
+ *
+ * A volume with one copy pauses at every stop. Its owner has accepted that, so it is no obstacle.
  */
 
 const namesMax = 8;
@@ -31,11 +35,36 @@ export function stopObstacles(facts: Facts, bricks: readonly BrickNumber[]): str
   ];
 }
 
+/**
+ * The obstacles for an operator who accepts a pause. That covers what the cluster's layout makes
+ * unavoidable, but not what would pass by waiting, such as a brick that has not caught up.
+ */
+export function avoidableObstacles(facts: Facts, bricks: readonly BrickNumber[]): string[] {
+  return isRecovered(facts) ? [] : stopObstacles(facts, bricks);
+}
+
+/** The names of the volumes with one copy, which may pause while these bricks are stopped. */
+export function pausingVolumes({ state }: Facts, bricks: readonly BrickNumber[]): string[] {
+  if (!dataBricks(state).some(({ number }) => bricks.includes(number))) return [];
+  return Object.values(state.volumes)
+    .filter(hasOneCopy)
+    .map(({ name }) => name);
+}
+
+/** A raise counts only once it is complete, because it may wait for space without end. */
+function hasOneCopy({ copies, copiesMade = copies }: VolumeRecord): boolean {
+  return copiesMade === 1;
+}
+
 /** Whether nothing is left to recover: the cluster survives as much as its layout allows. */
 export function isRecovered(facts: Facts): boolean {
   const { state, stats } = facts;
   const wantedOf = replicasNow(state);
   const bricks = Object.values(state.bricks);
+  // Repair never ends for data that are lost, or that want more copies than there are bricks.
+  const isEverywhere = (holders: readonly BrickNumber[]) =>
+    bricks.filter(isLasting).every(({ number }) => holders.includes(number));
+  const isLimited = repairLimit(state) !== null;
   return (
     bricks.every((brick) => !brick.voter || isReachable(brick)) &&
     [...downBricks(state), ...silentBricks(facts)].length === 0 &&
@@ -43,8 +72,10 @@ export function isRecovered(facts: Facts): boolean {
     isCounted(facts) &&
     !bricks.some((brick) => isReachable(brick) && mayLackChunks(facts, brick)) &&
     [...stats.values()].every(
-      ({ repairShort, chunksInDoubt, keysLacking }) =>
-        repairShort === 0 && !chunksInDoubt && keysLacking.length === 0,
+      ({ repairShort, thinHolders, chunksInDoubt, keysLacking }) =>
+        (repairShort === 0 || (isLimited && thinHolders.every(isEverywhere))) &&
+        !chunksInDoubt &&
+        keysLacking.length === 0,
     )
   );
 }
@@ -79,11 +110,14 @@ function dataObstacles(facts: Facts, gone: readonly BrickNumber[]): string[] {
   const weak = holders
     .filter((brick) => gone.includes(brick.number) || lacking.includes(brick))
     .map(({ number }) => number);
-  const names = volumesNeeding(facts, weak).map(({ name }) => name);
+  const names = volumesNeeding(facts, weak)
+    .filter((volume) => !hasOneCopy(volume))
+    .map(({ name }) => name);
   if (names.length > 0) {
     return [`some data of ${listText(names, namesMax)} may be only on ${bricksText(weak)}`];
   }
-  if (hasDataOnlyOn(facts, weak)) return [`some data has no copy outside ${bricksText(weak)} yet`];
+  if (lacksCopiesOutside(facts, weak))
+    return [`some data has no copy outside ${bricksText(weak)} yet`];
   if (!isCounted(facts)) return ["END is still checking that all data has its copies"];
   const left = [...stats].filter(([number]) => !gone.includes(number));
   const doubting = left.filter(([, report]) => report.chunksInDoubt).map(([number]) => number);

@@ -54,6 +54,7 @@ export const stats: BrickStats = {
   healingChunks: 0,
   chunksInDoubt: false,
   thinHolders: [],
+  singleHolders: [],
   logLoss: false,
   raftLog: { lastTerm: 1, lastIndex: 1, isWhole: true },
   awaitsElection: false,

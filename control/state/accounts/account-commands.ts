@@ -15,6 +15,7 @@ import { isSealedBefore, refuseOldSeal } from "../bricks/secret-commands.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { type CommandIn, plainCommand } from "../command-row.ts";
 import { makerRefusal, withoutOrphanedCredentials } from "../hosts/credential-commands.ts";
+import { limits } from "../limits/limits.ts";
 import { projectName } from "../values.ts";
 import {
   apiTokenName,
@@ -26,8 +27,8 @@ import {
 
 /** Commands for users, their sessions, API tokens, and one-time links for setting a password. */
 
-const usersMax = 256;
-const apiTokensMax = 1024;
+const usersMax = limits.users.max;
+const apiTokensMax = limits.apiTokens.max;
 /** Beyond these limits the oldest entry is evicted, so a full table never blocks a sign-in. */
 export const sessionsPerUserMax = 16;
 const linksMax = 64;

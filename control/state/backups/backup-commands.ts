@@ -20,6 +20,7 @@ import { selectorText } from "../../../brick/cluster/records/selectors.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { type Applied, type CommandFault, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn, counter, keyDomain, plainCommand } from "../command-row.ts";
+import { limits } from "../limits/limits.ts";
 import {
   exposureObstacle,
   selectorScheduleById,
@@ -31,14 +32,10 @@ import { keepRule, snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
 import { clientId } from "../values.ts";
 import { takePending } from "../volumes/pending-keys.ts";
 import {
-  backedUpMax,
   backupDigest,
   backupEveryMs,
   backupFaultMax,
   backupRate,
-  backupRunsMax,
-  backupSchedulesMax,
-  repositoriesMax,
   repositoryAddress,
   repositoryName,
   storeEndpoint,
@@ -101,7 +98,7 @@ export const backupCommands = {
     rule: z.object({ everyMs: backupEveryMs, keep: keepRule }).nullable(),
   }),
   /** Starts a backup run. The leader then takes a snapshot with the id `snapshot`. */
-  beginBackup: addingCommand(beginBackup, {
+  beginBackup: plainCommand(beginBackup, {
     id: clientId,
     repository: clientId,
     snapshot: clientId,
@@ -115,6 +112,12 @@ export const backupCommands = {
   noteBackupFault: plainCommand(noteBackupFault, {
     id: clientId,
     fault: z.string().max(backupFaultMax),
+  }),
+  /** Takes a volume that cannot be backed up out of its run, so that the others go on. */
+  skipBackup: plainCommand(skipBackup, {
+    id: clientId,
+    uuid: clientId,
+    fault: z.string().min(1).max(backupFaultMax),
   }),
   /** Completes a run whose backups are durable. An empty `backups` means that it was abandoned. */
   endBackup: plainCommand(endBackup, {
@@ -174,8 +177,11 @@ export function newRepositoryFault(
     (other) => other.address === address && other.endpoint === endpoint && other.brick === brick,
   );
   if (twin !== undefined) return refused("taken", `${address} is repository ${twin.name} already`);
-  if (others.length >= repositoriesMax) {
-    return refused("limit", `the limit is ${repositoriesMax} repositories; forget another one`);
+  if (others.length >= limits.repositories.max) {
+    return refused(
+      "limit",
+      `the limit is ${limits.repositories.max} repositories; forget another one`,
+    );
   }
   const fault = brickFault(state, brick);
   return fault === null ? null : refused("unknown", fault);
@@ -274,10 +280,6 @@ function setBackupSchedule(state: ClusterState, command: CommandOf<"setBackupSch
     ...withoutVolumes(ours, uuids),
   ];
   if (rule === null) return done({ ...state, backupSchedules: others });
-  if (others.length >= backupSchedulesMax) {
-    const message = `cannot set the backup schedule: the limit is ${backupSchedulesMax} schedules; give several volumes one schedule`;
-    return refuse(state, "limit", message);
-  }
   // A schedule for a new set of volumes has never run (0), so its first run is due at once.
   const begunMs = isSameVolumes ? known!.begunMs : 0;
   const schedule = { uuids, repository, ...rule, setMs: state.wallTimeMs, begunMs };
@@ -311,10 +313,8 @@ function beginBackup(state: ClusterState, command: CommandOf<"beginBackup">): Ap
     state.pendingSnapshots[snapshot] !== undefined ||
     backupSnapshotIds(state).has(snapshot);
   if (isTaken) return refused("taken", `${snapshot} is the id of another snapshot or backup`);
-  const running = runs.reduce((sum, run) => sum + run.uuids.length, uuids.length);
-  if (runs.length >= backupRunsMax || state.backedUp.length + running > backedUpMax) {
-    return refused("limit", "there are too many backups; wait until others have finished");
-  }
+  const full = limitReached(state, command);
+  if (full !== null) return refused("limit", full);
   const begunMs = state.wallTimeMs;
   const named = { id, repository, snapshot, uuids, scheduled };
   const run: BackupRunRecord = { ...named, begunMs, fault: "", faultSinceMs: 0 };
@@ -333,6 +333,30 @@ function beginBackup(state: ClusterState, command: CommandOf<"beginBackup">): Ap
       : schedule;
   });
   return done({ ...state, backupSchedules, backupRuns: { ...state.backupRuns, [id]: run } });
+}
+
+/** A schedule waits for a place among the runs. Only a volume's first backup needs a record. */
+function limitReached(state: ClusterState, run: CommandOf<"beginBackup">): string | null {
+  const runs = Object.values(state.backupRuns);
+  if (run.scheduled && runs.length >= limits.backupRuns.max) {
+    return `${runs.length} runs are unfinished, which is the limit; wait for them`;
+  }
+  const pairsOf = ({ uuids, repository }: Pick<BackupRunRecord, "uuids" | "repository">) =>
+    uuids.map((uuid) => uuid + repository);
+  const made = state.backedUp.map(({ uuid, repository }) => uuid + repository);
+  const pairs = new Set([...made, ...[...runs, run].flatMap(pairsOf)]);
+  if (pairs.size <= limits.backedUp.max) return null;
+  return `the limit is ${limits.backedUp.max} pairs of a volume and a repository; forget a repository`;
+}
+
+function skipBackup(state: ClusterState, { id, uuid, fault }: CommandOf<"skipBackup">): Applied {
+  const { [id]: run, ...others } = state.backupRuns;
+  if (!run?.uuids.includes(uuid)) return noRun(state, id);
+  const uuids = run.uuids.filter((other) => other !== uuid);
+  const rest = { ...run, uuids, fault: "", faultSinceMs: 0 };
+  const backupRuns = uuids.length === 0 ? others : { ...state.backupRuns, [id]: rest };
+  const backupsGivenUp = givenUpAfter(state, { ...run, uuids: [uuid], fault }, false);
+  return done(withoutIdleSnapshots(state, { ...state, backupRuns, backupsGivenUp }));
 }
 
 function noteBackupFault(
@@ -393,7 +417,7 @@ function givenUpAfter(state: ClusterState, run: BackupRunRecord, isDone: boolean
     record.repository === repository && uuids.includes(record.uuid);
   const sinceMs = known.find(isOurs)?.sinceMs ?? state.wallTimeMs;
   const ours = isDone ? [] : uuids.map((uuid) => ({ uuid, repository, fault, sinceMs }));
-  return [...known.filter((record) => !isOurs(record)), ...ours].slice(-backedUpMax);
+  return [...known.filter((record) => !isOurs(record)), ...ours].slice(-limits.backedUp.max);
 }
 
 /** Returns why these volumes cannot be backed up to the repository, or null if they can. */

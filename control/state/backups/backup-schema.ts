@@ -3,11 +3,6 @@ import { pemCertificates } from "../accounts/account-schema.ts";
 
 /** Schemas and limits for repositories and backups. */
 
-export const repositoriesMax = 64;
-export const backupSchedulesMax = 1024;
-export const backupRunsMax = 1024;
-/** The most "latest backup" records in the state, which has one per volume and repository. */
-export const backedUpMax = 16_384;
 export const backupFaultMax = 300;
 /** The limits of a CA file, and of the certificates in it, which go into the cluster state. */
 const caFileCharactersMax = 65_536;

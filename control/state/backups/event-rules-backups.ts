@@ -55,6 +55,15 @@ export function backupEvents(
     }
     case "noteBackupFault":
       return faultEvents(before, after, command);
+    case "skipBackup": {
+      const { id, uuid, fault } = command;
+      const repository = repositoryById(after, before.backupRuns[id]!.repository)!;
+      const text = `backup of ${volumesText(after, [uuid])} to ${repository.name} was abandoned: ${fault}`;
+      // A tenant can cause this for each of its volumes, which must not flood the log.
+      const isKnown = before.backupsGivenUp?.some((it) => it.uuid === uuid && it.fault === fault);
+      if (isKnown && before.backupRuns[id]!.scheduled) return [];
+      return [{ ...onRepository(repository, "backup_given_up", text), severity: "warning" }];
+    }
     case "endBackup":
       return endEvents(before, after, command);
     default:

@@ -28,6 +28,7 @@ import {
 } from "../command-row.ts";
 import { counted } from "../counted-text.ts";
 import { withoutPort } from "../hosts/unit-commands.ts";
+import { limits } from "../limits/limits.ts";
 import { withLossCheckDue } from "../shards/loss-commands.ts";
 import {
   holdsReplica,
@@ -40,8 +41,6 @@ import { withoutPinsOn } from "../volumes/pin-commands.ts";
 import { withGrowth, withSubstitute } from "./growth.ts";
 import { withoutSecretHolder } from "./secret-commands.ts";
 
-/** The most brick records. Those of removed bricks are kept until a new brick needs the slot. */
-export const bricksMax = 1024;
 /** The health of a brick that has not reported any. */
 export const noHealth: BrickHealth = {
   corruptChunks: 0,
@@ -234,7 +233,7 @@ function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">): Applie
   const number = state.brickNumberNext;
   const bricks = withFreeSlot(state);
   if (bricks === null || number > brickNumberMax) {
-    const message = `brick ${uuid} cannot join: a cluster has at most ${bricksMax} bricks, numbered to ${brickNumberMax}`;
+    const message = `brick ${uuid} cannot join: a cluster has at most ${limits.bricks.max} bricks, numbered to ${brickNumberMax}`;
     return refuse(state, "limit", message);
   }
   const { witness } = command;
@@ -260,7 +259,7 @@ function joinBrick(state: ClusterState, command: CommandOf<"joinBrick">): Applie
  */
 function withFreeSlot(state: ClusterState): ClusterState["bricks"] | null {
   const bricks = Object.values(state.bricks);
-  if (bricks.length < bricksMax) return state.bricks;
+  if (bricks.length < limits.bricks.max) return state.bricks;
   const oldest = bricks.find(
     ({ status, voter, number }) =>
       status === "removed" && !voter && !state.shards.some((shard) => holdsReplica(shard, number)),

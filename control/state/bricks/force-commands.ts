@@ -6,7 +6,6 @@ import {
   isRemoved,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
-import { keyDomainMax } from "../../../brick/crypt/key-file.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import {
   brickNumber,
@@ -16,6 +15,7 @@ import {
   plainCommand,
 } from "../command-row.ts";
 import { withEach } from "../tables.ts";
+import { keysMax } from "../volumes/key-commands.ts";
 import { brickDown, removeBrick, setVoter } from "./brick-commands.ts";
 
 /**
@@ -24,8 +24,8 @@ import { brickDown, removeBrick, setVoter } from "./brick-commands.ts";
  * counter can grow within one lease, so no id is assigned twice.
  */
 const counterLeap = 1024;
-/** The key counter jumps less than the others, because there are only 65,535 key numbers. */
-const keyDomainLeap = 64;
+/** The key counter also skips a number for each key whose short domain it meets. */
+const keyDomainLeap = counterLeap + keysMax;
 
 export const forceCommands = {
   /** Removes the bricks that a forced quorum has left out. */
@@ -56,7 +56,7 @@ function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">):
     attachments: {},
     attachmentEpochNext: attachmentEpochNext + counterLeap,
     branchNext: branchNext + counterLeap,
-    keyDomainNext: Math.min(keyDomainNext + keyDomainLeap, keyDomainMax + 1),
+    keyDomainNext: keyDomainNext + keyDomainLeap,
     volumes: withEach(after.volumes, inLaterGeneration),
     deleted: withEach(after.deleted, (volume) => ({
       ...inLaterGeneration(volume),

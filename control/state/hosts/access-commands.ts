@@ -13,6 +13,7 @@ import { isSealedBefore, refuseOldSeal } from "../bricks/secret-commands.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn, logOnly, plainCommand } from "../command-row.ts";
 import { counted } from "../counted-text.ts";
+import { limitsOfEach } from "../limits/limits.ts";
 import { projectName, volumeName } from "../values.ts";
 import { unknownVolume, withVolume } from "../volumes/volume-commands.ts";
 import { accessRule, exclusiveObstacle, listsHostRecord } from "./access.ts";
@@ -28,9 +29,7 @@ import { revokedUnit } from "./unit-commands.ts";
 
 /** Commands that decide which hosts may use a volume, and how hosts authenticate. */
 
-export const initiatorsMax = 8192;
-/** The most hosts on one volume's access list. */
-const accessMax = 256;
+const accessMax = limitsOfEach.grants.max;
 
 /**
  * The command is refused unless the volume's `accessVersion` is this. So a request that a frozen
@@ -46,7 +45,7 @@ export const accessCommands = {
     chap: chap.nullable(),
     /** Must be true to replace the credentials of an existing host. */
     replace: z.boolean().optional(),
-    /** The project of a new host. An existing host stays in its own. */
+    /** The project of a new host. For an existing host, it must be the one that it has. */
     project: projectName.optional(),
   }),
   removeInitiator: plainCommand(removeInitiator, { name: initiatorName }),
@@ -60,6 +59,8 @@ export const accessCommands = {
     /** The grant's own secret, sealed for this volume. The host then needs no record. */
     secret: sealedChapSecret.optional(),
     note: grantNote.optional(),
+    /** Must name the host's project if that is not the volume's. */
+    hostProject: projectName.optional(),
     ifAccessVersion,
   }),
   /** Ends a grant, and aborts the commands that its host has in flight. */
@@ -87,17 +88,16 @@ function setInitiator(state: ClusterState, command: CommandOf<"setInitiator">): 
   const { name, chap, replace = false } = command;
   const { initiators } = state;
   const { project } = initiators[name] ?? command;
-  if ((command.project ?? project) !== project) {
-    const message = `cannot add host ${name} to project ${command.project}: it exists outside it; use \`endisk host move\``;
+  if (command.project !== project) {
+    const message =
+      project === undefined
+        ? `cannot add host ${name} to project ${command.project}: it exists outside it; use \`endisk host move\``
+        : `cannot add host ${name}: ${ownerText(project)}, or use --replace --project ${project} to leave it there`;
     return refuse(state, "taken", message);
   }
   if (initiators[name] !== undefined && !replace) {
     const message = `cannot add host ${name}: it exists already, and would lose its secret; use --replace to confirm`;
     return refuse(state, "taken", message);
-  }
-  if (initiators[name] === undefined && Object.keys(initiators).length >= initiatorsMax) {
-    const message = `cannot add host ${name}: the limit is ${initiatorsMax} hosts; remove one`;
-    return refuse(state, "limit", message);
   }
   if (isSealedBefore(state, chap?.secret.sealed)) return refuseOldSeal(state);
   const reused = chap === null ? null : reusedSecret(state, name, chap);
@@ -218,6 +218,16 @@ function grantRefusal(
   if (secret === undefined && state.initiators[initiator] === undefined) {
     return unknownInitiator(state, `allow volume ${volume.name} to`, initiator);
   }
+  const owner = secret === undefined ? state.initiators[initiator]!.project : undefined;
+  const { hostProject } = command;
+  if (owner !== undefined && owner !== (hostProject ?? volume.project)) {
+    const message = `${action}: ${ownerText(owner)}, or use --host-project ${owner} to give that project the volume's data`;
+    return refuse(state, "not_now", message);
+  }
+  if (owner === undefined && hostProject !== undefined) {
+    const message = `${action}: this grant is for no host of project ${hostProject}; leave out --host-project`;
+    return refuse(state, "bad_value", message);
+  }
   const obstacle = exclusiveObstacle({ ...volume, access: others });
   if (obstacle !== null) return refuse(state, "not_now", `${action}: ${obstacle}`);
   const [rival] = volume.open ? ["everyone"] : Object.keys(others).map((name) => `host ${name}`);
@@ -289,6 +299,11 @@ function setDiscoveryChap(state: ClusterState, { chap }: CommandOf<"setDiscovery
     return refuse(state, "bad_value", `cannot set the credentials of discovery: ${reused}`);
   }
   return done({ ...state, discoveryChap: chap });
+}
+
+/** Names of hosts are easy to guess, so a project may have taken that of another's machine. */
+function ownerText(project: string): string {
+  return `the host belongs to project ${project}, which can set its secret and log in under its name; remove the host and add it anew`;
 }
 
 function volumeAt(state: ClusterState, initiator: string, lun: number): VolumeRecord | undefined {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ChapRecord } from "../../../brick/cluster/records/initiator-records.ts";
+import { limits } from "../limits/limits.ts";
 import { TestCluster, uuid } from "../testing/test-cluster.ts";
 import {
   type AccessRule,
@@ -10,7 +11,6 @@ import {
   isLoopback,
   redirectTarget,
 } from "./access.ts";
-import { initiatorsMax } from "./access-commands.ts";
 
 const prover = "iqn.2026-11.example:prover";
 const namely = "iqn.2026-11.example:by-name-alone";
@@ -176,7 +176,10 @@ test("a host's credentials are overwritten only with `replace`", () => {
 
 test("at the limit of hosts, a new host is refused but an existing one can be replaced", () => {
   const cluster = new TestCluster(1);
-  const names = Array.from({ length: initiatorsMax - 1 }, (_, at) => `iqn.2026-11.example:${at}`);
+  const names = Array.from(
+    { length: limits.hosts.max - 1 },
+    (_, at) => `iqn.2026-11.example:${at}`,
+  );
   const initiators = Object.fromEntries(names.map((name) => [name, { name, chap: null }]));
   cluster.state = { ...cluster.state, initiators };
   cluster.ok({ type: "setInitiator", name: "iqn.2026-11.example:last", chap: null });

@@ -18,6 +18,8 @@ import { newUnit, type UnitRecord } from "../../../brick/logical-unit/unit-recor
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { type Applied, answer, type CommandFault, done, refuse } from "../command-result.ts";
 import { type CommandIn, counter, id128, leaderCommand, plainCommand } from "../command-row.ts";
+import { isCrowded } from "../limits/shares.ts";
+import { bytesOf, looseHosts, tenantOf } from "../limits/usage.ts";
 import { unitChange } from "./unit-change-schema.ts";
 
 /** Changes to the SCSI state of volumes, caused by initiators, brick failures and power loss. */
@@ -65,7 +67,28 @@ function changeUnit(state: ClusterState, command: CommandOf<"changeUnit">): Appl
   if (change.type === "sanitizeStart" && outcome === "done" && isShared(state, volume)) {
     return answer(state, "data_shared", before.version);
   }
-  return answer(withUnit(state, uuid, before, record), outcome, record.version);
+  const fitting = withinShare(state, tenantOf(volume) || looseHosts, before, record);
+  if (fitting === null) return answer(state, "insufficient_registration_resources", before.version);
+  return answer(withUnit(state, uuid, before, fitting), outcome, record.version);
+}
+
+/** A unit may always have this much, about ten registrations, whatever other hosts have done. */
+const unitBytesFree = 2048;
+/** Old notices give way long before anything is refused. */
+const noticesFillMax = 0.5;
+
+/**
+ * Keeps hosts from filling the cluster state. A reset or a PREEMPT must never be refused, so it
+ * drops the older notices instead, as notices.ts allows. Returns null to refuse a registration.
+ */
+function withinShare(state: ClusterState, tenant: string, before: UnitRecord, after: UnitRecord) {
+  if (after === before || bytesOf(after) <= unitBytesFree) return after;
+  if (!isCrowded(state, tenant, noticesFillMax)) return after;
+  const notices = after.notices.filter(({ sequence }) => sequence >= before.noticeNext);
+  const lean = { ...after, notices };
+  const isAdding =
+    after.reservations.registrations.length > before.reservations.registrations.length;
+  return isAdding && bytesOf(lean) > unitBytesFree && isCrowded(state, tenant) ? null : lean;
 }
 
 /**

@@ -21,6 +21,7 @@ import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { restoreObstacle } from "../backups/restore-commands.ts";
 import { type Applied, type CommandFault, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn, counter, id128, plainCommand } from "../command-row.ts";
+import { limits, limitsOfEach } from "../limits/limits.ts";
 import { withRollback } from "../snapshots/clone-commands.ts";
 import { withoutPendingSnapshots } from "../snapshots/snapshot-commands.ts";
 import { snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
@@ -34,10 +35,7 @@ import {
   followedMember,
   mirrorName,
   mirrorSettings,
-  mirrorsMax,
   sessionId,
-  siteMirrorsMax,
-  siteVolumesMax,
   wrongSettings,
 } from "./mirror-schema.ts";
 
@@ -180,6 +178,7 @@ export function identityFault(state: ClusterState, wanted: Identity): CommandFau
   if (all.some((other) => other.name === name && other.id !== id)) {
     return faultOf("taken", `there is a mirror ${name} already; choose another name`);
   }
+  const [mirrorsMax, siteMirrorsMax] = [limits.mirrors.max, limitsOfEach.mirrors.max];
   const siteCount = all.filter((other) => other.site === site).length;
   if (known !== undefined || (all.length < mirrorsMax && siteCount < siteMirrorsMax)) return null;
   return faultOf(
@@ -198,17 +197,13 @@ export function quotaFault(
     const mirror = mirrorOf(state, uuid);
     return createdBySite === site || (mirror?.site === site && mirror.role === "secondary");
   });
-  let [addedCount, growthBytes] = [0, 0];
+  let growthBytes = 0;
   for (const member of members) {
     // A copy that the site has once created counts already.
     const offered = offeredVolume(state, site, member.nameThere);
     const volume =
       memberVolume(state, id, member.id) ?? (offered?.createdBySite === site ? offered : undefined);
-    if (volume === undefined) addedCount += 1;
     growthBytes += Math.max(0, member.sizeBytes - (volume?.sizeBytes ?? 0));
-  }
-  if (addedCount > 0 && theirs.length + addedCount > siteVolumesMax) {
-    return faultOf("limit", `one site may create at most ${siteVolumesMax} volumes there`);
   }
   const totalBytes = theirs.reduce((sum, { sizeBytes }) => sum + sizeBytes, growthBytes);
   const { quotaBytes } = state.sites[site]!;

@@ -11,10 +11,6 @@ import { projectName, shortName, volumeName } from "../values.ts";
 
 /** Schemas and limits for mirrors. What the other site sends passes the same checks. */
 
-export const mirrorsMax = 256;
-/** The most mirrors and volumes that one site may have here, so that others get some too. */
-export const siteMirrorsMax = 128;
-export const siteVolumesMax = 4096;
 const second = 1000;
 const day = 24 * 3_600 * second;
 

@@ -18,13 +18,13 @@ import {
   plainCommand,
 } from "../command-row.ts";
 import { makerRefusal } from "../hosts/credential-commands.ts";
+import { limits } from "../limits/limits.ts";
 import { unknownProject } from "../projects/project-commands.ts";
 import { projectName, reachableAddress, siteName, tokenValidMsMax } from "../values.ts";
 
 /** The commands that pair this cluster with other sites. site/pairing.ts describes the steps. */
 
-const sitesMax = 16;
-const siteTokensMax = 16;
+const sitesMax = limits.sites.max;
 
 export const siteAddresses = z.array(reachableAddress).min(1).max(siteAddressesMax).readonly();
 export const siteProjects = z.array(projectName).max(256).readonly();
@@ -68,10 +68,6 @@ function addSiteToken(state: ClusterState, command: CommandOf<"addSiteToken">): 
   if (refusal !== null) return refusal;
   if (id in state.siteTokens || id in state.sites) {
     return refuse(state, "taken", "this site token exists already; make a new one");
-  }
-  if (Object.keys(state.siteTokens).length >= siteTokensMax) {
-    const message = `there are ${siteTokensMax} unused site tokens already; revoke one with \`endisk credential revoke\``;
-    return refuse(state, "limit", message);
   }
   const token = {
     expiresMs: state.clusterTimeMs + lifeMs,

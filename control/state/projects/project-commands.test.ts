@@ -236,7 +236,7 @@ test("no move leaves a project's host with access outside the project", () => {
   assert.equal(lab.refused({ ...replacing, project }), "taken");
   lab.ok({ type: "moveVolume", name: "green", project });
   lab.ok({ type: "moveHost", name: host, project });
-  lab.ok(replacing);
+  lab.ok({ ...replacing, project });
   assert.equal(lab.refused({ type: "moveVolume", name: "green" }), "not_now");
 });
 

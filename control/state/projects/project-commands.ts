@@ -20,6 +20,7 @@ import { counted } from "../counted-text.ts";
 import { listsHostRecord } from "../hosts/access.ts";
 import { unknownInitiator } from "../hosts/access-commands.ts";
 import { initiatorName } from "../hosts/access-schema.ts";
+import { lockMsMax } from "../snapshots/snapshot-schema.ts";
 import { kept } from "../tables.ts";
 import {
   bandwidthLimit,
@@ -34,7 +35,6 @@ import { withContributions } from "./project-shares.ts";
 
 /** Commands for projects and what belongs to them. project-quotas.ts enforces the quotas. */
 
-const projectsMax = 1024;
 /** The most bricks that one project can contribute. */
 const bricksMax = 1024;
 
@@ -49,6 +49,17 @@ export const projectSettings = {
     .max(copiesMax)
     .nullish()
     .describe("copies that it may give a volume, if none has as many"),
+  sharePercent: z
+    .int()
+    .min(0)
+    .max(100)
+    .nullish()
+    .describe("its part of what others leave of each limit of the cluster; 25 by default"),
+  lockSecondsMax: counter
+    .positive()
+    .max(lockMsMax / 1000)
+    .nullish()
+    .describe("how far ahead it may lock snapshots; by default it may not lock"),
   usedBytesMax: counter.nullish().describe("quota: the space that it uses, all copies counted"),
   iopsMax: iopsLimit.positive().nullish().describe("limit: commands a second, at least 100"),
   bytesPerSecondMax: bandwidthLimit.positive().nullish().describe("limit: at least 8 MiB a second"),
@@ -73,8 +84,13 @@ export const projectCommands = {
   changeProject: plainCommand(changeProject, { name: projectName, ...projectSettings }),
   deleteProject: plainCommand(deleteProject, { name: projectName }),
   /** Gives a volume, with its snapshots, to a project. Without `project` it belongs to none. */
-  moveVolume: plainCommand(moveVolume, { name: volumeName, project: projectName.optional() }),
-  moveHost: plainCommand(moveHost, { name: initiatorName, project: projectName.optional() }),
+  moveVolume: addingCommand(moveVolume, { name: volumeName, project: projectName.optional() }),
+  moveHost: addingCommand(moveHost, {
+    name: initiatorName,
+    project: projectName.optional(),
+    /** Must be true for a host with a secret to leave its project. */
+    keepSecret: z.boolean().optional(),
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof projectCommands, Type>;
 
@@ -85,9 +101,6 @@ function createProject(state: ClusterState, command: CommandOf<"createProject">)
     const { usedBytes: _used, contributions: _given, averagedMs: _averaged, ...settings } = known;
     const code = isDeepStrictEqual(settings, project) ? "no_change" : "taken";
     return refuse(state, code, `cannot create project ${name}: it exists; choose another name`);
-  }
-  if (Object.keys(state.projects).length >= projectsMax) {
-    return refuse(state, "limit", `cannot create project ${name}: the limit is ${projectsMax}`);
   }
   return withContributions(state, project);
 }
@@ -168,10 +181,15 @@ function moveVolume(state: ClusterState, { name, project }: CommandOf<"moveVolum
 }
 
 /** A project can replace its hosts' secrets, so it gains every volume that they may use. */
-function moveHost(state: ClusterState, { name, project }: CommandOf<"moveHost">): Applied {
+function moveHost(state: ClusterState, command: CommandOf<"moveHost">): Applied {
+  const { name, project, keepSecret } = command;
   const host = state.initiators[name];
   if (host === undefined) return unknownInitiator(state, "move", name);
   if (host.project === project) return refuse(state, "no_change", `host ${name} is there`);
+  if (host.project !== undefined && host.chap !== null && !keepSecret) {
+    const message = `cannot move host ${name}: project ${host.project} may know its secret, and could use every volume that the host gets; remove the host and add it anew, or use --keep-secret`;
+    return refuse(state, "not_now", message);
+  }
   const exposed = keptVolumes(state).find(
     (volume) =>
       listsHostRecord(volume, name) && project !== undefined && volume.project !== project,

@@ -12,8 +12,9 @@ import {
   reachedPercent,
 } from "../../../brick/cluster/records/projects.ts";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
+import { isInternal } from "../limits/usage.ts";
 import { selectedVolumes, selectorSchedulesOf } from "../schedules/coverage.ts";
-import { backupPrefix, mirrorPrefix, undoPrefix } from "../values.ts";
+import { undoPrefix } from "../values.ts";
 import { goneVolume } from "../volumes/deletion-commands.ts";
 
 /**
@@ -171,7 +172,7 @@ function snapshotCounts(state: ClusterState): Map<string, number> {
   for (const snapshot of [...snapshots, ...pending]) {
     const { name, volumes } = snapshot;
     const scheduleId = snapshot.schedule?.id ?? "";
-    if (name.startsWith(backupPrefix) || name.startsWith(mirrorPrefix)) continue;
+    if (isInternal(snapshot)) continue;
     // A schedule cannot expire a locked snapshot, so that one counts besides.
     const expires =
       "scheduled" in snapshot && snapshot.scheduled && snapshot.lockedUntilMs <= clusterTimeMs;

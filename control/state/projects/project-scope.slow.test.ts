@@ -2,12 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GiB } from "../../../brick/sizes.ts";
 import type { Command } from "../commands.ts";
-import { journalsMax } from "../snapshots/snapshot-schema.ts";
 import { exampleCommands, exampleVolume } from "../testing/any-command.ts";
 import { by, green, red, SnapshotScene } from "../testing/snapshot-scene.ts";
 import { deletion, exampleRepository, TestCluster, uuid } from "../testing/test-cluster.ts";
 import { deletedMax } from "../volumes/deletion-commands.ts";
-import { projectHostsMax } from "./project-scope.ts";
 
 const scope = "lab";
 const [ours, theirs] = ["iqn.2026-12.example:ours", "iqn.2026-12.example:theirs"];
@@ -72,7 +70,7 @@ test("a conflict with another project's object is refused without naming it", ()
   const scene = twoProjects();
   const id = scene.take("secret", [red, green]);
   scene.ok({ type: "lockSnapshot", id, untilMs: scene.state.wallTimeMs + 1000_000 });
-  scene.ok({ type: "allowVolume", name: "green", initiator: ours, lun: 1 });
+  scene.ok({ type: "allowVolume", name: "green", initiator: ours, lun: 1, hostProject: scope });
   const commands: Command[] = [
     { ...creation, uuid: green },
     { ...host(theirs, 3), replace: true },
@@ -108,11 +106,8 @@ test("a project cannot open a volume, widen every shard, or act for another proj
   assert.equal(scene.refused({ ...creation, name: "x", uuid: uuid(7), scope }), "quota_exceeded");
 });
 
-test("a project can neither fill the table of hosts nor push out others' deleted volumes", () => {
+test("a project cannot push out others' deleted volumes", () => {
   const scene = twoProjects();
-  const add = (at: number) => ({ ...host(`${ours}${at}`, 10 + at), scope });
-  for (let at = 1; at < projectHostsMax; at += 1) scene.ok(add(at));
-  assert.equal(scene.refused(add(0)), "forbidden");
   scene.ok(deletion(green, 1000));
   for (let at = 0; at < deletedMax; at += 1) {
     scene.ok({ ...creation, uuid: uuid(2000 + at), project: scope });
@@ -124,17 +119,32 @@ test("a project can neither fill the table of hosts nor push out others' deleted
   );
 });
 
-test("a project cannot fill the table of journals, also not with deleted volumes", () => {
+test("a project that has taken a host's name gets no other volume unless an admin names it", () => {
   const scene = twoProjects();
-  const journal = { windowMs: 3_600_000, everyMs: 1000 };
-  scene.ok({ type: "setJournal", uuid: red, journal, scope });
-  for (let at = 0; at < journalsMax - 1; at += 1) {
-    scene.ok({ ...creation, uuid: uuid(2000 + at), project: scope });
-    if (!scene.run({ type: "setJournal", uuid: uuid(2000 + at), journal, scope }).ok) break;
-    scene.ok(deletion(uuid(2000 + at), 1000));
+  scene.ok(creation);
+  const [id, attached] = ["c".repeat(16), "iqn.2026-11.endisk.host:sql2"];
+  scene.ok({ type: "addAttachToken", id, uuid: red, lifeMs: 1000, scope });
+  scene.ok({ ...host(attached, 3), type: "useAttachToken", id, scope });
+  for (const name of [ours, attached]) {
+    const allow = { type: "allowVolume", name: "green", initiator: name, lun: null } as const;
+    const commands: Command[] = [
+      host(name, 4),
+      { ...host(name, 4), replace: true },
+      { ...host(name, 4), replace: true, project: "shop" },
+      allow,
+      { ...allow, name: "blue" },
+      { ...allow, hostProject: "shop" },
+      { type: "moveHost", name },
+    ];
+    for (const command of commands) assert.throws(() => scene.ok(command), /project lab\b/);
+    assert.equal(scene.refused({ ...allow, hostProject: scope, scope: "shop" }), "unknown");
+    // The CSI driver's grants have secrets of their own, so the host's record does not open them.
+    const own = { ...allow, name: "blue", secret: host(name, 5).chap.secret };
+    assert.equal(scene.refused({ ...own, hostProject: scope }), "bad_value");
+    scene.ok(own);
+    scene.ok({ ...allow, hostProject: scope });
+    scene.ok({ type: "moveHost", name, keepSecret: true });
   }
-  scene.ok({ type: "setJournal", uuid: green, journal, scope: "shop" });
-  scene.ok({ type: "setJournal", uuid: red, journal: { ...journal, everyMs: 2000 }, scope });
 });
 
 test("a project's user never becomes an admin, and its links end with the project", () => {

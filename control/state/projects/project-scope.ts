@@ -2,10 +2,13 @@ import {
   type ClusterState,
   keptVolumes,
   replicasWanted,
+  volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
+import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import { noAccounts, own } from "../../../brick/cluster/records/accounts.ts";
 import type { Owned } from "../../../brick/cluster/records/projects.ts";
 import type { VolumeSelector } from "../../../brick/cluster/records/selectors.ts";
+import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { type Applied, type CommandFault, refuse } from "../command-result.ts";
 import { selectorSchedulesOf, selects } from "../schedules/coverage.ts";
 import { kept } from "../tables.ts";
@@ -17,10 +20,8 @@ import { kept } from "../tables.ts";
  * whole state: so others' objects do not exist for it, and no refusal can name them.
  */
 
-/** The most hosts that a project's own users may add, so that they cannot fill the table. */
-export const projectHostsMax = 512;
-/** The same for journals, including those of its deleted volumes. */
-const projectJournalsMax = 256;
+/** The caller computes the end of a lock by its own clock, which may be ahead by this much. */
+const lockSlackMs = 60_000;
 
 const views = new WeakMap<ClusterState, Map<string, ClusterState>>();
 
@@ -97,8 +98,7 @@ const scopedCommands: ReadonlySet<string> = new Set([
 /** The fields of commands on which a project's rights depend. */
 interface Scoped extends Owned {
   readonly type: string;
-  readonly name?: string | null | undefined;
-  readonly uuid?: string | undefined;
+  readonly untilMs?: number;
   readonly copies?: number | undefined;
   readonly open?: boolean;
   readonly chap?: object | null;
@@ -121,6 +121,8 @@ export function applyScoped<Command extends Scoped>(
   const { result } = applyRow(seenBy(state, scope), owned);
   if (!result.ok) return { state, result };
   const applied = applyRow(state, owned);
+  const delay = upkeepObstacle(state, applied.state);
+  if (delay !== null) return refuse(state, "not_now", `project ${scope} may not ${delay}`);
   if (applied.result.ok) return applied;
   const { code } = applied.result.fault;
   const why = outsideReasons[code] ?? "something, such as a snapshot, prevents that; ask an admin";
@@ -135,7 +137,7 @@ const outsideReasons: Partial<Record<CommandFault["code"], string>> = {
 };
 
 function forbiddenAction(state: ClusterState, command: Scoped, scope: string): string | null {
-  const { type, name, project = scope, copies = 0, open, chap } = command;
+  const { type, project = scope, copies = 0, open, chap } = command;
   if (!scopedCommands.has(type) || command.restore || command.despiteLocks) return "do that";
   if (project !== scope) return "act for another project";
   if (open === true || chap === null) return "let hosts in without authentication";
@@ -144,13 +146,30 @@ function forbiddenAction(state: ClusterState, command: Scoped, scope: string): s
   if (copies > copiesMax) {
     return `have ${copies} copies, only up to ${copiesMax}, or run \`endisk project set ${scope} --copies ${copies}\``;
   }
-  const { initiators, journals } = seenBy(state, scope);
-  const isNewJournal = type === "setJournal" && journals[command.uuid!] === undefined;
-  if (isNewJournal && Object.keys(journals).length >= projectJournalsMax) {
-    return `keep more than ${projectJournalsMax} journals, counting those of deleted volumes`;
+  if (type !== "lockSnapshot") return null;
+  const lockMsMax = 1000 * (own(state.projects, scope)?.lockSecondsMax ?? 0);
+  if (lockMsMax > 0 && command.untilMs! - state.wallTimeMs <= lockMsMax + lockSlackMs) return null;
+  const length = lockMsMax === 0 ? "" : ` for more than ${exactDurationText(lockMsMax)}`;
+  return `lock snapshots${length}, or run \`endisk project set ${scope} --lock DURATION\``;
+}
+
+/**
+ * What a project may not do while data leave a brick. Each raise of copies restarts the scans of
+ * repair, and a drain waits for a volume that wants more copies than the other bricks can hold.
+ */
+function upkeepObstacle(before: ClusterState, after: ClusterState): string | null {
+  const bricks = Object.values(before.bricks);
+  const isDraining = bricks.some(({ status }) => status === "draining");
+  if (!isDraining && !bricks.some(({ moving }) => moving)) return null;
+  const lastingCount = bricks.filter(isLasting).length;
+  for (const { uuid, copies, copiesMade } of Object.values(after.volumes)) {
+    if (copies <= (volumeByUuid(before, uuid)?.copies ?? 0)) continue;
+    if (copiesMade !== undefined) {
+      return "raise copies while a brick is drained or rebuilt; try again after that";
+    }
+    if (isDraining && copies > lastingCount) {
+      return `have ${copies} copies while a brick is drained, only up to ${lastingCount}`;
+    }
   }
-  const isHost = type === "setInitiator" || type === "useAttachToken";
-  const isAdding = isHost && own(initiators, name!) === undefined;
-  const isFull = isAdding && Object.keys(initiators).length >= projectHostsMax;
-  return isFull ? `add more than ${projectHostsMax} hosts` : null;
+  return null;
 }

@@ -12,7 +12,6 @@ import { reachableAddress, shortName } from "../values.ts";
 
 /** The commands about receivers of notifications. control/notify/ sends the messages. */
 
-const receiversMax = 16;
 const recipientsMax = 16;
 const announcedMax = 1024;
 /** The longest text in an announcement or a failure. */
@@ -70,9 +69,6 @@ function addReceiver(state: ClusterState, command: CommandOf<"addReceiver">): Ap
   if (receivers.some((known) => known.name === name || known.id === id)) {
     const how = `choose another name, or run \`endisk notify remove ${name}\` first`;
     return refuse(state, "taken", `receiver ${name} exists: ${how}`);
-  }
-  if (receivers.length >= receiversMax) {
-    return refuse(state, "limit", `there are ${receiversMax} receivers already: remove one`);
   }
   if ((kind === "mail") !== (mail !== undefined)) {
     return refuse(state, "bad_value", "the field mail is needed for the kind mail, and only there");

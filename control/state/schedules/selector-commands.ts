@@ -21,8 +21,8 @@ import {
   uuids,
 } from "../command-row.ts";
 import { counted } from "../counted-text.ts";
+import { limits, limitsOfEach } from "../limits/limits.ts";
 import { unknownProject } from "../projects/project-commands.ts";
-import { snapshotsMax } from "../snapshots/snapshot-commands.ts";
 import { keepRule } from "../snapshots/snapshot-schema.ts";
 import { projectName, volumeSelector } from "../values.ts";
 import {
@@ -32,10 +32,6 @@ import {
   selectorSchedulesOf,
   withoutQueued,
 } from "./coverage.ts";
-
-/** The most selector schedules of the cluster's operators, and besides those of each project. */
-export const selectorSchedulesMax = 256;
-const projectSchedulesMax = 8;
 
 export const selectorCommands = {
   /**
@@ -107,7 +103,7 @@ function limitReached(
 ): string | null {
   const ownerOf = ({ isProjectOwned, selector }: SelectorSchedule) =>
     isProjectOwned && selector.project;
-  const most = schedule.isProjectOwned ? projectSchedulesMax : selectorSchedulesMax;
+  const most = (schedule.isProjectOwned ? limitsOfEach : limits).selectorSchedules.max;
   if (others.filter((other) => ownerOf(other) === ownerOf(schedule)).length >= most) {
     return `the limit is ${most} schedules by project or label; remove one`;
   }
@@ -115,8 +111,8 @@ function limitReached(
     selectedVolumes(state, schedule.selector).length,
     keptCount(schedule.keep),
   ];
-  if (schedule.backup !== undefined || count * kept <= snapshotsMax) return null;
-  return `${counted(count, "volume")} with ${kept} snapshots each are ${count * kept}, and the cluster's limit is ${snapshotsMax}; keep fewer`;
+  if (schedule.backup !== undefined || count * kept <= limits.snapshots.max) return null;
+  return `${counted(count, "volume")} with ${kept} snapshots each are ${count * kept}, and the cluster's limit is ${limits.snapshots.max}; keep fewer`;
 }
 
 /** Volumes that are left from the last period stay in front, so a slow schedule starves none. */

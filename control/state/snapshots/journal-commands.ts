@@ -18,7 +18,8 @@ import { isSpaceComing } from "../../../brick/cluster/space-freed.ts";
 import { epochsToWait } from "../../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn, counter, id128, leaderCommand } from "../command-row.ts";
-import { journalRule, journalsMax } from "./snapshot-schema.ts";
+import { limits } from "../limits/limits.ts";
+import { journalRule } from "./snapshot-schema.ts";
 
 /**
  * A journal provides point-in-time recovery of a volume. Its recovery points are unnamed snapshots
@@ -43,7 +44,7 @@ export const journalCommands = {
    * `beforeMs` (cluster time). Otherwise `beforeMs` is 0.
    */
   trimJournals: leaderCommand(trimJournals, {
-    uuids: z.array(id128).min(1).max(journalsMax).readonly(),
+    uuids: z.array(id128).min(1).max(limits.journals.max).readonly(),
     beforeMs: counter,
     /** A project is short of quota, but the cluster is not short of space. */
     forQuota: z.literal(true).optional(),
@@ -63,10 +64,6 @@ function setJournal(state: ClusterState, { uuid, journal }: CommandOf<"setJourna
   }
   if (known?.windowMs === journal.windowMs && known.everyMs === journal.everyMs) {
     return refuse(state, "no_change", `volume ${volume.name} has this journal already`);
-  }
-  if (known === undefined && Object.keys(others).length >= journalsMax) {
-    const message = `cannot keep a journal of volume ${volume.name}: the limit is ${journalsMax} journals; turn another one off`;
-    return refuse(state, "limit", message);
   }
   const { clusterTimeMs } = state;
   const changed = thinned({ lines: [], ...known, ...journal }, { nowMs: clusterTimeMs });

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { snapshotById } from "../../../brick/cluster/cluster-state.ts";
+import { limitsOfEach } from "../limits/limits.ts";
 import { by, green, red, SnapshotScene } from "../testing/snapshot-scene.ts";
 import { deletion, uuid } from "../testing/test-cluster.ts";
-import { abandonedSnapshots, snapshotsPerVolumeMax } from "./snapshot-commands.ts";
+import { abandonedSnapshots } from "./snapshot-commands.ts";
 
 const day = 24 * 3_600_000;
 
@@ -88,7 +89,7 @@ test("snapshot names are unique per volume, and the prefix of scheduled ones is 
 
 test("a volume has a limited number of snapshots", () => {
   const cluster = new SnapshotScene();
-  for (let at = 0; at < snapshotsPerVolumeMax; at += 1) cluster.take(`number-${at}`, [red]);
+  for (let at = 0; at < limitsOfEach.snapshots.max; at += 1) cluster.take(`number-${at}`, [red]);
   const begin = { type: "beginSnapshot", id: uuid(1), name: "more", by } as const;
   assert.equal(cluster.refused({ ...begin, uuids: [red] }), "limit");
   cluster.ok({ ...begin, uuids: [green] });

@@ -28,7 +28,9 @@ import {
   plainCommand,
   uuids,
 } from "../command-row.ts";
-import { counted } from "../counted-text.ts";
+import { limitsOfEach } from "../limits/limits.ts";
+import { isCrowded } from "../limits/shares.ts";
+import { tallyOf, tenantOf } from "../limits/usage.ts";
 import {
   consistentParts,
   firstCopyObstacle,
@@ -57,9 +59,6 @@ import { snapshotIdsMax, wrongLockLength } from "./snapshot-schema.ts";
  * snapshot. A clone of the present takes `cloneVolume` in place of `endSnapshot`.
  */
 
-/** The most snapshots in the cluster. A snapshot of several volumes counts once per volume. */
-export const snapshotsMax = 65_536;
-export const snapshotsPerVolumeMax = 1024;
 /** A snapshot that is still pending after this time is aborted. */
 const cutMsMax = 60_000;
 /** Clocks drift, so locks that expire within this time of each other count as the same. */
@@ -95,7 +94,7 @@ export const snapshotCommands = {
     why: z.enum(["asked", "expired", "space"]),
   }),
   /** Forbids deleting the snapshot before `untilMs` on the leader's wall clock (ms since 1970). */
-  lockSnapshot: plainCommand(lockSnapshot, { id: id128, untilMs: counter }),
+  lockSnapshot: addingCommand(lockSnapshot, { id: id128, untilMs: counter }),
 };
 type CommandOf<Type> = CommandIn<typeof snapshotCommands, Type>;
 
@@ -144,10 +143,9 @@ function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">)
     if (obstacle !== null) return refused("not_now", obstacle);
     volumes.push(volume);
   }
-  // A mirror has at most two snapshots, and a failover must not depend on a limit.
+  const full = limitReached(state, volumes, kind);
+  if (full !== null) return refused("limit", full);
   if (name !== "" && kind !== "mirror") {
-    const full = limitReached(state, volumes);
-    if (full !== null) return refused("limit", full);
     const twin = volumes.find(({ uuid }) => snapshotNamed(state, uuid, name) !== undefined);
     if (twin !== undefined) {
       return refused("taken", `volume ${twin.name} has one of that name; choose another`);
@@ -381,20 +379,15 @@ function wrongName(name: string, kind: SnapshotKind): string | null {
   return `names that begin with ${Object.keys(owners).join(" or ")} are reserved; choose another`;
 }
 
-function limitReached(state: ClusterState, volumes: readonly VolumeRecord[]): string | null {
-  const counts = new Map(volumes.map(({ uuid }) => [uuid, 0]));
-  let all = volumes.length;
-  for (const snapshot of state.snapshots) {
-    for (const uuid of Object.keys(snapshot.volumes)) {
-      all += 1;
-      const count = counts.get(uuid);
-      if (count !== undefined) counts.set(uuid, count + 1);
-    }
+/** The limits that depend on a snapshot's kind. limits/shares.ts checks the others. */
+function limitReached(state: ClusterState, volumes: readonly VolumeRecord[], kind: SnapshotKind) {
+  const isUnasked = kind === "scheduled" || kind === "recoveryPoint";
+  if (isUnasked && volumes.some((volume) => isCrowded(state, tenantOf(volume)))) {
+    return "the cluster state, or the project's share of it, is nearly full; see `endisk status`";
   }
-  if (all > snapshotsMax) {
-    return `the cluster's limit is ${counted(snapshotsMax, "snapshot")}; delete some`;
-  }
-  const full = volumes.find(({ uuid }) => counts.get(uuid)! >= snapshotsPerVolumeMax);
+  if (kind !== "named" && kind !== "scheduled") return null;
+  const [{ records }, { max }] = [tallyOf(state, "snapshots"), limitsOfEach.snapshots];
+  const full = volumes.find(({ uuid }) => (records.get(uuid) ?? 0) >= max);
   if (full === undefined) return null;
-  return `volume ${full.name} has ${snapshotsPerVolumeMax} snapshots, which is the limit; delete some`;
+  return `volume ${full.name} has ${max} snapshots, which is the limit; delete some`;
 }

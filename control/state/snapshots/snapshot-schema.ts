@@ -10,14 +10,13 @@ import { durationText } from "../../../brick/metrics/duration-text.ts";
 export const snapshotVolumesMax = 64;
 /** The most snapshots that one command may delete. */
 export const snapshotIdsMax = 1024;
-export const journalsMax = 1024;
 /** The most snapshots that a schedule may keep for each period (hourly, daily, ...). */
 const keptMax = 512;
 const second = 1000;
 const day = 24 * 3_600 * second;
 
 /** Nobody can undo a lock, so a mistyped year or a wrong clock must not make one last forever. */
-const lockMsMax = 10 * 366 * day;
+export const lockMsMax = 10 * 366 * day;
 
 /** Returns why no snapshot or backup can be locked for this long from now, or null if it can. */
 export function wrongLockLength(forMs: number): string | null {

@@ -348,6 +348,7 @@ const examples: Examples = {
     { type: "endSnapshot", id: uuid(70), ok: true },
     { type: "endSnapshot", id: uuid(62), ok: true },
   ],
+  skipBackup: [{ type: "skipBackup", id: uuid(61), uuid: uuid(51), fault: "data are lost" }],
   noteBackupFault: [{ type: "noteBackupFault", id: uuid(61), fault: "access denied" }],
   endBackup: [
     {

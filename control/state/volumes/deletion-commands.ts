@@ -13,6 +13,7 @@ import { areBricksFull } from "../../../brick/cluster/placement/full-bricks.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
 import { destroyedForSpace, isSpaceComing } from "../../../brick/cluster/space-freed.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
+import { withoutBusiest } from "../../../brick/rpc/eviction.ts";
 import { epochsToWait } from "../../../brick/upkeep/gc/epoch-demand.ts";
 import { restoreObstacle } from "../backups/restore-commands.ts";
 import { isShortageCertain, isShortOfSpace } from "../bricks/free-space.ts";
@@ -29,7 +30,7 @@ import {
   withoutPendingSnapshots,
 } from "../snapshots/snapshot-commands.ts";
 import { backupPrefix, volumeName } from "../values.ts";
-import { takenName, volumesMax, withVolume } from "./volume-commands.ts";
+import { takenName, withVolume } from "./volume-commands.ts";
 
 /**
  * Volumes that are deleted, and come back:
@@ -47,7 +48,7 @@ import { takenName, volumesMax, withVolume } from "./volume-commands.ts";
 export const keepDeletedMs = 24 * 3_600_000;
 /** The most deleted volumes kept. Beyond this the oldest are destroyed, to keep the state small. */
 export const deletedMax = 1024;
-/** The most iSCSI sessions of deleted or renamed volumes that are remembered, oldest out first. */
+/** The most iSCSI sessions of deleted or renamed volumes that are remembered. */
 export const orphansMax = 1024;
 
 const keepDeletedMsMax = 365 * 24 * 3_600_000;
@@ -163,10 +164,6 @@ function restoreVolume(state: ClusterState, { uuid, name }: CommandOf<"restoreVo
   const taken = takenName(state, name);
   if (taken !== null) {
     return refuse(state, "taken", `cannot restore volume ${record.name} as ${name}: ${taken}`);
-  }
-  if (Object.keys(state.volumes).length >= volumesMax) {
-    const message = `cannot restore volume ${name}: the limit is ${volumesMax} volumes`;
-    return refuse(state, "limit", message);
   }
   const [volume, { attachment }] = [withoutDeletion(record), record];
   const restored = withVolume(
@@ -320,19 +317,22 @@ export function destructionsDue(
 
 function withOrphans(
   state: ClusterState,
-  { uuid, name, access }: VolumeRecord,
+  { uuid, name, access, project }: VolumeRecord,
   sessions: readonly string[],
 ): ClusterState {
   if (sessions.length === 0) return state;
   const expiresMs = state.clusterTimeMs + keepDeletedMs;
   const added = sessions.map((initiatorPort) => {
     const lun = access[initiatorNameOf(initiatorPort)]?.lun ?? null;
-    return { initiatorPort, uuid, volume: name, lun, expiresMs };
+    return { initiatorPort, uuid, volume: name, lun, expiresMs, ...(project && { project }) };
   });
   const others = state.orphans.filter(
     ({ initiatorPort, volume }) => volume !== name || !sessions.includes(initiatorPort),
   );
-  return { ...state, orphans: [...others, ...added].slice(-orphansMax) };
+  const orphans = withoutBusiest([...others, ...added], orphansMax, ({ project = "" }) => [
+    project,
+  ]);
+  return { ...state, orphans };
 }
 
 export function withoutStaleOrphans(state: ClusterState, toMs: number): ClusterState {

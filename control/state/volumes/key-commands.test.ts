@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isRetired, keepersNeeded, liveKeys, wantedKey } from "../../../brick/crypt/key-domains.ts";
-import { keyDomainMax } from "../../../brick/crypt/key-file.ts";
+import { shortDomainMax } from "../../../brick/crypt/key-file.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import type { Command } from "../commands.ts";
+import { limits } from "../limits/limits.ts";
 import { deletion, TestCluster } from "../testing/test-cluster.ts";
 import { pendingKeyLifeMs } from "./pending-keys.ts";
 
@@ -103,11 +104,19 @@ test("a cryptographic erase of an unencrypted volume changes nothing", () => {
   assert.equal("keyDomain" in cluster.state.volumes["disk-ab"]!, false);
 });
 
-test("reserving an encryption key is refused once all key numbers are used", () => {
+test("key numbers go beyond 16 bits, and skip the short domains of keys that exist", () => {
   const cluster = started();
-  cluster.state = { ...cluster.state, keyDomainNext: keyDomainMax };
-  assert.equal(cluster.ok(reserve()), keyDomainMax);
-  assert.equal(cluster.refused(reserve()), "limit");
+  cluster.ok(create(cluster.ok(reserve())));
+  cluster.ok(reserve());
+  cluster.state = { ...cluster.state, keyDomainNext: shortDomainMax };
+  assert.equal(cluster.ok(reserve()), shortDomainMax);
+  assert.equal(cluster.ok(reserve()), shortDomainMax + 3);
+});
+
+test("a forced quorum leaps over the key numbers that the lost voters may have skipped", () => {
+  const cluster = started();
+  cluster.ok({ type: "expelBricks", bricks: [2, 3] });
+  assert.ok(cluster.ok(reserve()) > limits.volumes.max);
 });
 
 test("a new key must be stored on a majority of bricks, and on as many as there are copies", () => {

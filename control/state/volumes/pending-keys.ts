@@ -5,7 +5,6 @@ import { type Applied, refuse } from "../command-result.ts";
 
 /** The time allowed for sending a reserved key to every brick and assigning it to its volume. */
 export const pendingKeyLifeMs = 60_000;
-export const pendingKeysMax = 256;
 
 /** Consumes the reservation. Returns null if it has expired, or belongs to another volume. */
 export function takePending(

@@ -58,8 +58,6 @@ import {
 } from "../values.ts";
 import { pendingUnknown, takePending } from "./pending-keys.ts";
 
-export const volumesMax = 16_384;
-
 export const encryptedNotCompressed = "encrypted data cannot be compressed; choose one of the two";
 
 const coldFormFields = {
@@ -409,9 +407,7 @@ export function newVolumeFault(
     const why = `uuid ${uuid} was that of volume ${orphan.volume}, which ${orphan.initiatorPort} may still reconnect to`;
     return { code: "taken", message: `${action}: ${why}; choose another uuid` };
   }
-  if (Object.keys(state.volumes).length < volumesMax) return null;
-  const message = `${action}: the limit is ${volumesMax} volumes`;
-  return { code: "limit", message };
+  return null;
 }
 
 /** The WWN that the next volume to be created will get. */

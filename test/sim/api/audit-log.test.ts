@@ -126,6 +126,12 @@ test("viewers push no entry out, and operators only those of operators", async (
   assert.ok(files.length * 60_000 < 2 * shareBytesMax + MiB, `${files.length} files`);
 });
 
+test("the operators of projects have a share of their own", async () => {
+  const { world, record } = await begin(1);
+  await record(1, "tenant", { role: "operator", project: "lab" });
+  assert.match(world.machine(1).disk.paths().join(), /audit\/\d+-project-/);
+});
+
 test("entries expire after the retention time, but not because one clock jumps ahead", async () => {
   const { cluster, world } = await begin(1);
   const { platform } = cluster.node(1);

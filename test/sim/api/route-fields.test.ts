@@ -91,9 +91,9 @@ const spare = await world.complete(operator.volume());
 /** For each optional field that is no flag, values of which one is valid and not its default. */
 const samples: readonly (readonly [fields: RegExp, ...values: unknown[]])[] = [
   [/^(?:id|uuid)$/, "5".repeat(32)],
-  [/^(?:name|as|to|user|note|snapshot|project|region|accessKeyId)$/, "other"],
+  [/^(?:name|as|to|user|note|snapshot|project|hostProject|region|accessKeyId)$/, "other"],
   [/^(?:secret|password|secretAccessKey)$/, "a-secret-of-16-ch"],
-  [/^(?:copies|brick|lun|uses|days|minutes|ifAccessVersion|backgroundPercent)$/, 3],
+  [/^(?:copies|brick|lun|uses|days|minutes|ifAccessVersion|\w+Percent)$/, 3],
   [/^(?:add|remove|remoteSync|volumes|names|projects)$/, [spare]],
   [/^(?:bricks|without)$/, [1]],
   [/^(?:labels|set)$/, { tier: "gold" }],

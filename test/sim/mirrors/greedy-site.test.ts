@@ -16,8 +16,8 @@ import {
 } from "../../../control/mirror/greeting.ts";
 import { siteOfferMessage } from "../../../control/site/site-messages.ts";
 import { eventsMax } from "../../../control/state/events.ts";
+import { limits } from "../../../control/state/limits/limits.ts";
 import { identityFault } from "../../../control/state/mirrors/mirror-commands.ts";
-import { mirrorsMax } from "../../../control/state/mirrors/mirror-schema.ts";
 import { MirrorScene } from "./testing/mirror-scene.ts";
 import { type SimSite, TwoSites } from "./testing/two-sites.ts";
 
@@ -111,15 +111,15 @@ test("one site cannot take the places of all mirrors", async () => {
   const { bern, oslo } = await begin();
   const [site] = Object.keys(oslo.state.sites) as [string];
   const mirrors: Record<string, MirrorRecord> = {};
-  for (let count = 0; count < mirrorsMax; count += 1) {
+  for (let count = 0; count < limits.mirrors.max; count += 1) {
     const wanted = { ...newMirror(bern, `m${count}`), site };
     const isTaken = identityFault({ ...oslo.state, mirrors }, wanted) === null;
     if (isTaken) mirrors[wanted.id] = wanted as unknown as MirrorRecord;
   }
-  assert.equal(Object.keys(mirrors).length, mirrorsMax / 2);
+  assert.equal(Object.keys(mirrors).length, limits.mirrors.max / 2);
 });
 
-test("greetings that race for one name do not use up the cluster's key numbers", async () => {
+test("greetings that race for one name do not use up the places for new keys", async () => {
   const { sites, bern, oslo } = await begin();
   const before = oslo.state.keyDomainNext;
   const volume = { name: "same", isEncrypted: true };

@@ -1,6 +1,6 @@
 import { Command } from "commander";
 import { KiB, MiB } from "../../../brick/sizes.ts";
-import { bricksMax } from "../../../control/state/bricks/brick-commands.ts";
+import { limits } from "../../../control/state/limits/limits.ts";
 import {
   brickCountSchema,
   parseOption,
@@ -46,7 +46,7 @@ await new Command("scaling")
       if (given.repair) return printRepair(number("seed"));
       if (given.faults) return printFaults(number("seed"), given.bricks);
       if (given.leaders) {
-        const madeOn = given.madeOn === undefined ? bricksMax : number("madeOn");
+        const madeOn = given.madeOn === undefined ? limits.bricks.max : number("madeOn");
         return printLeaders(number("seed"), given.bricks, madeOn);
       }
       const results: ScalingResult[] = [];
@@ -92,7 +92,7 @@ async function printRepair(seed: number): Promise<void> {
 async function printFaults(seed: number, sizes: string[]): Promise<void> {
   const rows: number[][] = [];
   for (const size of sizes) {
-    const bricks = parseOption("--bricks", size, wholeNumberSchema(10, bricksMax));
+    const bricks = parseOption("--bricks", size, wholeNumberSchema(10, limits.bricks.max));
     const found = await runFaults({ seed, bricks }, (line) => {
       const cpuS = Math.round((process.cpuUsage().user + process.cpuUsage().system) / 1e6);
       const residentMiB = Math.round(process.memoryUsage.rss() / MiB);
@@ -110,7 +110,7 @@ async function printFaults(seed: number, sizes: string[]): Promise<void> {
 async function printLeaders(seed: number, sizes: string[], madeOn: number): Promise<void> {
   const rows: number[][] = [];
   for (const size of sizes) {
-    const bricks = parseOption("--bricks", size, wholeNumberSchema(3, bricksMax));
+    const bricks = parseOption("--bricks", size, wholeNumberSchema(3, limits.bricks.max));
     const found = await measureLeaders({ seed, bricks, madeOn: Math.min(bricks, madeOn) });
     rows.push([bricks, found.shards, found.leaders, Math.round(found.idleMessagesPerBrick)]);
   }

@@ -125,7 +125,7 @@ export class Operator {
 
   async host(): Promise<string> {
     const name = this.hostName();
-    await this.order("POST /v1/hosts", { name });
+    await this.order("POST /v1/hosts", { name, chap: {} });
     return name;
   }
 

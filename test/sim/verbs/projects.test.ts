@@ -3,9 +3,18 @@ import { test } from "node:test";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import type { Requester } from "../../../control/api/admin/admin.ts";
 import type { Api, FieldsOf, RouteName } from "../../../control/api/client/api-call.ts";
+import { routes } from "../../../control/api/http/routes.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
+import { type Limit, limits } from "../../../control/state/limits/limits.ts";
+import { payers, type TableName } from "../../../control/state/limits/usage.ts";
 import { apiAt } from "../testing/sim-api.ts";
-import { type Example, exampleSites, examplesOf, routeNames } from "./every-verb.ts";
+import {
+  type Example,
+  exampleSites,
+  examplesOf,
+  independentRoutes,
+  routeNames,
+} from "./every-verb.ts";
 import { beginOperating } from "./operator.ts";
 
 /** What the operator of project "lab" can do and learn through the API. */
@@ -152,4 +161,56 @@ test("a new project does not get the events of a deleted one of the same name", 
     items.map(({ kind }) => kind),
     ["project_created"],
   );
+});
+
+test("no route that is open to projects adds to a table beyond the project's share", async (t) => {
+  const { world, operator, node, ask, cluster } = await beginProject();
+  const setShare = (sharePercent: number) =>
+    cluster.api("POST /v1/projects/{name}/set", {
+      name: project,
+      sharePercent,
+      lockSecondsMax: 1e6,
+    });
+  t.mock.method(operator, "api", () => tenantAt(node));
+  const open = independentRoutes.filter(
+    (name) => name.startsWith("POST") && routes[name].forProjects,
+  );
+  const examples = await world.complete(examplesOf(operator, open));
+  const tables = Object.keys(payers) as TableName[];
+  const records = () => tables.map((name) => Object.keys(node.control.state()[name] ?? {}).length);
+  const usage = () =>
+    Object.values<Limit>(limits).map(
+      (limit) => limit.usage(node.control.state()).get("project lab") ?? 0,
+    );
+  const send = async ({ route, fields }: Example) => {
+    const before = records();
+    const reply = await ask(route, fields as never);
+    await world.complete(node.control.refresh());
+    const grown = tables.filter((_, at) => records()[at]! > before[at]!);
+    assert.deepEqual(
+      grown.filter((name) => payers[name] === "closed"),
+      [],
+      route,
+    );
+    return reply.ok ? "ok" : reply.fault.message;
+  };
+
+  await setShare(0);
+  const refused: Example[] = [];
+  for (const example of examples) {
+    const before = usage();
+    const answer = await send(example);
+    if (/exceed the share/.test(answer)) refused.push(example);
+    else assert.match(answer, /^ok$|^project lab may not/, example.route);
+    for (const [at, limit] of Object.values<Limit>(limits).entries()) {
+      // A deletion, a rename or a deny adds a few fields, once for each volume or grant.
+      const slack = limit === limits.state ? 512 : 0;
+      assert.ok(usage()[at]! <= before[at]! + slack, `${example.route} adds ${limit.what}`);
+    }
+  }
+  const { problems } = (await cluster.operatorOf(project).api("GET /v1/overview")).health;
+  assert.match(problems.map(({ what }) => what).join(), /the share of volumes for project lab/);
+  await setShare(25);
+  assert.ok(refused.length >= 10, `${refused.length} routes add something`);
+  for (const example of refused) assert.equal(await send(example), "ok", example.route);
 });

@@ -4,6 +4,7 @@ import { isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { keyPutMessage, sealKey } from "../../../brick/crypt/key-messages.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
+import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { sized } from "../../tiers/run-size.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
@@ -291,4 +292,17 @@ test("a destroyed volume's key is gone everywhere", async () => {
   const cluster = await SimCluster.start({ encrypt: true });
   await cluster.destroyVolume(volumeName);
   await cluster.until(() => cluster.bricks.every((brick) => keyFiles(cluster, brick).length === 0));
+});
+
+test("erases beyond key number 65,535 leave one key, which reads after a power cut", async (t) => {
+  t.mock.property(emptyClusterState, "keyDomainNext", 65_535);
+  const cluster = await SimCluster.start({ encrypt: true });
+  for (const domain of [65_536, 65_537]) {
+    await cluster.world.complete(startErase(cluster, 1));
+    await eraseEnded(cluster);
+    assert.deepEqual(keyFiles(cluster, 2), [nameOf(domain)]);
+  }
+  await cluster.disk.write(0, canary, { retry: true });
+  await cluster.reboot(...cluster.bricks);
+  assert.deepEqual(await read(cluster, 2, 0, 512), canary);
 });

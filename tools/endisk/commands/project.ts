@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import { z } from "zod";
+import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { volumeBytesStep } from "../../../brick/sizes.ts";
 import type { Session } from "../../../control/api/resources/cluster-resources.ts";
@@ -18,6 +19,7 @@ import {
   wholeNumberSchema,
 } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
+import { durationSchema } from "../command-line/time-options.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 import { type LimitOptions, limitsIn, withLimitOptions } from "./volumes/volume-limit.ts";
 
@@ -27,6 +29,8 @@ type SettingOptions = AdminOptions &
     volumes?: string;
     snapshots?: string;
     copies?: string;
+    share?: string;
+    lock?: string;
     quota?: string;
     brick?: string[];
     credit?: string;
@@ -39,6 +43,11 @@ const quotaSchema = sizeSchema.refine(
   (bytes) => bytes >= volumeBytesStep,
   "is below 1MiB: write a number and a unit, as in 100GiB",
 );
+const percentSchema = z
+  .string()
+  .transform((text) => text.replace(/%$/, ""))
+  .pipe(wholeNumberSchema(0, 100));
+const secondsSchema = durationSchema.transform((ms) => Math.ceil(ms / 1000));
 const creditSchema = z
   .string()
   .transform(Number)
@@ -89,6 +98,8 @@ function withSettings(command: Command): Command {
     .option("--volumes <N>", "quota for the number of its volumes, or none")
     .option("--snapshots <N>", "quota for its snapshots and what its schedules keep, or none")
     .option("--copies <N>", "let it give volumes this many copies, even if no other has; or none")
+    .option("--share <PERCENT>", "its part of what others leave of each limit; 25 by default")
+    .option("--lock <DURATION>", "let it lock snapshots for this long, or none (the default)")
     .option("--brick <N>", "a brick that it contributes; name each of them, or none", added)
     .option("--credit <SHARE>", "share of its bricks' capacity that it earns as quota, or none")
     .option("--bandwidth-per-tib <SIZE>", "bandwidth that each TiB of its bricks earns, or none");
@@ -108,6 +119,8 @@ function settings(options: SettingOptions) {
     volumesMax: setting("--volumes", options.volumes, countSchema),
     snapshotsMax: setting("--snapshots", options.snapshots, countSchema),
     copiesMax: setting("--copies", options.copies, copiesSchema),
+    sharePercent: parseOptional("--share", options.share, percentSchema) ?? undefined,
+    lockSecondsMax: setting("--lock", options.lock, secondsSchema),
   };
 }
 
@@ -144,8 +157,13 @@ function projectsText(projects: readonly Project[]): string {
 }
 
 function oneText(project: Project): string {
-  const copies = project.copiesMax ? `\n\nIt may give a volume ${project.copiesMax} copies.` : "";
-  return projectsText([project]) + copies;
+  const { copiesMax, lockSecondsMax, sharePercent } = project;
+  const rights = [
+    copiesMax && `It may give a volume ${copiesMax} copies.`,
+    lockSecondsMax && `It may lock snapshots for ${exactDurationText(1000 * lockSecondsMax)}.`,
+    sharePercent !== undefined && `Its share of the cluster's limits is ${sharePercent} %.`,
+  ];
+  return `${projectsText([project])}\n\n${rights.filter(Boolean).join("\n")}`.trimEnd();
 }
 
 /** `project` is false after `--no-project`. */
@@ -163,13 +181,16 @@ export function roleText({ role, project }: Pick<Session, "role" | "project">): 
 
 /** Adds the command that moves a volume or a host between projects. */
 export function addMove(group: Command, noun: "volume" | "host", schema: z.ZodType<string>): void {
-  withClusterOptions(group.command("move <NAME>").description(`Give a ${noun} to a project`))
+  const move = group.command("move <NAME>").description(`Give a ${noun} to a project`);
+  if (noun === "host") move.option("--keep-secret", "even if its old project knows its secret");
+  withClusterOptions(move)
     .option("--project <PROJECT>", "its new project")
     .option("--no-project", "take it out of its project")
-    .action((given: string, options: ProjectOptions) => {
+    .action((given: string, options: ProjectOptions & { keepSecret?: true }) => {
       if (options.project === undefined) throw new UsageError("give --project or --no-project");
       const [name, project] = [parseOption("NAME", given, schema), givenProject(options)];
       const text = `${noun} ${name} belongs to ${project ? `project ${project}` : "no project"}`;
-      return askAndPrint(options, `POST /v1/${noun}s/{name}/move`, { name, project }, () => text);
+      const fields = { name, project, ...(options.keepSecret && { keepSecret: true }) };
+      return askAndPrint(options, `POST /v1/${noun}s/{name}/move`, fields, () => text);
     });
 }

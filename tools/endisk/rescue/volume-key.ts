@@ -1,9 +1,11 @@
 import type { VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
 import {
   decodeKeyFile,
+  domainOfName,
   keyFileBytes,
   keyFileName,
   keysFolder,
+  shortDomain,
 } from "../../../brick/crypt/key-file.ts";
 import { VolumeCipher } from "../../../brick/crypt/volume-cipher.ts";
 import { Xts } from "../../../brick/crypt/xts.ts";
@@ -20,12 +22,13 @@ export type FoundCipher =
  * sealed under its own master key.
  */
 export async function findCipher(
-  { keyDomain: domain }: VolumeRecord,
+  { keyDomain, keyCheck }: VolumeRecord,
   clusterId: string,
   stores: readonly StoppedFiles[],
   masterKeys: readonly Buffer[],
 ): Promise<FoundCipher> {
-  if (domain === undefined) return { ok: true, cipher: null };
+  if (keyDomain === undefined) return { ok: true, cipher: null };
+  const domain = keyCheck === undefined ? await wholeDomain(keyDomain, stores) : keyDomain;
   let fault: "no_key_file" | "no_master_key" = "no_key_file";
   for (const files of stores) {
     const bytes = await readKeyFile(files, `${keysFolder}/${keyFileName(domain)}`);
@@ -38,6 +41,17 @@ export async function findCipher(
     }
   }
   return { ok: false, fault };
+}
+
+/**
+ * A volume that only the address map knows has the short domain of its key. Of several keys with
+ * that, all but the newest are retired ones on a brick that was down.
+ */
+async function wholeDomain(short: number, stores: readonly StoppedFiles[]): Promise<number> {
+  const lists = await Promise.allSettled(stores.map((files) => files.list(keysFolder)));
+  const names = lists.flatMap((list) => (list.status === "fulfilled" ? list.value : []));
+  const domains = names.flatMap((name) => domainOfName(name) ?? []);
+  return Math.max(short, ...domains.filter((domain) => shortDomain(domain) === short));
 }
 
 async function readKeyFile(files: StoppedFiles, path: string): Promise<Buffer | null> {

@@ -338,6 +338,7 @@ function openPortal(
       // After a restart, report a volume's sessions as unknown until hosts could reconnect.
       const knownFromMs = boot === 1 ? 0 : performance.now() + hostsReturnMs;
       node.usersOf = (uuid) => (performance.now() < knownFromMs ? null : opened.usersOf(uuid));
+      node.sessions = () => ({ count: opened.hosts().length, max: limits.sessionsMax });
       log(`brick ${node.number} (boot ${boot}): portal ${opened.address}`, "info");
     },
     log,

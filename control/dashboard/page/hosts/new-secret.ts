@@ -12,10 +12,10 @@ import { secretShown } from "./secret-shown.ts";
 export function NewSecret({ host, onClose }: { host: Host; onClose: () => void }) {
   const [made, setMade] = useState<NewHost | null>(null);
   const { isBusy, refusal, carryOut } = useChange();
-  const { name, chapUser = "", weakest } = host;
+  const { name, chapUser = "", weakest, project } = host;
   const make = () => {
     const system = weakest === "md5" ? "Other" : "Linux";
-    return carryOut(addHost({ name, user: chapUser, system }, true)).then(setMade);
+    return carryOut(addHost({ name, user: chapUser, system, project }, true)).then(setMade);
   };
   return html`<${Dialog} title=${`New secret for ${hostTitle(host)}`} onClose=${onClose}>
     ${

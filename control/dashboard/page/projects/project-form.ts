@@ -1,4 +1,5 @@
 import { useId, useState } from "preact/hooks";
+import { sharePercentDefault } from "../../../../brick/cluster/records/projects.ts";
 import type { Project } from "../../../api/resources/project-resources.ts";
 import { api } from "../cluster/api.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -24,6 +25,8 @@ const shares = [
   { head: "Bandwidth", most: "bytesPerSecondMax", ...inMiB },
   { head: "Quota earned by each byte of its bricks", most: "credit", ...counted },
   { head: "Bandwidth earned by each TiB", most: "bytesPerSecondPerTiB", ...inMiB },
+  { head: "Share of the cluster's tables", most: "sharePercent", unit: 1, label: ", in %" },
+  { head: "May lock snapshots", most: "lockSecondsMax", unit: 86_400, label: ", for days" },
 ] as const;
 
 interface ProjectFormProps {
@@ -41,6 +44,7 @@ export function ProjectForm({ project, isShares, onClose }: ProjectFormProps) {
   const act = () =>
     api(project ? "POST /v1/projects/{name}/set" : "POST /v1/projects", { name, ...edited });
   const fields = (isShares ? shares : quotas).map(({ head, most, unit, label }) => {
+    const absent = most === "sharePercent" ? sharePercentDefault : "None";
     const round = most === "credit" ? Number : Math.round;
     const onInput = (event: Event) =>
       setEdited({
@@ -48,7 +52,7 @@ export function ProjectForm({ project, isShares, onClose }: ProjectFormProps) {
         [most]: typed(event) === "" ? null : round(+typed(event) * unit),
       });
     return html`<div><label for=${id + most}>${head}${label}</label>
-      <input id=${id + most} class="field" type="number" min="0" step="any" placeholder="None"
+      <input id=${id + most} class="field" type="number" min="0" step="any" placeholder=${absent}
         defaultValue=${project?.[most] === undefined ? "" : project[most] / unit} onInput=${onInput} /></div>`;
   });
   const onBricks = (event: Event) => {

@@ -11,12 +11,13 @@ import { refusalNotice } from "../parts/notice.ts";
 
 /** Allows an existing or a new host to use a volume. */
 export function AllowHost({ volume, onClose }: { volume: string; onClose: () => void }) {
-  const { go, say } = usePage();
+  const { go, say, live } = usePage();
   const hosts = useList("GET /v1/hosts", {}, volume);
   const [chosen, choose] = useState("");
   const [input, setInput] = useState(emptyHost);
   const [added, setAdded] = useState<NewHost | null>(null);
   const [terms, setTerms] = useState({ exclusive: false, readOnly: false });
+  const [trusted, trust] = useState<string>();
   const { isBusy, refusal, carryOut } = useChange();
   if (hosts === null) return null;
   const known = hosts.ok
@@ -25,6 +26,9 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
       )
     : [];
   const isNew = chosen === "";
+  const owner = known.find(({ name }) => name === chosen)?.project;
+  const isForeign = owner !== undefined && owner !== live.volumes[volume]?.project;
+  const hostProject = trusted === owner ? owner : undefined;
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
     // If an earlier attempt added the host but failed to grant access, do not add it again.
@@ -32,7 +36,7 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
     if (isNew && made === null) return;
     setAdded(made);
     const to = made?.name ?? chosen;
-    const reply = api("POST /v1/volumes/{name}/allow", { name: volume, to, ...terms });
+    const reply = api("POST /v1/volumes/{name}/allow", { name: volume, to, hostProject, ...terms });
     if ((await carryOut(reply)) === null) return;
     const title = made?.user ?? hostTitle(known.find((host) => host.name === to)!);
     say(`${title} may use ${volume}`);
@@ -56,6 +60,12 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
       ${isNew && html`<${HostFields} input=${input} onInput=${setInput} />`}
       ${term("exclusive", "Exclusive: no other host may use the volume")}
       ${term("readOnly", "Read-only")}
+      ${
+        isForeign &&
+        html`<label class="check"><input type="checkbox" required checked=${trusted === owner}
+          onChange=${() => trust(trusted === owner ? undefined : owner)} />
+          <span>This host is of project ${owner}: give that project the volume's data</span></label>`
+      }
       ${refusalNotice(refusal)}
       <div class="actions">
         <button type="button" class="button" onClick=${onClose}>Cancel</button>

@@ -50,6 +50,7 @@ import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "
 import { bricksText } from "../status.ts";
 import { pinsEndedText } from "../volumes/volume-pin.ts";
 import { waitForJob } from "../wait-for-job.ts";
+import { pausingText } from "./upgrade-plan.ts";
 
 const tokenLookEveryMs = 20;
 /** The package's unit starts a brick again that exits with this code, EX_TEMPFAIL. */
@@ -298,7 +299,8 @@ async function canStop(given: string, options: CanStopOptions): Promise<void> {
   const number = parseOption("NUMBER", given, brickNumberSchema);
   const machine = options.wholeMachine === true;
   const reply = await ask(options, "GET /v1/bricks/{number}/can-stop", { number, machine });
-  const verdict = reply.canStop ? "can stop: all volumes stay served" : "cannot stop now:";
+  const served = reply.pausing.length > 0 ? pausingText(reply.pausing) : "all volumes stay served";
+  const verdict = reply.canStop ? `can stop: ${served}` : "cannot stop now:";
   const reasons = reply.reasons.map((reason) => `\n  ${reason}`).join("");
   print(options, reply, () => `${bricksNamed(reply.bricks)} ${verdict}${reasons}`);
   if (!reply.canStop) process.exitCode = exitCode.unhealthy;

@@ -48,3 +48,10 @@ test("the outcome names a machine that lacks the package, and offers --finish on
   assert.match(outcomeText(status([upgraded, forgotten]), [1]), /brick 2\ninstall the same .*$/);
   assert.match(outcomeText(status([upgraded]), [1]), /^new runs on brick 1\n.*--finish/);
 });
+
+test("what a tenant or a paired site can cause does not hold an upgrade up", () => {
+  const split = { ...problem("mirror_split_brain", "critical"), subject: "mirror db" };
+  const facts = status([], problem("quota_reached", "warning"), split);
+  assert.equal(upgradeObstacle(facts, new Set(["mirror_split_brain mirror db"])), null);
+  assert.equal(upgradeObstacle(facts, new Set()), "mirror_split_brain");
+});

@@ -3,7 +3,8 @@ import type {
   Problem,
   Status,
 } from "../../../../control/api/resources/cluster-resources.ts";
-import { bricksText } from "../../../../control/state/counted-text.ts";
+import type { ProblemCode } from "../../../../control/health/problem-codes.ts";
+import { bricksText, listText } from "../../../../control/state/counted-text.ts";
 
 /** What `endisk upgrade` concludes from the cluster's status. */
 
@@ -20,13 +21,30 @@ export function nextToUpgrade({ bricks }: Facts): Brick | undefined {
   return due.find(({ machine }) => machine !== leaderMachine) ?? due[0];
 }
 
+export function pausingText(volumes: readonly string[]): string {
+  return `volumes with one copy may pause (${listText(volumes, 8)})`;
+}
+
+/** Warnings that say nothing against the new build. Tenants can cause all but the first at will. */
+const harmlessCodes: ReadonlySet<string> = new Set<ProblemCode>([
+  "builds_differ",
+  "quota_near",
+  "quota_reached",
+  "limit_near",
+  "too_few_bricks",
+  "snapshot_late",
+  "backup_failed",
+  "backup_old",
+]);
+
 export function problemKey({ code, subject }: Problem): string {
   return `${code} ${subject}`;
 }
 
 /**
  * Why the upgrade must not go on now, or null. Warnings that are `known` from before it began, such
- * as a late backup, do not hold it up. `restarting` is the number of the brick whose turn it is.
+ * as a late backup, do not hold it up. Nor does a known critical problem of one volume or mirror,
+ * which its owner may never mend. `restarting` is the number of the brick whose turn it is.
  */
 export function upgradeObstacle(
   { bricks, health }: Facts,
@@ -39,12 +57,13 @@ export function upgradeObstacle(
   if (silent.length > 0) return `there is no answer from ${named(silent)}`;
   const old = bricks.find((brick) => brick.number === restarting && isDue(brick));
   if (old !== undefined) return `${named([old])} still runs ${old.build}`;
-  const isNewWarning = (problem: Problem) =>
-    problem.severity === "warning" &&
-    problem.code !== "builds_differ" &&
-    !known.has(problemKey(problem));
-  const problem = health.problems.find((it) => it.severity === "critical" || isNewWarning(it));
-  return problem?.what ?? null;
+  const isObstacle = (problem: Problem) => {
+    const { severity, code, subject } = problem;
+    const isNew = !known.has(problemKey(problem));
+    if (severity === "critical") return isNew || !/^(volume|mirror) /.test(subject);
+    return severity === "warning" && isNew && !harmlessCodes.has(code);
+  };
+  return health.problems.find(isObstacle)?.what ?? null;
 }
 
 /** Says which builds run now, and what is left to do. */

@@ -8,7 +8,13 @@ import { parseOption, UsageError } from "../../command-line/options.ts";
 import { sayLine } from "../../command-line/output-io.ts";
 import { durationSchema } from "../../command-line/time-options.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "../admin.ts";
-import { nextToUpgrade, outcomeText, problemKey, upgradeObstacle } from "./upgrade-plan.ts";
+import {
+  nextToUpgrade,
+  outcomeText,
+  pausingText,
+  problemKey,
+  upgradeObstacle,
+} from "./upgrade-plan.ts";
 
 /**
  * A rolling upgrade: restart one machine's bricks, wait until the cluster has recovered, and go on.
@@ -23,7 +29,7 @@ export function addUpgrade(endisk: Command): void {
   const upgrade = endisk
     .command("upgrade")
     .description("Restart one machine after the other into the build that is installed on it")
-    .option("--allow-pause", "go on even if volumes are not served while a machine restarts")
+    .option("--allow-pause", "go on even if too few machines are left to serve during a restart")
     .option("--timeout <DURATION>", "stop if a machine's turn takes longer than this", "10m")
     .option("--finish", "raise the feature level; after that there is no way back");
   withExamples(
@@ -55,10 +61,11 @@ async function upgradeMachines(options: UpgradeOptions): Promise<void> {
     const { number, machine, installedBuild } = next;
     const turn = { machine: machine ?? `brick ${number}`, untilMs: performance.now() + timeoutMs };
     const input = { number, allowPause: options.allowPause === true };
-    const { bricks } = await retry(turn, () => {
+    const { bricks, pausing } = await retry(turn, () => {
       return ask(options, "POST /v1/bricks/{number}/upgrade", input);
     });
     if (bricks.length > 0) say(turn, `restarting ${bricksText(bricks)} into ${installedBuild}`);
+    if (pausing.length > 0) say(turn, pausingText(pausing));
     status = await recovery(options, turn, number, known);
     say(turn, "done");
     restarted.push(...bricks);

@@ -5,7 +5,7 @@ import type { DeletedVolume, Volume } from "../../../../control/api/resources/cl
 import { conditionTexts } from "../../../../control/api/resources/volume-condition.ts";
 import { counted } from "../../../../control/state/counted-text.ts";
 import { grantNote } from "../../../../control/state/hosts/access-schema.ts";
-import { volumeName } from "../../../../control/state/values.ts";
+import { projectName, volumeName } from "../../../../control/state/values.ts";
 import { readChapSecret } from "../../client/chap-secret-io.ts";
 import { timeText } from "../../command-line/health-text.ts";
 import {
@@ -309,6 +309,7 @@ type AllowOptions = AccessOptions & {
   readOnly?: boolean;
   secretFile?: string;
   note?: string;
+  hostProject?: string;
 };
 
 const allowHelp = `
@@ -330,6 +331,7 @@ function addAccess(volume: Command): void {
     .option("--read-only", "the host can neither write nor reserve")
     .option("--secret-file <FILE>", "CHAP secret of this grant alone; - reads standard input")
     .option("--note <TEXT>", "text to show with the grant")
+    .option("--host-project <PROJECT>", "the host is of this other project, which gets the data")
     .option("--no-auth", `allow ${everyone}`)
     .option("--loopback", "allow everyone at loopback portals, as for a new volume")
     .option("--force", "even if a host that is logged in loses the volume by it")
@@ -346,7 +348,9 @@ function addAccess(volume: Command): void {
         secretFile === undefined
           ? undefined
           : readChapSecret("--secret-file", secretFile).toString();
-      const fields = { ...who, lun, exclusive, readOnly, secret, note };
+      const hostProject =
+        parseOptional("--host-project", options.hostProject, projectName) ?? undefined;
+      const fields = { ...who, lun, exclusive, readOnly, secret, note, hostProject };
       await askAndPrint(options, "POST /v1/volumes/{name}/allow", fields, accessText);
     });
 
