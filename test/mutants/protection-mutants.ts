@@ -152,4 +152,13 @@ export const protectionMutants: readonly Mutant[] = [
       scenario: "a second drain counts what the first has yet to move",
     },
   ]),
+  ...inFile("test/sim/upkeep/deep-queue.test.ts", [
+    {
+      name: "fit: a gateway sends all its chunks to throttled bricks at once",
+      file: "brick/volume/chunks/store-window.ts",
+      text: "hasRoom || isExempt",
+      instead: "true",
+      scenario: "no overwrite fails although a host has more in flight than the bricks have free",
+    },
+  ]),
 ];

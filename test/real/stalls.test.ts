@@ -77,10 +77,10 @@ test("a report names a brick that throttles writes, and so does its debug log", 
   const cluster = new RealCluster({ ...small, bricks: 1, upArgs: ["--log-level", "debug"] });
   t.after(() => cluster.dispose());
   await cluster.start();
-  // About as much space is left as the host has in flight, so a write waits for rounds of GC.
-  await fill(cluster, 216 * MiB);
+  // Less space is left than the host has in flight, so a write waits for rounds of GC.
+  await fill(cluster, 228 * MiB);
   const overwrites = {
-    areaBytes: 216 * MiB,
+    areaBytes: 228 * MiB,
     depth: 24,
     sizesBytes: [MiB],
     commandsPerSecond: 1000,
@@ -92,6 +92,8 @@ test("a report names a brick that throttles writes, and so does its debug log", 
   } finally {
     await load.stop();
   }
+  t.diagnostic(`the slowest write took ${Math.round(load.report.longestCommandMs)} ms`);
+  assert.equal(load.report.refusals["sense 7/27/07"], undefined);
   const traces = (await reportOf(cluster))("traces.txt");
   assert.match(traces, cause);
   assert.match(traces, /brick 1: space.throttled /);

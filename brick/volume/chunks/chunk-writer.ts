@@ -30,6 +30,7 @@ import { ByBrick } from "./by-brick.ts";
 import type { ChunkContext } from "./chunk-context.ts";
 import { type Guarded, guardChunk } from "./chunk-guard.ts";
 import { LocalCopyPolicy } from "./local-copy-policy.ts";
+import { StoreWindow } from "./store-window.ts";
 
 /** How often requests in flight are checked for slow ones. */
 const sweepEveryMs = 50;
@@ -76,6 +77,8 @@ export interface ChunkToStore {
   readonly purpose?: PutPurpose;
   /** Bricks to try before those in the key's placement order, best first. */
   readonly preferred?: readonly BrickNumber[];
+  /** The chunk was stored before, and only needs new protection from GC. */
+  readonly isRenewal?: boolean;
 }
 
 class Storing {
@@ -87,7 +90,8 @@ class Storing {
   readonly memory: LentMemory | null;
   readonly purpose: PutPurpose;
   readonly preferred: readonly BrickNumber[] | undefined;
-  readonly gcEpoch: number;
+  /** The GC epoch before the first request. */
+  gcEpoch: number;
   readonly volume: () => Copies;
   /** Whether the local brick should take a copy, regardless of the key's placement. */
   readonly withLocalCopy: boolean;
@@ -152,6 +156,7 @@ export interface StoreHandle {
 export class ChunkWriter {
   readonly #context: ChunkContext;
   readonly #active: Storing[] = [];
+  readonly #window = new StoreWindow<Storing>();
   readonly #outgoing = new ByBrick<Put>();
   readonly #localCopyPolicy = new LocalCopyPolicy();
   #sweep: TimerHandle | null = null;
@@ -186,6 +191,11 @@ export class ChunkWriter {
     );
     storing.activeAt = this.#active.length;
     this.#active.push(storing);
+    this.#window.enter(
+      this.#context.state(),
+      storing,
+      chunk.isRenewal || chunk.purpose === "upkeep",
+    );
     this.#advance(storing);
     if (!storing.ended) this.#startSweep();
     return { abandon: () => this.#end(storing) };
@@ -193,10 +203,13 @@ export class ChunkWriter {
 
   /** The bricks that have yet to store a chunk of these grains. Null if none is being stored. */
   awaitedBricks(branch: number, pieces: readonly { grain: number }[]): BrickNumber[] | null {
-    const storing = this.#active.find(
+    const own = this.#active.find(
       ({ origin }) =>
         origin.branch === branch && pieces.some(({ grain }) => grain === origin.grain),
     );
+    // A chunk that waits for its turn waits for the same bricks as the chunks before it.
+    const isWaiting = own !== undefined && this.#window.isWaiting(own);
+    const storing = isWaiting ? this.#active.find(({ asked }) => asked.length > 0) : own;
     return storing?.asked.flatMap(({ brick, state }) => (state === "refused" ? [] : brick)) ?? null;
   }
 
@@ -221,7 +234,7 @@ export class ChunkWriter {
 
   /** Completes the store if there are enough copies, or else sends the chunk to more bricks. */
   #advance(storing: Storing): void {
-    if (storing.ended) return;
+    if (storing.ended || this.#window.isWaiting(storing)) return;
     const state = this.#context.state();
     const needed = copiesNeeded(state, storing.volume());
     const pin = this.#missingPin(storing);
@@ -420,6 +433,15 @@ export class ChunkWriter {
       if (storing.ended) continue;
       this.#handleStatus(storing, asked, inTime, fit === null ? null : fit[at]!);
     }
+    this.#beginWaiting();
+  }
+
+  #beginWaiting(): void {
+    const state = this.#context.state();
+    for (const storing of this.#window.admit(state)) {
+      storing.gcEpoch = state.gcEpoch;
+      this.#advance(storing);
+    }
   }
 
   #handleStatus(storing: Storing, asked: Asked, inTime: boolean, status: PutStatus | null): void {
@@ -444,6 +466,7 @@ export class ChunkWriter {
   #end(storing: Storing): void {
     if (storing.ended) return;
     storing.ended = true;
+    this.#window.leave(storing);
     const last = this.#active.pop()!;
     if (last === storing) return;
     this.#active[storing.activeAt] = last;
@@ -454,6 +477,7 @@ export class ChunkWriter {
     this.#sweep ??= this.#context.platform.clock.after(sweepEveryMs, () => {
       this.#sweep = null;
       this.#checkDeadlines();
+      this.#beginWaiting();
       if (this.#active.length > 0) this.#startSweep();
     });
   }

@@ -49,6 +49,9 @@ export interface PieceOwner {
   renewPiece(write: PieceWrite): boolean;
 }
 
+/** The pieces whose chunks were stored, but too long ago for the map to accept them. */
+const stalePieces = new WeakSet<Piece>();
+
 /**
  * One piece of a change between its start and its end.
  *
@@ -216,7 +219,14 @@ export class PieceWrite {
     const { grain, firstSector, lengthBytes } = piece;
     const sequence = attached.nextOriginSequence();
     const origin = { branch: attached.branch, grain, firstSector, sequence };
-    const chunk = { key, origin, data, lengthBytes, memory };
+    const chunk = {
+      key,
+      origin,
+      data,
+      lengthBytes,
+      memory,
+      isRenewal: stalePieces.has(this.piece),
+    };
     return new PieceStore(attached, piece, chunk, done);
   }
 
@@ -263,6 +273,7 @@ export class PieceWrite {
   #settled(outcome: MapOutcome): void {
     const owner = this.#owner;
     const { attached } = owner;
+    if (outcome.code === "stale") stalePieces.add(this.piece);
     if (outcome.code === "stale") owner.pieceStale(this);
     else if (outcome.code === "ended") owner.pieceFailed(this, attached.endFault());
     else if (outcome.code === "no_space") this.#waitForShard();
