@@ -6,6 +6,8 @@ import type { BrickNumber } from "../sizes.ts";
 export interface SpacePressure {
   /** The part of the capacity that new data cannot use. */
   readonly reserveBytes: number;
+  /** Which file system holds the brick, and how much more of it the log may come to take. */
+  readonly fileSystem?: { readonly id: string; readonly wantedBytes: number } | undefined;
   /** The size of all its chunks with their headers, garbage included. */
   readonly storedBytes: number;
   /** Bytes overwritten or unmapped in this brick's map replicas, and not yet garbage-collected. */

@@ -66,6 +66,14 @@ export function freeBytesOf({ full, capacityBytes, usedBytes, pressure }: BrickR
   return full ? 0 : Math.max(0, capacityBytes - (pressure?.reserveBytes ?? 0) - usedBytes);
 }
 
+/** How much more of the file system `id` the running bricks other than `self` may come to take. */
+export function wantedByOthers({ bricks }: ClusterState, self: BrickNumber, id: string): number {
+  return Object.values(bricks)
+    .filter((brick) => brick.number !== self && isReachable(brick))
+    .map(({ pressure }) => pressure?.fileSystem)
+    .reduce((sum, fileSystem) => sum + (fileSystem?.id === id ? fileSystem.wantedBytes : 0), 0);
+}
+
 /** When placing writes, the garbage of a brick that is short of space counts with this weight. */
 const garbageWeight = 1 / 16;
 

@@ -21,10 +21,11 @@ import {
   logIdentity,
   readCheckpoint,
   recycledIn,
+  refuseOtherFormat,
   type StoreIdentity,
   StoreOpenError,
 } from "../store/store-open.ts";
-import { type Superblock, SuperblockCopies, superblockVersion } from "../store/superblock.ts";
+import { type Superblock, SuperblockCopies } from "../store/superblock.ts";
 import { openIndex } from "./opened-index.ts";
 import { type StoppedFiles, stoppedDisk } from "./stopped-disk.ts";
 import { type KnownLog, type LogRead, StoppedLog } from "./stopped-log.ts";
@@ -214,9 +215,7 @@ class ReplayedLog {
 async function readSuperblock(disk: Disk, identity: StoreIdentity | null): Promise<Superblock> {
   const copies = new SuperblockCopies(disk);
   const superblock = await copies.read();
-  if (copies.newestVersion > superblockVersion) {
-    throw new StoreOpenError({ code: "newer_format", version: copies.newestVersion });
-  }
+  refuseOtherFormat(copies);
   if (superblock !== null) return superblock;
   if (identity === null) throw new StoreOpenError({ code: "superblock_damaged" });
   return {

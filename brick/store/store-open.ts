@@ -43,8 +43,8 @@ export type StoreOpenFault =
   | { code: "not_formatted" }
   /** Both copies of the superblock are damaged, or missing although there is a log. */
   | { code: "superblock_damaged" }
-  /** Written by a newer build. */
-  | { code: "newer_format"; version: number }
+  /** Written by an older or a newer build. */
+  | { code: "other_format"; version: number }
   /** The checkpoint or a segment row in the key-value store is damaged or missing. */
   | { code: "index_damaged"; what: string };
 
@@ -59,9 +59,15 @@ export class StoreOpenError extends Error {
 
 function textOf(fault: StoreOpenFault): string {
   if (fault.code === "index_damaged") return `${fault.code} (${fault.what})`;
-  if (fault.code !== "newer_format") return fault.code;
-  const known = `this build knows up to ${superblockVersion}`;
-  return `it is of format ${fault.version}, and ${known}; run the build that wrote it, or a newer one`;
+  if (fault.code !== "other_format") return fault.code;
+  const known = `this build knows only version ${superblockVersion}`;
+  return `it has format version ${fault.version}, but ${known}; run the build that wrote it`;
+}
+
+/** Throws StoreOpenError if the copies, which have been read, are of another format version. */
+export function refuseOtherFormat({ newestVersion: version }: SuperblockCopies): void {
+  if (version === 0 || version === superblockVersion) return;
+  throw new StoreOpenError({ code: "other_format", version });
 }
 
 export interface StoreIdentity {
@@ -83,9 +89,7 @@ export async function beginBoot(
 ): Promise<{ superblock: Superblock; copies: SuperblockCopies }> {
   const copies = new SuperblockCopies(platform.disk);
   let superblock = await copies.read();
-  if (copies.newestVersion > superblockVersion) {
-    throw new StoreOpenError({ code: "newer_format", version: copies.newestVersion });
-  }
+  refuseOtherFormat(copies);
   if (superblock === null) {
     const names = await platform.disk.list(logFolder);
     // The log is created after the superblock, so a log without one means damage.

@@ -159,6 +159,7 @@ export class Store {
     // A brick on a full disk must report it from the start.
     const freeBytes = await platform.disk.freeBytes();
     segments.noteFreeSpace(freeBytes);
+    store.gauge.capacity.noteSpareSpace(freeBytes - store.#diskFloorBytes);
     const indexFreeBytes = indexDisk === platform.disk ? freeBytes : await indexDisk.freeBytes();
     store.#indexSpace.noteFreeSpace(indexFreeBytes);
     return store;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { crc32 } from "../crc32.ts";
 import { Store } from "./store.ts";
 import { readSuperblock, StoreOpenError } from "./store-open.ts";
-import { decodeSuperblock, encodeSuperblock } from "./superblock.ts";
+import { decodeSuperblock, encodeSuperblock, superblockVersion } from "./superblock.ts";
 import { TracePlatform } from "./testing/trace-disk.ts";
 
 const superblock = {
@@ -28,7 +28,7 @@ test("the superblock encodes to its golden bytes and decodes from them", () => {
   assert.equal(bytes.length, 4096);
   assert.equal(
     bytes.toString("hex", 0, 56),
-    "454e447301010102040000000a0b0c0d0000001122334455" +
+    "454e447302010102040000000a0b0c0d0000001122334455" +
       "00112233445566778899aabbccddeefff0e0d0c0b0a090807060504030201000",
   );
   assert.equal(bytes.toString("hex", 56, 64), "0000000102030405");
@@ -38,7 +38,7 @@ test("the superblock encodes to its golden bytes and decodes from them", () => {
   );
   assert.ok(bytes.subarray(104, 508).equals(Buffer.alloc(404)));
   assert.ok(bytes.subarray(512).equals(Buffer.alloc(4096 - 512)));
-  assert.equal(bytes.toString("hex", 508, 512), "8a5c5ad4");
+  assert.equal(bytes.toString("hex", 508, 512), "9e0d45f3");
   assert.deepEqual(decodeSuperblock(bytes), { superblock, writeCount: 0x11_2233_4455 });
 });
 
@@ -77,22 +77,27 @@ test("a damaged copy is restored from the other, and the boot number only grows"
   assert.equal((await readSuperblock(platform.disk))!.boot, 3);
 });
 
-test("a store written by a newer build is neither opened nor changed", async () => {
-  const platform = new TracePlatform();
-  await (await Store.open(platform, { ...options, identity })).close();
-  // One copy is enough: the newer build may have stopped before it wrote the other.
-  const copy = platform.files.get("superblock-b")!;
-  copy[4] = 2;
-  copy.writeUInt32BE(crc32(copy.subarray(0, 508)), 508);
-  const before = [...platform.files].map(([name, bytes]) => [name, bytes.toString("hex")]);
-  const text =
-    "the store cannot be opened: it is of format 2, and this build knows up to 1; run the build that wrote it, or a newer one";
-  await assert.rejects(
-    Store.open(platform, { ...options, identity }),
-    (error: unknown) => error instanceof StoreOpenError && error.message === text,
-  );
-  const after = [...platform.files].map(([name, bytes]) => [name, bytes.toString("hex")]);
-  assert.deepEqual(after, before);
+test("a store written by an older or a newer build is neither opened nor changed", async () => {
+  for (const [version, names] of [
+    [superblockVersion - 1, ["superblock-a", "superblock-b"]],
+    // One copy is enough: the newer build may have stopped before it wrote the other.
+    [superblockVersion + 1, ["superblock-b"]],
+  ] as const) {
+    const platform = new TracePlatform();
+    await (await Store.open(platform, { ...options, identity })).close();
+    for (const copy of names.map((name) => platform.files.get(name)!)) {
+      copy[4] = version;
+      copy.writeUInt32BE(crc32(copy.subarray(0, 508)), 508);
+    }
+    const before = [...platform.files].map(([name, bytes]) => [name, bytes.toString("hex")]);
+    const text = `the store cannot be opened: it has format version ${version}, but this build knows only version ${superblockVersion}; run the build that wrote it`;
+    await assert.rejects(
+      Store.open(platform, { ...options, identity }),
+      (error: unknown) => error instanceof StoreOpenError && error.message === text,
+    );
+    const after = [...platform.files].map(([name, bytes]) => [name, bytes.toString("hex")]);
+    assert.deepEqual(after, before);
+  }
 });
 
 test("a new store is created only on request, and never over a log", async () => {

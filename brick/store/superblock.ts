@@ -8,11 +8,11 @@ import { type Lineage, lineageStartsMax } from "./lineage.ts";
  * A brick's identity and boot number. There are two copies, each in a file of one page. They are
  * written and synced one after the other, the older or damaged one first, so one is always whole.
  *
- * Superblock, version 1, big-endian, 512 bytes (a sector is written whole), then zeros to 4096:
+ * Superblock, version 2, big-endian, 512 bytes (a sector is written whole), then zeros to 4096:
  *
  *   at  field
  *    0  magic[4] = "ENDs"
- *    4  version[1] = 1
+ *    4  version[1] = 2
  *    5  flags[1]             1: the log's tail was torn; 2: records were lost in the middle
  *    6  brick number[2]
  *    8  segment size in bytes[4]
@@ -45,7 +45,8 @@ export interface Superblock {
 
 export const superblockPaths = ["superblock-a", "superblock-b"] as const;
 
-export const superblockVersion = 1;
+/** Raise it whenever any binary file of a store changes its format, Raft's too. */
+export const superblockVersion = 2;
 const superblockBytes = 512;
 const superblockFileBytes = 4096;
 const superblockMagic = 0x454e4473;
@@ -120,7 +121,7 @@ export class SuperblockCopies {
   readonly #disk: Disk;
   /** Write count of each copy; 0 if missing or damaged. */
   #writeCounts: [number, number] = [0, 0];
-  /** The newest version among the copies. If it is above ours, neither copy may be used. */
+  /** The newest version among the copies. If it is not ours, neither copy may be used. */
   newestVersion = 0;
   /** Writes run one at a time, so that a copy always matches its write count. */
   #writing: Promise<void> = Promise.resolve();

@@ -11,6 +11,7 @@ import {
 import { open, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { ClusterSecrets, clusterSecretBytes } from "../../brick/crypt/cluster-secrets.ts";
+import { readPlainFile } from "../../brick/platform/linux/plain-file-io.ts";
 
 /** The file with the cluster secret: 64 hex digits that only its owner can read. */
 export const secretFileName = "cluster.secret";
@@ -66,7 +67,7 @@ export function openSecrets(folder: string, secret: Buffer): ClusterSecrets {
 
 /** Returns null if the folder has no secret file. */
 export function readSecret(folder: string, name = secretFileName): Buffer | null {
-  const text = readPrivateFile(join(folder, name));
+  const text = readPrivateFile(join(folder, name), readPlainFile);
   if (text === null) return null;
   if (!/^[0-9a-f]{64}\s*$/.test(text)) {
     throw new SecretFileError(`${join(folder, name)} does not hold 64 hex digits`);
@@ -74,8 +75,14 @@ export function readSecret(folder: string, name = secretFileName): Buffer | null
   return Buffer.from(text.trim(), "hex");
 }
 
-/** The text of a file that others cannot read; null when it does not exist. */
-export function readPrivateFile(path: string): string | null {
+/**
+ * The text of a file that others cannot read; null when it does not exist. By default it may be a
+ * link or a pipe, which is right only for a path that the user has given.
+ */
+export function readPrivateFile(
+  path: string,
+  read: typeof readPlainFile = readFileSync,
+): string | null {
   let mode: number;
   try {
     mode = statSync(path).mode;
@@ -88,5 +95,5 @@ export function readPrivateFile(path: string): string | null {
     const advice = "run chmod 600 on it, or on a copy if its file system has no modes, like exFAT";
     throw new SecretFileError(`${path} has mode ${shown}: others can read it; ${advice}`);
   }
-  return readFileSync(path, "utf8");
+  return read(path)?.toString() ?? null;
 }

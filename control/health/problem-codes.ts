@@ -18,6 +18,7 @@ export const problemTable = {
   commands_stalled: ["warning", "Commands to a volume have waited for more than 5 s."],
   link_broken: ["warning", "Two running bricks cannot reach each other; a third one relays."],
   brick_full: ["warning", "A brick takes no new data, or its file system is full."],
+  capacity_reduced: ["info", "A brick's file system has no space for all of its capacity."],
   disk_failing: ["warning", "SMART says that a disk under a brick is failing."],
   disk_worn: ["warning", "An SSD under a brick has used 90 % of its rated endurance."],
   chunks_damaged: ["warning", "A brick has found damaged data, and searches for good copies."],
@@ -34,6 +35,7 @@ export const problemTable = {
   quorum_thin: ["warning", "The loss of one more voter would stop the cluster."],
   single_voter: ["info", "Of two bricks only one votes; three bricks have three voters."],
   one_machine: ["info", "All bricks with data are on one machine."],
+  domains_differ: ["warning", "Bricks of one machine name different racks."],
   domain_decides: ["info", "A machine or rack has half the votes or more; there is no third."],
   votes_together: ["warning", "One machine or rack has half the votes, until they move."],
   copies_together: ["warning", "A machine or rack has all copies of some data or map shard."],
@@ -83,6 +85,7 @@ export const problemTable = {
   mirror_first_copy: ["info", "The secondary does not have all volumes of a mirror yet."],
   mirror_buffer_small: ["warning", "The kernel grants mirrors a UDP buffer of less than 4 MiB."],
   receiver_failing: ["warning", "Three notifications in a row did not reach a receiver."],
+  certificate_names: ["info", "The self-signed certificate lacks the address of a brick."],
   certificate_ends: ["warning", "The certificate expires within 30 days, or is unreadable."],
 } as const satisfies Record<string, readonly [Severity, string]>;
 

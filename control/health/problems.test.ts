@@ -43,8 +43,8 @@ const schedule = { uuids: [uuid(50)], keep: { hourly: 1 }, setMs: wallMs - 5 * h
 
 const certificateOf = (untilMs: number) => {
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  const serial = Buffer.from([1]);
-  const wanted = { keys, names: ["a.example"], serial, fromMs: wallMs - hourMs, untilMs };
+  const names = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
+  const wanted = { keys, names, serial: Buffer.of(1), fromMs: wallMs - hourMs, untilMs };
   return { chain: selfSignedCertificate(wanted), sealedKey: "ab" };
 };
 

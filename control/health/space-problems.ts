@@ -25,6 +25,7 @@ export function spaceProblems(facts: HealthInput): Finding[] {
   return [
     ...(stoppedWrites(facts, holders) ?? lowSpace(facts, holders)),
     ...Object.values(facts.state.bricks).flatMap((brick) => fullBrick(facts, brick, holders)),
+    ...reducedCapacities(facts),
     ...throttledWrites(facts),
     ...volumeSpace(facts, mapped),
   ];
@@ -130,6 +131,19 @@ function fullBrick(facts: HealthInput, brick: BrickRecord, holders: SpaceHolders
       because: ["space"],
     },
   ];
+}
+
+function reducedCapacities({ stats }: HealthInput): Finding[] {
+  return [...stats]
+    .filter(([, { lackingBytes, fileSystemFull }]) => lackingBytes > 0 && !fileSystemFull)
+    .map(([number, { capacityBytes, lackingBytes }]) => ({
+      code: "capacity_reduced",
+      subject: `brick ${number}`,
+      what: `brick ${number} was given a capacity of ${sizeText(capacityBytes + lackingBytes)}, but its file system leaves it ${sizeText(capacityBytes)}`,
+      sinceMs: 0,
+      doing: "it counts only the space that is there, and may fill the file system",
+      advice: "free or grow the file system, or give the bricks in it a smaller --capacity",
+    }));
 }
 
 function throttledWrites({ state, stats }: HealthInput): Finding[] {

@@ -315,7 +315,7 @@ function hasSurvivor(tracker: BrickTracker, state: ClusterState): boolean {
 export function shouldCommitTime(state: ClusterState, clusterNowMs: number): boolean {
   const { clusterTimeMs, deleted, orphans, pendingKeys } = state;
   const sinceMs = clusterNowMs - clusterTimeMs;
-  const tables = [deleted, orphans, pendingKeys, state.attachTokens];
+  const tables = [deleted, orphans, pendingKeys, state.attachTokens, state.joinTokens];
   const ending = tables.flatMap((table) => Object.values<{ expiresMs: number }>(table));
   if (sinceMs >= slowTimeStepMs && (ending.length > 0 || countsTime(state))) return true;
   // Commit at once when a deadline has passed, because only committed time expires records.
@@ -323,7 +323,6 @@ export function shouldCommitTime(state: ClusterState, clusterNowMs: number): boo
     return true;
   if (sinceMs < timeStepMs) return false;
   return (
-    Object.keys(state.joinTokens).length > 0 ||
     state.gc.marked < state.gcEpoch ||
     isSpaceComing(state.spaceFreed, clusterTimeMs, true) ||
     Object.values(state.bricks).some((brick) => brick.downSinceMs > 0) ||

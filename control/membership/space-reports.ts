@@ -42,6 +42,9 @@ function hasChanged(known: SpacePressure, reported: SpacePressure, capacityBytes
     garbageStepShare * (capacityBytes - reported.storedBytes),
     garbageStepShareMin * capacityBytes,
   );
+  const wantedBytes = ({ fileSystem }: SpacePressure) => fileSystem?.wantedBytes ?? 0;
+  const hasGrown = Math.abs(wantedBytes(known) - wantedBytes(reported)) >= stepBytes;
+  if (hasGrown || known.fileSystem?.id !== reported.fileSystem?.id) return true;
   const sizes = ["reserveBytes", "storedBytes", "releasedBytes", "hiddenBytes"] as const;
   // Always commit a drop to zero, or an idle cluster would keep showing a small stale value.
   const isGone = (size: (typeof sizes)[number]) => reported[size] === 0 && known[size] > 0;

@@ -4,6 +4,7 @@ import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import type { MachineFacts } from "../../brick/cluster/records/machine-record.ts";
 import { backgroundShareOf } from "../../brick/cluster/records/settings.ts";
+import { wantedByOthers } from "../../brick/cluster/space-pressure.ts";
 import type { ClusterSecrets } from "../../brick/crypt/cluster-secrets.ts";
 import { KeyService } from "../../brick/crypt/key-service.ts";
 import { Keyring } from "../../brick/crypt/keyring.ts";
@@ -95,6 +96,8 @@ export interface NodeOptions {
   readonly domain?: string;
   /** Identifies the physical machine. If omitted, the brick is assumed to be alone on one. */
   readonly machine?: MachineFacts;
+  /** Bricks with the same id share the free space of one file system. At most 64 characters. */
+  readonly fileSystemId?: string | undefined;
   /** Set for the first brick, which creates the cluster. */
   readonly bootstrap?: Bootstrap;
   readonly seeds?: ReadonlyMap<BrickNumber, string>;
@@ -166,8 +169,8 @@ export interface BrickNode
   sessions?: () => { count: number; max: number };
   /** Returns the health of the disks under this brick; undefined if nothing checks it. */
   disks: () => DiskReport[] | undefined;
-  /** Stops serving, then closes the log cleanly. */
-  close(): Promise<void>;
+  /** Stops serving, then closes the log cleanly. `onPart` is told which part closes next. */
+  close(onPart?: (name: string) => void): Promise<void>;
 }
 
 export async function openBrickNode(machine: Platform, options: NodeOptions): Promise<BrickNode> {
@@ -189,7 +192,10 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
     superblock: store.superblock,
     cut,
     map,
-    space: () => ({ ...store.space(), pressure: started?.gc.pressure() }),
+    space: () => ({
+      ...store.space(),
+      pressure: started ? pressureOf(store, started, options) : undefined,
+    }),
     garbage: () => (started === null ? undefined : epochWanted(refill, store, control!, started)),
     marksChecked: () => started?.gc.marksChecked,
     health: () => ({
@@ -219,16 +225,9 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   started = startServices({ ...storage, keyring }, control, options);
 
   const { gc, heal, pins, lossCheck } = started;
-  const closeOrder = [
-    ...services().reverse(),
-    control,
-    guard,
-    relay,
-    loopDelay,
-    heal,
-    gc,
-    map,
-    store,
+  const closeOrder: [string, Service][] = [
+    ...Object.entries(started.services).reverse(),
+    ...Object.entries({ control, guard, relay, loopDelay, heal, gc, map, store }),
   ];
   const node: BrickNode = {
     ...storage,
@@ -239,9 +238,12 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
     installation: options.installation,
     usersOf: () => null,
     disks: () => undefined,
-    close: async () => {
+    close: async (onPart) => {
       storage.workers.stop();
-      for (const part of closeOrder) await part.close?.();
+      for (const [name, part] of closeOrder) {
+        onPart?.(name);
+        await part.close?.();
+      }
     },
   };
   serveStats(node);
@@ -373,6 +375,8 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   const heal = new Heal({ ...deps, suspect, options: options.healOptions ?? {} });
   const nudge = () => control.nudge();
   store.watchSpace(nudge);
+  const { fileSystemId = "" } = options;
+  store.gauge.capacity.othersWantedBytes = () => wantedByOthers(state(), self, fileSystemId);
   const splitter = new Splitter(deps);
   const gc = new Gc({
     ...deps,
@@ -419,6 +423,11 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     rotation,
   };
   return { gc, heal, pins, lossCheck, services: services satisfies Record<string, Service> };
+}
+
+function pressureOf({ gauge }: Store, { gc }: Started, { fileSystemId: id }: NodeOptions) {
+  const wantedBytes = gauge.capacity.wantedBytes();
+  return { ...gc.pressure(), ...(id !== undefined && { fileSystem: { id, wantedBytes } }) };
 }
 
 /**

@@ -48,6 +48,8 @@ const mirrorReport: z.ZodType<MirrorReport> = z.object({
 /** What a brick reports about itself for `endisk status`. */
 const statsSchema = z.object({
   capacityBytes: count,
+  /** By how much the capacity is below the given one, as the file system has no space for it. */
+  lackingBytes: count,
   usedBytes: count,
   freeBytes: count,
   reserveBytes: z.number(),
@@ -246,6 +248,7 @@ export function brickStats(node: StatsSources): BrickStats {
   const { oldest, newest } = node.levels;
   return {
     ...space,
+    lackingBytes: node.store.gauge.capacity.offeredBytes - space.capacityBytes,
     dedupHits: dedupHits + inlineDedupHits,
     dedupBytes: dedupBytes + inlineDedupBytes,
     shardsLed: shards.filter((shard) => shard.primary === self).length,

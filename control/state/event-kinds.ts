@@ -21,6 +21,7 @@ export const eventKinds = {
     "brick_down",
     "brick_returned",
     "brick_restarted",
+    "brick_moved",
     "brick_rolled_back",
     "brick_refilled",
     "clone_refused",

@@ -1,6 +1,7 @@
 import { accessMutants } from "./access-mutants.ts";
 import { backupMutants } from "./backup-mutants.ts";
 import { backupStateMutants } from "./backup-state-mutants.ts";
+import { changeMutants } from "./change-mutants.ts";
 import { codeRuleMutants } from "./code-rule-mutants.ts";
 import { codeUpkeepMutants } from "./code-upkeep-mutants.ts";
 import { codedReadMutants } from "./coded-read-mutants.ts";
@@ -70,6 +71,7 @@ export const mutants: readonly Mutant[] = [
   ...routeMutants,
   ...oldDataMutants,
   ...machineMutants,
+  ...changeMutants,
   ...pastRecordMutants,
   ...flattenMutants,
   ...csiMutants,

@@ -442,9 +442,9 @@ const levelling = [
     {
       name: "a store of a newer format is opened by its older copy",
       file: "brick/store/store-open.ts",
-      text: "if (copies.newestVersion > superblockVersion) {",
-      instead: "if (copies.newestVersion > 255) {",
-      scenario: "a store written by a newer build is neither opened nor changed",
+      text: "version === superblockVersion",
+      instead: "version >= superblockVersion",
+      scenario: "a store written by an older or a newer build is neither opened nor changed",
     },
   ]),
   ...inFile("brick/rpc/handshake.test.ts", [

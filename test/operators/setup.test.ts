@@ -94,6 +94,7 @@ test("wrong folders and options are refused before anything changes", async () =
 
 test("the first machine creates the cluster, and a second call changes nothing", async () => {
   const text = await succeeds(a, "/srv/disk1 /srv/disk-2");
+  assert.match(text, /^Created a new cluster/m);
   assert.match(text, /^2 bricks run at 10.0.0.1\./m);
   assert.match(text, /https:\/\/10.0.0.1:3280\//);
   token = /endisk1-\S+/.exec(text)![0];

@@ -11,7 +11,9 @@ export function writeDurably(
   { mode = 0o600, draftPath = `${path}.new` } = {},
 ): void {
   try {
-    fs.writeFileSync(draftPath, text, { mode, flush: true });
+    // An old draft may be a link.
+    fs.rmSync(draftPath, { force: true });
+    fs.writeFileSync(draftPath, text, { mode, flag: "wx", flush: true });
     fs.chmodSync(draftPath, mode);
     fs.renameSync(draftPath, path);
   } catch (error) {

@@ -1,10 +1,11 @@
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
-import { setPriority } from "node:os";
+import { constants, setPriority } from "node:os";
 import { join } from "node:path";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import type { SnapshotSource } from "../../cluster/snapshot-source.ts";
+import { cFunction } from "../../platform/linux/c-library-io.ts";
 import { openRealKv } from "../../platform/linux/kv-io.ts";
 import { realClock } from "../../platform/linux/platform-io.ts";
 import type { Kv } from "../../platform/platform.ts";
@@ -46,6 +47,9 @@ const brick = connect<BrickCalls, WorkerCalls>(process, {
 setInterval(() => void brick.alive.asEvent(), aliveEveryMs).unref();
 // An ordinary exit would wait for threads that hang in a dead mount.
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
+// With PR_SET_PDEATHSIG, the kernel ends this process with the brick even if its thread is stuck.
+const setParentDeathSignal = 1;
+cFunction("int prctl(int option, long value)")?.(setParentDeathSignal, constants.signals.SIGKILL);
 // Ignore signals to the process group: only the brick stops this process.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {});
 

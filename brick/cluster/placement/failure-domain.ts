@@ -38,12 +38,12 @@ function findDomains(bricks: readonly BrickRecord[]): Domains {
   const alone = (number: BrickNumber) => `brick ${number}`;
   const machine = (brick: BrickRecord) =>
     brick.machine === undefined ? alone(brick.number) : `machine ${brick.machine.id}`;
-  // All bricks of a machine are in the same rack, even if it was set for only one of them.
-  const named = members.filter(({ domain }) => domain).reverse();
+  // A machine is in one rack: that of its oldest brick which names one.
+  const named = members.filter(({ domain, status }) => domain && status !== "failed").reverse();
   const racks = new Map(named.map((brick) => [machine(brick), brick.domain]));
   const rack = (brick: BrickRecord) => {
-    const name = brick.domain || racks.get(machine(brick));
-    return name === undefined ? machine(brick) : `domain ${name}`;
+    const name = racks.get(machine(brick)) ?? brick.domain;
+    return name === "" ? machine(brick) : `domain ${name}`;
   };
   const level = (textOf: (brick: BrickRecord) => string): DomainOf => {
     const texts = new Map(bricks.map((brick) => [brick.number, textOf(brick)]));

@@ -17,10 +17,35 @@ export function machineAtStart(
   { name, kernel }: MachineFacts,
 ): MachineRecord {
   const neighbour = others.find(({ machine }) => machine?.kernel === kernel)?.machine;
-  // If both host name and kernel boot id changed, assume that the disk moved to another machine. If
-  // the machine was really renamed and rebooted, its other bricks adopt the new id as they start.
-  const isSame = before !== undefined && (before.kernel === kernel || before.name === name);
+  const isSame = before !== undefined && isSameMachine(before, { name, kernel });
   return { id: neighbour?.id ?? (isSame ? before.id : kernel), name, kernel };
+}
+
+/**
+ * If both host name and kernel boot id changed, assume that the disk moved to another machine. If
+ * the machine was really renamed and rebooted, its other bricks adopt the new id as they start.
+ */
+export function isSameMachine(before: MachineFacts, { name, kernel }: MachineFacts): boolean {
+  return before.kernel === kernel || before.name === name;
+}
+
+/**
+ * The rack of a starting brick. The one that it reports is stored on its disk. So a disk that comes
+ * to a machine takes that machine's rack, unless the operator has given it a new one.
+ */
+export function rackAtStart(
+  others: readonly BrickRecord[],
+  before: BrickRecord,
+  { domain, machine }: { domain: string; machine?: MachineFacts | undefined },
+): string {
+  if (machine === undefined || domain !== before.domain) return domain;
+  const isNewHere = before.machine ? !isSameMachine(before.machine, machine) : domain === "";
+  if (!isNewHere) return domain;
+  const named = others.filter((other) => other.domain !== "" && other.status !== "removed");
+  const sharing = (fact: keyof MachineFacts) =>
+    named.find((other) => other.machine?.[fact] === machine[fact]);
+  // After a reboot, a moved disk may start before the machine's own ones.
+  return (sharing("kernel") ?? (before.machine && sharing("name")))?.domain ?? domain;
 }
 
 /** The display name of the brick's machine, or "" if unknown. Duplicate names get an address. */

@@ -6,6 +6,7 @@ import { GiB } from "../../sizes.ts";
 import type { ChunkIndex } from "../index/chunk-index.ts";
 import type { IndexSpace } from "./index-space.ts";
 import { limitsOf, type SpaceLimits, type StoreSpace } from "./space.ts";
+import { UsableCapacity } from "./usable-capacity.ts";
 
 /**
  * Hosts can create garbage faster than a brick reclaims it. The brick must then throttle them, and
@@ -55,19 +56,22 @@ export class SpaceGauge {
   garbage: () => GarbageEstimate = () => ({ releasedBytes: 0, hiddenBytes: 0, roundMs: 0 });
   /** False until the segment cleaner runs, and while it finds no segment to free. */
   mayClean = false;
+  readonly capacity: UsableCapacity;
   readonly #deps: GaugeDeps;
   #isFull = false;
   #shortUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: GaugeDeps) {
     this.#deps = deps;
+    this.capacity = new UsableCapacity(deps.capacityBytes, deps.segments.table);
   }
 
   space(): StoreSpace {
-    const { capacityBytes, index } = this.#deps;
+    const { index } = this.#deps;
+    const capacityBytes = this.capacity.bytes;
     const full = this.isFull();
     const usedBytes = this.#usedBytes();
-    const freeBytes = full ? 0 : this.limits().newBytes - usedBytes;
+    const freeBytes = full ? 0 : Math.max(0, this.fittingBytes() - usedBytes);
     return {
       capacityBytes,
       usedBytes,
@@ -80,6 +84,13 @@ export class SpaceGauge {
       overheadBytes: index.count * recordHeaderBytes,
       full,
     };
+  }
+
+  /** How much live data fits within the usable capacity. */
+  fittingBytes(): number {
+    const { segments } = this.#deps;
+    const logBytes = Math.min(segments.sizeBytes(), this.capacity.bytes);
+    return limitsOf(logBytes, segments.table.segmentBytes).newBytes;
   }
 
   limits(): SpaceLimits {

@@ -73,8 +73,9 @@ export class SpaceWatch {
     if (this.worker.isStopped) return null;
     segments.noteFreeSpace(freeBytes);
     indexSpace.noteFreeSpace(indexFreeBytes);
+    const { kv, gauge, diskFloorBytes } = this.#deps;
+    gauge.capacity.noteSpareSpace(freeBytes - diskFloorBytes);
     this.checkGauge();
-    const { kv, diskFloorBytes } = this.#deps;
     const unflushedBytes = indexDisk === undefined ? kv.unflushedBytes() : 0;
     const goesOn = await startupReserve.refill(freeBytes, unflushedBytes, diskFloorBytes);
     return goesOn ? pieceRestMs : checkEveryMs;

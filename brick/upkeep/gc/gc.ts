@@ -196,7 +196,7 @@ export class Gc {
     const { gauge } = store;
     return {
       ...this.#ownGarbage(),
-      reserveBytes: Math.max(0, store.space().capacityBytes - gauge.limits().newBytes),
+      reserveBytes: Math.max(0, store.space().capacityBytes - gauge.fittingBytes()),
       lastSweptBytes: this.#ledger.lastSweptBytes,
       short: gauge.isShort(),
       throttled: store.throttle.isThrottling,

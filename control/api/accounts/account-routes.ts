@@ -10,9 +10,10 @@ import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
+import { brickHosts } from "../certificate.ts";
 import { apiToken, revocation, session, user } from "../resources/cluster-resources.ts";
 import { about, knownTime, listOf, timeOf } from "../resources/fields.ts";
-import { brickHosts, currentCertificate, makeCertificate } from "./certificates.ts";
+import { currentCertificate, makeCertificate } from "./certificates.ts";
 import { isCommonPassword } from "./common-passwords.ts";
 import { makerText, revoke } from "./credential-routes.ts";
 import {
@@ -200,7 +201,7 @@ const userRoutes = {
         });
       const { publicUrl } = admin.deps;
       if (publicUrl !== undefined) return { links: [`${publicUrl}login#${code}`], minutes };
-      if (brickHosts(admin).length === 0) return { links, minutes };
+      if (brickHosts(admin.state).length === 0) return { links, minutes };
       const { selfSigned, fingerprint } =
         currentCertificate(admin) ?? (await makeCertificate(admin, []));
       return { links, minutes, fingerprint: selfSigned ? fingerprint : undefined };

@@ -1,9 +1,7 @@
 import { createPrivateKey, generateKeyPairSync } from "node:crypto";
-import { parseAddress } from "../../../brick/rpc/address.ts";
 import { pemCertificates } from "../../state/accounts/account-schema.ts";
-import { isLoopback } from "../../state/hosts/access.ts";
 import type { Admin } from "../admin/admin.ts";
-import { readCertificate } from "../certificate.ts";
+import { brickHosts, namesOf, readCertificate } from "../certificate.ts";
 import type { Certificate } from "../resources/cluster-resources.ts";
 import { timeOf } from "../resources/fields.ts";
 import { sealCertificateKey, sealIvBytes } from "../secret-seal.ts";
@@ -19,21 +17,13 @@ export function currentCertificate({ node }: Admin): Certificate | null {
   return certificateView(node.control.loggedState().certificate?.chain ?? null);
 }
 
-/** The names and addresses of the bricks' machines, except loopback. */
-export function brickHosts({ state }: Admin): string[] {
-  return Object.values(state.bricks)
-    .filter(({ status }) => status !== "removed")
-    .map(({ apiAddress }) => parseAddress(apiAddress).host)
-    .filter((host) => !isLoopback(host));
-}
-
 /** Null if there is no certificate, or it cannot be parsed. */
 export function certificateView(chain: string | null): Certificate | null {
   const certificate = chain === null ? null : readCertificate(chain);
   if (certificate === null) return null;
-  const { subjectAltName = "", validToDate, fingerprint256 } = certificate;
+  const { validToDate, fingerprint256 } = certificate;
   return {
-    names: [...subjectAltName.matchAll(/(?:DNS|IP Address):([^\s,]+)/g)].map(([, name]) => name!),
+    names: namesOf(certificate),
     validUntil: timeOf(validToDate.getTime()),
     fingerprint: fingerprint256,
     selfSigned: certificate.checkIssued(certificate),
@@ -43,7 +33,7 @@ export function certificateView(chain: string | null): Certificate | null {
 
 /** Creates and installs a self-signed certificate for the bricks' addresses and `more` names. */
 export function makeCertificate(admin: Admin, more: readonly string[]): Promise<Certificate> {
-  const names = [...new Set([...brickHosts(admin), ...more])];
+  const names = [...new Set([...brickHosts(admin.state), ...more])];
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const nowMs = admin.wallMs();
   const chain = selfSignedCertificate({

@@ -40,3 +40,10 @@ test("a cluster on one machine is reported as info, unless it uses loopback addr
   for (const number of [1, 2, 3]) facts = withBrick(facts, number, { peerAddress: "127.0.0.1:1" });
   assert.deepEqual(told(facts), []);
 });
+
+test("bricks of one machine that name different racks are reported", () => {
+  assert.deepEqual(told(factsOf("abcb", "xyz ")), []);
+  const [problem] = domainProblems(factsOf("abcb", "xyzw"));
+  assert.match(problem!.what, /^the bricks of machine b .*: y for brick 2.* w for brick 4$/);
+  assert.match(problem!.doing, /count as in domain y$/);
+});

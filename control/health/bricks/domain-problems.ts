@@ -12,7 +12,7 @@ import {
 import { machineName } from "../../../brick/cluster/placement/machines.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { voteSpread } from "../../planning/voters.ts";
-import { counted } from "../../state/counted-text.ts";
+import { counted, listText } from "../../state/counted-text.ts";
 import { isLoopback } from "../../state/hosts/access.ts";
 import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
 
@@ -22,21 +22,39 @@ export function domainProblems(facts: HealthInput): Finding[] {
     ({ number, status }) => status !== "joining" && !isGone(facts.state, number),
   );
   return [
+    ...racksDiffer(facts.state, bricks),
     ...oneMachine(facts.state, bricks),
     ...votesTogether(facts.state, bricks),
     ...copiesTogether(facts, bricks),
   ];
 }
 
+function racksDiffer(state: ClusterState, bricks: readonly BrickRecord[]): Finding[] {
+  const [rackOf, machineOf] = domainsOf(state).levels;
+  const named = bricks.filter(({ domain }) => domain !== "");
+  return groupsOf(named, machineOf)
+    .filter((some) => some.some(({ domain }) => domain !== some[0]!.domain))
+    .map((some) => {
+      const list = listText(some.map(({ number, domain }) => `${domain} for brick ${number}`));
+      return {
+        code: "domains_differ",
+        subject: "cluster",
+        what: `the bricks of ${nameOf(state, some, machineOf)} name different failure domains: ${list}`,
+        sinceMs: 0,
+        doing: `a machine is in one rack, so all of them count as in ${nameOf(state, some, rackOf)}`,
+        advice:
+          "stop those that are wrong, and give them the right --domain with `endisk setup` or `endisk brick`",
+      };
+    });
+}
+
 /** Reports that all data is on one machine, unless it is a test cluster on loopback addresses. */
 function oneMachine(state: ClusterState, bricks: readonly BrickRecord[]): Finding[] {
-  const [rackOf, machineOf] = domainsOf(state).levels;
+  const [, machineOf] = domainsOf(state).levels;
   const holders = bricks.filter(({ spare }) => !spare);
   if (holders.length < 2 || groupsOf(holders, machineOf).length > 1) return [];
   const hostOf = ({ peerAddress }: BrickRecord) => parseAddress(peerAddress).host;
-  if (groupsOf(holders, rackOf).length > 1 || holders.every((brick) => isLoopback(hostOf(brick)))) {
-    return [];
-  }
+  if (holders.every((brick) => isLoopback(hostOf(brick)))) return [];
   return [
     {
       code: "one_machine",

@@ -19,6 +19,7 @@ export const hourMs = 3_600_000;
 export const stats: BrickStats = {
   capacityBytes: 100,
   usedBytes: 10,
+  lackingBytes: 0,
   freeBytes: 80,
   reserveBytes: 10,
   overheadBytes: 0,

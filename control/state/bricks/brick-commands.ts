@@ -12,7 +12,7 @@ import {
   type ShardRecord,
   usedShareOf,
 } from "../../../brick/cluster/cluster-state.ts";
-import { machineAtStart } from "../../../brick/cluster/placement/machines.ts";
+import { machineAtStart, rackAtStart } from "../../../brick/cluster/placement/machines.ts";
 import { codeObstacle, uncarriedVolumes } from "../../../brick/cluster/volume-codes.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
@@ -76,6 +76,7 @@ export const spacePressure = z.object({
   reclaiming: z.boolean(),
   outOfSpace: z.boolean(),
   counting: z.boolean().optional(),
+  fileSystem: z.object({ id: z.string().max(64), wantedBytes: counter }).optional(),
 });
 
 /** A brick's health since its start. */
@@ -112,9 +113,7 @@ export const brickCommands = {
     ...brickFacts,
     /** The brick's log lost its tail: its replicas may lack entries that they acknowledged. */
     cut: z.boolean(),
-    /**
-     * Present if the brick ever ran from an older copy of its disk; see `Lineage.rolledBackBoot`.
-     */
+    /** Present if the brick ever ran from an older copy of its disk (`Lineage`). */
     rolledBackBoot: counter.optional(),
     /** The brick was `failed`, and has durably dropped its replicas of the map. */
     discarded: z.boolean(),
@@ -296,7 +295,7 @@ function announceBrick(state: ClusterState, command: CommandOf<"announceBrick">)
     peerAddress: command.peerAddress,
     portalAddress: command.portalAddress,
     apiAddress: command.apiAddress,
-    domain: command.domain,
+    domain: restarted ? rackAtStart(others, brick, command) : brick.domain,
     ...(machine && { machine: machineAtStart(others, brick.machine, machine) }),
     capacityBytes: command.capacityBytes,
     downSinceMs: 0,

@@ -4,6 +4,7 @@ import {
   type ClusterState,
   isReachable,
 } from "../../../brick/cluster/cluster-state.ts";
+import { isSameMachine } from "../../../brick/cluster/placement/machines.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { Command } from "../commands.ts";
@@ -33,7 +34,12 @@ export function brickEvents(
     const old = before.bricks[brick.number];
     if (old === brick) continue;
     if (old === undefined) events.push(joined(brick));
-    else events.push(...presenceEvents(old, brick, after), ...spaceEvents(old, brick));
+    else
+      events.push(
+        ...presenceEvents(old, brick, after),
+        ...changeEvents(old, brick),
+        ...spaceEvents(old, brick),
+      );
   }
   events.push(...linkEvents(before, after));
   if (command.type === "dataMoved") events.push(dataMoved(after.bricks[command.number]!));
@@ -74,6 +80,21 @@ function linkEvents(before: ClusterState, after: ClusterState): EventDraft[] {
 function joined({ number, peerAddress, capacityBytes }: BrickRecord): EventDraft {
   const text = `brick ${number} joined from ${peerAddress}, with ${sizeText(capacityBytes)}`;
   return onBrick(number, "brick_joined", text);
+}
+
+/** Reports a brick that has started on another machine, in another rack or at another address. */
+function changeEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {
+  const { number, machine, domain, peerAddress } = brick;
+  const hasMoved = old.machine && machine && !isSameMachine(old.machine, machine);
+  const rack = (name: string) => (name === "" ? "no named domain" : `domain ${name}`);
+  const changes = [
+    hasMoved && `has come from machine ${old.machine.name}`,
+    domain !== old.domain && `is in ${rack(domain)}, and was in ${rack(old.domain)}`,
+    hasMoved && domain !== "" && domain === old.domain && `stays in ${rack(domain)}`,
+    peerAddress !== old.peerAddress && `listens at ${peerAddress}`,
+  ].filter(Boolean);
+  if (changes.length === 0 || old.status === "joining") return [];
+  return [onBrick(number, "brick_moved", `brick ${number} ${changes.join("; it ")}`)];
 }
 
 function dataMoved({ number, status }: BrickRecord): EventDraft {

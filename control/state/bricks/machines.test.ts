@@ -70,3 +70,31 @@ test("messages name each brick's machine once, if there are several machines", (
   );
   assert.equal(withMachineNames(withLayout(state, "aaaa"), text), text);
 });
+
+test("a machine is in one rack, whatever its bricks say", () => {
+  const { state } = new TestCluster(4, 1);
+  assert.equal(groupsText({ state: withLayout(state, "abca", "xyzy") }), "14 2 3");
+});
+
+test("a disk that comes to a machine takes its rack, unless it was given a new one", () => {
+  for (const [why, name, kernel, domain, rack] of [
+    ["a restart", "b", "b2", "y", "y"],
+    ["a move", "a", "a", "y", "x"],
+    ["a move to a machine that has rebooted", "a", "a2", "y", "x"],
+    ["a move with --domain", "a", "a", "w", "w"],
+    ["a new name, or an unknown machine", "d", "d", "y", "y"],
+  ] as const) {
+    const cluster = new TestCluster(4, 1);
+    cluster.state = withLayout(cluster.state, "bbca", "yyzx");
+    cluster.ok({ ...announcement(2, 2), machine: machineFacts(name, kernel), domain } as Command);
+    assert.equal(cluster.state.bricks[2]!.domain, rack, why);
+  }
+});
+
+test("a new brick keeps its machine's rack when the brick that named it has left", () => {
+  const { 1: named } = withLayout(new TestCluster(1, 1).state, "a", "x").bricks;
+  const cluster = new TestCluster(2, 1);
+  cluster.state = { ...cluster.state, bricks: { ...cluster.state.bricks, 1: named! } };
+  start(cluster, [2, "a", "a"], [1, "b", "b"]);
+  assert.equal(domainsOf(cluster.state).levels[0](2), "domain x");
+});

@@ -64,6 +64,8 @@ export interface SimClusterOptions {
   readonly segmentBytes?: number;
   /** The capacities of the first bricks, if they differ. */
   readonly capacitiesBytes?: readonly number[];
+  /** The file systems of the first bricks. Those with the same name believe that they share one. */
+  readonly fileSystems?: readonly string[];
   /** The failure domain names of the first bricks. */
   readonly domains?: readonly string[];
   /** The machine names of the first bricks. Later bricks each get their own machine. */
@@ -434,6 +436,7 @@ export class SimBricks {
       }),
       siteNetwork: site?.plug(this.world.network.ownerOf(brick)!) ?? noSiteNetwork,
       domain: this.#domainOf(brick),
+      fileSystemId: this.options.fileSystems?.[brick - 1],
       ...(machine !== undefined && { machine }),
       identity: { clusterId: site?.clusterId ?? clusterIdDefault, brick, uuid: uuidOf(brick) },
       addresses: {

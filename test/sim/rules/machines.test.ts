@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { replicasOf } from "../../../brick/cluster/cluster-state.ts";
-import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
+import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
+import { type BrickNumber, GiB, grainBytes } from "../../../brick/sizes.ts";
 import { clusterStatus } from "../../../control/api/admin/cluster-status.ts";
 import { askStats } from "../../../control/node/brick-stats.ts";
 import { bricksText } from "../../../tools/endisk/commands/status.ts";
@@ -9,7 +10,9 @@ import { messageType } from "../../formats/message-table.ts";
 import { shortOfCopies } from "../engine/copies.ts";
 import type { SimClusterOptions } from "../sim-cluster.ts";
 import { SimCluster } from "../sim-cluster.ts";
+import { liveExtents, protect, startForCodes, verifyAll } from "../testing/codes.ts";
 import { copiesOf } from "../testing/replication.ts";
+import { eventTexts } from "../testing/status.ts";
 
 /** Machines with several bricks. A layout such as "aab" names each brick's machine. */
 
@@ -201,4 +204,61 @@ test("a new encryption key is not used while only one machine has it", async () 
   cluster.world.network.filter = (_from, to, { type }) => to <= 3 || type !== messageType.keyPut;
   const making = cluster.node(1).keys.make("1".repeat(32), 2);
   assert.equal((await cluster.world.complete(making, 120_000)).ok, false);
+});
+
+test("a disk that moves to another rack leaves nothing twice on its new machine", async () => {
+  for (const isCoded of [false, true]) {
+    const cluster = await startForCodes({ machines: [..."abcde"], domains: [..."vwxyz"] });
+    if (isCoded) await protect(cluster, { dataFragments: 2 });
+    const [stays, moves] = liveExtents(cluster)[0]!.holders as [number, number];
+    const { machines } = cluster;
+    await cluster.takeDown(moves);
+    machines.names[moves - 1] = machines.of(stays);
+    await cluster.bringBack(moves);
+    await cluster.poll(() =>
+      liveExtents(cluster).every(({ holders }) => machines.count(holders) === holders.length),
+    );
+    await untilApart(cluster);
+    const told = `has come from machine .; it is in domain ${"vwxyz"[stays - 1]}`;
+    assert.match(eventTexts(cluster, "brick_moved").join(), new RegExp(told));
+    cluster.crash(stays, moves);
+    await verifyAll(cluster);
+  }
+});
+
+test("bricks report no more space than their file system has, also if they share one", async () => {
+  const disk = { capacityBytes: GiB };
+  const cluster = await begin("aabc", { disk, fileSystems: [..."aabc"] });
+  const quarters = () =>
+    Object.values(cluster.state.bricks).map((brick) => Math.ceil((4 * freeBytesOf(brick)) / GiB));
+  await cluster.run(5000);
+  assert.deepEqual(quarters(), [2, 2, 4, 4]);
+  const { space, told } = await statusOf(cluster);
+  assert.ok(space.freeBytes < 3 * GiB);
+  assert.match(
+    told[0]!,
+    /^capacity_reduced: brick 1 .* of 4GiB, but its file system leaves it 4\d\dMiB/,
+  );
+  for (const brick of cluster.bricks) cluster.world.machine(brick).disk.dials.capacityBytes *= 9;
+  await cluster.run(5000);
+  assert.deepEqual((await statusOf(cluster)).told, []);
+});
+
+test("an idle cluster writes only once a minute for a join token, and then no more", async () => {
+  const cluster = await begin("abc");
+  await cluster.run(70_000);
+  const token = { id: "ab".repeat(8), hash: "cd".repeat(32), lifeMs: 90_000 };
+  await cluster.submit({ type: "addJoinToken", ...token });
+  const { version } = cluster.state;
+  await cluster.run(100_000);
+  assert.deepEqual([cluster.state.version - version, cluster.state.joinTokens], [2, {}]);
+  const written = new Set<string>();
+  for (const brick of cluster.bricks) {
+    cluster.world.machine(brick).disk.stray = (path) => {
+      written.add(path);
+      return null;
+    };
+  }
+  await cluster.run(70_000);
+  assert.deepEqual([...written], []);
 });

@@ -3,6 +3,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { formatVersions, parseVersioned, unreadableText } from "../../../brick/format-versions.ts";
+import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { readPrivateFile, writePrivateFile } from "../../../control/api/api-secret-io.ts";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
@@ -45,7 +46,7 @@ export function establishServer(folder: string, name: string): ServerIdentity {
 
 function readServer(folder: string): ServerIdentity | null {
   const path = join(folder, identityFileName);
-  const text = readPrivateFile(path);
+  const text = readPrivateFile(path, readPlainFile);
   if (text === null) return null;
   try {
     return identitySchema.parse(parseVersioned("server.json", text, path));

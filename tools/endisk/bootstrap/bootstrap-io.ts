@@ -28,7 +28,11 @@ export async function bootstrap(options: BrickOptions): Promise<void> {
     const ifLost = `run \`endisk brick remove ${record.number} --lost\`, and let a new brick --join`;
     throw missingBrick(folder, record, ifLost);
   }
-  recordBrick(options, known ?? (await makeBrick(options, options.join)));
+  const identity = known ?? (await makeBrick(options, options.join));
+  if (known === null && options.join === null) {
+    options.log(`created a new cluster ${identity.clusterId} in ${folder}`, "info");
+  }
+  recordBrick(options, identity);
 }
 
 /** Makes a brick that joins with `invitation`, or else is the first of a new cluster. */

@@ -3,6 +3,7 @@ import type { Log } from "../../../brick/platform/log-levels.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import type { JoinToken } from "../../../control/api/join-token.ts";
 import { isLoopback } from "../../../control/state/hosts/access.ts";
+import type { StopDeadline } from "../runtime/stop-deadline-io.ts";
 import type { ReverseProxy } from "./proxy-options.ts";
 import type { SitePort } from "./site-options.ts";
 
@@ -26,6 +27,8 @@ export interface BrickOptions {
   site?: SitePort | undefined;
   /** Space offered to the cluster; null keeps the old value, or takes 80 % of the free space. */
   capacityBytes: number | null;
+  /** How many new bricks divide that free space among them; by default 1. */
+  sharing?: number;
   /** Memory budget of the process. */
   memoryBytes: number;
   /** The failure domain. "" means the brick's machine; null keeps the stored value. */
@@ -69,8 +72,8 @@ export interface RunningBrick {
   statusLine(): string;
   /** The cluster state, if this brick is the Raft leader and has a lease; else null. */
   leaderState(): ClusterState | null;
-  /** Ends sessions and closes the store; resolves when nothing is left running. */
-  stop(): Promise<void>;
+  /** Ends sessions and closes the store, and tells `deadline` what it waits for. */
+  stop(deadline: StopDeadline): Promise<void>;
 }
 
 /** A start that failed because of the request or the environment; printed without a stack trace. */

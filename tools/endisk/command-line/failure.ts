@@ -72,6 +72,10 @@ const systemFaults: Readonly<Record<string, readonly [string, number]>> = {
   EEXIST: ["exists and is not a directory: choose another path", exitCode.usage],
   EISDIR: ["is a directory, where a file is needed", exitCode.usage],
   ENAMETOOLONG: ["is too long for a path here: choose a shorter one", exitCode.usage],
+  EFTYPE: [
+    "is a link, a special file or too large, so END did not make it: put the real file there",
+    exitCode.usage,
+  ],
   ELOOP: ["has a loop of symbolic links", exitCode.usage],
   ENOSPC: ["is on a full file system: free some space and try again", exitCode.conflict],
   EDQUOT: ["has used up its disk quota: free some space and try again", exitCode.conflict],

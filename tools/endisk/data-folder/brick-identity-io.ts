@@ -1,10 +1,13 @@
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, rmSync, statfsSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync, statfsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { crc32 } from "node:zlib";
 import { z } from "zod";
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { formatVersions, parseVersioned, unreadableText } from "../../../brick/format-versions.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import type { AdminReply, JoinGrant } from "../../../control/api/api.ts";
@@ -49,6 +52,12 @@ const identitySchema = z.object({
   api: addressSchema,
   domain: z.string(),
   capacityBytes: z.int().min(1),
+  /** The size of the file system from which END chose the capacity. Absent if it was given. */
+  fileSystemBytes: z.number().min(1).optional(),
+  /** Addresses from `endisk setup --peer`, until the brick has found its cluster. */
+  searchAt: z.array(addressSchema).optional(),
+  /** The brick joined as a spare. Only the cluster knows whether it still is one. */
+  spare: z.literal(true).optional(),
   /** A witness only votes, and never opens its portal. */
   witness: z.literal(true).optional(),
   /** The cluster's bricks at the time this one joined. It contacts them first. */
@@ -65,17 +74,14 @@ export type BrickIdentity = z.infer<typeof identitySchema>;
 
 /** Default share of the free space that a brick offers. */
 const offeredShare = 0.8;
+/** The size of some file systems, such as ZFS, varies. Less than this factor is no growth. */
+const growthMin = 1.01;
 
 /** Returns null if the folder holds no brick. */
 export function readIdentity(folder: string): BrickIdentity | null {
   const path = join(folder, identityFileName);
-  let text: string;
-  try {
-    text = readFileSync(path, "utf8");
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
-    throw error;
-  }
+  const text = readPlainFile(path)?.toString();
+  if (text === undefined) return null;
   try {
     if (hasDamagedVersion(text)) throw new Error("its version does not match its checksum");
     const written: unknown = parseVersioned("brick.json", text, path);
@@ -121,6 +127,30 @@ export function markBegun(folder: string, identity: BrickIdentity): void {
 }
 
 /**
+ * Returns a function for each new cluster state. Once the cluster has accepted this `boot`, it
+ * stores what the cluster knows better: the rack of a moved disk, and the addresses of the peers.
+ */
+export function identityKeeper({ dataFolder, log }: BrickOptions, atStart: BrickIdentity) {
+  let stored = { ...atStart, begun: true };
+  return ({ bricks }: ClusterState, boot: number): void => {
+    const own = bricks[stored.number];
+    if (own?.boot !== boot) return;
+    const peers = stored.peers.map((peer) => {
+      const { number, peerAddress, apiAddress } = bricks[peer.number] ?? peer;
+      return { number, peerAddress, apiAddress };
+    });
+    const { searchAt: _found, ...current } = { ...stored, domain: own.domain, peers };
+    if (isDeepStrictEqual(current, stored)) return;
+    stored = current;
+    try {
+      writeIdentity(dataFolder, current);
+    } catch (error) {
+      log(`${identityFileName} cannot be brought up to date: ${(error as Error).message}`, "warn");
+    }
+  };
+}
+
+/**
  * Reads the identity in this folder and applies the given options; or makes a new one, by creating
  * a cluster or joining one.
  */
@@ -140,7 +170,8 @@ export async function establishIdentity(
     if (secret === null) {
       throw new BrickStartError("invalid", `${join(folder, secretFileName)} is missing`);
     }
-    const identity = withOptions(known, options);
+    if (options.join !== null) requireSameJoin(known, options);
+    const identity = withOptions(withGrownDisk(folder, known), options);
     requireUsable(identity);
     if (JSON.stringify(identity) !== JSON.stringify(known)) writeIdentity(folder, identity);
     rememberCluster(addressHere(identity.api), folder);
@@ -179,7 +210,53 @@ export async function establishIdentity(
   }
 }
 
-function withOptions(known: BrickIdentity, options: BrickOptions): BrickIdentity {
+/** Services repeat a brick's first command, so --join is accepted where it has done its work. */
+function requireSameJoin(known: BrickIdentity, options: BrickOptions): void {
+  const { dataFolder, join, log } = options;
+  const holds = `${dataFolder} holds brick ${known.number}`;
+  // With --bootstrap, --join says what to do once the folder is empty.
+  if (known.origin === "init" && options.bootstrap === undefined) {
+    const why = `${holds}, which has created a cluster of its own`;
+    throw new BrickStartError("invalid", `--join: ${why}: leave that out, or give an empty folder`);
+  }
+  requireSameRole(dataFolder, known, join!);
+  log(`${holds} of cluster ${known.clusterId}, which does not join again`, "info");
+}
+
+/** @throws BrickStartError if --spare or --witness is given for a brick that joined without. */
+export function requireSameRole(
+  folder: string,
+  known: BrickIdentity,
+  given: { spare?: boolean; witness?: boolean },
+): void {
+  const role = (["spare", "witness"] as const).find((name) => given[name] && !known[name]);
+  if (role === undefined) return;
+  const why = `${folder} holds brick ${known.number}, and only a new brick can become a ${role}`;
+  throw new BrickStartError(
+    "invalid",
+    `--${role}: ${why}: leave that out, or give an empty folder`,
+  );
+}
+
+/** A capacity that END has chosen keeps its share of a file system that has grown. */
+export function withGrownDisk(folder: string, known: BrickIdentity): BrickIdentity {
+  const fileSystemBytes = fileSystemBytesOf(folder);
+  const growth = fileSystemBytes / (known.fileSystemBytes ?? Number.POSITIVE_INFINITY);
+  if (growth < growthMin) return known;
+  const capacityBytes = Math.floor((known.capacityBytes * growth) / MiB) * MiB;
+  return { ...known, capacityBytes, fileSystemBytes };
+}
+
+/** The whole size of the file system that has this folder. */
+export function fileSystemBytesOf(folder: string): number {
+  const { blocks, bsize } = statfsSync(folder);
+  return Math.max(1, blocks * bsize);
+}
+
+/** The options that a brick remembers. Null keeps the stored value. */
+type StoredOptions = Pick<BrickOptions, keyof BrickAddresses | "domain" | "capacityBytes">;
+
+export function withOptions(known: BrickIdentity, options: StoredOptions): BrickIdentity {
   return {
     ...known,
     listen: options.listen ?? known.listen,
@@ -189,6 +266,7 @@ function withOptions(known: BrickIdentity, options: BrickOptions): BrickIdentity
     api: options.api ?? known.api,
     domain: options.domain ?? known.domain,
     capacityBytes: options.capacityBytes ?? known.capacityBytes,
+    ...(options.capacityBytes !== null && { fileSystemBytes: undefined }),
   };
 }
 
@@ -211,7 +289,10 @@ function newBrick(options: BrickOptions): NewBrick {
     announce: options.announce ?? options.portal!,
     api: options.api!,
     domain: options.domain ?? "",
-    capacityBytes: options.capacityBytes ?? offeredBytes(options.dataFolder, 1),
+    capacityBytes: options.capacityBytes ?? offeredBytes(options.dataFolder, options.sharing ?? 1),
+    ...(options.capacityBytes === null && {
+      fileSystemBytes: fileSystemBytesOf(options.dataFolder),
+    }),
   };
   requireUsable(brick);
   return brick;
@@ -235,7 +316,7 @@ async function joinOne(
 ): Promise<{ identity: BrickIdentity; secret: Buffer }> {
   const { address, token: given, spare, witness } = options.join!;
   const token = "file" in given ? readJoinToken(given.file) : given;
-  const brick = { ...newBrick(options), ...(witness && { witness }) };
+  const brick = { ...newBrick(options), ...(spare && { spare }), ...(witness && { witness }) };
   // Check the ports first, or the brick would use up its token and join, but never run.
   for (const address of [brick.listen, brick.api, ...(witness ? [] : [brick.portal])]) {
     await requireFree(parseAddress(address));
@@ -286,7 +367,8 @@ export function readJoinToken(file: string): JoinToken {
 export function expectedCapacityBytes(folder: string, bricks: number): number {
   let existing = resolve(folder);
   while (!existsSync(existing)) existing = dirname(existing);
-  return readIdentity(folder)?.capacityBytes ?? offeredBytes(existing, bricks);
+  const known = readIdentity(folder);
+  return known ? withGrownDisk(folder, known).capacityBytes : offeredBytes(existing, bricks);
 }
 
 /** Default capacity of each of several new bricks on one file system. */

@@ -5,6 +5,7 @@ import { lockFile } from "../../../brick/platform/linux/c-library-io.ts";
 import type { Log } from "../../../brick/platform/log-levels.ts";
 import { syncFolder } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
+import { requireOwnFolder } from "./folder-owner-io.ts";
 import {
   type IndexLink,
   indexFault,
@@ -48,6 +49,7 @@ export function holdIndex(request: IndexRequest): HeldIndex | null {
   if (found === null) return null;
   const from = resolve(store, found.folder);
   const folder = wanted === null ? from : resolve(wanted);
+  requireOwnFolder(folder);
   const isCopied = folder !== from && namesIn(join(folder, indexName)).length === 0;
   const source = isCopied ? from : folder;
   if (source !== from) refuseLeftover(folder, from, found);

@@ -2,6 +2,7 @@ import fs from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { parseVersioned, unreadableText, withVersion } from "../../../brick/format-versions.ts";
+import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { writeDurably } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 
@@ -33,9 +34,10 @@ export function markName(uuid: string, token: string): string {
 /** Returns null if the store has no link: its index has always been in its own folder. */
 export function readIndexLink(store: string): IndexLink | null {
   const path = join(store, indexLinkName);
-  if (!fs.existsSync(path)) return null;
+  const bytes = readPlainFile(path);
+  if (bytes === null) return null;
   try {
-    return linkSchema.parse(parseVersioned(indexLinkName, fs.readFileSync(path), path));
+    return linkSchema.parse(parseVersioned(indexLinkName, bytes, path));
   } catch (error) {
     const how = "see docs/guides/sizing.md for how to write it again";
     const damaged = `${path}, which names the index, is damaged: ${how}`;

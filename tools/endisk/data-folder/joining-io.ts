@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
-import { readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { KiB } from "../../../brick/sizes.ts";
 import { syncFolder } from "../../linux/durable-files-io.ts";
 
@@ -49,12 +50,6 @@ export function endJoining(folder: string): void {
 
 /** Reads the saved uuid. Null if it was only partly written, and so was never sent. */
 function readUuid(folder: string): string | null {
-  let text: string;
-  try {
-    text = readFileSync(join(folder, joiningFileName), "latin1");
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
-    throw error;
-  }
+  const text = readPlainFile(join(folder, joiningFileName))?.toString("latin1") ?? "";
   return uuidPattern.test(text) ? text.slice(0, 32) : null;
 }

@@ -1,5 +1,6 @@
-import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, constants, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { openPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { syncFolder } from "../../linux/durable-files-io.ts";
 
 /**
@@ -11,7 +12,7 @@ const fileName = "new-cluster";
 /** Call this before the brick's identity is written. */
 export function markNewCluster(folder: string): void {
   mkdirSync(folder, { recursive: true, mode: 0o700 });
-  writeFileSync(join(folder, fileName), "", { mode: 0o600 });
+  closeSync(openPlainFile(join(folder, fileName), constants.O_WRONLY | constants.O_CREAT));
   syncFolder(folder);
 }
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { judgeBrick, judgePeer, type PeerFacts } from "./brick-checks.ts";
+import { judgeBrick, judgeCapacities, judgePeer, type PeerFacts } from "./brick-checks.ts";
 
 function peer(...answers: [string, string, string]): PeerFacts {
   const roles = ["peer", "API", "portal"] as const;
@@ -33,4 +33,21 @@ test("a path that drops packets of the full MTU is an error", () => {
   const finding = judgePeer({ ...peer("open", "open", "open"), path });
   assert.equal(finding.severity, "error");
   assert.match(finding.remedy!, /^ip link set eth0 mtu 1500/);
+});
+
+test("the capacities of all bricks in a file system are compared with its space", () => {
+  const a = {
+    folder: "/a",
+    capacityBytes: 60,
+    nextBytes: 60,
+    logBytes: 20,
+    device: 1,
+    freeBytes: 50,
+  };
+  const texts = (...bricks: (typeof a)[]) => judgeCapacities(bricks).map(({ text }) => text);
+  assert.deepEqual(texts(a, { ...a, folder: "/b", device: 2 }), []);
+  assert.deepEqual(texts(a, { ...a, folder: "/b" }), [
+    "the capacity of /a and /b is 120B, but the file system has space for 90B",
+  ]);
+  assert.match(texts({ ...a, nextBytes: 70 }).join(), /has grown: a restart makes it 70B/);
 });

@@ -1,3 +1,4 @@
+import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { unitOf } from "../../linux/brick-units.ts";
 import { shellWord } from "../runtime/program-path-io.ts";
@@ -33,6 +34,40 @@ export function judgeBrick({ folder, number, isRunning, isInstalled }: BrickFact
     ? `systemctl restart ${unit}  # if it fails: journalctl -u ${unit}`
     : `endisk brick --data ${shellWord(folder)}`;
   return error("brick", `${name} does not run`, start);
+}
+
+export interface CapacityFacts {
+  readonly folder: string;
+  readonly capacityBytes: number;
+  /** The capacity that the next start gives it. */
+  readonly nextBytes: number;
+  /** What its log takes of the file system now. */
+  readonly logBytes: number;
+  readonly device: number;
+  readonly freeBytes: number;
+}
+
+/** Compares the capacities of bricks with their file systems. */
+export function judgeCapacities(bricks: readonly CapacityFacts[]): Finding[] {
+  return [...Map.groupBy(bricks, ({ device }) => device).values()].flatMap((some) => {
+    const sum = (figure: "capacityBytes" | "nextBytes" | "logBytes") =>
+      some.reduce((bytes, brick) => bytes + brick[figure], 0);
+    const { folder, freeBytes } = some[0]!;
+    const [givenBytes, thereBytes] = [sum("capacityBytes"), sum("logBytes") + freeBytes];
+    const given = `the capacity of ${some.map((brick) => brick.folder).join(" and ")} is ${sizeText(givenBytes)}`;
+    if (givenBytes > thereBytes) {
+      const text = `${given}, but the file system has space for ${sizeText(thereBytes)}`;
+      return warning(
+        "capacity",
+        text,
+        `df -h ${shellWord(folder)}  # grow it, or lower --capacity`,
+      );
+    }
+    if (sum("nextBytes") === givenBytes) return [];
+    const text = `${given}, but the file system has grown: a restart makes it ${sizeText(sum("nextBytes"))}`;
+    const units = some.map((brick) => shellWord(unitOf(brick.folder)));
+    return warning("capacity", text, `systemctl restart ${units.join(" ")}`);
+  });
 }
 
 export function judgePeer({ number, ports, path }: PeerFacts): Finding {

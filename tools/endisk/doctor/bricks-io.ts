@@ -1,16 +1,30 @@
+import { lstatSync, statfsSync, statSync } from "node:fs";
 import { networkInterfaces } from "node:os";
-import { resolve } from "node:path";
+import { join, resolve } from "node:path";
+import { logFolder } from "../../../brick/log/segment-files.ts";
 import { parseAddress, withHostFor } from "../../../brick/rpc/address.ts";
 import { probePort } from "../../../control/api/blocked-ports-io.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { installedBricks } from "../../linux/installed-bricks-io.ts";
+import { namesAt } from "../../linux/optional-files-io.ts";
 import { runProgram } from "../../linux/run-program-io.ts";
 import { findCluster } from "../client/find-cluster-io.ts";
 import { failureOf } from "../command-line/failure.ts";
-import { readIdentity } from "../data-folder/brick-identity-io.ts";
+import {
+  type BrickIdentity,
+  readIdentity,
+  withGrownDisk,
+} from "../data-folder/brick-identity-io.ts";
 import { shellWord } from "../runtime/program-path-io.ts";
 import { pidFileHolder, pidFileIn } from "../server/pid-file-io.ts";
-import { judgeBrick, judgePeer, type PeerFacts } from "./brick-checks.ts";
+import { storeFolderName } from "../server/start-space-io.ts";
+import {
+  type CapacityFacts,
+  judgeBrick,
+  judgeCapacities,
+  judgePeer,
+  type PeerFacts,
+} from "./brick-checks.ts";
 import { error, type Finding } from "./findings.ts";
 
 const answerMsMax = 3000;
@@ -25,6 +39,7 @@ interface Peer {
 /** Checks the bricks that exist in these folders, and the way to every brick of their clusters. */
 export async function examineBricks(folders: readonly string[]): Promise<Finding[]> {
   const findings: Finding[] = [];
+  const capacities: CapacityFacts[] = [];
   const peersByCluster = new Map<string, readonly Peer[]>();
   for (const folder of folders.map((given) => resolve(given))) {
     const isInstalled = installedBricks().includes(folder);
@@ -39,7 +54,8 @@ export async function examineBricks(folders: readonly string[]): Promise<Finding
       const { number, clusterId, peers } = identity;
       const isRunning = pidFileHolder(pidFileIn(folder)) !== null;
       findings.push(judgeBrick({ folder, number, isRunning, isInstalled }));
-      // The addresses in the identity are those of the day on which the brick joined.
+      capacities.push(capacityFacts(folder, identity));
+      // The identity names only the bricks of the day on which this one joined.
       const current = isRunning ? await currentPeers(folder) : null;
       const others = peers.filter((peer) => peer.number !== number);
       if (current !== null || !peersByCluster.has(clusterId)) {
@@ -49,8 +65,22 @@ export async function examineBricks(folders: readonly string[]): Promise<Finding
       findings.push(error("brick", failureOf(fault).text, `sudo ${list}`));
     }
   }
+  findings.push(...judgeCapacities(capacities));
   const peers = [...peersByCluster.values()].flat();
   return [...findings, ...(await Promise.all(peers.map(peerFacts))).map(judgePeer)];
+}
+
+function capacityFacts(folder: string, identity: BrickIdentity): CapacityFacts {
+  const log = join(folder, storeFolderName, logFolder);
+  const { bavail, bsize } = statfsSync(folder);
+  return {
+    folder,
+    capacityBytes: identity.capacityBytes,
+    nextBytes: withGrownDisk(folder, identity).capacityBytes,
+    logBytes: namesAt(log).reduce((sum, name) => sum + lstatSync(join(log, name)).size, 0),
+    device: statSync(folder).dev,
+    freeBytes: bavail * bsize,
+  };
 }
 
 async function currentPeers(folder: string): Promise<readonly Peer[] | null> {

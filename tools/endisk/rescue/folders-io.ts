@@ -1,6 +1,7 @@
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { logFolder } from "../../../brick/log/segment-files.ts";
+import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import type { StoreIdentity } from "../../../brick/store/store-open.ts";
 import { superblockPaths } from "../../../brick/store/superblock.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
@@ -92,6 +93,6 @@ function identityIn(path: string): StoreIdentity | null {
 
 /** Reads the master key without checking permissions, which copying a folder may change. */
 function masterKeyIn(path: string): Buffer | null {
-  const file = join(path, masterKeyFileName);
-  return existsSync(file) ? parseMasterKey(readFileSync(file)) : null;
+  const bytes = readPlainFile(join(path, masterKeyFileName));
+  return bytes && parseMasterKey(bytes);
 }

@@ -1,14 +1,20 @@
+import { closeSync } from "node:fs";
 import fs from "node:fs/promises";
+import { openPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 
-/** Opens a file for reading, if possible without updating its access time. */
-export async function openQuietly(file: string): Promise<fs.FileHandle> {
+/** Opens a regular file for reading, if possible without updating its access time. */
+export async function openQuietly(path: string): Promise<fs.FileHandle> {
   const { O_RDONLY, O_NOATIME } = fs.constants;
+  const checked = openPlainFile(path);
+  const file = `/proc/self/fd/${checked}`;
   try {
     return await fs.open(file, O_RDONLY | O_NOATIME);
   } catch (error) {
     // Only the file's owner may use O_NOATIME.
     if ((error as NodeJS.ErrnoException).code !== "EPERM") throw error;
-    return fs.open(file, O_RDONLY);
+    return await fs.open(file, O_RDONLY);
+  } finally {
+    closeSync(checked);
   }
 }
 

@@ -62,7 +62,8 @@ export class RealStoppedFiles implements StoppedFiles {
   async copyKv(folder: string): Promise<Kv> {
     const from = this.#kvPath(folder);
     const to = await this.#newFolder();
-    const names = await withDiskErrors(() => fs.readdir(from));
+    const entries = await withDiskErrors(() => fs.readdir(from, { withFileTypes: true }));
+    const names = entries.filter((entry) => entry.isFile()).map(({ name }) => name);
     for (const name of names) {
       const original = path.join(from, name);
       const copy = path.join(to, name);

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { hostname } from "node:os";
 import type { MachineFacts } from "../../../brick/cluster/records/machine-record.ts";
 
@@ -18,6 +18,11 @@ export function ownMachine(given: string): MachineFacts {
     "unnamed";
   const evidence = (given === "" && bootId()) || `name ${name}`;
   return { name, kernel: createHash("sha256").update(evidence).digest("hex").slice(0, 32) };
+}
+
+/** A text that is the same for all folders of one file system, until the machine reboots. */
+export function fileSystemIdOf(folder: string): string {
+  return `${ownMachine("").kernel}-${statSync(folder).dev}`;
 }
 
 function bootId(): string {

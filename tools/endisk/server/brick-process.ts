@@ -45,13 +45,14 @@ import { advertisedAddresses } from "../data-folder/advertised-addresses.ts";
 import {
   type BrickIdentity,
   establishIdentity,
+  identityKeeper,
   markBegun,
 } from "../data-folder/brick-identity-io.ts";
 import { holdIndex } from "../data-folder/index-folder-io.ts";
 import { namesIn } from "../data-folder/index-link-io.ts";
 import { diskHealthReader } from "../disk-health/health-file-io.ts";
 import { settleCompiler } from "../runtime/compiler-settings.ts";
-import { ownMachine } from "../runtime/machine-io.ts";
+import { fileSystemIdOf, ownMachine } from "../runtime/machine-io.ts";
 import { replaceProcess } from "../runtime/memory-exec-io.ts";
 import { settleCollector } from "../runtime/memory-settings.ts";
 import { openFilesMax } from "../runtime/open-files-io.ts";
@@ -128,15 +129,18 @@ export async function startBrick(
     statusLine: () => `brick ${node.number} ${activityOf(node, portal)}`,
     leaderState: () =>
       node.control.leader() === node.number && hasLease(node) ? node.control.state() : null,
-    stop: async () => {
+    stop: async (deadline) => {
       clearInterval(ticking);
       search.stop();
-      await portal?.close();
-      await api.close();
-      await node.close();
+      const quorum = hasLease(node) ? "" : " (there is no quorum)";
+      await deadline.drain(`the commands of hosts${quorum}`, portal?.close());
+      await deadline.drain("the calls of the API", api.close());
+      await node.close((part) => {
+        deadline.waitsFor = `the brick's part "${part}" to close`;
+      });
       folder.index?.release();
-      await peers.close();
-      await sites.close();
+      await deadline.drain("the connections to other bricks", peers.close());
+      await deadline.drain("the connections to other sites", sites.close());
     },
   };
 }
@@ -199,7 +203,9 @@ function peerNetworkOf(options: BrickOptions, { identity, secrets }: BrickFolder
     },
     search: (node: BrickNode) =>
       searchPeers({
-        addresses: options.peers.filter((address) => address !== listen),
+        addresses: [...options.peers, ...(identity.searchAt ?? [])].filter(
+          (address) => address !== listen,
+        ),
         identity: member,
         log,
         found: (number, address) => node.control.learnPeer(number, address),
@@ -230,8 +236,14 @@ async function openNode(
   });
   const findMaster = () => masterKeyOf(dataFolder, storeFolder, masterKeyFile);
   const master = await withStartSpace(dataFolder, log, findMaster);
+  const keepIdentity = identityKeeper(options, identity);
+  let ownBoot = 0;
   return openBrickNode(platform, {
     ...wiring,
+    onState: (state) => {
+      wiring.onState?.(state);
+      keepIdentity(state, ownBoot);
+    },
     self,
     build: buildVersion,
     capacityBytes: identity.capacityBytes,
@@ -244,6 +256,7 @@ async function openNode(
     addresses: advertisedAddresses(identity),
     domain: identity.domain,
     machine: ownMachine(options.machine ?? ""),
+    fileSystemId: fileSystemIdOf(storeFolder),
     keys: { masterKey: master.bytes, secrets, random: randomBytes },
     inquiries: network,
     restart: () => replaceProcess(),
@@ -255,6 +268,7 @@ async function openNode(
     ...(identity.origin === "init" && { bootstrap: bootstrapDefault }),
     backupWorker: new WorkerProcess(join(dataFolder, backupCacheName), log),
     onStoreOpen: async (boot) => {
+      ownBoot = boot;
       if (index !== null) await withStartSpace(dataFolder, log, index.renewMark);
       if (!identity.begun) markBegun(dataFolder, identity);
       await peers.listen(boot);
@@ -267,6 +281,9 @@ async function openNode(
 /** Adds the remedy to an error that the operator can mend. */
 function startErrorOf(error: unknown, { storeFolder, index }: BrickFolder, masterKeyPath: string) {
   if (error instanceof ExpelledError) return new BrickStartError("invalid", error.message);
+  if (error instanceof StoreOpenError && error.fault.code === "other_format") {
+    return new BrickStartError("invalid", `${storeFolder}: ${error.message}`);
+  }
   if (error instanceof StoreOpenError && index?.apartFolder !== undefined) {
     const where = `the log is in ${storeFolder}, the index in ${index.apartFolder}`;
     const how = "mount the right disks, or replace the brick";

@@ -3,6 +3,7 @@ import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { keysFolder } from "../../../brick/crypt/key-file.ts";
 import { masterKeyBytes } from "../../../brick/crypt/master-key.ts";
+import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { writeDurably } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 
@@ -44,7 +45,8 @@ function readMasterKey(path: string, option: string): MasterKey {
     const shown = (status.mode & 0o777).toString(8).padStart(4, "0");
     throw refuse(`has mode ${shown}; it must be 0600: run chmod 600 on it`);
   }
-  const bytes = parseMasterKey(readFileSync(path));
+  // A file that the operator names may be a link, as a Secret of Kubernetes is.
+  const bytes = parseMasterKey(option === "" ? readPlainFile(path)! : readFileSync(path));
   if (bytes === null) throw refuse("does not hold a key: it must be 32 bytes, or 64 hex digits");
   return { bytes, path };
 }

@@ -1,9 +1,11 @@
-import { closeSync, ftruncateSync, mkdirSync, openSync, readFileSync, writeSync } from "node:fs";
+import { closeSync, constants, ftruncateSync, mkdirSync, writeSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { lockFile } from "../../../brick/platform/linux/c-library-io.ts";
+import { openPlainFile, readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { DiskError } from "../../../brick/platform/platform.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
+import { requireOwnFolder } from "../data-folder/folder-owner-io.ts";
 
 /** How long to retry the lock. A dying process or a `pidFileHolder` check may hold it briefly. */
 const lockWaitMsMax = 500;
@@ -24,11 +26,13 @@ export interface PidFile {
  * file, because pids are reused and differ between containers. The kernel releases the lock when
  * the process ends; children do not inherit it (O_CLOEXEC). The file is never removed: otherwise
  * two processes could lock two different files of the same name.
+ * @throws BrickStartError if the folder is in use, or if root would write into another user's.
  */
 export async function takePidFile(path: string): Promise<PidFile> {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  requireOwnFolder(dirname(path));
   // Open for writing, because NFS refuses the lock otherwise.
-  const file = openSync(path, "a+", 0o600);
+  const file = openPlainFile(path, constants.O_RDWR | constants.O_CREAT | constants.O_APPEND);
   try {
     const until = performance.now() + lockWaitMsMax;
     while (!lock(file, path)) {
@@ -66,20 +70,15 @@ function lock(file: number, path: string): boolean {
 
 /** The process id in the file; null after a clean stop. */
 export function readPid(path: string): number | null {
-  try {
-    const pid = Number(readFileSync(path, "utf8").trim());
-    return Number.isSafeInteger(pid) && pid > 0 ? pid : null;
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
-    throw error;
-  }
+  const pid = Number(readPlainFile(path)?.toString());
+  return Number.isSafeInteger(pid) && pid > 0 ? pid : null;
 }
 
 /** Describes the process that uses the folder, or returns null. */
 export function pidFileHolder(path: string): string | null {
   let file: number;
   try {
-    file = openSync(path, "r");
+    file = openPlainFile(path);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
     throw error;
@@ -98,7 +97,7 @@ export function pidFileHolder(path: string): string | null {
 export function keepStopped(path: string): void {
   let file: number;
   try {
-    file = openSync(path, "r");
+    file = openPlainFile(path);
   } catch (error) {
     // The file is missing if the brick never ran, and may be missing in a copy of its folder.
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return;

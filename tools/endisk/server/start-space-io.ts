@@ -1,8 +1,9 @@
-import { closeSync, fsyncSync, ftruncateSync, openSync, statfsSync, statSync } from "node:fs";
+import { closeSync, constants, fsyncSync, ftruncateSync, statfsSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { spaceAboveFloorShare } from "../../../brick/log/segment-preparation.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { openPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import type { Log } from "../../../brick/platform/log-levels.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import { startRetryMs, startupReservePath } from "../../../brick/store/space/startup-reserve.ts";
@@ -86,7 +87,7 @@ export async function withStartSpace<T>(
 function shrinkReserve(path: string): boolean {
   const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
   if (sizeBytes === 0) return false;
-  const file = openSync(path, "r+");
+  const file = openPlainFile(path, constants.O_RDWR);
   try {
     ftruncateSync(file, Math.max(0, sizeBytes - smallFileBytes));
     fsyncSync(file);

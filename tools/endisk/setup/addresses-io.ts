@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { createServer } from "node:net";
-import { addressText, parseAddress } from "../../../brick/rpc/address.ts";
+import { type Address, addressText, parseAddress } from "../../../brick/rpc/address.ts";
 import {
   blockedAmong,
   checkedAddressesMax,
@@ -53,18 +53,32 @@ export async function nextAddresses(
   hosts: { own: string; portal: string },
   taken: Set<number>,
 ): Promise<Addresses> {
-  const next = async (host: string, first: number) => {
-    for (let port = first; ; port += 1) {
-      if (taken.has(port) || !(await isFree(host, port))) continue;
-      taken.add(port);
-      return addressText({ host, port });
-    }
-  };
+  const next = (host: string, port: number) => nextFree({ host, port }, taken);
   return {
     api: await next(hosts.own, defaultPorts.api),
     listen: await next(hosts.own, defaultPorts.listen),
     portal: await next(hosts.portal, defaultPorts.portal),
   };
+}
+
+/** This address, or the next one whose port is free and not `taken`. The port is added there. */
+export async function nextFree({ host, port }: Address, taken: Set<number>): Promise<string> {
+  while (taken.has(port) || !(await isFree(host, port))) port += 1;
+  taken.add(port);
+  return addressText({ host, port });
+}
+
+/** The host of the first of these addresses that this machine has now. */
+export async function firstHostHere(addresses: readonly string[]): Promise<string | undefined> {
+  for (const { host } of addresses.map(parseAddress)) {
+    if (await isFree(host, 0).catch(() => false)) return host;
+  }
+  return undefined;
+}
+
+export function portsOf(bricks: readonly Addresses[]): Set<number> {
+  const used = bricks.flatMap(({ listen, portal, api }) => [listen, portal, api]);
+  return new Set(used.map((address) => parseAddress(address).port));
 }
 
 async function isFree(host: string, port: number): Promise<boolean> {

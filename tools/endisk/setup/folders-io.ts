@@ -7,6 +7,7 @@ import { missingBrickText } from "../../linux/installed-bricks-io.ts";
 import { UsageError } from "../command-line/options.ts";
 import { identityFileName, readIdentity } from "../data-folder/brick-identity-io.ts";
 import { joiningFileName } from "../data-folder/joining-io.ts";
+import { shellWord } from "../runtime/program-path-io.ts";
 
 /** `endisk setup` gives whole folders to another user, so it takes only those that are free. */
 
@@ -71,6 +72,20 @@ export function claimFolder(folder: string): void {
       exitCode.conflict,
       `${path} was not left by an earlier setup: remove it`,
     );
+  }
+}
+
+/**
+ * Throws unless a brick's folder, identity and secret belong to root or to the service's user.
+ * Another user could have made them, and would know the cluster's secret.
+ */
+export function requireTrustedOwner(folder: string, serviceUid: number): void {
+  for (const path of ["", identityFileName, secretFileName].map((name) => join(folder, name))) {
+    const { uid } = lstatSync(path);
+    if (uid === 0 || uid === serviceUid) continue;
+    const why = `${path} belongs to user ${uid}, who could know the secret of its cluster`;
+    const how = `if this is your brick, as after a new installation, run \`chown -R endisk: ${shellWord(folder)}\``;
+    throw new CommandError(exitCode.refused, `${why}; ${how}`);
   }
 }
 

@@ -24,13 +24,17 @@ export async function requirePackage(): Promise<void> {
   throw new UsageError(`setup needs systemd and END's Debian package; without them, ${others}`);
 }
 
+export async function serviceUid(): Promise<number> {
+  return Number(await outputOf(runProgram, "id", ["-u", user]));
+}
+
 /** Starts the brick now and at every boot. It does not wait. Harmless if the brick runs. */
 export async function installBrick(folder: string): Promise<void> {
   const holder = pidFileHolder(pidFileIn(folder));
   if (holder !== null && (await stateOf(folder)) === "stopped") {
     throw new CommandError(exitCode.inUse, `${folder} is in use by ${holder}: stop it first`);
   }
-  const uid = Number(await outputOf(runProgram, "id", ["-u", user]));
+  const uid = await serviceUid();
   // chown changes the folder itself last, so an interrupted run is repeated.
   if (statSync(folder).uid !== uid) {
     chmodSync(folder, 0o700);

@@ -4,6 +4,7 @@ import type { Command } from "commander";
 import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import { addressText, isWildcard } from "../../../../brick/rpc/address.ts";
 import { repositoryName } from "../../../../control/state/backups/backup-schema.ts";
+import { exitCode } from "../../../exit-codes.ts";
 import {
   endpointSchema,
   outerHost,
@@ -14,6 +15,7 @@ import {
   UsageError,
 } from "../../command-line/options.ts";
 import { sayLine } from "../../command-line/output-io.ts";
+import { StopDeadline } from "../../runtime/stop-deadline-io.ts";
 import { takePidFile } from "../../server/pid-file-io.ts";
 
 interface OpenOptions {
@@ -72,6 +74,8 @@ async function open(given: string, options: OpenOptions): Promise<void> {
   const accessToken = handOverAccessToken(folder, server.accessToken, process.stdout.isTTY);
   sayLine(`backup server ${name} is open at ${addressText(listen)}, ${used}. ${accessToken}`);
   await Promise.race(["SIGINT", "SIGTERM"].map((signal) => once(process, signal)));
-  await server.close();
-  pidFile.release();
+  const deadline = new StopDeadline((line) => sayLine(line, process.stderr));
+  await deadline.drain("the requests of its cluster", server.close());
+  pidFile.endWithProcess();
+  deadline.exit(exitCode.done);
 }

@@ -43,6 +43,7 @@ import { expectedCapacityBytes, readIdentity } from "../../data-folder/brick-ide
 import { saveCompiledCode } from "../../runtime/compiled-code-io.js";
 import { collectWhenIdle } from "../../runtime/idle-memory.ts";
 import { beginWithin } from "../../runtime/memory-exec-io.ts";
+import { StopDeadline } from "../../runtime/stop-deadline-io.ts";
 import { requireMachine } from "../../server/machine-needs-io.ts";
 import { pidFileIn, takePidFile } from "../../server/pid-file-io.ts";
 import { requireSpace, withStartSpace } from "../../server/start-space-io.ts";
@@ -91,6 +92,7 @@ export const logLevelOption = [
   "error, warn, info, or debug, which also prints the traces (default: info)",
 ] as const;
 
+/** Adds the options that a brick remembers. */
 export function withBrickOptions(command: Command): Command {
   return command
     .option("--data <DIR>", "data directory of the brick (required)")
@@ -112,20 +114,8 @@ export function withBrickOptions(command: Command): Command {
       "space that the brick offers, at least 256MiB (default: 80% of the free space)",
     )
     .option(
-      "--memory <SIZE>",
-      "memory budget of the process; repeat it at every start (default: by the machine's memory and the capacity)",
-    )
-    .option(
-      "--master-key-file <FILE>",
-      "file with the key (32 bytes or 64 hex digits) that encrypts volume keys (default: the brick makes its own)",
-    )
-    .option(
       "--domain <NAME>",
       "failure domain, such as a rack; copies go to different ones (default: its machine)",
-    )
-    .option(
-      "--machine <NAME>",
-      "its machine, where END cannot tell, as in LXC; repeat it at every start",
     );
 }
 
@@ -223,6 +213,18 @@ export function addBrick(endisk: Command): void {
       .usage("--data DIR [options]\n       endisk brick list|show|can-stop|use|drain|remove ...")
       .enablePositionalOptions(),
   )
+    .option(
+      "--memory <SIZE>",
+      "memory budget of the process; repeat it at every start (default: by the machine's memory and the capacity)",
+    )
+    .option(
+      "--master-key-file <FILE>",
+      "file with the key (32 bytes or 64 hex digits) that encrypts volume keys (default: the brick makes its own)",
+    )
+    .option(
+      "--machine <NAME>",
+      "its machine, where END cannot tell, as in LXC; repeat it at every start",
+    )
     .option("--config <FILE>", "file with further options, such as /etc/endisk/endisk.conf")
     .option("--index <DIR>", "move the index to this folder, on flash; the brick remembers it")
     .option(
@@ -371,6 +373,7 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
   if (readIdentity(dataFolder) === null) requireSpace(dataFolder, 1);
   const pidFile = await withStartSpace(dataFolder, log, () => takePidFile(pidFileIn(dataFolder)));
   let exit: number = exitCode.done;
+  let deadline: StopDeadline;
   try {
     const upgrade = Promise.withResolvers<string>();
     const stopAsked = Promise.race([stopRequest(supervised), upgrade.promise]);
@@ -385,15 +388,17 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
       return withBootstrap(options, () => startBrick(options, restart));
     };
     const started = await Promise.race([start(), stopAsked.then(() => null)]);
-    if (started !== null) {
+    if (started === null) deadline = new StopDeadline(log);
+    else {
       const brick: RunningBrick = started;
       service.ready(brick.statusLine);
       saveCompiledCode();
       collectWhenIdle();
       const why = await stopAsked;
+      deadline = new StopDeadline(log);
       options.log(`brick ${brick.number} stops: ${why}`, "info");
       service.stopping();
-      await brick.stop();
+      await brick.stop(deadline);
     }
   } finally {
     // Keep the folder locked until exit: an interrupted start-up may still be writing to it.
@@ -401,7 +406,7 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
   }
   // Exit explicitly, or open connections or an interrupted start-up could keep the process alive.
   // Aborting a start-up is safe, because it is no worse than a crash.
-  process.exit(exit);
+  deadline.exit(exit);
 }
 
 /** Starts a brick, with the steps that --bootstrap and --kubernetes add before and after. */

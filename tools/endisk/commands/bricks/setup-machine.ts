@@ -1,30 +1,23 @@
 import { mkdirSync, statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import { parseAddress } from "../../../../brick/rpc/address.ts";
 import { blockedAmong } from "../../../../control/api/blocked-ports-io.ts";
 import { type JoinToken, parseJoinToken } from "../../../../control/api/join-token.ts";
 import { counted } from "../../../../control/state/counted-text.ts";
 import { isLoopback } from "../../../../control/state/hosts/access.ts";
-import { failureDomain } from "../../../../control/state/values.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
 import { shellUnit } from "../../../linux/brick-units.ts";
 import { installedBricks } from "../../../linux/installed-bricks-io.ts";
+import { textAt } from "../../../linux/optional-files-io.ts";
 import { askLine } from "../../client/ask-line-io.ts";
 import type { JoinOptions } from "../../command-line/brick-options.ts";
 import { failureOf } from "../../command-line/failure.ts";
-import {
-  brickCapacityMin,
-  capacitySchema,
-  parseOption,
-  parseOptional,
-  reachedAddressSchema,
-  UsageError,
-  withDefaultPort,
-} from "../../command-line/options.ts";
+import { brickCapacityMin, UsageError } from "../../command-line/options.ts";
 import { sayLine, sayNote } from "../../command-line/output-io.ts";
 import {
   establishIdentity,
-  offeredBytes,
+  fileSystemBytesOf,
   readIdentity,
   readJoinToken,
 } from "../../data-folder/brick-identity-io.ts";
@@ -36,17 +29,33 @@ import {
   type Addresses,
   chooseHost,
   defaultPorts,
+  firstHostHere,
   hostTowards,
   nextAddresses,
+  portsOf,
   requireOpenPorts,
 } from "../../setup/addresses-io.ts";
-import { checkedFolders, claimFolder, requireReachable } from "../../setup/folders-io.ts";
+import { applyChange, planChanges } from "../../setup/changes-io.ts";
+import {
+  checkedFolders,
+  claimFolder,
+  requireReachable,
+  requireTrustedOwner,
+} from "../../setup/folders-io.ts";
 import {
   installBrick,
   requireNotFailed,
   requirePackage,
+  serviceUid,
   startFailure,
 } from "../../setup/service-io.ts";
+import {
+  refuseOverridden,
+  type SetupOptions,
+  type Wishes,
+  wishesOf,
+  withPort,
+} from "../../setup/wishes.ts";
 import { ask, askPatiently } from "../admin.ts";
 import { brickOptions } from "./brick.ts";
 
@@ -56,20 +65,11 @@ import { brickOptions } from "./brick.ts";
  * secret, with which the machine makes a token for its other bricks.
  */
 
-export interface SetupOptions {
-  join?: string;
-  tokenFile?: string;
-  address?: string;
-  portal?: string;
-  capacity?: string;
-  domain?: string;
-  spare?: true;
-  witness?: true;
-}
-
 interface NewBrick extends Addresses {
   readonly folder: string;
-  readonly capacityBytes: number;
+  /** Null takes a part of the free space, which `sharing` new bricks divide. */
+  readonly capacityBytes: number | null;
+  readonly sharing: number;
 }
 
 /** Where new bricks ask to join, and with what. */
@@ -78,6 +78,7 @@ interface Invitation {
   readonly token: JoinToken;
 }
 
+const configurationPath = "/etc/endisk/endisk.conf";
 const witnessFolder = "/var/lib/endisk/witness";
 /** The token that the first machine prints admits this many more, for this long. */
 const firstToken = { uses: 16, minutes: 60 };
@@ -86,11 +87,19 @@ const pollMs = 250;
 
 export async function setUpMachine(given: readonly string[], options: SetupOptions): Promise<void> {
   const join = checkedJoin(given, options);
+  const wishes = wishesOf(options);
   await requirePackage();
   if (given.length === 0) mkdirSync(witnessFolder, { recursive: true, mode: 0o755 });
   const folders = checkedFolders(given.length === 0 ? [witnessFolder] : given, installedBricks());
   folders.forEach(requireReachable);
-  const members = [...new Set([...otherBricks(), ...folders.filter(hasBrick)])];
+  const configuration = { path: configurationPath, text: textAt(configurationPath) };
+  for (const folder of folders) refuseOverridden(options, folder, configuration);
+  const old = folders.filter(hasBrick);
+  for (const folder of old) requireTrustedOwner(folder, await serviceUid());
+  const members = [...new Set([...otherBricks(), ...old])];
+  if (options.spare && join === null && members.length === 0) {
+    throw new UsageError("--spare belongs to --join HOST: a new cluster needs a brick with data");
+  }
   await requireOneCluster(members, join);
   if (options.witness && members.some((folder) => !readIdentity(folder)!.witness)) {
     throw new UsageError(
@@ -98,14 +107,50 @@ export async function setUpMachine(given: readonly string[], options: SetupOptio
     );
   }
   await requireFitMachine(folders, options);
-  const old = folders.filter(hasBrick);
-  for (const folder of old)
-    sayNote(`${folder} holds brick ${numberIn(folder)}, which stays as it is`);
+  requireCapacity(folders, wishes);
   const empty = folders.filter((folder) => !old.includes(folder));
-  const bricks = await planBricks(empty, { members, join, options });
-  await start(old);
+  const others = members
+    .filter((folder) => !old.includes(folder))
+    .map((folder) => readIdentity(folder)!);
+  let found: Promise<string> | undefined;
+  const ownHost = () => (found ??= findOwnHost(members, join));
+  const changes = await planChanges(old, wishes, { others, ownHost });
+  const known = [...changes.map(({ identity }) => identity), ...others];
+  const bricks = await planBricks(empty, { known, ownHost, wishes });
+  for (const change of changes) {
+    const { folder, identity, text } = change;
+    if (text !== "") await applyChange(change);
+    const fate = text === "" ? "stays as it is" : `now has ${text}`;
+    sayNote(`${folder} holds brick ${identity.number}, which ${fate}`);
+  }
+  // A quorum may need the machines that are set up after this one.
+  await start(old, { needsQuorum: wishes.peers.length === 0 });
   await addBricks(bricks, { member: old[0] ?? members[0], join, options });
-  await sayResult(folders);
+  if (wishes.peers.length === 0) await sayResult(folders);
+  else sayLine("The bricks run, and search for their peers: `endisk status` shows which are up.");
+}
+
+/** The address of the machine's bricks, unless it has changed or all came from elsewhere. */
+async function findOwnHost(members: readonly string[], join: string | null): Promise<string> {
+  const known = await firstHostHere(members.map((folder) => readIdentity(folder)!.listen));
+  if (known !== undefined) return known;
+  const own = join === null ? chooseHost() : await hostTowards(join);
+  if (!isLoopback(own)) return own;
+  throw new UsageError(`--join ${join} is this machine: name one that has bricks`);
+}
+
+/** How many of the folders lie in the file system of this one. */
+function sharingOf(folder: string, folders: readonly string[]): number {
+  return folders.filter((other) => statSync(other).dev === statSync(folder).dev).length;
+}
+
+function requireCapacity(folders: readonly string[], { capacityBytes }: Wishes): void {
+  for (const folder of folders) {
+    const [sharing, sizeBytes] = [sharingOf(folder, folders), fileSystemBytesOf(folder)];
+    if (capacityBytes === null || sharing * capacityBytes <= sizeBytes) continue;
+    const why = `the file system of ${folder} has ${sizeText(sizeBytes)} for ${counted(sharing, "brick")}`;
+    throw new UsageError(`--capacity ${sizeText(capacityBytes)} does not fit: ${why}`);
+  }
 }
 
 /** Checks the options. Returns the API address of the cluster to join, or null. */
@@ -119,16 +164,9 @@ function checkedJoin(folders: readonly string[], options: SetupOptions): string 
       "FOLDER is missing: give one for each disk, as in `endisk setup /srv/disk1`",
     );
   }
-  parseOptional("--capacity", options.capacity, capacitySchema);
-  parseOptional("--domain", options.domain, failureDomain);
   if (join !== undefined) return withPort("--join", join, defaultPorts.api);
   if (tokenFile === undefined && !witness) return null;
   throw new UsageError(`${witness ? "--witness" : "--token-file"} belongs to --join HOST`);
-}
-
-/** Parses HOST:PORT, or a host alone. */
-function withPort(option: string, given: string, port: number): string {
-  return parseOption(option, withDefaultPort(given, port), reachedAddressSchema);
 }
 
 const hasBrick = (folder: string) => readIdentity(folder) !== null;
@@ -181,39 +219,29 @@ async function requireFitMachine(folders: readonly string[], { witness }: SetupO
   }
 }
 
+/** `known` are the machine's bricks, as they will be. */
 async function planBricks(
   folders: readonly string[],
   {
-    members,
-    join,
-    options,
-  }: { members: readonly string[]; join: string | null; options: SetupOptions },
+    known,
+    ownHost,
+    wishes,
+  }: { known: readonly Addresses[]; ownHost(): Promise<string>; wishes: Wishes },
 ): Promise<NewBrick[]> {
   if (folders.length === 0) return [];
-  const known = members.map((folder) => readIdentity(folder)!);
-  if (options.spare && join === null && known.length === 0) {
-    throw new UsageError("--spare belongs to --join HOST: a new cluster needs a brick with data");
+  if (wishes.peers.length > 0) {
+    throw new UsageError(`--peer is for bricks that have moved, and ${folders[0]} holds none`);
   }
-  const hostOf = (address?: string) => address && parseAddress(address).host;
-  const given = (option: string, host?: string) => hostOf(host && withPort(option, host, 1));
-  const own =
-    given("--address", options.address) ??
-    hostOf(known[0]?.listen) ??
-    (join === null ? chooseHost() : await hostTowards(join));
-  if (isLoopback(own) && options.address === undefined && known.length === 0) {
-    throw new UsageError(`--join ${options.join} is this machine: name one that has bricks`);
-  }
-  const portal = given("--portal", options.portal) ?? hostOf(known[0]?.portal) ?? own;
-  const used = known.flatMap((brick) => [brick.listen, brick.portal, brick.api]);
-  const taken = new Set(used.map((address) => parseAddress(address).port));
+  const own = wishes.address ?? (await ownHost());
+  const portal = wishes.portal ?? (await firstHostHere(known.map((brick) => brick.portal))) ?? own;
+  const capacityBytes = wishes.capacityBytes ?? (wishes.witness ? brickCapacityMin : null);
+  const taken = portsOf(known);
   const bricks: NewBrick[] = [];
   for (const folder of folders) {
-    const sharing = folders.filter((other) => statSync(other).dev === statSync(folder).dev).length;
+    const sharing = sharingOf(folder, folders);
     requireSpace(folder, sharing);
-    const capacityBytes =
-      parseOptional("--capacity", options.capacity, capacitySchema) ??
-      (options.witness ? brickCapacityMin : offeredBytes(folder, sharing));
-    bricks.push({ folder, capacityBytes, ...(await nextAddresses({ own, portal }, taken)) });
+    const addresses = await nextAddresses({ own, portal }, taken);
+    bricks.push({ folder, capacityBytes, sharing, ...addresses });
   }
   return bricks;
 }
@@ -237,6 +265,7 @@ async function addBricks(
     const invitation = join === null ? null : { address: join, token: givenToken(options) };
     if (invitation !== null) await requireOpenPorts(invitation, ports);
     await makeBrick(bricks[0]!, invitation, options);
+    if (invitation === null) sayLine("Created a new cluster, because no --join was given.");
     await start([bricks[0]!.folder]);
   }
   if (others.length === 0) return;
@@ -274,7 +303,7 @@ async function ownInvitation(data: string, uses: number): Promise<Invitation> {
 
 /** Creates a cluster with this brick, or lets it join one. */
 async function makeBrick(brick: NewBrick, invitation: Invitation | null, options: SetupOptions) {
-  const { folder: data, capacityBytes, ...addresses } = brick;
+  const { folder: data, capacityBytes, sharing, ...addresses } = brick;
   const { domain, spare = false, witness } = options;
   const join: JoinOptions | null = invitation && {
     ...invitation,
@@ -285,25 +314,41 @@ async function makeBrick(brick: NewBrick, invitation: Invitation | null, options
   claimFolder(data);
   const pidFile = await takePidFile(pidFileIn(data));
   try {
-    await establishIdentity({ ...usual, capacityBytes, join, init: join === null, log: () => {} });
+    await establishIdentity({
+      ...usual,
+      capacityBytes,
+      sharing,
+      join,
+      init: join === null,
+      log: () => {},
+    });
   } finally {
     pidFile.release();
   }
 }
 
-/** Starts the bricks, and waits until the cluster counts them as up. */
-async function start(folders: readonly string[]): Promise<void> {
+/** Starts the bricks, and waits until the cluster counts them as up, or else until they listen. */
+async function start(folders: readonly string[], { needsQuorum = true } = {}): Promise<void> {
   for (const folder of folders) await installBrick(folder);
   const endMs = performance.now() + upMsMax;
   for (const data of folders) {
     for (; ; await sleep(pollMs)) {
       await requireNotFailed(data);
-      const list = await askPatiently({ data, api: readIdentity(data)!.api }, "GET /v1/bricks");
-      if (list?.items.some(({ number, reachable }) => number === numberIn(data) && reachable))
-        break;
+      if (await (needsQuorum ? isUp(data) : isListening(data))) break;
       if (performance.now() > endMs) throw await startFailure(data, "has not reached its cluster");
     }
   }
+}
+
+async function isUp(data: string): Promise<boolean> {
+  const { api, listen, number } = readIdentity(data)!;
+  const list = await askPatiently({ data, api }, "GET /v1/bricks");
+  const own = list?.items.find((brick) => brick.number === number);
+  return own?.reachable === true && own.peerAddress === listen;
+}
+
+async function isListening(data: string): Promise<boolean> {
+  return (await blockedAmong([readIdentity(data)!.listen])).length === 0;
 }
 
 async function sayResult(folders: readonly string[]): Promise<void> {

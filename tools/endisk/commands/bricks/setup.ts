@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { withExamples } from "../../command-line/help.ts";
-import type { SetupOptions } from "./setup-machine.ts";
+import type { SetupOptions } from "../../setup/wishes.ts";
 
 export function addSetup(endisk: Command): void {
   const setup = endisk
@@ -15,6 +15,7 @@ export function addSetup(endisk: Command): void {
     .option("--portal <IP>", "the address at which hosts log in (default: the same)")
     .option("--capacity <SIZE>", "space that each brick offers (default: 80% of the free space)")
     .option("--domain <NAME>", "failure domain, such as a rack (default: this machine)")
+    .option("--peer <HOST:PORT...>", "new addresses of the other bricks, if most have changed")
     .option("--spare", "stay empty until another brick is lost, then take its place")
     .option("--witness", "only vote, as the third beside two machines; needs no FOLDER")
     .action(async (folders: string[], options: SetupOptions) => {
@@ -28,5 +29,6 @@ export function addSetup(endisk: Command): void {
     ["endisk setup /srv/disk1 --join 10.0.0.1", "joins it, on each further machine"],
     ["endisk setup --witness --join 10.0.0.1", "adds a third vote to two machines"],
     ["endisk setup /srv/disk3", "adds a disk to a machine that has bricks"],
+    ["endisk setup /srv/disk1 --domain rack2", "changes a stopped brick, and starts it"],
   ).addHelpText("after", "\nIt formats nothing, and you can repeat it if it was interrupted.");
 }

@@ -34,6 +34,7 @@ import {
   offeredBytes,
   readIdentity,
 } from "../../data-folder/brick-identity-io.ts";
+import { requireOwnFolder } from "../../data-folder/folder-owner-io.ts";
 import { requireFree } from "../../data-folder/free-address-io.ts";
 import {
   isNewCluster,
@@ -153,6 +154,8 @@ async function up(plan: UpPlan): Promise<void> {
   }
   const pidFile = join(plan.folder, "endisk.pid");
   await withStartSpace(brickFolder(plan, 1), log, () => supervisor.take(pidFile));
+  for (const number of brickNumbers(plan)) requireOwnFolder(brickFolder(plan, number));
+  if (plan.indexFolder !== null) requireOwnFolder(plan.indexFolder);
   await bricksGone(plan);
   await checkFree(plan, newCount === 0);
   const { restart, memoryBytes } = plan;
