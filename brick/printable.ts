@@ -15,3 +15,24 @@ export function printableJson(value: unknown, indent = 2): string {
     (found) => found.split("").map(escaped).join(""),
   );
 }
+
+const excerptCharactersMax = 300;
+const causesMax = 4;
+
+/** Makes a server's text safe to show: one short line, without markup and control codes. */
+export function excerptOf(text: string): string {
+  const plain = text.slice(0, 16 * excerptCharactersMax).replace(/<[^<>@]*>/g, " ");
+  return printable(plain.replace(/\s+/g, " ").trim().slice(0, excerptCharactersMax));
+}
+
+/**
+ * An error's message, with those of its causes. Node.js hides the reason there: "fetch failed" has
+ * a `cause`, and a host name with several addresses fails with `errors` and no message at all.
+ */
+export function reasonOf(error: unknown, depth = 0): string {
+  if (!(error instanceof Error)) return String(error);
+  const causes: unknown[] = error instanceof AggregateError ? error.errors : [error.cause];
+  const known = causes.filter((cause) => cause !== undefined && depth < causesMax);
+  const below = known.map((cause) => reasonOf(cause, depth + 1)).join(", ");
+  return [error.message, below].filter(Boolean).join(": ");
+}

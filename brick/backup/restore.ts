@@ -92,6 +92,17 @@ export async function* streamOf(reader: BackupReader, progress: OnProgress): Asy
   }
 }
 
+/** The bytes of the volume that are not zeros. Those under a damaged page do not count. */
+export async function dataBytesOf(reader: BackupReader): Promise<number> {
+  let grainCount = 0;
+  const leaves = leavesOf(reader).filter(({ first }) => reader.hasData(first));
+  await inParallel(leaves, async ({ first, count }) => {
+    const entries = await unlessDamagedBackup(() => reader.entries(first, count));
+    grainCount += entries?.filter((entry) => !isZero(entry)).length ?? 0;
+  });
+  return grainCount * grainBytes;
+}
+
 function leavesOf({ sizeBytes }: BackupReader): Leaf[] {
   const grainCount = sizeBytes / grainBytes;
   return Array.from({ length: Math.ceil(grainCount / fanOut) }, (_, at) => {

@@ -46,6 +46,7 @@ import { spaceMutants } from "./space-mutants.ts";
 import { statusMutants } from "./status-mutants.ts";
 import { storeMutants } from "./store-mutants.ts";
 import { tenantMutants } from "./tenant-mutants.ts";
+import { transferMutants } from "./transfer-mutants.ts";
 import { verbMutants } from "./verb-mutants.ts";
 import { walkMutants } from "./walk-mutants.ts";
 
@@ -101,6 +102,7 @@ export const mutants: readonly Mutant[] = [
   ...spaceMutants,
   ...statusMutants,
   ...operatorMutants,
+  ...transferMutants,
   ...accessMutants,
   ...nodePluginMutants,
   ...grantMutants,

@@ -30,7 +30,7 @@ export const operatorMutants: readonly Mutant[] = [
       name: "operator: a restore overwrites its recovery file",
       file: "tools/endisk/client/restore-file-io.ts",
       text: "target.dev === dev && target.ino === ino",
-      instead: "path === recoveryFile",
+      instead: "to.file === recoveryFile",
       scenario: "a restore overwrites a file only if told to, and never the recovery file",
     },
   ]),

@@ -88,8 +88,8 @@ export const verbMutants: readonly Mutant[] = [
     {
       name: "a change without an answer is sent to the next brick",
       file: "control/api/client/api-client-io.ts",
-      text: "if (!isSent || !isChange(route)) return String(error);",
-      instead: "return String(error);",
+      text: "if (!isSent || !isChange(route)) return errorText(error);",
+      instead: "return errorText(error);",
       scenario: "a change goes to the next brick only if the first has certainly done nothing",
     },
   ]),

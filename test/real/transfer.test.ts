@@ -9,7 +9,11 @@ import { MiB } from "../../brick/sizes.ts";
 import { failureOf } from "../../tools/endisk/command-line/failure.ts";
 import { ask } from "../../tools/endisk/commands/admin.ts";
 import { exportImage } from "../../tools/endisk/transfer/export-io.ts";
-import { type ImageFormat, imageFormats } from "../../tools/endisk/transfer/image-checks.ts";
+import {
+  driverOf,
+  type ImageFormat,
+  imageFormats,
+} from "../../tools/endisk/transfer/image-checks.ts";
 import { importImage } from "../../tools/endisk/transfer/import-io.ts";
 import type { TransferDeps } from "../../tools/endisk/transfer/transfer-io.ts";
 import { endiskPath } from "../harness/endisk-io.ts";
@@ -33,22 +37,18 @@ before(async () => {
   await cluster.start();
   // Data at the start, and at an unaligned place far behind a hole.
   const file = fs.openSync(at("source.raw"), "w");
-  for (const offset of [0, 200 * MiB + 512]) {
+  for (const offset of [0, 50 * MiB + 512]) {
     fs.writeSync(file, new Prng(offset).fill(Buffer.alloc(2 * MiB)), 0, 2 * MiB, offset);
   }
-  fs.ftruncateSync(file, 256 * MiB);
+  fs.ftruncateSync(file, 64 * MiB);
   fs.closeSync(file);
 });
 after(() => cluster.dispose());
 
 const importAs = (name: string, file: string, sizeBytes: number | null = null) =>
   importImage(deps, { file: at(file), format: null, sizeBytes, volume: { name } });
-const exportTo = (
-  name: string,
-  file: string,
-  format: ImageFormat,
-  snapshot: string | null = null,
-) => exportImage(deps, { name, file: at(file), format, snapshot });
+const exportTo = (name: string, file: string, format: ImageFormat, snapshot?: string) =>
+  exportImage(deps, { name, file: at(file), format, snapshot });
 
 async function assertFails(call: Promise<unknown>, exit: number, pattern: RegExp): Promise<void> {
   const failure = await call.then(() => assert.fail("it succeeded"), failureOf);
@@ -68,17 +68,27 @@ async function temporaries(): Promise<string[]> {
 
 test("an image goes in and out in every format, and stays identical and sparse", async () => {
   let file = "source.raw";
-  for (const format of imageFormats) {
+  // The tests of sources and destinations try every format without a cluster.
+  for (const format of isRelease ? imageFormats : (["qcow2", "vmdk"] as const)) {
     const volume = await importAs(`to-${format}`, file);
-    assert.deepEqual([volume.sizeBytes, volume.access], [256 * MiB, "loopback"]);
+    assert.deepEqual([volume.sizeBytes, volume.access], [64 * MiB, "loopback"]);
     file = `out,1:x.${format}`;
     await exportTo(volume.name, file, format);
-    await run("qemu-img", "compare", "-f", "raw", "-F", format, at("source.raw"), at(file));
+    await run(
+      "qemu-img",
+      "compare",
+      "-f",
+      "raw",
+      "-F",
+      driverOf(format),
+      at("source.raw"),
+      at(file),
+    );
     const { blocks, mode } = fs.statSync(at(file));
     assert.ok(blocks * 512 < 32 * MiB, `${format} takes ${blocks} blocks`);
     assert.equal(mode & 0o777, 0o600);
   }
-  const options = ["--encrypt", "--size", "300MiB", "--copies", "3"];
+  const options = ["--encrypt", "--size", "300MiB", "--copies", "3", "--iops", "9000"];
   await run(endiskPath, "volume", "import", "last", at(file), ...options, "--data", cluster.data);
   await run(
     "qemu-img",
@@ -92,6 +102,7 @@ test("an image goes in and out in every format, and stays identical and sparse",
   );
   const last = await cluster.callApi("GET /v1/volumes/{name}", { name: "last" });
   assert.deepEqual([last.sizeBytes, last.encrypted, last.copies], [300 * MiB, true, 3]);
+  assert.equal(last.limits?.iops, 9000);
   assert.ok(last.usedBytes < 8 * MiB, `${last.usedBytes}`);
   assert.deepEqual(await temporaries(), []);
 });
@@ -111,6 +122,30 @@ test("an export has the snapshot's state, or else the present one", async () => 
   assert.deepEqual(await temporaries(), []);
 });
 
+test("a project that has reached its quotas can still be exported", async () => {
+  await cluster.callApi("POST /v1/projects", { name: "lab", volumesMax: 1, snapshotsMax: 0 });
+  await cluster.callApi("POST /v1/volumes", { name: "only", sizeBytes: MiB, project: "lab" });
+  assert.equal((await exportTo("only", "only.raw", "raw")).sizeBytes, MiB);
+});
+
+test("an image is refused with the figures if its distinct data do not fit", async () => {
+  const nearlyFull: TransferDeps = {
+    ...deps,
+    note: () => {},
+    ask: async (route, ...fields) =>
+      Object.assign((await deps.ask(route, ...fields))!, { freeBytes: MiB }),
+  };
+  const request = {
+    file: at("source.raw"),
+    format: null,
+    sizeBytes: null,
+    volume: { name: "fit" },
+  };
+  await assertFails(importImage(nearlyFull, request), 5, /takes about 4.*MiB, and only 1MiB fit/);
+  fs.writeFileSync(at("alike.raw"), Buffer.alloc(2 * MiB, 1));
+  await importImage(nearlyFull, { ...request, file: at("alike.raw") });
+});
+
 test("the volume of a transfer admits nobody else, not even at loopback portals", async () => {
   const seen: string[] = [];
   const watching: TransferDeps = {
@@ -124,7 +159,7 @@ test("the volume of a transfer admits nobody else, not even at loopback portals"
     },
   };
   const file = at("closed.raw");
-  await exportImage(watching, { name: "disk0", file, format: "raw", snapshot: null });
+  await exportImage(watching, { name: "disk0", file, format: "raw" });
   await importImage(watching, { file, format: null, sizeBytes: null, volume: { name: "closed" } });
   assert.deepEqual(seen, ["nobody", "nobody"]);
 });
@@ -134,16 +169,14 @@ test("an export does not follow a link that replaces its folder", async () => {
   fs.writeFileSync(at("victim/swapped.raw"), "kept");
   const swapping: TransferDeps = {
     ...deps,
-    ask: (route, ...fields) => {
-      if (route === "POST /v1/hosts") {
-        fs.renameSync(at("swapped.raw.part"), at("moved"));
-        fs.symlinkSync(at("victim"), at("swapped.raw.part"));
-      }
-      return deps.ask(route, ...fields);
+    progress: () => {
+      if (fs.existsSync(at("moved"))) return;
+      fs.renameSync(at("swapped.raw.part"), at("moved"));
+      fs.symlinkSync(at("victim"), at("swapped.raw.part"));
     },
   };
   const file = at("swapped.raw");
-  await exportImage(swapping, { name: "disk0", file, format: "raw", snapshot: null });
+  await exportImage(swapping, { name: "disk0", file, format: "raw" });
   fs.unlinkSync(at("swapped.raw.part"));
   assert.equal(fs.readFileSync(at("victim/swapped.raw"), "utf8"), "kept");
   assert.equal(fs.statSync(file).size, 64 * MiB);
@@ -151,10 +184,10 @@ test("an export does not follow a link that replaces its folder", async () => {
 
 test("neither a volume nor a file is ever overwritten", async () => {
   await assertFails(importAs("disk0", "source.raw"), 5, /there is a volume disk0 already/);
-  await assertFails(importAs("small", "source.raw", MiB), 2, /--size 1MiB is less than the 256MiB/);
+  await assertFails(importAs("small", "source.raw", MiB), 2, /--size 1MiB is less than the 64MiB/);
   fs.writeFileSync(at("taken.raw"), "mine");
   await assertFails(exportTo("disk0", "taken.raw", "raw"), 5, /taken\.raw exists/);
-  const late = { name: "disk0", file: at("late.raw"), format: "raw", snapshot: null } as const;
+  const late = { name: "disk0", file: at("late.raw"), format: "raw" } as const;
   const progress = () => fs.writeFileSync(late.file, "mine");
   await assertFails(exportImage({ ...deps, progress }, late), 5, /has appeared/);
   for (const name of ["taken.raw", "late.raw"])
@@ -187,7 +220,7 @@ test("an image that names other files, is cut short or is packed is refused", as
 
   await run("qemu-img", "convert", "-O", "qcow2", at("source.raw"), at("cut.qcow2"));
   fs.truncateSync(at("cut.qcow2"), 3 * MiB);
-  await assertFails(importAs("bad", "cut.qcow2"), 2, /damaged or incomplete/);
+  await assertFails(importAs("bad", "cut.qcow2"), 2, /cut short/);
   fs.renameSync(at("cut.qcow2"), at("cut.qcow2.xz"));
   await assertFails(importAs("bad", "cut.qcow2.xz"), 2, /unpack it/);
   fs.renameSync(at("cut.qcow2.xz"), at("misnamed.raw"));
@@ -271,7 +304,7 @@ if (isRelease) {
       ask: (route, ...fields) => ask({ data: small.data }, route, ...fields),
       note: (text) => notes.push(text),
     };
-    const request = { file, format: null, sizeBytes: null, volume: { name: "large" } };
+    const request = { file, format: null, sizeBytes: null, force: true, volume: { name: "large" } };
     small.kill(3);
     await assertFails(importImage(there, request), 5, /does not fit: the cluster is full/);
     assert.match(notes.join(), /takes 512MiB.*may not fit/);

@@ -13,6 +13,7 @@ import { promisify } from "node:util";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
 import { s3Place } from "./s3-address.ts";
 import { S3Client } from "./s3-client-io.ts";
+import { faultOfReply } from "./s3-faults.ts";
 import { startProxy } from "./testing/proxy-rig.ts";
 
 async function portOf(server: Server): Promise<number> {
@@ -92,4 +93,11 @@ test("a reply that switches protocols fails the call", { timeout: 30_000 }, asyn
     { attemptsMax: 1 },
   );
   await assert.rejects(client.call({ method: "GET", key: "clock" }), /without an answer/);
+});
+
+test("a refusal that is not in S3's form keeps its text", () => {
+  const body = Buffer.from("<html><h1>Blocked by\npolicy 7</h1></html>");
+  const target = { origin: "https://store", region: "", bucket: "backup" };
+  const { message } = faultOfReply(target, { status: 403, headers: {}, body });
+  assert.match(message, /\(403 Blocked by policy 7\)$/);
 });

@@ -1,4 +1,4 @@
-import { printable } from "../../printable.ts";
+import { excerptOf, reasonOf } from "../../printable.ts";
 import { StoreError, type StoreFault } from "./backup-store.ts";
 import { textOf } from "./xml-text.ts";
 
@@ -77,15 +77,11 @@ export function faultOfReply(target: S3Target, reply: S3Reply): StoreError {
   const code = codeOfReply(reply);
   const message = excerptOf(textOf(xml, "Message"));
   const [fault, text] = rowOf(reply.status, code, message);
-  const said = [reply.status, excerptOf(code), message].filter(Boolean).join(" ");
+  // A proxy in front of the store answers in plain text or HTML.
+  const said = [reply.status, excerptOf(code || (message ? "" : xml)), message]
+    .filter(Boolean)
+    .join(" ");
   return new StoreError(fault, `${text(target, xml)} (${said})`);
-}
-
-const printedCharactersMax = 300;
-
-/** Makes a store's text safe to show: short, and without control codes for terminals. */
-export function excerptOf(text: string): string {
-  return printable(text.slice(0, printedCharactersMax).replace(/\s+/g, " "));
 }
 
 function rowOf(status: number, code: string, message: string): Row {
@@ -122,7 +118,7 @@ const connectionFaults: Readonly<Record<string, readonly [StoreFault, string]>> 
 
 export function faultOfConnection(origin: string, cause: unknown): StoreError {
   if (cause instanceof StoreError) return cause;
-  const { code = "", message } = cause as NodeJS.ErrnoException;
-  const [fault, text] = connectionFaults[code] ?? ["unreachable", excerptOf(message)];
+  const { code = "" } = cause as NodeJS.ErrnoException;
+  const [fault, text] = connectionFaults[code] ?? ["unreachable", excerptOf(reasonOf(cause))];
   return new StoreError(fault, `${origin}: ${text}${code && ` (${code})`}`, { cause });
 }

@@ -1,3 +1,4 @@
+import { excerptOf } from "../../printable.ts";
 import {
   type FoundObject,
   type ObjectRange,
@@ -8,7 +9,7 @@ import {
 import { isObjectName, requireObjectName } from "./object-name.ts";
 import { rangeWithin } from "./object-range.ts";
 import type { S3Client } from "./s3-client-io.ts";
-import { codeOfReply, excerptOf, faultOfReply, type S3Reply } from "./s3-faults.ts";
+import { codeOfReply, faultOfReply, type S3Reply } from "./s3-faults.ts";
 import type { FoundHead, ServerAccess, StoredHead } from "./server-link.ts";
 import { element, elementsOf, escapeXml, textOf } from "./xml-text.ts";
 

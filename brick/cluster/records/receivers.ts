@@ -11,6 +11,8 @@ export interface MailSettings {
   readonly to: readonly string[];
   /** Absent if the server needs no login. */
   readonly user?: string | undefined;
+  /** The name in EHLO. Absent: that of the machine that sends. */
+  readonly helo?: string | undefined;
 }
 
 export interface ReceiverSettings {

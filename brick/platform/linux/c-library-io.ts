@@ -68,9 +68,10 @@ export function lockFile(fd: number, kind: keyof typeof lockOperation): boolean 
 
 /** A `struct iovec`: an address and a length. */
 const readPart = new BigUint64Array(2);
-/** Linux's RWF_NOWAIT and POSIX_FADV_RANDOM. */
+/** Linux's RWF_NOWAIT, POSIX_FADV_RANDOM and POSIX_FADV_DONTNEED. */
 const withoutWaiting = 8;
 const randomAccess = 1;
+const notNeeded = 4;
 
 /**
  * Fills `into` from the page cache, without waiting for the disk. Returns false if not all bytes
@@ -85,6 +86,11 @@ export function readCached(fd: number, into: Buffer, offsetBytes: number): boole
 /** Makes the kernel read only the pages of an open file that are asked for. */
 export function disableReadAhead(fd: number): void {
   fadvise?.(fd, 0, 0, randomAccess);
+}
+
+/** Removes the clean pages of an open file from the page cache. */
+export function dropCache(fd: number): void {
+  fadvise?.(fd, 0, 0, notNeeded);
 }
 
 /** The address of the first byte. It stays valid as long as the memory is referenced. */

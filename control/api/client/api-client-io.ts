@@ -3,7 +3,7 @@ import { type AdminReply, faultReply } from "../api.ts";
 import { isChange, uncertainText } from "../uncertain.ts";
 import { type Api, type ApiRequest, apiOver, replyIn } from "./api-call.ts";
 import { NotMemberError, noGreeting, sendWithSecret } from "./http-client-io.ts";
-import { unreachedText, whyUnreached } from "./unreached.ts";
+import { errorText, unreachedText, whyUnreached } from "./unreached.ts";
 
 /** Time limit of a call. */
 const callDeadlineMsDefault = 10_000;
@@ -110,8 +110,8 @@ export function linkOf(request: ApiRequest, { address, isQuick }: Turn, deadline
     isSent = true;
   };
   const unanswered = (error: unknown): Attempt => {
-    if (!isSent || !isChange(route)) return String(error);
-    const why = `${address}: ${whyUnreached(String(error))}`;
+    if (!isSent || !isChange(route)) return errorText(error);
+    const why = `${address}: ${whyUnreached(error)}`;
     return faultReply("unavailable", uncertainText(why, route));
   };
   return { request: { ...request, address, timeoutMs, connectMs, onSend }, unanswered };

@@ -78,7 +78,7 @@ async function call(
       if (reply.ok || reply.fault.code !== "unavailable") return reply;
       unavailable = reply;
     } catch (error) {
-      unreached.push({ address, why: whyUnreached(String(error)) });
+      unreached.push({ address, why: whyUnreached(error) });
     }
   }
   return unavailable ?? faultReply("unavailable", unreachedText(unreached));

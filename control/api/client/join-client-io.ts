@@ -57,7 +57,7 @@ async function askWithToken<Answer>(
   try {
     reply = JSON.parse(await postToBrick(address, "/join", request satisfies JoinRequest));
   } catch (error) {
-    const message = unreachedText([{ address, why: whyUnreached(String(error)) }]);
+    const message = unreachedText([{ address, why: whyUnreached(error) }]);
     return faultReply("unavailable", message);
   }
   if (!reply.ok) {

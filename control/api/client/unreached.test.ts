@@ -19,3 +19,8 @@ test("a connection error that several addresses share is printed once", () => {
   ];
   assert.equal(unreachedText(away), "a:1, c:1: nothing listens there; b:1: no answer in time");
 });
+
+test("the reason is found when all addresses of a host name fail", () => {
+  const error = new AggregateError([new Error("connect ECONNREFUSED ::1:1")]);
+  assert.match(whyUnreached(error), /^nothing listens there/);
+});

@@ -1,3 +1,5 @@
+import { reasonOf } from "../../../brick/printable.ts";
+
 /** Turns connection errors into plain text. */
 
 const reasons: readonly (readonly [RegExp, string])[] = [
@@ -9,7 +11,13 @@ const reasons: readonly (readonly [RegExp, string])[] = [
   [/SSL routines|Parse Error|SyntaxError/, "what listens there is no api port of a brick"],
 ];
 
-export function whyUnreached(error: string): string {
+/** A connection error as text, with its kind and its causes. */
+export function errorText(error: unknown): string {
+  return error instanceof Error ? `${error.name}: ${reasonOf(error)}` : String(error);
+}
+
+export function whyUnreached(cause: unknown): string {
+  const error = errorText(cause);
   const known = reasons.find(([pattern]) => pattern.test(error));
   return known?.[1] ?? (error.replace(/^\w*Error: /, "") || "no answer");
 }

@@ -116,7 +116,7 @@ function settingsOf({ code }: CloneRequest, command: CloneCommand) {
   const { readOnly, sizeBytes, copies, compress, limits, project } = command;
   return {
     readOnly,
-    ...(project && { project }),
+    ...(project !== undefined && { project: project ?? undefined }),
     ...(sizeBytes !== undefined && { sizeBytes }),
     ...(copies !== undefined && { copies }),
     ...(code && { code: code === "off" ? undefined : code }),

@@ -257,7 +257,7 @@ export const snapshotRoutes = {
       copies: about(protectionInput.copies, "absent, like code and compress: as the source"),
       limits: about(limitsField, "absent: those of the source"),
       labels: labelsField,
-      project: about(projectName.optional(), "absent: that of the source"),
+      project: about(projectName.nullish(), "absent: that of the source; null: none"),
       loopback: loopbackField,
       uuid: uuidField,
     }),

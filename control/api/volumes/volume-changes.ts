@@ -2,6 +2,7 @@ import { volumeCalled, volumeNamed } from "../../../brick/cluster/cluster-state.
 import type { IoLimits } from "../../../brick/cluster/records/io-limits.ts";
 import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import { codeOf, offeredCodeOf } from "../../../brick/cluster/volume-codes.ts";
+import { layoutBytes, layoutOf, shrinkFault } from "../../../brick/logical-unit/disk-layout.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import type { CommandOf } from "../../state/commands.ts";
 import { previewCommand } from "../../state/committed-entry.ts";
@@ -121,7 +122,13 @@ async function newKey(admin: Admin, wanted: NewVolume): Promise<number> {
  */
 export async function resizeVolume(
   admin: Admin,
-  request: { name: string; sizeBytes: number; shrink: boolean; force: boolean },
+  request: {
+    name: string;
+    sizeBytes: number;
+    shrink: boolean;
+    force: boolean;
+    acceptLoss?: boolean | undefined;
+  },
 ): Promise<Volume> {
   const { name, sizeBytes, shrink, force } = request;
   const wrong = wrongVolumeSize(sizeBytes);
@@ -144,6 +151,16 @@ export async function resizeVolume(
   if (volume?.info.uuid !== uuid) {
     const message = `cannot shrink volume ${name}: it was deleted or renamed meanwhile`;
     throw new Refusal("conflict", message);
+  }
+  if (!request.acceptLoss) {
+    const head = await volume.read(0, layoutBytes);
+    const fault = head.ok
+      ? shrinkFault(layoutOf(Buffer.concat(head.buffers)), sizeBytes)
+      : "its partition table cannot be read now";
+    if (fault !== null) {
+      const message = `cannot shrink volume ${name}: ${fault}; --accept-loss shrinks it all the same`;
+      throw new Refusal(head.ok ? "conflict" : "unavailable", message);
+    }
   }
   for (let endBytes = volume.info.sizeBytes; endBytes > sizeBytes; ) {
     // The volume may have left the caller's project since the request began.

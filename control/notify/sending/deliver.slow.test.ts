@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { createServer as createHttpServer } from "node:http";
 import { createServer as createHttpsServer } from "node:https";
 import { createServer, type Socket } from "node:net";
 import { test } from "node:test";
@@ -11,9 +12,10 @@ import {
   startMailServer,
   startWebServer,
 } from "../testing/receivers-io.ts";
-import { deliver } from "./deliver-io.ts";
+import { deliver, heloName } from "./deliver-io.ts";
 
 const message = messageOf({ id: "1", cluster: "c".repeat(32), brick: 1, wallMs: 0 });
+const alarm = { ...message, status: "warning" } as const;
 const webhook: ReceiverSettings = { id: "", name: "ops", kind: "json", afterMs: 0, sealed: "" };
 
 function mailTo(server: { address: string; ca?: string }, more: Partial<MailSettings> = {}) {
@@ -33,7 +35,7 @@ test("each kind of webhook gets its format, and a heartbeat gets no content", as
   assert.deepEqual([ntfy!.headers.title, ntfy!.body], [message.title, message.text]);
   assert.equal(heartbeat!.body, "");
   assert.equal(await deliver(webhook, `${url}/broken`, message), "it answered HTTP 500");
-  assert.equal(await deliver(webhook, "http://127.0.0.1:1", message), "the connection was refused");
+  assert.equal(await deliver(webhook, "http://127.0.0.1:1", alarm), "the connection was refused");
 });
 
 test("HTTPS needs a trusted certificate, and then carries the URL's login", async () => {
@@ -69,11 +71,43 @@ test("no password goes to a server without STARTTLS, or with an unknown certific
 
 test("a refused login or recipient is reported without the server's text", async () => {
   const server = await startMailServer();
-  const refused = await deliver(mailTo(server), "guess", message);
+  const refused = await deliver(mailTo(server), "guess", alarm);
   assert.equal(refused, "the server refused the user or the password");
-  const to = (...to: string[]) => deliver(mailTo(server, { to }), mailPassword, message);
-  assert.equal(await to("nobody@example.org"), "the server answered 550 to RCPT TO");
-  assert.equal(await to("ops@a.org", "nobody@a.org"), "the server refused nobody@a.org");
+  const unknown = mailTo(server, { to: ["nobody@example.org"] });
+  assert.equal(await deliver(unknown, mailPassword, alarm), "the server answered 550 to RCPT TO");
+});
+
+test("a test passes on what the server said, without the secret", async () => {
+  const server = await startMailServer();
+  assert.match((await deliver(mailTo(server), "guess", message))!, /535 \*\*\* is wrong\)$/);
+  const some = mailTo(server, { to: ["ops@a.org", "nobody@a.org"] });
+  assert.match(
+    (await deliver(some, mailPassword, message))!,
+    /^the server refused nobody@a.org .*550 unknown/,
+  );
+  assert.match((await deliver(mailTo({ address: server.address }), "", message))!, /self-signed/);
+  const web = createHttpServer(({ url, headers }, reply) => {
+    reply.writeHead(404).end(`<p>no channel at ${url} for ${headers.authorization}</p>`);
+  });
+  const url = `http://ada:pw@${await listening(web)}/T0123?key=s3cret`;
+  const said = "it answered HTTP 404 (no channel at /***?key=*** for Basic ***)";
+  assert.equal(await deliver(webhook, url, message), said);
+  assert.equal(await deliver(webhook, url, alarm), "it answered HTTP 404");
+});
+
+test("mail greets with the given name, else a full name, else the connection's address", async () => {
+  const names: string[] = [];
+  const server = await startMailServer({
+    onMailFrom: (_from, { hostNameAppearsAs }, answer) => {
+      names.push(hostNameAppearsAs);
+      answer();
+    },
+  });
+  await deliver(mailTo(server, { helo: "end.example.org" }), mailPassword, message);
+  assert.deepEqual(names, ["end.example.org"]);
+  assert.equal(heloName(["a", "a.example.org"], "10.0.0.1"), "a.example.org");
+  assert.equal(heloName(["a.localdomain", "10.0.0.1"], "10.0.0.1"), "[10.0.0.1]");
+  assert.equal(heloName(["a", undefined], "fe80::1%eth0"), "[IPv6:fe80::1]");
 });
 
 const flood = (first: string, again: string) => (socket: Socket) => {
@@ -88,6 +122,7 @@ const hostile: [what: string, "json" | "mail", (socket: Socket) => unknown, RegE
   ["says nothing", "mail", () => {}, late],
   ["redirects", "json", flood("HTTP/1.1 307 x\r\nlocation: /\r\n\r\n", "x"), /no redirects$/],
   ["sends an endless body", "json", flood("HTTP/1.1 200 OK\r\n\r\n", "x"), /^null$/],
+  ["sends an endless refusal", "json", flood("HTTP/1.1 400 x\r\n\r\n", "x"), /^.{20,400}$/],
   ["sends endless headers", "json", flood("HTTP/1.1 200 OK\r\n", "a: b\r\n"), failed],
   ["sends endless interim answers", "json", flood("", "HTTP/1.1 102 x\r\n\r\n"), /too much/],
   ["sends an endless line", "mail", flood("220 ", "x"), failed],

@@ -246,3 +246,23 @@ test("projects survive a Raft snapshot, whatever their names", () => {
   const machine = { ...emptyMachine, cluster: lab.state };
   assert.deepEqual(decodeSnapshot(encodeSnapshot(machine)), { ok: true, machine });
 });
+
+test("an admin clones a volume out of a project at its quota, and the project cannot", () => {
+  const lab = new Lab({ volumesMax: 1, snapshotsMax: 0 });
+  const cut = uuid(500);
+  lab.ok({ type: "beginSnapshot", id: cut, name: "", kind: "clone", uuids: [red], by });
+  const { generation } = lab.state.pendingSnapshots[cut]!.volumes[red]!;
+  const from = { uuid: red, branch: lab.state.volumes.red!.branch, generation };
+  const clone = {
+    type: "cloneVolume",
+    uuid: uuid(104),
+    name: "out",
+    from,
+    cut,
+    readOnly: true,
+  } as const;
+  assert.equal(lab.refused(clone), "quota_exceeded");
+  assert.equal(lab.refused({ ...clone, project: null, scope: project }), "forbidden");
+  lab.ok({ ...clone, project: null });
+  assert.equal(lab.state.volumes.out!.project, undefined);
+});

@@ -96,7 +96,8 @@ const scopedCommands: ReadonlySet<string> = new Set([
 ]);
 
 /** The fields of commands on which a project's rights depend. */
-interface Scoped extends Owned {
+interface Scoped {
+  readonly project?: string | null | undefined;
   readonly type: string;
   readonly untilMs?: number;
   readonly copies?: number | undefined;

@@ -30,6 +30,13 @@ export const mailFields = {
   from: mailAddress,
   to: z.array(mailAddress).min(1).max(recipientsMax).readonly(),
   user: z.string().min(1).max(254).optional(),
+  helo: z
+    .string()
+    .regex(
+      /^(?:[A-Za-z0-9][A-Za-z0-9.-]{0,252}|\[(?:IPv6:)?[0-9A-Fa-f.:]{2,45}\])$/,
+      "is not a host name, or an address as in [192.0.2.1]",
+    )
+    .optional(),
 };
 export const caCertificates = z.string().max(16 * 1024);
 

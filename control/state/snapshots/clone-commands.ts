@@ -52,8 +52,8 @@ export const cloneCommands = {
     ...protectionFields,
     limits: ioLimits.optional(),
     labels: labelSet.optional(),
-    /** Absent: the project of the source, if it has one. */
-    project: projectName.optional(),
+    /** Absent: the project of the source, if it has one. Null: none. */
+    project: projectName.nullish(),
     /** The volume admits no host at first, not even at loopback portals. */
     loopback: z.literal(false).optional(),
   }),
@@ -89,8 +89,8 @@ function cloneVolume(state: ClusterState, command: CommandOf<"cloneVolume">): Ap
   const branch = state.branchNext;
   const { sizeBytes = past.sizeBytes } = command;
   const { pin: _pin, formerName: _former, createdBySite: _site, ...settings } = source!;
-  const { labels: _labels, limits, ...same } = withoutDeletion(settings);
-  const project = command.project ?? same.project;
+  const { labels: _labels, limits, project: owner, ...same } = withoutDeletion(settings);
+  const project = command.project === null ? undefined : (command.project ?? owner);
   const clone: VolumeRecord = {
     ...same,
     name,
@@ -173,7 +173,7 @@ export function withRollback(
 }
 
 /** The volume's metadata as of `point`, or null if no snapshot or recovery point is there. */
-function pastOf(
+export function pastOf(
   state: ClusterState,
   { uuid }: VolumeRecord,
   { branch, generation }: Point,

@@ -129,7 +129,7 @@ function sampleOf({ route, field, schema, place }: (typeof allFields)[number]): 
 
 /** Fields that only matter when something is in the way, or when there is something to remove. */
 const conditional =
-  /(?:^POST .v1.volumes\S+ force|disconnect|upgrade allowPause|cancel volumes|mirrors\S+ remove)$/;
+  /(?:^POST .v1.volumes\S+ force|resize acceptLoss|disconnect|upgrade allowPause|cancel volumes|mirrors\S+ remove)$/;
 
 const knownOrders = new Map<string, string>();
 

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { mbrHead } from "../../../brick/logical-unit/testing/disk-heads.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import { SimCluster } from "../sim-cluster.ts";
 
@@ -49,4 +50,23 @@ test("a volume in use shrinks only with force, and a refused shrink loses no dat
   assert.ok((await resize(128 * MiB, false)).ok, "it may grow while it is in use");
   const shrunk = await resize(32 * MiB, true);
   assert.equal(shrunk.ok && shrunk.value.sizeBytes, 32 * MiB);
+});
+
+test("a shrink that cuts a partition is refused, unless the loss is accepted", async () => {
+  const cluster = await SimCluster.start({ volumeBytes: 64 * MiB });
+  const shrink = (sizeBytes: number, acceptLoss = false) =>
+    cluster.ask("POST /v1/volumes/{name}/resize", {
+      name: "disk0",
+      sizeBytes,
+      shrink: true,
+      acceptLoss,
+    });
+  await cluster.world.complete(cluster.volumeAt(2)!.write(0, [mbrHead(48 * MiB)]));
+  cluster.disk.remember(0, mbrHead(48 * MiB));
+  await cluster.disk.write(48 * MiB - 4096, 4096, { through: 2 });
+  const refused = await shrink(32 * MiB);
+  assert.match(refused.ok ? "" : refused.fault.message, /partition 1 ends at byte 50331648/);
+  await cluster.disk.verify({ through: 2 });
+  assert.ok((await shrink(48 * MiB)).ok);
+  assert.ok((await shrink(32 * MiB, true)).ok);
 });

@@ -70,14 +70,15 @@ async function backUpAndRestore(
   assert.deepEqual(await worker.prune(access, false), { freedBytes: 0, laterBytes: 0 });
   await beforeRestore();
   const path = join(makeFolder(t), "disk.img");
-  await restoreToFile(access, backups[0]!.digest.slice(0, 8), path, () => {});
+  const to = { file: path, format: "raw", overwrite: true } as const;
+  await restoreToFile(access, backups[0]!.digest.slice(0, 8), to, () => {});
   assert.ok(readFileSync(path).equals(snapshot.bytes()));
   // Data where the volume has none must go, also from a file with holes.
   const file = openSync(path, "r+");
   writeSync(file, "stale", 19 * MiB + 2 * 65_536 + 7);
   writeSync(file, "stale", 2 * 65_536);
   closeSync(file);
-  await restoreToFile(access, backups[0]!.digest.slice(0, 8), path, () => {});
+  await restoreToFile(access, backups[0]!.digest.slice(0, 8), to, () => {});
   assert.ok(readFileSync(path).equals(snapshot.bytes()));
 }
 

@@ -3,8 +3,8 @@ import { totalmem } from "node:os";
 import { dirname, resolve } from "node:path";
 import { memoryBytesMax, memoryBytesMin } from "../../../brick/memory/memory-budget.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { mountOf, mountsIn } from "../../linux/mounts.ts";
 import { UsageError } from "../command-line/options.ts";
-import { mountOf, mountsIn } from "../doctor/mounts.ts";
 
 /** What a brick must know of the container that it runs in. */
 

@@ -1,4 +1,4 @@
-import { closeSync, fsyncSync, openSync, unlinkSync, writeSync } from "node:fs";
+import { closeSync, fsyncSync, openSync, unlinkSync, writeFileSync } from "node:fs";
 import { parseRecoveryFile, recoveryKeyIn } from "../../../brick/backup/recovery-file.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
 import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
@@ -70,7 +70,7 @@ export class NewRecoveryFile {
   /** Returns false, and deletes the file, if the file system is full. */
   write(recoveryFile: string): boolean {
     try {
-      writeSync(this.#file, recoveryFile);
+      writeFileSync(this.#file, recoveryFile);
       fsyncSync(this.#file);
       closeSync(this.#file);
       return true;

@@ -79,6 +79,8 @@ const systemFaults: Readonly<Record<string, readonly [string, number]>> = {
   ELOOP: ["has a loop of symbolic links", exitCode.usage],
   ENOSPC: ["is on a full file system: free some space and try again", exitCode.conflict],
   EDQUOT: ["has used up its disk quota: free some space and try again", exitCode.conflict],
+  EFBIG: ["is on a file system that takes no file of this size", exitCode.conflict],
+  EPIPE: ["was closed by its reader", exitCode.failed],
   EROFS: [
     "is on a read-only file system: choose another path, or mount it for writing",
     exitCode.conflict,

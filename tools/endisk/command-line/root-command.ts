@@ -1,7 +1,7 @@
 import { Command } from "commander";
 import { buildVersion } from "../../../brick/build-version-io.ts";
 import { helpStyle } from "./help.ts";
-import { UsageError } from "./options.ts";
+import { enforceOptionRules } from "./option-rules.ts";
 import { commandsWithVariables, variablesHelp } from "./variables.ts";
 
 /** The program `endisk`, with the commands that `addCommands` gives it. */
@@ -18,20 +18,8 @@ export function rootCommand(addCommands: (endisk: Command) => void): Command {
     const name = command.name();
     if (commandsWithVariables.includes(name)) command.addHelpText("after", variablesHelp(name));
   }
-  endisk.hook("preAction", (_program, command) => refuseMisplacedOptions(command));
+  enforceOptionRules(endisk);
   return endisk;
-}
-
-/**
- * Rejects options given before the subcommand. `endisk brick --data DIR drain 3` would ignore DIR,
- * and might drain a brick of another cluster.
- */
-function refuseMisplacedOptions({ parent }: Command): void {
-  const misplaced = parent?.options.find(
-    (option) => parent.getOptionValueSource(option.attributeName()) === "cli",
-  );
-  if (misplaced === undefined) return;
-  throw new UsageError(`write ${misplaced.long} after the subcommand, not before it`);
 }
 
 function overrideExit(command: Command): void {

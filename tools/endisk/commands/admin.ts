@@ -12,6 +12,7 @@ import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { CommandError, exitCode, exitOfFault } from "../../exit-codes.ts";
 import { type ClusterOptions, dataFolderDefault, findCluster } from "../client/find-cluster-io.ts";
 import { startingBricks } from "../client/starting-bricks-io.ts";
+import { failureOf } from "../command-line/failure.ts";
 import { clusterOptionsHeading } from "../command-line/help.ts";
 
 /** Shared by all commands that talk to a running cluster. */
@@ -92,5 +93,11 @@ function personHere(): string {
 
 export function print(options: AdminOptions, value: unknown, text: () => string): void {
   const shown = options.json ? printableJson(value) : text();
-  process.stdout.write(`${shown}\n`);
+  process.stdout.write(`${shown}\n`, (error?: NodeJS.ErrnoException | null) => {
+    // A reader such as `head` may leave early. But an answer may hold a secret that is shown once.
+    if (!error || error.code === "EPIPE") return;
+    const why = failureOf(Object.assign(error, { path: "the output" })).text;
+    process.stderr.write(`endisk: the command was carried out, but its answer is lost: ${why}\n`);
+    process.exitCode = exitCode.failed;
+  });
 }

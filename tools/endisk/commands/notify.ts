@@ -24,7 +24,7 @@ import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "
 
 type Given = "webhookFile" | "format" | "heartbeatFile" | "smtp" | "from" | "tls" | "user";
 type AddOptions = AdminOptions &
-  Partial<Record<Given | "passwordFile" | "after" | "caFile", string>> & { to?: string[] };
+  Partial<Record<Given | "helo" | "passwordFile" | "after" | "caFile", string>> & { to?: string[] };
 
 const formatSchema = z.enum(["json", "slack", "ntfy"], { error: "must be json, slack or ntfy" });
 const afterSchema = durationSchema.transform((spanMs) => spanMs / 1000).pipe(afterSeconds);
@@ -48,6 +48,7 @@ export function addNotify(endisk: Command): void {
     .option("--tls <MODE>", "starttls, implicit or off (default: implicit on port 465)")
     .option("--user <LOGIN>", "login at the mail server (default: the sender)")
     .option("--password-file <FILE>", "private file with its password; - is standard input")
+    .option("--helo <HOST>", "name in EHLO (default: the machine's full name, or its address)")
     .option("--after <TIME>", "how long a problem must last (default: 2m)")
     .option("--ca-file <FILE>", "PEM certificates to trust instead of the public authorities")
     .action(add);
@@ -63,13 +64,10 @@ export function addNotify(endisk: Command): void {
 }
 
 async function add(given: string, options: AddOptions): Promise<void> {
-  const { webhookFile, heartbeatFile, smtp, format, caFile } = options;
+  const { webhookFile, heartbeatFile, smtp, caFile } = options;
   const name = parseOption("NAME", given, receiverName);
   if ([webhookFile, heartbeatFile, smtp].filter((way) => way !== undefined).length !== 1) {
     throw new UsageError("give one of --webhook-file, --smtp and --heartbeat-file");
-  }
-  if (format !== undefined && webhookFile === undefined) {
-    throw new UsageError("--format needs --webhook-file");
   }
   const input = {
     name,
@@ -82,10 +80,7 @@ async function add(given: string, options: AddOptions): Promise<void> {
 }
 
 function webInput(options: AddOptions) {
-  const { webhookFile, heartbeatFile, format = "json", to, from, tls, user } = options;
-  if ([to, from, tls, user, options.passwordFile].some((value) => value !== undefined)) {
-    throw new UsageError("--to, --from, --tls, --user and --password-file need --smtp");
-  }
+  const { webhookFile, heartbeatFile, format = "json" } = options;
   if (heartbeatFile !== undefined) {
     return { kind: "heartbeat", url: readSecretLine("--heartbeat-file", heartbeatFile) } as const;
   }
@@ -102,6 +97,7 @@ function mailInput(options: AddOptions) {
   const mail = {
     server: parseOption("--smtp", options.smtp, reachedAddressSchema),
     tls: parseOptional("--tls", options.tls, mailFields.tls) ?? undefined,
+    helo: parseOptional("--helo", options.helo, mailFields.helo) ?? undefined,
     ...{ to, from, user: options.user ?? (password && from) },
   };
   return { kind: "mail", mail, password } as const;

@@ -3,15 +3,19 @@ import { parseAddress } from "../../../brick/rpc/address.ts";
 import { isLoopback } from "../../../control/state/hosts/access.ts";
 import { dataFolderDefault } from "../client/find-cluster-io.ts";
 import { addressSchema, parseOption, UsageError } from "../command-line/options.ts";
+import {
+  type DestinationOptions,
+  destinationOf,
+  withDestinationOptions,
+} from "../transfer/destination-options.ts";
+import { type PastOptions, pastIn, withPastOptions } from "./snapshots/point-in-time.ts";
 
-interface RescueOptions {
+interface RescueOptions extends DestinationOptions, PastOptions {
   data?: string[];
   list?: boolean;
   to?: string;
   portal?: string;
-  snapshot?: string;
   masterKeyFile?: string[];
-  json?: boolean;
 }
 
 const help = `
@@ -21,7 +25,7 @@ Nothing is written into the folders. Name all that you still have: each may add 
   endisk rescue disk0 --data /mnt/a --data /mnt/b --to disk0.img   writes it to a file`;
 
 export function addRescue(endisk: Command): void {
-  endisk
+  const command = endisk
     .command("rescue [VOLUME]")
     .description("Get volumes back from the folders of stopped bricks, when no cluster can run")
     .option(
@@ -30,22 +34,22 @@ export function addRescue(endisk: Command): void {
       gather,
     )
     .option("--list", "show the volumes and how complete they are (default without VOLUME)")
-    .option("--snapshot <NAME>", "the volume as it was in this snapshot")
-    .option("--to <FILE>", "write the volume to a new file")
+    .option("--to <FILE>", "write the volume to a file, a block device or - (standard output)")
     .option("--portal <HOST:PORT>", "offer the volume over iSCSI on this machine, read-only")
-    .option("--master-key-file <FILE>", "a brick's master key; may be repeated", gather)
+    .option("--master-key-file <FILE>", "a brick's master key; may be repeated", gather);
+  withPastOptions(withDestinationOptions(command))
     .option("--json", "print the answer as JSON")
     .addHelpText("after", help)
     .action(async (name: string | undefined, options: RescueOptions) => {
       requireSense(name, options);
       const { data = [dataFolderDefault], masterKeyFile = [], json = false } = options;
-      const { to, portal, snapshot = null } = options;
+      const { to, portal } = options;
       const { rescue } = await import("../rescue/rescue.ts");
       const sources = { data, masterKeyFiles: masterKeyFile, json };
       if (name === undefined) await rescue(sources, null);
       else {
-        const target = to !== undefined ? { to } : { portal: portal! };
-        await rescue(sources, { volume: name, snapshot, target });
+        const target = to !== undefined ? { to: destinationOf(to, options) } : { portal: portal! };
+        await rescue(sources, { volume: name, ...pastIn(options), target });
       }
     });
 }
@@ -55,16 +59,12 @@ function gather(value: string, before: readonly string[] = []): string[] {
 }
 
 function requireSense(name: string | undefined, options: RescueOptions): void {
-  const { to, portal, list, snapshot } = options;
+  const { to, portal, list } = options;
   const isTarget = to !== undefined || portal !== undefined;
-  if (to !== undefined && portal !== undefined) {
-    throw new UsageError("--to and --portal exclude each other: choose one");
-  }
   if (list === true && (isTarget || name !== undefined)) {
     throw new UsageError("--list shows all volumes: leave out VOLUME, --to and --portal");
   }
-  if (name === undefined && (isTarget || snapshot !== undefined))
-    throw new UsageError("VOLUME is missing: see --list");
+  if (name === undefined && isTarget) throw new UsageError("VOLUME is missing: see --list");
   if (name !== undefined && !isTarget) {
     throw new UsageError("say where the volume shall go: --to FILE or --portal HOST:PORT");
   }

@@ -14,7 +14,6 @@ import { isHealthy } from "../../../control/health/problems.ts";
 import { counted } from "../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { healthText, timeText } from "../command-line/health-text.ts";
-import { UsageError } from "../command-line/options.ts";
 import { showAgain } from "../command-line/screen-io.ts";
 import { table } from "../command-line/table.ts";
 import { workersText } from "../command-line/workers-text.ts";
@@ -37,7 +36,6 @@ export function addStatus(endisk: Command): void {
     .option("--check", `exit with code ${exitCode.unhealthy} if there is a problem`)
     .action(async (options: StatusOptions) => {
       const { check = false, watch = false, all = false } = options;
-      if (check && watch) throw new UsageError("--check and --watch exclude each other");
       if (watch) return watchStatus(options, all);
       const status = await ask(options, "GET /v1/status");
       print(options, status, () => statusText(status, Date.now(), all));

@@ -6,6 +6,7 @@ import type {
   Status,
   Volume,
 } from "../../../control/api/resources/cluster-resources.ts";
+import { CommandError, exitCode } from "../../exit-codes.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { showProgress } from "../command-line/screen-io.ts";
 import { type AdminOptions, askPatiently } from "./admin.ts";
@@ -60,17 +61,16 @@ export function waitForRestore(options: AdminOptions, volume: Volume): Promise<V
   });
 }
 
-/** Polls the volume until `pending` returns null or it is deleted. Returns its last state. */
+/** Polls the volume until `pending` returns null. Rejects if it is deleted first. */
 function waitForVolume(
   options: AdminOptions,
   volume: Volume,
   pending: (volume: Volume, jobs: Job[]) => { job: Shown | undefined } | null,
 ): Promise<Volume> {
-  let last = volume;
   return pollUntil(options, ({ jobs, volumes }) => {
     const now = volumes.find(({ uuid }) => uuid === volume.uuid);
-    last = now ?? last;
-    return (now && pending(now, jobs)) ?? { ended: last };
+    if (now !== undefined) return pending(now, jobs) ?? { ended: now };
+    throw new CommandError(exitCode.notFound, `volume ${volume.name} was deleted meanwhile`);
   });
 }
 

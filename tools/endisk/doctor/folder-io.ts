@@ -1,9 +1,9 @@
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
+import { type Mount, mountOf, mountsIn } from "../../linux/mounts.ts";
 import { namesAt, textAt } from "../../linux/optional-files-io.ts";
 import type { FolderFacts } from "./machine-checks.ts";
-import { type Mount, mountOf, mountsIn } from "./mounts.ts";
 
 const blockBytes = 4096;
 const syncsMax = 9;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GiB, MiB } from "../../../brick/sizes.ts";
+import { mountOf, mountPointsIn, mountsIn } from "../../linux/mounts.ts";
 import { findingsText } from "./findings.ts";
 import { type FolderFacts, judgeMachine, type MachineFacts } from "./machine-checks.ts";
-import { mountOf, mountPointsIn, mountsIn } from "./mounts.ts";
 
 const mounts = mountsIn(`
 30 1 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 rw

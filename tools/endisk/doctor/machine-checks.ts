@@ -2,10 +2,10 @@ import { memoryBytesDefault, memoryBytesMin } from "../../../brick/memory/memory
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { diskFloorBytesDefault } from "../../../brick/store/store-options.ts";
 import { counted } from "../../../control/state/counted-text.ts";
+import { liesIn, type Mount } from "../../linux/mounts.ts";
 import { shellWord } from "../runtime/program-path-io.ts";
 import { lackOf, type Machine } from "../server/machine-needs.ts";
 import { error, type Finding, ok, warning } from "./findings.ts";
-import { liesIn, type Mount } from "./mounts.ts";
 
 /** Judges whether a machine and its folders are fit for bricks. */
 

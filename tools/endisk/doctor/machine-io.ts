@@ -1,5 +1,6 @@
 import { totalmem } from "node:os";
 import { join } from "node:path";
+import { mountPointsIn } from "../../linux/mounts.ts";
 import { namesAt, textAt } from "../../linux/optional-files-io.ts";
 import { runProgram } from "../../linux/run-program-io.ts";
 import { openFilesMax } from "../runtime/open-files-io.ts";
@@ -8,7 +9,6 @@ import { thisMachine } from "../server/machine-needs-io.ts";
 import type { Finding } from "./findings.ts";
 import { folderFacts, realPathOf } from "./folder-io.ts";
 import { hugePagesPath, judgeMachine } from "./machine-checks.ts";
-import { mountPointsIn } from "./mounts.ts";
 
 const unitsFolder = "/etc/systemd/system";
 const clockAnswerMsMax = 3000;

@@ -1,18 +1,28 @@
 import { existsSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join, resolve, sep } from "node:path";
+import { join, sep } from "node:path";
 import type { SnapshotRecord, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
 import type { VolumeCipher } from "../../../brick/crypt/volume-cipher.ts";
 import { segmentPath } from "../../../brick/log/segment-files.ts";
 import { StoppedStore } from "../../../brick/rescue/stopped-store.ts";
 import type { StoppedVolume } from "../../../brick/rescue/stopped-volume.ts";
 import { bricksText } from "../../../control/state/counted-text.ts";
+import { pastOf } from "../../../control/state/snapshots/clone-commands.ts";
+import { pointInTimeAt } from "../../../control/state/snapshots/points-in-time.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
+import { timeText } from "../command-line/health-text.ts";
 import { UsageError } from "../command-line/options.ts";
+import { sayNote } from "../command-line/output-io.ts";
 import { openFolders, type RescueFolder } from "./folders-io.ts";
 import type { FolderSummary, TimeRange } from "./rescue-text.ts";
 import { type KnownState, StoppedBricks } from "./stopped-bricks.ts";
 import { findCipher } from "./volume-key.ts";
+
+/** A snapshot's name or id, or a time of RFC 3339. Neither means the volume's latest state. */
+export interface PastChoice {
+  readonly snapshot?: string | undefined;
+  readonly at?: string | undefined;
+}
 
 /** The opened brick folders of one run of `endisk rescue`. */
 export class RescueSession {
@@ -63,13 +73,13 @@ export class RescueSession {
     const { volumes } = this.bricks;
     const byUuid = volumes.find(({ uuid }) => uuid === wanted.toLowerCase());
     const named = volumes.filter(({ name }) => name === wanted);
-    const isDeleted = ({ uuid }: VolumeRecord) => this.bricks.isDeleted(uuid);
-    const inUse = named.find((volume) => !isDeleted(volume));
-    const found = byUuid ?? inUse ?? (named.length === 1 ? named[0] : undefined);
+    const found = byUuid ?? (named.length === 1 ? named[0] : undefined);
     if (found !== undefined) return found;
     if (named.length > 1) {
-      const uuids = named.map(({ uuid }) => uuid).join(", ");
-      const why = `there are ${named.length} deleted volumes named ${wanted}`;
+      const uuids = named
+        .map(({ uuid }) => (this.bricks.isDeleted(uuid) ? `${uuid} is deleted` : uuid))
+        .join(", ");
+      const why = `there are ${named.length} volumes named ${wanted}`;
       throw new CommandError(exitCode.conflict, `${why}: give the uuid of one (${uuids})`);
     }
     const known = volumes.map(({ name }) => name).join(", ") || "none";
@@ -85,23 +95,34 @@ export class RescueSession {
     return own.sort((a, b) => b.takenMs - a.takenMs);
   }
 
-  /** `snapshot` is a name or id. Null opens the volume's latest state. */
-  async openVolume(record: VolumeRecord, snapshot: string | null): Promise<StoppedVolume> {
+  async openVolume(record: VolumeRecord, { snapshot, at }: PastChoice): Promise<StoppedVolume> {
     const cipher = await this.#findCipher(record);
+    if (at !== undefined) return this.bricks.volume(record, this.#pastAt(record, at), cipher);
     // The record of a destroyed volume is on an empty branch, which would read as intact zeros.
     const isDestroyed = this.bricks.state.destroyed?.[record.uuid] !== undefined;
-    if (snapshot === null && !isDestroyed) return this.bricks.volume(record, null, cipher);
+    if (snapshot === undefined && !isDestroyed) return this.bricks.volume(record, null, cipher);
     const known = this.snapshotsOf(record);
     const found = known.find(({ name, id }) => name === snapshot || id === snapshot);
     if (found === undefined) {
       const names = known.map(({ name }) => name).join(", ") || "none";
       const what =
-        snapshot === null
+        snapshot === undefined
           ? `volume ${record.name} was destroyed, so choose one of its snapshots with --snapshot`
           : `volume ${record.name} has no snapshot ${snapshot}`;
       throw new CommandError(exitCode.notFound, `${what}; there are: ${names}`);
     }
     return this.bricks.volume(record, found.volumes[record.uuid]!, cipher);
+  }
+
+  #pastAt(record: VolumeRecord, at: string) {
+    const { state } = this.bricks;
+    const point = pointInTimeAt(state, record.uuid, Date.parse(at));
+    if (point === null) {
+      const message = `volume ${record.name} has no snapshot or recovery point from ${at} or before`;
+      throw new CommandError(exitCode.notFound, message);
+    }
+    sayNote(`this is volume ${record.name} as it was at ${timeText(point.takenMs)}`);
+    return pastOf(state, record, point)!;
   }
 
   async #findCipher(record: VolumeRecord): Promise<VolumeCipher | null> {
@@ -128,17 +149,8 @@ export class RescueSession {
   }
 }
 
-/** Refuses a path that exists, or that lies inside a folder being rescued. */
-export function requireNewFile(path: string, given: readonly string[]): void {
-  if (existsSync(path)) {
-    throw new CommandError(exitCode.conflict, `--to ${path} exists: choose another name`);
-  }
-  const folder = dirname(resolve(path));
-  if (!existsSync(folder)) throw new UsageError(`--to ${path}: there is no folder ${folder}`);
-  requireOutside(folder, given, "--to");
-}
-
-function requireOutside(folder: string, given: readonly string[], what: string): void {
+/** Refuses a folder that lies inside one that is being rescued. */
+export function requireOutside(folder: string, given: readonly string[], what: string): void {
   const inside = given.find((data) => {
     return (
       existsSync(data) && `${realpathSync(folder)}${sep}`.startsWith(`${realpathSync(data)}${sep}`)

@@ -76,3 +76,12 @@ test("a file's modification time is reported only as an upper bound of the last 
   ] as const;
   for (const [written, text] of cases) assert.match(findingsText(volume, written), text);
 });
+
+test("the rescue report does not promise every write if data are missing", () => {
+  const missing = [{ offsetBytes: 0, lengthBytes: MiB, loss: "chunk" }] as const;
+  const volume = { ...whole, missing };
+  for (const text of [findingsText(volume, unknown), freshnessTexts([volume], unknown).join()]) {
+    assert.doesNotMatch(text, /Every write/);
+    assert.match(text, /another brick may have the rest/);
+  }
+});

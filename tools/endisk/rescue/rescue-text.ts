@@ -129,9 +129,9 @@ export function isAllThere({ missing, freshness }: VolumeFindings): boolean {
 
 /** What is missing of a volume, and how recent the rest is. */
 export function findingsText(volume: VolumeFindings, written: TimeRange): string {
-  const { missing, freshness } = volume;
+  const { missing } = volume;
   if (isUnknown(volume)) return unknownText([volume]);
-  const fresh = freshnessText(freshness, written);
+  const fresh = freshnessText(volume, written);
   if (missing.length === 0 && !isAllThere(volume)) return fresh;
   return `${missingText(missing)}\n${fresh}`;
 }
@@ -166,10 +166,12 @@ function reasonText(loss: Loss): string {
 }
 
 /** How recent the data are, and which bricks could have newer ones. */
-function freshnessText(freshness: Freshness, written: TimeRange): string {
+function freshnessText({ freshness, missing }: VolumeFindings, written: TimeRange): string {
   const until = written.toMs === 0 ? "" : ` These bricks wrote last: ${rangeText(written)}.`;
   switch (freshness.code) {
     case "newest":
+      if (missing.length > 0)
+        return "Only the parts that are not missing are up to date. The folder of another brick may have the rest.";
       return "Every write that was acknowledged before these bricks stopped is included.";
     case "may_be_older": {
       const { absent } = freshness;
@@ -208,9 +210,9 @@ export function freshnessTexts(volumes: readonly VolumeFindings[], written: Time
   const unknown = volumes.filter(isUnknown);
   const texts = unknown.length === 0 ? [] : [unknownText(unknown)];
   const names = new Map<string, string[]>();
-  for (const { name, freshness } of volumes.filter((volume) => !isUnknown(volume))) {
-    const text = freshnessText(freshness, written);
-    names.set(text, [...(names.get(text) ?? []), name]);
+  for (const volume of volumes.filter((volume) => !isUnknown(volume))) {
+    const text = freshnessText(volume, written);
+    names.set(text, [...(names.get(text) ?? []), volume.name]);
   }
   if (names.size === 1 && unknown.length === 0) return [...names.keys()];
   return [...texts, ...[...names].map(([text, known]) => `${known.join(", ")}: ${text}`)];

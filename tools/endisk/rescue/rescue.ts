@@ -1,15 +1,18 @@
-import { resolve } from "node:path";
+import { dirname, resolve } from "node:path";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import { progressOf, progressText } from "../../../brick/metrics/progress.ts";
 import type { StoppedVolume } from "../../../brick/rescue/stopped-volume.ts";
 import { openAuthority } from "../../../iscsi/login/open-authority.ts";
 import { startPortal } from "../../../iscsi/portal.ts";
 import { exitCode } from "../../exit-codes.ts";
-import { sayLine } from "../command-line/output-io.ts";
+import { sayLine, sayNote } from "../command-line/output-io.ts";
 import { masterKeyOf } from "../server/master-key-io.ts";
-import { writeImage } from "./image-file-io.ts";
+import { checkDestination, writeDisk } from "../transfer/destination-io.ts";
+import type { Destination } from "../transfer/destination-options.ts";
+import type { RawTarget } from "../transfer/raw-target-io.ts";
+import { writeVolume } from "./image-file-io.ts";
 import { ReadOnlyVolume, targetPort } from "./read-only-volume.ts";
-import { RescueSession, requireNewFile } from "./rescue-session-io.ts";
+import { type PastChoice, RescueSession, requireOutside } from "./rescue-session-io.ts";
 import {
   findingsText,
   foldersText,
@@ -36,13 +39,11 @@ export interface RescueSources {
   readonly json: boolean;
 }
 
-/** The volume to rescue, and its destination: a new file or an iSCSI portal. */
-export interface RescueRequest {
+/** The volume to rescue, and where it goes. */
+export interface RescueRequest extends PastChoice {
   /** The volume's name or uuid. */
   readonly volume: string;
-  /** A snapshot's name or id, or null for the volume's latest state. */
-  readonly snapshot: string | null;
-  readonly target: { readonly to: string } | { readonly portal: string };
+  readonly target: { readonly to: Destination } | { readonly portal: string };
 }
 
 const progressEveryMs = 5_000;
@@ -57,12 +58,15 @@ export async function rescue(
 ): Promise<void> {
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => onStop());
   const target = wish?.target;
-  if (target !== undefined && "to" in target) requireNewFile(target.to, data);
+  if (target !== undefined && "to" in target) {
+    await checkDestination(target.to);
+    if (target.to.file !== "-") requireOutside(dirname(target.to.file), data, "--to");
+  }
   const keys = masterKeyFiles.map((file) => masterKeyOf("", "", file).bytes);
   const session = await RescueSession.open(data, keys);
   if (wish === null) await list(session, json);
   else {
-    const volume = await session.openVolume(session.find(wish.volume), wish.snapshot);
+    const volume = await session.openVolume(session.find(wish.volume), wish);
     if ("to" in wish.target) await copy(session, volume, wish.target.to, json);
     else await serve(session, volume, wish.target.portal);
   }
@@ -94,7 +98,7 @@ async function list(session: RescueSession, json: boolean): Promise<void> {
 async function copy(
   session: RescueSession,
   volume: StoppedVolume,
-  path: string,
+  to: Destination,
   json: boolean,
 ): Promise<void> {
   const { record } = volume;
@@ -110,16 +114,20 @@ async function copy(
     sayLine(`${record.name}: ${progressText(progress)}`, process.stderr);
   }, progressEveryMs);
   try {
-    await writeImage(volume, path, findings);
+    const writeRaw = (target: RawTarget) => writeVolume(volume, target, findings);
+    const disk = { sizeBytes: volume.sizeBytes, dataBytes: async () => totalBytes, writeRaw };
+    await writeDisk({ note: sayNote }, disk, to);
   } finally {
     clearInterval(timer);
   }
   const found = findingsOf(session, volume, findings);
   const { stateFault } = session.bricks;
-  if (json) printJson({ file: resolve(path), stateFault, ...found });
+  if (json) printJson({ file: resolve(to.file), stateFault, ...found });
   else {
-    const done = `${record.name} is in ${path}.`;
-    process.stdout.write(`${[done, ...completenessOf(session, found)].join("\n")}\n`);
+    const [place, stream] =
+      to.file === "-" ? ["the output", process.stderr] : [to.file, process.stdout];
+    const done = `${record.name} is in ${place}.`;
+    stream.write(`${[done, ...completenessOf(session, found)].join("\n")}\n`);
   }
   if (!isAllThere(found)) process.exitCode = exitCode.unhealthy;
 }

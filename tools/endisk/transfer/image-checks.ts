@@ -7,7 +7,7 @@ import { z } from "zod";
  * read (CVE-2024-32498). END imports only images that stand alone.
  */
 
-export const imageFormats = ["qcow2", "raw", "vmdk", "vhdx"] as const;
+export const imageFormats = ["qcow2", "raw", "vmdk", "vhdx", "vhd", "vdi"] as const;
 export type ImageFormat = (typeof imageFormats)[number];
 export const imageFormat = z.enum(imageFormats, { error: `must be ${imageFormats.join(", ")}` });
 
@@ -16,37 +16,69 @@ export function formatOfName(path: string): ImageFormat | undefined {
   return imageFormats.find((format) => extname(path).toLowerCase() === `.${format}`);
 }
 
-/** The first bytes, in hex, of files that would pass for a raw disk. */
-const signatures = {
-  gzip: "1f8b08",
-  xz: "fd377a585a00",
-  zstd: "28b52ffd",
-  bzip2: "425a68",
-  zip: "504b0304",
-  qcow2: "514649fb",
-  VMDK: "4b444d56",
-  VHDX: "7668647866696c65",
-};
-export const signatureBytesMax = 8;
+/** QEMU's name for a format. */
+export function driverOf(format: ImageFormat): string {
+  return format === "vhd" ? "vpc" : format;
+}
 
-/** The kind of a file that begins with these bytes, if it is known not to be a raw disk. */
-export function kindOfSignature(head: Buffer): string | undefined {
-  const hex = head.toString("hex");
-  return Object.entries(signatures).find(([, signature]) => hex.startsWith(signature))?.[0];
+export function formatOfDriver(driver: string): ImageFormat | undefined {
+  return imageFormats.find((format) => driverOf(format) === driver);
+}
+
+/** Files that would pass for a raw disk, by their bytes at an offset. -512 is the last sector. */
+const signatures: readonly (readonly [kind: string, latin1: string, offset?: number])[] = [
+  ["qcow2", "QFI\xfb"],
+  ["vmdk", "KDMV"],
+  ["vmdk", "COWD"],
+  ["vmdk", "# Disk DescriptorFile"],
+  ["vhdx", "vhdxfile"],
+  ["vhd", "conectix"],
+  ["vhd", "conectix", -512],
+  ["vdi", "\x7f\x10\xda\xbe", 64],
+  ["QED", "QED\0"],
+  ["Parallels", "WithoutFreeSpace"],
+  ["Parallels", "WithouFreSpacExt"],
+  ["DMG", "koly", -512],
+  ["Proxmox VMA", "VMA\0"],
+  ["Partclone", "partclone-image"],
+  ["sparse Android", "\x3a\xff\x26\xed"],
+  ["gzip", "\x1f\x8b\x08"],
+  ["xz", "\xfd7zXZ\0"],
+  ["zstd", "\x28\xb5\x2f\xfd"],
+  ["bzip2", "BZh"],
+  ["lz4", "\x04\x22\x4d\x18"],
+  ["lzop", "\x89LZO"],
+  ["zip", "PK\x03\x04"],
+  ["7z", "7z\xbc\xaf"],
+  ["tar or OVA", "ustar", 257],
+];
+
+/** Why a file with this first and last sector is not taken for a raw disk, or null. */
+export function disguiseFault(first: Buffer, last: Buffer): string | null {
+  const text = Buffer.concat([first, last]).toString("latin1");
+  const [kind] = signatures.find(([, bytes, at]) => text.slice(at).startsWith(bytes)) ?? [];
+  if (kind === undefined) return null;
+  const advice = imageFormat.safeParse(kind).success ? `give --format ${kind}` : "unpack it";
+  return `it is a ${kind} file, not a raw disk; ${advice}, or keep it as it is: --format raw`;
+}
+
+/** QEMU ignores the parent of such a file, and reads the parent's data as zeros. */
+export function isDifferencingVhd(first: Buffer): boolean {
+  return first.toString("latin1", 0, 8) === "conectix" && first.readUInt32BE(60) === 4;
 }
 
 /** The part of `qemu-img info --output=json` that END reads. */
 export const imageInfo = z.object({
   format: z.string(),
   "virtual-size": z.number(),
-  "actual-size": z.number().optional(),
+  snapshots: z.array(z.unknown()).optional(),
   encrypted: z.boolean().optional(),
   "backing-filename": z.string().optional(),
   "format-specific": z
     .object({
       data: z.object({
         "data-file": z.string().optional(),
-        extents: z.array(z.object({ filename: z.string() })).optional(),
+        extents: z.array(z.object({ filename: z.string(), "virtual-size": z.number() })).optional(),
       }),
     })
     .optional(),
@@ -77,8 +109,5 @@ export function imageFault(
     return `its extent ${JSON.stringify(foreign.filename)} is not a .vmdk file beside it; ${flatten}`;
   }
   if (info.encrypted) return "it is encrypted; decrypt it with `qemu-img convert`, and import that";
-  if (!imageFormat.safeParse(info.format).success) {
-    return `its format is ${info.format}; turn it into qcow2 with \`qemu-img convert\``;
-  }
   return info["virtual-size"] === 0 ? "it is empty" : null;
 }

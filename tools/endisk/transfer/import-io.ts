@@ -1,41 +1,55 @@
+import { crc32 } from "node:zlib";
+import { layoutFaults } from "../../../brick/logical-unit/disk-layout.ts";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
-import { volumeBytesStep } from "../../../brick/sizes.ts";
+import { grainBytes, volumeBytesStep } from "../../../brick/sizes.ts";
 import type { InputOf } from "../../../control/api/client/api-call.ts";
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { UsageError } from "../command-line/options.ts";
-import type { ImageFormat } from "./image-checks.ts";
-import { inspectImage, requireQemuImg, volumeOptions } from "./qemu-img-io.ts";
-import { copyAsHost, type TransferDeps, unlessAbsent, withTransfer } from "./transfer-io.ts";
+import { copyChecked, openPieces } from "./checked-copy-io.ts";
+import { nameOf, requireQemuImg } from "./qemu-img-io.ts";
+import { openSource, type Source, type SourceRequest } from "./source-io.ts";
+import { asHost, type TransferDeps, unlessAbsent, withTransfer } from "./transfer-io.ts";
 
-export interface ImportRequest {
-  readonly file: string;
-  readonly format: ImageFormat | null;
+export interface ImportRequest extends SourceRequest {
   /** Null takes the image's size, rounded up to whole MiB. */
   readonly sizeBytes: number | null;
+  /** Copies also what seems too large for the cluster. */
+  readonly force?: boolean | undefined;
   readonly volume: Omit<InputOf<"POST /v1/volumes">, "sizeBytes" | "uuid" | "loopback">;
 }
 
+/** About so many grains are remembered to find duplicates. */
+const sampledGrainsMax = 2 ** 20;
+
 /**
- * Copies an image into a new volume. The volume gets its name last, so a volume of that name is
- * always complete.
+ * Copies an image into a new volume, and compares the two. The volume gets its name last, so a
+ * volume of that name is always complete.
  */
 export async function importImage(deps: TransferDeps, request: ImportRequest): Promise<Volume> {
   const { ask } = deps;
-  const { name, project } = request.volume;
+  const { name, project, limits } = request.volume;
   await requireQemuImg();
-  const image = await inspectImage(request.file, request.format);
-  const sizeBytesMin = Math.ceil(image.sizeBytes / volumeBytesStep) * volumeBytesStep;
-  const sizeBytes = request.sizeBytes ?? sizeBytesMin;
-  if (sizeBytes < sizeBytesMin) {
-    const [given, least] = [sizeBytes, sizeBytesMin].map(exactSizeText);
-    throw new UsageError(`--size ${given} is less than the ${least} of ${request.file}`);
-  }
   if ((await unlessAbsent(ask("GET /v1/volumes/{name}", { name }))) !== null) {
     const message = `there is a volume ${name} already, and an import makes a new one: choose another name`;
     throw new CommandError(exitCode.conflict, message);
   }
-  return withTransfer(deps, "import", name, async (names) => {
+  await using held = new AsyncDisposableStack();
+  const image = await openSource(deps, request, held);
+  const sizeBytesMin = Math.ceil(image.sizeBytes / volumeBytesStep) * volumeBytesStep;
+  const sizeBytes = request.sizeBytes ?? sizeBytesMin;
+  if (sizeBytes < sizeBytesMin) {
+    const [given, least] = [sizeBytes, sizeBytesMin].map(exactSizeText);
+    throw new UsageError(`--size ${given} is less than the ${least} of the image`);
+  }
+  if (request.sizeBytes === null && sizeBytes > image.sizeBytes) {
+    const [old, rounded] = [image.sizeBytes, sizeBytes].map(exactSizeText);
+    deps.note(
+      `the disk of ${old} is rounded up to ${rounded}, so a guest may miss what it keeps at the very end, such as RAID metadata`,
+    );
+  }
+  for (const fault of layoutFaults(image.layout, sizeBytes)) deps.note(fault);
+  return await withTransfer(deps, "import", name, async (names) => {
     const own = { name: names.volume };
     const fields = {
       ...request.volume,
@@ -43,22 +57,46 @@ export async function importImage(deps: TransferDeps, request: ImportRequest): P
       sizeBytes,
       uuid: names.id,
       loopback: false,
+      limits: undefined,
     } as const;
     const volume = await ask("POST /v1/volumes", fields);
     // Zeros and duplicates take no space, so the image may fit all the same.
-    if (Math.min(image.storedBytes, sizeBytes) > volume.freeBytes) {
-      const [stored, free] = [sizeText(image.storedBytes), sizeText(volume.freeBytes)];
-      deps.note(`the image takes ${stored}, and the cluster has room for ${free}: it may not fit`);
+    if (image.dataBytes > volume.freeBytes) {
+      const [stored, free] = [sizeText(image.dataBytes), sizeText(volume.freeBytes)];
+      deps.note(`the image takes ${stored}, and the cluster has space for ${free}: it may not fit`);
+      // With fewer bricks than copies, the figure is 0 although writes succeed.
+      if (!request.force && volume.freeBytes > 0) await requireFit(deps, image, volume.freeBytes);
     }
-    await copyAsHost(deps, names, volume, (login) => [
+    await asHost(deps, names, volume, (host, drive) => {
       // A new volume reads as zeros, so holes and zeros are skipped. -W writes in any order.
-      ...["-n", "--target-is-zero", "-W", "-f", image.format, image.path],
-      ...["--target-image-opts", volumeOptions(login)],
-    ]);
+      const args = ["-n", "--target-is-zero", "-W", nameOf(drive)];
+      return copyChecked(host, image.drive, { drive, args });
+    });
+    // The limits are for hosts, and would only slow the copy.
+    if (limits) await ask("POST /v1/volumes/{name}/limit", { ...own, ...limits });
     await ask("POST /v1/volumes/{name}/deny", { ...own, to: names.host, force: true });
     // The volume ends up with the access of any new one.
     if (!project) await ask("POST /v1/volumes/{name}/allow", { ...own, to: "loopback" });
     // The portal may not have noticed yet that qemu-img has closed its session.
     return ask("POST /v1/volumes/{name}/rename", { ...own, to: name, force: true });
   });
+}
+
+/** A full cluster stops all hosts. So this reads the image, and counts its distinct grains. */
+async function requireFit(deps: TransferDeps, image: Source, freeBytes: number): Promise<void> {
+  await using pieces = await openPieces(deps, image.drive);
+  const step = Math.ceil(image.dataBytes / grainBytes / sampledGrainsMax);
+  const sums = new Set<number>();
+  for (let at = 0; at < image.sizeBytes; ) {
+    const piece = await pieces.read(at);
+    for (let from = 0; from < piece.length && pieces.hasData(at); from += grainBytes) {
+      const sum = crc32(piece.subarray(from, from + grainBytes));
+      if (sum % step === 0) sums.add(sum);
+    }
+    at += piece.length;
+  }
+  const neededBytes = sums.size * step * grainBytes;
+  if (neededBytes <= freeBytes) return;
+  const message = `the image takes about ${sizeText(neededBytes)}, and only ${sizeText(freeBytes)} fit: add a brick, or delete data first; if the cluster has the same data already, give --force`;
+  throw new CommandError(exitCode.conflict, message);
 }

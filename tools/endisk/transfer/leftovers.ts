@@ -1,11 +1,10 @@
 import type { Host, Volume } from "../../../control/api/resources/cluster-resources.ts";
-import type { Snapshot } from "../../../control/api/resources/snapshot-resources.ts";
 import { isTransferName } from "../../../control/state/values.ts";
 
 /**
- * A transfer works with a volume, a host and perhaps a snapshot of its own. Their names end in the
- * first digits of the transfer's id, which is also the volume's uuid and the snapshot's id. No name
- * that a person chooses does that, so END can tell what a killed transfer has left behind.
+ * A transfer works with a volume and a host of its own. The volume's name ends in the first digits
+ * of its uuid. No name that a person chooses does that, so END can tell what a killed transfer has
+ * left behind.
  */
 
 const hostPrefix = "iqn.2026-11.endisk.transfer:";
@@ -18,26 +17,23 @@ export interface TransferNames {
   readonly id: string;
   readonly volume: string;
   readonly host: string;
-  readonly snapshot: string;
 }
 
 export function transferNames(kind: "import" | "export", name: string, id: string): TransferNames {
   const tag = `${kind}-${id.slice(0, idDigits)}`;
   const volume = `${name.slice(0, stemCharactersMax)}.${tag}`;
-  return { id, volume, host: `${hostPrefix}${id}`, snapshot: tag };
+  return { id, volume, host: `${hostPrefix}${id}` };
 }
 
 export interface Leftovers {
   readonly volumes: readonly string[];
   readonly hosts: readonly string[];
-  readonly snapshots: readonly Pick<Snapshot, "id" | "name">[];
 }
 
 /** The parts of transfers that copy nothing now. A volume that was opened to others stays. */
 export function leftoversIn(
   volumes: readonly Pick<Volume, "name" | "uuid" | "allowed" | "connected" | "access">[],
   hosts: readonly Pick<Host, "name" | "volumes">[],
-  snapshots: readonly Pick<Snapshot, "id" | "name">[],
 ): Leftovers {
   const idle = volumes
     .filter(({ name, uuid, connected }) => isTransferName(name, uuid) && connected.length === 0)
@@ -50,8 +46,5 @@ export function leftoversIn(
       .filter(({ name }) => name.startsWith(hostPrefix))
       .filter((host) => host.volumes.every(({ name }) => idle.includes(name)))
       .map(({ name }) => name),
-    snapshots: snapshots
-      .filter(({ id, name }) => isTransferName(name, id))
-      .map(({ id, name }) => ({ id, name })),
   };
 }

@@ -7,7 +7,7 @@ import type { FieldsOf, ReplyOf, RouteName } from "../../../control/api/client/a
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { type Leftovers, leftoversIn, type TransferNames, transferNames } from "./leftovers.ts";
-import { convert, type Login, noSpaceText } from "./qemu-img-io.ts";
+import { type Drive, type QemuDeps, volumeDrive } from "./qemu-img-io.ts";
 
 /**
  * What imports and exports share. A transfer never touches the access list of a volume in use: it
@@ -27,6 +27,9 @@ export interface TransferDeps {
   readonly brickDownMsMax: number;
 }
 
+const noSpaceText =
+  "the image does not fit: the cluster is full, or the project's quota is used up; see `endisk status`";
+
 const itemsMax = 10_000;
 const watchEveryMsMax = 5000;
 
@@ -43,8 +46,7 @@ export async function withTransfer<Result>(
   try {
     return await act(names);
   } finally {
-    const snapshots = [{ id: names.id, name: names.snapshot }];
-    const own = { volumes: [names.volume], hosts: [names.host], snapshots };
+    const own = { volumes: [names.volume], hosts: [names.host] };
     await removeLeftovers(deps, own, { force: true }).catch(({ message }: Error) => {
       deps.note(`the ${kind} could not clean up (${message}): run \`endisk volume prune\` later`);
     });
@@ -55,22 +57,19 @@ export async function findLeftovers({ ask }: Pick<TransferDeps, "ask">): Promise
   const page = { limit: itemsMax };
   const { items: volumes } = await ask("GET /v1/volumes", page);
   const { items: hosts } = await ask("GET /v1/hosts", page);
-  return leftoversIn(volumes, hosts, (await ask("GET /v1/snapshots", page)).items);
+  return leftoversIn(volumes, hosts);
 }
 
 /** Removes those that exist. Without `force`, the cluster refuses a volume that has a session. */
 export async function removeLeftovers(
   { ask }: Pick<TransferDeps, "ask">,
-  { volumes, hosts, snapshots }: Leftovers,
+  { volumes, hosts }: Leftovers,
   { force }: { force: boolean },
 ): Promise<void> {
   for (const name of volumes) {
     await unlessAbsent(ask("POST /v1/volumes/{name}/delete", { name, now: true, force }));
   }
   for (const name of hosts) await unlessAbsent(ask("POST /v1/hosts/{name}/remove", { name }));
-  for (const { id } of snapshots) {
-    await unlessAbsent(ask("POST /v1/snapshots/{name}/delete", { name: id }));
-  }
 }
 
 /** The reply, or null if what the call names does not exist. */
@@ -81,12 +80,12 @@ export function unlessAbsent<Reply>(call: Promise<Reply>): Promise<Reply | null>
   });
 }
 
-/** Gives the transfer's host access to its volume, and runs `qemu-img convert` with it. */
-export async function copyAsHost(
+/** Gives the transfer's host access to its volume, and lets `act` run `qemu-img` as that host. */
+export async function asHost(
   deps: TransferDeps,
   { host }: TransferNames,
   { name, target, project, readOnly }: Volume,
-  argsFor: (login: Login) => string[],
+  act: (host: TransferDeps & QemuDeps, volume: Drive) => Promise<void>,
 ): Promise<void> {
   // libiscsi knows no other hash than MD5.
   const chap = { weakest: "md5" } as const;
@@ -98,7 +97,10 @@ export async function copyAsHost(
   watchCluster(deps, watched, watch.signal).catch((error: unknown) => watch.abort(error));
   try {
     const signal = AbortSignal.any([deps.signal, watch.signal]);
-    await convert(argsFor({ portal, target, host, secret }), secret, { ...deps, signal });
+    await act({ ...deps, signal, secret }, volumeDrive({ portal, target, host }));
+  } catch (error) {
+    const isFull = !readOnly && /while writing.*No space left/.test(String(error));
+    throw isFull ? new CommandError(exitCode.conflict, noSpaceText) : error;
   } finally {
     watch.abort();
   }

@@ -17,7 +17,7 @@ const tlsTexts = { "": "By port: TLS on 465, else STARTTLS", off: "None, and no 
 
 const emptyForm = {
   ...{ name: "", kind: "slack", url: "", ca: "" },
-  ...{ server: "", tls: "", to: "", from: "", user: "", password: "" },
+  ...{ server: "", tls: "", to: "", from: "", user: "", password: "", helo: "" },
 };
 type Form = typeof emptyForm;
 
@@ -29,6 +29,7 @@ function receiverIn({ name, url, ca, server, tls, to, from, user, password, ...f
     ...(tls && { tls: "off" as const }),
     ...(from && { from }),
     ...(user && { user }),
+    ...(form.helo && { helo: form.helo }),
   };
   const mail = { server, to: to.split(/[\s,]+/).filter(Boolean), ...chosen };
   return { ...common, mail, ...(password && { password }) };
@@ -67,6 +68,7 @@ export function AddReceiver(props: { onDone: (text: string) => void; onClose: ()
     field("from", "Sender", { placeholder: "the first recipient" }),
     field("user", "User", { placeholder: "if the server needs a login" }),
     field("password", "Password", { type: "password", autocomplete: "new-password" }),
+    field("helo", "EHLO host", { placeholder: "the machine that sends" }),
   ];
   return html`<${Dialog} title="Add a receiver" onClose=${onClose}>
     <form class="stack" onSubmit=${onSubmit}>

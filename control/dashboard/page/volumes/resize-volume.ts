@@ -17,13 +17,14 @@ export function ResizeVolume({ volume, onClose }: VolumeDialogProps) {
   const { say } = usePage();
   const { name, sizeBytes, connected } = volume;
   const [input, setInput] = useState(sizeInput(sizeBytes));
+  const [acceptLoss, setAcceptLoss] = useState(false);
   const wanted = sizeBytesOf(input);
   const isSmaller = wanted !== null && wanted < sizeBytes;
   const act = () =>
     api("POST /v1/volumes/{name}/resize", {
       name,
       sizeBytes: wanted ?? 0,
-      ...(isSmaller && { shrink: true, force: connected.length > 0 }),
+      ...(isSmaller && { shrink: true, force: connected.length > 0, acceptLoss }),
     });
   const onDone = () => {
     say(`${name} has ${sizeText(wanted!)} now`);
@@ -40,6 +41,11 @@ export function ResizeVolume({ volume, onClose }: VolumeDialogProps) {
               system on it${connected.length > 0 && ", and disconnect its hosts"}.`,
           )
         : html`<p class="soft">Hosts see the new size when they rescan. Then grow the file system.</p>`
+    }
+    ${
+      isSmaller &&
+      html`<label class="check"><input type="checkbox" checked=${acceptLoss}
+        onChange=${() => setAcceptLoss(!acceptLoss)} />Accept loss, if a partition or its table reaches further</label>`
     }
   <//>`;
 }

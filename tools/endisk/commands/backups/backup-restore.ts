@@ -11,6 +11,11 @@ import { timeText } from "../../command-line/health-text.ts";
 import { parseOption, parseOptional, UsageError } from "../../command-line/options.ts";
 import { sayNote } from "../../command-line/output-io.ts";
 import { showProgress } from "../../command-line/screen-io.ts";
+import {
+  type DestinationOptions,
+  destinationOf,
+  withDestinationOptions,
+} from "../../transfer/destination-options.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
 import { givenProject } from "../project.ts";
 import { volumesText } from "../status.ts";
@@ -21,14 +26,13 @@ import { openingStore } from "./store-failure.ts";
 /** At most this many damaged ranges are printed. */
 const rangesShown = 10;
 
-interface RestoreOptions extends AdminOptions {
+interface RestoreOptions extends AdminOptions, DestinationOptions {
   volume?: string;
   project?: string | false;
   labels?: boolean;
   from?: string;
   to?: string;
   recoveryFile?: string;
-  overwrite?: boolean;
 }
 
 const help = `
@@ -45,8 +49,7 @@ only what the file lacks.`;
 
 export function addBackupRestore(backup: Command): void {
   withClusterOptions(
-    backup
-      .command("restore <BACKUP>")
+    withDestinationOptions(backup.command("restore <BACKUP>"))
       .description("Get a backup back, as a new volume or as a file")
       .option("--volume <NAME>", "make a new volume of this name")
       .option("--project <PROJECT>", "for --volume: its project (default: that of the backup)")
@@ -54,8 +57,7 @@ export function addBackupRestore(backup: Command): void {
       .option("--no-labels", "for --volume: leave out the backup's labels")
       .option("--from <REPOSITORY>", "repository, if there are several; for --to, its address")
       .option("--to <FILE>", "write a file, a disk or - (standard output), without any cluster")
-      .option("--recovery-file <FILE>", "for --to: the repository's recovery file")
-      .option("--overwrite", "for --to: the file exists, and may be overwritten"),
+      .option("--recovery-file <FILE>", "for --to: the repository's recovery file"),
   )
     .addHelpText("after", help)
     .action(async (given: string, options: RestoreOptions) => {
@@ -70,8 +72,6 @@ export function addBackupRestore(backup: Command): void {
 
 async function restoreVolume(backup: string, options: RestoreOptions): Promise<void> {
   const name = parseOption("--volume", options.volume, volumeName);
-  if (options.recoveryFile !== undefined)
-    throw new UsageError("--recovery-file belongs to --to FILE");
   const repository = await chosenRepository("--from", options.from, options);
   const made = await ask(options, "POST /v1/backups/{backup}/restore", {
     repository,
@@ -95,23 +95,22 @@ async function restoreFile(backup: string, file: string, options: RestoreOptions
     throw new UsageError("--recovery-file is missing: give the repository's recovery file");
   }
   // Imported on demand, so that other commands do not load this code.
-  const { checkTarget, isStandardOutput, restoreToFile } = await import(
-    "../../client/restore-file-io.ts"
-  );
-  if (isStandardOutput(file) && (process.stdout.isTTY || options.json)) {
-    throw new UsageError("--to - writes the disk itself: redirect it, and leave --json out");
-  }
-  checkTarget(file, options.recoveryFile!, options.overwrite === true);
+  const { checkTarget, restoreToFile } = await import("../../client/restore-file-io.ts");
+  const to = destinationOf(file, options);
+  await checkTarget(to, options.recoveryFile!);
+  // An exit removes an unfinished image, which death by a signal would leave.
+  for (const signal of ["SIGINT", "SIGTERM"])
+    process.on(signal, () => process.exit(exitCode.failed));
   const startMs = performance.now();
   const { backup: found, damaged } = await openingStore(() =>
-    restoreToFile(access, backup, file, (doneBytes, totalBytes) => {
+    restoreToFile(access, backup, to, (doneBytes, totalBytes) => {
       const progress = progressSince(startMs, doneBytes, totalBytes);
       showProgress({ text: progressText(progress), step: `${percentDone(progress)}` });
     }),
   );
   showProgress(null);
   const proof = `as volume ${found.volume} was at ${timeText(found.takenMs)}, proven by its digest ${found.digest}`;
-  if (isStandardOutput(file)) return sayNote(`the output is ${proof}`);
+  if (to.file === "-") return sayNote(`the output is ${proof}`);
   if (damaged.length > 0) process.exitCode = exitCode.unhealthy;
   print(options, { file, ...backupView(access.address, found), damaged }, () =>
     damaged.length > 0 ? damagedText(file, damaged) : `${file} is ${proof}`,
@@ -124,7 +123,7 @@ function damagedText(file: string, damaged: readonly DamagedRange[]): string {
     return `  ${sizeText(lengthBytes)} at byte ${offsetBytes}`;
   });
   const more = damaged.length > rangesShown ? [`  and ${damaged.length - rangesShown} more`] : [];
-  const what = `${sizeText(sum)} of the backup are damaged or gone. ${file} has all the rest. Missing:`;
+  const what = `${sizeText(sum)} of the backup are damaged or gone. ${file} has all the rest. These places keep what they had:`;
   return [what, ...places, ...more].join("\n");
 }
 

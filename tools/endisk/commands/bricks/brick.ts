@@ -311,7 +311,6 @@ async function canStop(given: string, options: CanStopOptions): Promise<void> {
 async function drain(given: string, options: DrainOptions): Promise<void> {
   const number = parseOption("NUMBER", given, brickNumberSchema);
   const { cancel = false, wait = false } = options;
-  if (cancel && wait) throw new UsageError("--cancel and --wait exclude each other");
   const value = await ask(options, "POST /v1/bricks/{number}/drain", { number, cancel });
   if (!wait) {
     const next = cancel ? "" : "\n\n`endisk status --watch` shows how far it is";

@@ -4,7 +4,7 @@ import { hostsReturnMs } from "../../../../control/node/volume-users.ts";
 import { bricksText } from "../../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
 import { withExamples } from "../../command-line/help.ts";
-import { parseOption, UsageError } from "../../command-line/options.ts";
+import { parseOption } from "../../command-line/options.ts";
 import { sayLine } from "../../command-line/output-io.ts";
 import { durationSchema } from "../../command-line/time-options.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "../admin.ts";
@@ -39,7 +39,6 @@ export function addUpgrade(endisk: Command): void {
     ["endisk upgrade --finish", "once you are content with the new build"],
   ).action(async (options: UpgradeOptions) => {
     if (!options.finish) return upgradeMachines(options);
-    if (options.allowPause) throw new UsageError("--finish and --allow-pause exclude each other");
     await askAndPrint(options, "POST /v1/upgrade/finish", {}, ({ level, levelBefore }) =>
       level > levelBefore
         ? `the feature level is ${level} now: builds that do not know it can no longer run`

@@ -114,6 +114,7 @@ function addClone(volume: Command): void {
     .option("--compress", "compress cold data")
     .option("--no-compress", "compress no data")
     .option("--project <PROJECT>", "its project (default: that of NAME)")
+    .option("--no-project", "in no project, so that no quota counts it")
     .option("--read-only", "let nobody write to it")
     .addHelpText("after", cloneHelp);
   withClusterOptions(withLabelOption(withLimitOptions(clone)));
@@ -129,13 +130,27 @@ function addClone(volume: Command): void {
       limits: newLimits(options),
       labels: labelsIn(options),
       readOnly: options.readOnly,
-      project: givenProject(options),
+      project: options.project === false ? null : givenProject(options),
     };
     await askAndPrint(options, "POST /v1/volumes/{name}/clone", fields, ({ volume, takenAt }) => {
       const from = `volume ${volume.name} is as ${name} was at ${exactTimeText(takenAt)}`;
       return `${volumesText([volume])}\n\n${from}`;
     });
   });
+}
+
+export type PastOptions = { snapshot?: string; at?: string };
+
+/** The options of a command that reads a volume's present state, unless it is told another. */
+export function withPastOptions(command: Command): Command {
+  return command
+    .option("--snapshot <SNAPSHOT>", "as in this snapshot")
+    .option("--at <TIME>", atHelp);
+}
+
+/** `at` of the result is a time of RFC 3339. */
+export function pastIn({ snapshot, at }: PastOptions) {
+  return (snapshot ?? at) === undefined ? {} : choiceOf("--snapshot", snapshot, at);
 }
 
 function choiceOf(option: string, snapshot: string | undefined, at: string | undefined) {

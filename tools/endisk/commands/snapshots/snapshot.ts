@@ -128,9 +128,6 @@ export function addSnapshot(endisk: Command): void {
 async function list(
   options: ChoiceOptions & { schedules?: true; journals?: true; label?: string },
 ) {
-  if (options.schedules && options.journals) {
-    throw new UsageError("--schedules and --journals exclude each other");
-  }
   const filter = { volume: parseOptional("--volume", options.volume, volumeName) ?? undefined };
   if (options.schedules) {
     return askAndPrint(options, "GET /v1/schedules", filter, ({ items }) => schedulesText(items));

@@ -5,15 +5,17 @@ import type { AdminOptions } from "../admin.ts";
 import { givenProject } from "../project.ts";
 import { type ProtectionOptions, protectionFields } from "./volume-codes.ts";
 import { type LabelOptions, labelsIn, withLabelOption } from "./volume-label.ts";
+import { type LimitOptions, newLimits, withLimitOptions } from "./volume-limit.ts";
 
 /** The options that `volume create` and `volume import` share. */
 
 export type NewVolumeOptions = AdminOptions &
   ProtectionOptions &
+  LimitOptions &
   LabelOptions & { size?: string; encrypt?: boolean; project?: string };
 
 export function withNewVolumeOptions(command: Command): Command {
-  return withLabelOption(command)
+  return withLimitOptions(withLabelOption(command))
     .option(
       "--copies <N>",
       `number of bricks that keep a copy of the data (default: ${copiesDefault})`,
@@ -30,6 +32,7 @@ export function newVolumeFields(name: string, options: NewVolumeOptions) {
     name: parseOption("NAME", name, volumeName),
     ...protectionFields(options),
     encrypt: options.encrypt,
+    limits: newLimits(options),
     labels: labelsIn(options),
     project: givenProject(options),
   };

@@ -55,6 +55,8 @@ export function labelsIn({ label }: LabelOptions): Record<string, string> | unde
     }
     return [parseOption("KEY", key, labelKey), parseOption("VALUE", value, labelValue)];
   });
+  const twice = pairs?.find(([key], at) => pairs.findIndex(([other]) => other === key) < at);
+  if (twice) throw new UsageError(`label ${twice[0]} is given twice, and takes one value`);
   return pairs && Object.fromEntries(pairs);
 }
 

@@ -1,22 +1,22 @@
 import type { Command } from "commander";
 import { durationText } from "../../../../brick/metrics/duration-text.ts";
 import { exactSizeText } from "../../../../brick/metrics/size-text.ts";
-import { snapshotName, volumeName } from "../../../../control/state/values.ts";
+import { volumeName } from "../../../../control/state/values.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
+import { timeText } from "../../command-line/health-text.ts";
 import { withExamples } from "../../command-line/help.ts";
-import {
-  parseOption,
-  parseOptional,
-  UsageError,
-  volumeSizeOption,
-} from "../../command-line/options.ts";
+import { parseOption, parseOptional, volumeSizeOption } from "../../command-line/options.ts";
 import { ignoresHangup, sayNote } from "../../command-line/output-io.ts";
 import { showProgress } from "../../command-line/screen-io.ts";
-import { exportImage } from "../../transfer/export-io.ts";
-import { formatOfName, imageFormat, imageFormats } from "../../transfer/image-checks.ts";
-import { importImage } from "../../transfer/import-io.ts";
-import { findLeftovers, removeLeftovers, type TransferDeps } from "../../transfer/transfer-io.ts";
+import {
+  type DestinationOptions,
+  destinationOf,
+  withDestinationOptions,
+} from "../../transfer/destination-options.ts";
+import { imageFormat, imageFormats } from "../../transfer/image-checks.ts";
+import type { TransferDeps } from "../../transfer/transfer-io.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
+import { type PastOptions, pastIn, withPastOptions } from "../snapshots/point-in-time.ts";
 import { volumesText } from "../status.ts";
 import {
   type NewVolumeOptions,
@@ -24,7 +24,9 @@ import {
   withNewVolumeOptions,
 } from "./new-volume-options.ts";
 
-type ExportOptions = AdminOptions & { format?: string; snapshot?: string };
+/** Transfers need a native library that most commands do not use, so they are imported late. */
+
+type ExportOptions = AdminOptions & DestinationOptions & PastOptions;
 
 /** Long enough for a brick to restart, as in an upgrade. */
 const brickDownMsMax = 120_000;
@@ -32,23 +34,25 @@ const formatHelp = `${imageFormats.join(", ")} (default: by the ending of FILE)`
 
 export function addVolumeTransfer(volume: Command): void {
   const importing = withClusterOptions(
-    volume.command("import <NAME> <FILE>").description("Create a volume from a disk image"),
-  )
-    .option("--format <FORMAT>", formatHelp)
-    .option("--size <SIZE>", "size that hosts see (default: that of the image)");
-  withExamples(withNewVolumeOptions(importing).action(importVolume), [
-    "endisk volume import web debian.qcow2 --size 50GiB",
-    "makes a larger disk of a cloud image",
-  ]);
-
-  withClusterOptions(
     volume
-      .command("export <NAME> <FILE>")
-      .description("Copy a volume into a new disk image, also while hosts use it"),
+      .command("import <NAME> <FILE>")
+      .description("Create a volume from an image, a block device or a URL"),
   )
     .option("--format <FORMAT>", formatHelp)
-    .option("--snapshot <SNAPSHOT>", "export this snapshot instead of the present state")
-    .action(exportVolume);
+    .option("--accept-loss", "import what there is of an image that is cut short")
+    .option("--force", "begin even if it seems too large; a full cluster stops all hosts")
+    .option("--size <SIZE>", "size that hosts see (default: that of the image)");
+  withExamples(
+    withNewVolumeOptions(importing).action(importVolume),
+    ["endisk volume import web debian.qcow2 --size 50GiB", "makes a larger disk of a cloud image"],
+    ["endisk volume import web https://example.org/debian.qcow2", "downloads it first"],
+    ["xzcat web.raw.xz | endisk volume import web -", "reads standard input"],
+  );
+
+  const exporting = volume
+    .command("export <NAME> <FILE>")
+    .description("Copy a volume to an image, a block device or - (standard output), also in use");
+  withClusterOptions(withPastOptions(withDestinationOptions(exporting))).action(exportVolume);
 
   withClusterOptions(
     volume.command("prune").description("Remove what killed imports and exports have left behind"),
@@ -58,41 +62,41 @@ export function addVolumeTransfer(volume: Command): void {
 async function importVolume(
   name: string,
   file: string,
-  options: NewVolumeOptions & { format?: string },
+  options: NewVolumeOptions & { format?: string; acceptLoss?: true; force?: true },
 ): Promise<void> {
-  const { size } = options;
+  const { size, acceptLoss, force } = options;
   const request = {
     file,
+    acceptLoss,
+    force,
     volume: newVolumeFields(name, options),
     format: parseOptional("--format", options.format, imageFormat),
     sizeBytes: size === undefined ? null : volumeSizeOption("--size", size, sayNote),
   };
+  const { importImage } = await import("../../transfer/import-io.ts");
   const made = await transfer(options, "import", (deps) => importImage(deps, request));
   print(options, made, () => volumesText([made]));
 }
 
 async function exportVolume(given: string, file: string, options: ExportOptions): Promise<void> {
   const name = parseOption("NAME", given, volumeName);
-  const snapshot = parseOptional("--snapshot", options.snapshot, snapshotName);
-  const format = parseOptional("--format", options.format, imageFormat) ?? formatOfName(file);
-  if (format === undefined) {
-    const formats = imageFormats.join(", ");
-    throw new UsageError(`the ending of ${file} names no format: give --format, one of ${formats}`);
-  }
-  const request = { name, file, format, snapshot };
-  const sizeBytes = await transfer(options, "export", (deps) => exportImage(deps, request));
-  const text = `${file} holds volume ${name}: a disk of ${exactSizeText(sizeBytes)}, as ${format}`;
-  print(options, { file, format, sizeBytes }, () => text);
+  const request = { name, ...pastIn(options), ...destinationOf(file, options) };
+  const { format } = request;
+  const { exportImage } = await import("../../transfer/export-io.ts");
+  const made = await transfer(options, "export", (deps) => exportImage(deps, request));
+  const what = `volume ${name} as it was at ${timeText(made.takenAt)}: a disk of ${exactSizeText(made.sizeBytes)}, as ${format}`;
+  if (request.file === "-") sayNote(`the output is ${what}`);
+  else print(options, { file, format, ...made }, () => `${file} holds ${what}`);
 }
 
 async function prune(options: AdminOptions): Promise<void> {
+  const { findLeftovers, removeLeftovers } = await import("../../transfer/transfer-io.ts");
   const deps = { ask: askWith(options) };
   const found = await findLeftovers(deps);
   await removeLeftovers(deps, found, { force: false });
   const lines = [
     ...found.volumes.map((name) => `removed volume ${name}`),
     ...found.hosts.map((name) => `removed host ${name}`),
-    ...found.snapshots.map(({ name }) => `removed snapshot ${name}`),
   ];
   print(options, found, () => lines.join("\n") || "nothing is left behind");
 }

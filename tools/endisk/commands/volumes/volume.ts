@@ -37,18 +37,17 @@ import {
   protectionFields,
 } from "./volume-codes.ts";
 import { addVolumeLabel, labelFilterIn, labelsText, withLabelFilter } from "./volume-label.ts";
-import {
-  addVolumeLimit,
-  type LimitOptions,
-  limitText,
-  newLimits,
-  withLimitOptions,
-} from "./volume-limit.ts";
+import { addVolumeLimit, limitText } from "./volume-limit.ts";
 import { addVolumePin, pinText } from "./volume-pin.ts";
 import { addVolumeTransfer } from "./volume-transfer.ts";
 import { addVolumeTrust } from "./volume-trust.ts";
 
-type ResizeOptions = AdminOptions & { size?: string; shrink?: boolean; force?: boolean };
+type ResizeOptions = AdminOptions & {
+  size?: string;
+  shrink?: boolean;
+  acceptLoss?: true;
+  force?: boolean;
+};
 
 export function addVolume(endisk: Command): void {
   const volume = endisk
@@ -58,11 +57,10 @@ export function addVolume(endisk: Command): void {
   const create = withClusterOptions(
     volume.command("create <NAME>").description("Create a thin volume"),
   ).option("--size <SIZE>", "size that hosts see", "1TiB");
-  withLimitOptions(withNewVolumeOptions(create));
-  create.action(async (given: string, options: NewVolumeOptions & LimitOptions) => {
+  withNewVolumeOptions(create);
+  create.action(async (given: string, options: NewVolumeOptions) => {
     const fields = {
       ...newVolumeFields(given, options),
-      limits: newLimits(options),
       sizeBytes: volumeSizeOption("--size", options.size, sayNote),
     };
     await askAndPrint(options, "POST /v1/volumes", fields, protectionText);
@@ -100,6 +98,7 @@ export function addVolume(endisk: Command): void {
     .option("--size <SIZE>", "new size (required)")
     .option("--shrink", "allow a smaller size; data beyond the new end is lost for good")
     .option("--force", "shrink it even while hosts use it")
+    .option("--accept-loss", "shrink it even if a partition, GPT or file system reaches further")
     .addHelpText(
       "after",
       "\nBefore --shrink, shrink the file system on the volume to less than the new size, and log out.",
@@ -107,7 +106,8 @@ export function addVolume(endisk: Command): void {
     .action(async (given: string, options: ResizeOptions) => {
       const name = parseOption("NAME", given, volumeName);
       const sizeBytes = volumeSizeOption("--size", options.size, sayNote);
-      const fields = { name, sizeBytes, shrink: options.shrink, force: options.force };
+      const { shrink, force, acceptLoss } = options;
+      const fields = { name, sizeBytes, shrink, force, acceptLoss };
       await askAndPrint(options, "POST /v1/volumes/{name}/resize", fields, (resized) =>
         volumesText([resized]),
       );
@@ -144,7 +144,6 @@ function list(options: AdminOptions & { deleted?: boolean; label?: string }): Pr
   if (options.deleted !== true) {
     return askAndPrint(options, "GET /v1/volumes", { label }, ({ items }) => volumesText(items));
   }
-  if (label !== undefined) throw new UsageError("--deleted and --label exclude each other");
   return askAndPrint(options, "GET /v1/deleted-volumes", {}, ({ items }) => deletedText(items));
 }
 

@@ -1,0 +1,176 @@
+import fs from "node:fs";
+import { extname } from "node:path";
+import {
+  cutDataText,
+  type DiskLayout,
+  layoutBytes,
+  layoutOf,
+} from "../../../brick/logical-unit/disk-layout.ts";
+import { sectorBytes } from "../../../brick/sizes.ts";
+import { runProgram } from "../../linux/run-program-io.ts";
+import { UsageError } from "../command-line/options.ts";
+import { download, downloadFolder, shownUrl } from "./download-io.ts";
+import { openDrive } from "./drive-reader-io.ts";
+import {
+  disguiseFault,
+  formatOfDriver,
+  formatOfName,
+  type ImageFormat,
+  type ImageInfo,
+  imageFault,
+  imageInfo,
+  isDifferencingVhd,
+} from "./image-checks.ts";
+import { heldPath, type LocalDisk, namelessFile, openUnused } from "./local-disk-io.ts";
+import { missingQcow2End } from "./qcow2-end.ts";
+import { type Drive, imageDrive, mapDrive, nameOf, reasonIn } from "./qemu-img-io.ts";
+import { readAt } from "./raw-target-io.ts";
+import type { TransferDeps } from "./transfer-io.ts";
+
+/**
+ * `qemu-img` takes any file for a raw disk, and reads a missing end as zeros. Comparing the copy
+ * with its source finds neither mistake, so the source is checked before anything is copied.
+ */
+
+const checkMsMax = 3_600_000;
+/** Exit codes of `qemu-img check`: sound, sound but wasting space, and a format without checks. */
+const soundExits: readonly (number | null)[] = [0, 3, 63];
+
+export interface SourceRequest {
+  /** A file, a block device, a URL, or "-" for standard input. */
+  readonly file: string;
+  readonly format: ImageFormat | null;
+  /** An image that seems cut short is only noted. */
+  readonly acceptLoss?: boolean | undefined;
+}
+
+export interface Source {
+  readonly drive: Drive;
+  readonly sizeBytes: number;
+  /** An upper bound of the bytes that are not zeros. */
+  readonly dataBytes: number;
+  readonly layout: DiskLayout;
+}
+
+type Deps = Pick<TransferDeps, "signal" | "note">;
+type Opened = Omit<LocalDisk, typeof Symbol.asyncDispose> & { readonly path: string };
+
+/**
+ * Opens and checks an image. Its files stay open until `held` is disposed of.
+ * @throws UsageError if it is damaged, cut short, of an unknown format, or names other files.
+ * @throws CommandError if it is in use, or cannot be fetched.
+ */
+export async function openSource(
+  deps: Deps,
+  request: SourceRequest,
+  held: AsyncDisposableStack,
+): Promise<Source> {
+  const { named, ...main } = await openFile(deps, request, held);
+  const { format, info } = await identify(request, main, named);
+  const drive = imageDrive(main.path, format);
+  const sizeBytes = info["virtual-size"];
+  const { dataBytes, shortFile } = await mapFiles(deps, { drive, info, main }, held);
+  const judge = (cut: string | null) => {
+    if (cut === null || request.acceptLoss) return;
+    const advice = "copy it again, or give --accept-loss to import what is there";
+    throw refusal(request, `it is cut short: ${cut}; ${advice}`);
+  };
+  judge(shortFile);
+  if (shortFile !== null) deps.note(`${shortFile}: the volume lacks those data`);
+  else {
+    const check = ["check", "-q", nameOf(drive)];
+    const { exit, stderr } = await runProgram("qemu-img", check, { timeoutMs: checkMsMax });
+    if (!soundExits.includes(exit)) throw refusal(request, `it is damaged (${reasonIn(stderr)})`);
+  }
+  await using reader = await openDrive(deps, drive);
+  const head = await reader.read(0, Math.min(layoutBytes, sizeBytes));
+  const layout = layoutOf(head, format === "raw" ? main.sectorBytes : sectorBytes);
+  judge(cutDataText(layout, sizeBytes));
+  if (info.snapshots?.length) deps.note("the image's own snapshots are not imported");
+  // The map of a VHDX file shows no holes.
+  const dataBytesMax = format === "vhdx" ? main.sizeBytes : sizeBytes;
+  return { drive, sizeBytes, dataBytes: Math.min(dataBytes, dataBytesMax), layout };
+}
+
+function refusal({ file }: SourceRequest, why: string): UsageError {
+  return new UsageError(`cannot import ${shownUrl(file) ?? file}: ${why}`);
+}
+
+/** `named` is the format, unless the content must tell it. */
+async function openFile(deps: Deps, request: SourceRequest, held: AsyncDisposableStack) {
+  const url = shownUrl(request.file);
+  const name = url ?? request.file;
+  const stats = url === null && name !== "-" ? fs.statSync(name) : null;
+  if (stats !== null && !stats.isFile() && !stats.isBlockDevice()) {
+    throw refusal(request, "it is neither a file nor a disk; - reads a pipe from standard input");
+  }
+  const named = request.format ?? formatOfName(name) ?? (stats?.isBlockDevice() ? "raw" : null);
+  if (named === null && name !== "-" && extname(name) !== ".img") {
+    const advice = "unpack it if it is packed, or give --format";
+    throw refusal(request, `its name does not tell its format; ${advice}`);
+  }
+  if (stats !== null) {
+    return { ...held.use(await openUnused(name, "read")), path: fs.realpathSync(name), named };
+  }
+  const file = held.use(await namelessFile(downloadFolder()));
+  await download(request.file, file, deps.signal);
+  return { file, sizeBytes: (await file.stat()).size, sectorBytes, path: heldPath(file), named };
+}
+
+async function identify(request: SourceRequest, main: Opened, named: ImageFormat | null) {
+  const { file, path, sizeBytes } = main;
+  const describe = async (name: string) => {
+    const found = await runProgram("qemu-img", ["info", "--output=json", name]);
+    if (found.exit !== 0) throw refusal(request, reasonIn(found.stderr));
+    return imageInfo.parse(JSON.parse(found.stdout));
+  };
+  const driver = named ?? (await describe(path)).format;
+  const format = named ?? formatOfDriver(driver);
+  if (format === undefined) {
+    const advice = "turn it into qcow2 with `qemu-img convert`, or keep it as it is: --format raw";
+    throw refusal(request, `its format is ${driver}; ${advice}`);
+  }
+  const info = await describe(nameOf(imageDrive(path, format)));
+  const first = await readAt(file, 0, sectorBytes);
+  const last = await readAt(file, Math.max(0, sizeBytes - sectorBytes), sectorBytes);
+  if (format === "vhd" && isDifferencingVhd(first)) {
+    throw refusal(request, "it has only the differences from a parent; merge it into that first");
+  }
+  const isPlainFile = (at: string) =>
+    fs.lstatSync(at, { throwIfNoEntry: false })?.isFile() === true;
+  const isGuessedRaw = request.format === null && format === "raw";
+  const fault =
+    imageFault(path, info, isPlainFile) ?? (isGuessedRaw ? disguiseFault(first, last) : null);
+  if (fault !== null) throw refusal(request, fault);
+  return { format, info };
+}
+
+/** Counts the image's data, and describes a file of it that ends before its data do. */
+async function mapFiles(
+  deps: Deps,
+  { drive, info, main }: { drive: Drive; info: ImageInfo; main: Opened },
+  held: AsyncDisposableStack,
+) {
+  const whole = { ...info, filename: main.path };
+  const files: { name: string; diskEnd: number; sizeBytes: number; neededBytes: number }[] = [];
+  for (const { filename, ...extent } of info["format-specific"]?.data.extents ?? [whole]) {
+    const isMain = filename === main.path;
+    const { sizeBytes } = isMain ? main : held.use(await openUnused(filename, "read"));
+    const diskEnd = (files.at(-1)?.diskEnd ?? 0) + extent["virtual-size"];
+    files.push({ name: isMain ? "the file" : filename, diskEnd, sizeBytes, neededBytes: 0 });
+  }
+  if (info.format === "qcow2") {
+    files[0]!.neededBytes = await missingQcow2End(readAt.bind(null, main.file), main.sizeBytes);
+  }
+  const dataBytes = await mapDrive(deps, drive, ({ start, length, offset, data }) => {
+    // A qcow2 cluster that is marked as zeros may keep a place that is never read.
+    if (offset === undefined || (!data && info.format === "qcow2")) return;
+    const file = files.find(({ diskEnd }) => start < diskEnd)!;
+    file.neededBytes = Math.max(file.neededBytes, offset + length);
+  });
+  const short = files.find(({ sizeBytes, neededBytes }) => sizeBytes < neededBytes);
+  const shortFile = short
+    ? `${short.name} has ${short.sizeBytes} bytes, and needs at least ${short.neededBytes}`
+    : null;
+  return { dataBytes, shortFile };
+}

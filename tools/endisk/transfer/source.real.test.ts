@@ -1,0 +1,142 @@
+import assert from "node:assert/strict";
+import fs from "node:fs";
+import { createServer } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { gzipSync, zstdCompressSync } from "node:zlib";
+import { gptHead, mbrHead } from "../../../brick/logical-unit/testing/disk-heads.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
+import { KiB, MiB } from "../../../brick/sizes.ts";
+import { listening } from "../../../control/notify/testing/receivers-io.ts";
+import { run, startTool } from "../../../test/harness/run-tool-io.ts";
+import { driverOf, type ImageFormat, imageFormats } from "./image-checks.ts";
+import { openSource, type SourceRequest } from "./source-io.ts";
+
+const folder = fs.mkdtempSync(join(tmpdir(), "endisk-source-"));
+after(() => fs.rmSync(folder, { recursive: true }));
+const at = (name: string) => join(folder, name);
+
+/** 1 MiB that can be compressed. */
+const disk = Buffer.from(new Prng(1).fill(Buffer.alloc(768 * KiB)).toString("base64"));
+disk.set(mbrHead(MiB));
+fs.writeFileSync(at("disk"), disk);
+
+async function open(file: string, more: Partial<SourceRequest> = {}) {
+  await using held = new AsyncDisposableStack();
+  const notes: string[] = [];
+  const deps = { signal: new AbortController().signal, note: (text: string) => notes.push(text) };
+  return { ...(await openSource(deps, { file, format: null, ...more }, held)), notes };
+}
+
+async function image(name: string, format: ImageFormat, options = ""): Promise<string> {
+  const [path, more] = [at(`${name}.${format}`), options.match(/\S+/g) ?? []];
+  await run("qemu-img", "convert", "-O", driverOf(format), ...more, at("disk"), path);
+  return path;
+}
+
+/** The options of `qemu-img` for each way in which a format lays out its data. */
+const variants: Record<ImageFormat, string[]> = {
+  raw: [""],
+  qcow2: ["", "-c", "-c -o compression_type=zstd,extended_l2=on", "-o preallocation=metadata"],
+  vmdk: ["", "-o subformat=monolithicFlat", "-o subformat=twoGbMaxExtentSparse"],
+  vhdx: ["-o block_size=1M"],
+  vhd: ["-o force_size=on", "-o force_size=on,subformat=fixed"],
+  vdi: [""],
+};
+
+test("an image of every format is accepted, and refused without its last KiB", async () => {
+  for (const format of imageFormats) {
+    for (const [nth, options] of variants[format].entries()) {
+      const name = `${format}${nth}`;
+      const path = await image(name, format, options);
+      assert.equal((await open(path)).sizeBytes, MiB, name);
+      const extent = fs.readdirSync(folder).find((file) => file.startsWith(`${name}-`));
+      const cut = extent === undefined ? path : at(extent);
+      fs.truncateSync(cut, fs.statSync(cut).size - KiB);
+      await assert.rejects(open(path), /cut short|Could not open|damaged/, name);
+    }
+  }
+  const { notes } = await open(at("vmdk1.vmdk"), { acceptLoss: true });
+  assert.match(notes.join(), /vmdk1-flat.vmdk has 1047552 bytes, and needs at least 1048576/);
+});
+
+test("a raw disk that ends inside a partition, a file system or a sector is refused", async () => {
+  const path = at("short.raw");
+  await run("mkfs.ext4", "-q", path, "4M");
+  await open(path);
+  fs.truncateSync(path, 2 * MiB);
+  await assert.rejects(open(path), /ext4 file system ends at byte 4194304/);
+  fs.writeFileSync(path, gptHead({ endBytes: MiB, diskBytes: 2 * MiB }));
+  await assert.rejects(open(path, { format: "raw" }), /partition 1 ends at byte 1048576/);
+  fs.writeFileSync(path, Buffer.alloc(1000, 1));
+  await assert.rejects(open(path), /has 1000 bytes, and needs at least 1024/);
+});
+
+test("what looks like another format is taken for raw only with --format", async () => {
+  await run("tar", "-cf", at("ova"), "-C", folder, "disk");
+  const files = [at("ova"), await image("fixed", "vhd", "-o subformat=fixed")];
+  for (const format of imageFormats) if (format !== "raw") files.push(await image("a", format));
+  for (const bytes of [
+    gzipSync(disk),
+    zstdCompressSync(disk),
+    ...files.map((file) => fs.readFileSync(file)),
+  ]) {
+    fs.writeFileSync(at("other.raw"), bytes);
+    await assert.rejects(open(at("other.raw")), /file, not a raw disk/);
+  }
+  await open(at("other.raw"), { format: "raw" });
+});
+
+test("a VHD has the size in its footer, and is refused if it needs a parent", async () => {
+  const path = await image("child", "vhd");
+  const patch = (offset: number, value: number) => {
+    const bytes = fs.readFileSync(path);
+    bytes.fill(0, 64, 68).writeUInt32BE(value, offset);
+    bytes.writeInt32BE(~bytes.subarray(0, 512).reduce((sum, byte) => sum + byte), 64);
+    fs.writeFileSync(path, bytes);
+  };
+  patch(52, 2 * MiB);
+  assert.equal((await open(path)).sizeBytes, 2 * MiB);
+  patch(60, 4);
+  await assert.rejects(open(path), /differences from a parent/);
+});
+
+test("an image that another process may write is refused, also for one extent", async (t) => {
+  const path = await image("busy", "vmdk", "-o subformat=monolithicFlat");
+  const hold = async (how: string) => {
+    const holder = startTool("sh", [
+      "-c",
+      `exec 3${how}"$0"; echo open; exec sleep 600`,
+      at("busy-flat.vmdk"),
+    ]);
+    t.after(() => holder.process.kill());
+    await holder.untilSaid(/open/);
+    return holder.process.pid;
+  };
+  await hold("<");
+  await open(path);
+  const pid = await hold(">>");
+  await assert.rejects(open(path), new RegExp(`busy-flat.vmdk is in use: process ${pid} `));
+});
+
+test("a download is checked like a file, and its failure has the reason but no secret", async () => {
+  const bytes = fs.readFileSync(await image("web", "qcow2"));
+  const server = createServer(({ url, headers, socket }, reply) => {
+    if (!headers.authorization) return reply.writeHead(403).end("<h1>The link has expired</h1>");
+    if (url === "/whole.img") return reply.end(bytes);
+    reply.writeHead(200, { "content-length": url === "/huge.raw" ? 2 ** 52 : 2 * MiB });
+    return reply.write(disk, () => socket.end());
+  });
+  const address = await listening(server);
+  const get = (name: string) => open(`http://ada:pw@${address}/${name}`);
+  assert.equal((await get("whole.img")).sizeBytes, MiB);
+  await assert.rejects(get("half.raw"), /copying http:\/\/127.* failed after .*other side closed/);
+  await assert.rejects(get("huge.raw"), /needs 4PiB of space, and .* has .* free/);
+  await assert.rejects(
+    open(`http://${address}/a.raw?key=1`),
+    /a\.raw to .*HTTP 403 The link has expired$/,
+  );
+  server.close().closeAllConnections();
+  await assert.rejects(open(`https://${address}/a.raw`), /fetch failed: connect ECONNREFUSED/);
+});
