@@ -236,6 +236,19 @@ test("a volume that is no longer backed up keeps no old data of the others in it
   assert.deepEqual([scene.snapshotCount(red), scene.snapshotCount(green)], [1, 1]);
 });
 
+test("a secondary's stalled resync does not backdate the backups of other volumes", () => {
+  const scene = new Scene();
+  const recovery = scene.take("consistent", [red]);
+  const stalledMs = scene.state.wallTimeMs;
+  const members = [{ uuid: red, isCopied: true }];
+  const mirror = { site: "s", role: "secondary", snapshot: null, recovery, members };
+  scene.state = { ...scene.state, sites: { s: {} as never }, mirrors: { m: mirror as never } };
+  scene.ok(schedule({}, { hourly: 2 }, hourly));
+  scene.pass(2);
+  const times = Object.fromEntries(scene.state.backedUp.map((it) => [it.uuid, it.takenMs]));
+  assert.deepEqual(times, { [red]: stalledMs, [green]: stalledMs + 2 * hour });
+});
+
 test("a project schedules only its own volumes, and changes no schedule of an admin", () => {
   const scene = new Scene();
   const [keep, asA] = [{ hourly: 2 }, { scope: "a" }];

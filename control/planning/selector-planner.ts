@@ -5,6 +5,7 @@ import {
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import { keptBy, retentionMs } from "../../brick/cluster/records/keep-rule.ts";
+import { mirrorOf } from "../../brick/cluster/records/mirrors.ts";
 import { restoreObstacle } from "../state/backups/restore-commands.ts";
 import type { CommandOf } from "../state/commands.ts";
 import { limits } from "../state/limits/limits.ts";
@@ -67,10 +68,20 @@ export function queuedBackups(state: ClusterState) {
       .filter((volume) => queueObstacle(state, volume, repository) === null);
     const groups = [...Map.groupBy(ready, ({ project }) => project).values()];
     return groups.slice(0, runsPerScheduleMax - ours.length).map((volumes) => {
-      const uuids = volumes.slice(0, snapshotVolumesMax).map(({ uuid }) => uuid);
+      const [alike] = Map.groupBy(volumes, ({ uuid }) => incomingMirrorOf(state, uuid)).values();
+      const uuids = alike!.slice(0, snapshotVolumesMax).map(({ uuid }) => uuid);
       return { repository, uuids, schedule: schedule.id };
     });
   });
+}
+
+/**
+ * A secondary's volumes share a run only with each other. During a resync their snapshot gets the
+ * time of the mirror's recovery point, and retention would judge all backups of the run by that.
+ */
+function incomingMirrorOf(state: ClusterState, uuid: string) {
+  const mirror = mirrorOf(state, uuid);
+  return mirror?.role === "primary" ? undefined : mirror;
 }
 
 /** Why a volume must wait for a snapshot, or for a backup to `repository`. Null if it is ready. */

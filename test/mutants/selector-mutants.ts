@@ -26,6 +26,13 @@ export const selectorMutants: readonly Mutant[] = [
       scenario: "a project with more volumes than fit a run takes turns with the others",
     },
     {
+      name: "a selector backs up a secondary together with other volumes",
+      file: "control/planning/selector-planner.ts",
+      text: "alike!.slice",
+      instead: "volumes.slice",
+      scenario: "a secondary's stalled resync does not backdate the backups of other volumes",
+    },
+    {
       name: "one volume stops the backups of a selector",
       file: "control/planning/selector-planner.ts",
       text: "queueObstacle(state, volume, repository) === null",
