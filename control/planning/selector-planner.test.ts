@@ -249,6 +249,18 @@ test("a secondary's stalled resync does not backdate the backups of other volume
   assert.deepEqual(times, { [red]: stalledMs, [green]: stalledMs + 2 * hour });
 });
 
+test("a project expires no snapshots of a volume that has moved to another", () => {
+  const scene = new Scene();
+  const [selector, asA] = [{ project: "a" }, { scope: "a" }];
+  const [stays, moves] = [scene.add("stays", selector), scene.add("moves", selector)];
+  scene.ok(schedule(selector, { hourly: 3 }, asA));
+  scene.pass(3);
+  scene.ok({ type: "moveVolume", name: "moves", project: "b" });
+  scene.ok(schedule(selector, { hourly: 1 }, asA));
+  scene.work();
+  assert.deepEqual([scene.snapshotCount(stays.uuid), scene.snapshotCount(moves.uuid)], [1, 3]);
+});
+
 test("a project schedules only its own volumes, and changes no schedule of an admin", () => {
   const scene = new Scene();
   const [keep, asA] = [{ hourly: 2 }, { scope: "a" }];

@@ -99,16 +99,19 @@ export function queueObstacle(state: ClusterState, volume: VolumeRecord, reposit
  */
 export function selectedSnapshotsExpired(state: ClusterState): string[] {
   const schedules = selectorSchedulesOf(state).filter(({ backup }) => backup === undefined);
-  const rules = new Map(schedules.map(({ id, keep }) => [id, keep]));
-  const made = state.snapshots.filter(({ schedule }) => schedule && rules.has(schedule.id));
+  const byId = new Map(schedules.map((schedule) => [schedule.id, schedule]));
+  const made = state.snapshots.filter(({ schedule }) => schedule && byId.has(schedule.id));
   const series = Map.groupBy(
     made.reverse(),
     (it) => `${it.schedule!.id} ${Object.keys(it.volumes)}`,
   );
   return [...series.values()].flatMap((newestFirst) => {
     const { schedule, volumes } = newestFirst[0]!;
-    const rule = rules.get(schedule!.id)!;
-    const isDestroyed = Object.keys(volumes).every((uuid) => state.destroyed?.[uuid]);
+    const { keep: rule, selector, isProjectOwned } = byId.get(schedule!.id)!;
+    const uuid = Object.keys(volumes)[0]!;
+    // A project must not delete the snapshots of a volume that it has lost, by keeping fewer.
+    if (isProjectOwned && keptVolume(state, uuid)?.project !== selector.project) return [];
+    const isDestroyed = state.destroyed?.[uuid] !== undefined;
     const fromMs = isDestroyed ? state.clusterTimeMs - retentionMs(rule) : 0;
     const kept = new Set(keptBy(rule, newestFirst).filter((it) => it.schedule!.atMs >= fromMs));
     return newestFirst

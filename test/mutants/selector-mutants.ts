@@ -33,6 +33,13 @@ export const selectorMutants: readonly Mutant[] = [
       scenario: "a secondary's stalled resync does not backdate the backups of other volumes",
     },
     {
+      name: "a selector expires the snapshots of another project",
+      file: "control/planning/selector-planner.ts",
+      text: "isProjectOwned && keptVolume",
+      instead: "false && keptVolume",
+      scenario: "a project expires no snapshots of a volume that has moved to another",
+    },
+    {
       name: "one volume stops the backups of a selector",
       file: "control/planning/selector-planner.ts",
       text: "queueObstacle(state, volume, repository) === null",
