@@ -6,7 +6,6 @@ import {
   backupObstacles,
   backupSnapshotsDue,
   backupSnapshotsGivenUp,
-  backupsDue,
 } from "./planning/backup-planner.ts";
 import {
   isTrimDue,
@@ -16,8 +15,8 @@ import {
 } from "./planning/journal-planner.ts";
 import { snapshotsDue, snapshotsExpired } from "./planning/schedule-planner.ts";
 import {
+  backupsToBegin,
   periodsDue,
-  queuedBackups,
   queuedSnapshots,
   selectedSnapshotsExpired,
 } from "./planning/selector-planner.ts";
@@ -162,7 +161,7 @@ export class SnapshotKeeper {
   #followBackups(state: ClusterState): void {
     const { decide, platform } = this.#deps;
     const wallMs = platform.clock.wallMs();
-    for (const due of [...backupsDue(state, wallMs), ...queuedBackups(state)]) {
+    for (const due of backupsToBegin(state, wallMs)) {
       const [id, snapshot] = [this.#newId(), this.#newId()];
       decide({ type: "beginBackup", id, snapshot, ...due, scheduled: true });
     }

@@ -14,6 +14,7 @@ import { by, green, red } from "../state/testing/snapshot-scene.ts";
 import { deletion, uuid } from "../state/testing/test-cluster.ts";
 import { snapshotsExpired } from "./schedule-planner.ts";
 import {
+  backupsToBegin,
   periodsDue,
   queuedBackups,
   queuedSnapshots,
@@ -259,6 +260,23 @@ test("a project expires no snapshots of a volume that has moved to another", () 
   scene.ok(schedule(selector, { hourly: 1 }, asA));
   scene.work();
   assert.deepEqual([scene.snapshotCount(stays.uuid), scene.snapshotCount(moves.uuid)], [1, 3]);
+});
+
+test("schedules whose backups outlast their period take turns at a volume", () => {
+  const scene = new Scene();
+  const rule = { everyMs: hour, keep: { hourly: 2 } };
+  scene.ok({ type: "labelVolume", name: "red", set: gold.labels, remove: [] });
+  scene.ok({ type: "setBackupSchedule", uuids: [red], repository: offsite, rule });
+  for (const label of ["tier", "tier=gold"]) scene.ok(schedule({ label }, rule.keep, hourly));
+  const served = Array.from({ length: 6 }, () => {
+    scene.queue();
+    const [first] = backupsToBegin(scene.state, scene.state.wallTimeMs);
+    scene.backup([red], { ...first, scheduled: true });
+    scene.wait(hour);
+    return JSON.stringify(first);
+  });
+  assert.equal(new Set(served).size, 3);
+  assert.deepEqual(served.slice(3), served.slice(0, 3));
 });
 
 test("a project schedules only its own volumes, and changes no schedule of an admin", () => {

@@ -13,12 +13,13 @@ import { firstCopyObstacle } from "../state/mirrors/mirror-rules.ts";
 import {
   exposureObstacle,
   queuedVolumes,
+  selectorScheduleById,
   selectorSchedulesOf,
 } from "../state/schedules/coverage.ts";
 import { lockText } from "../state/snapshots/snapshot-commands.ts";
 import { snapshotVolumesMax } from "../state/snapshots/snapshot-schema.ts";
 import { scheduledPrefix } from "../state/values.ts";
-import { isBackupDue } from "./backup-planner.ts";
+import { backupsDue, isBackupDue } from "./backup-planner.ts";
 import { isDue, nameAt } from "./schedule-planner.ts";
 
 /** Decides what the selector schedules (brick/cluster/records/selectors.ts) do next. */
@@ -51,7 +52,25 @@ export function queuedSnapshots(state: ClusterState, wallMs: number) {
 }
 
 /**
- * The backup runs to begin. Volumes share a run, because each run reads the repository's whole
+ * The runs that all schedules want, longest due first. Of two that share a volume and a repository
+ * only the first begins, so in a fixed order a schedule that is always behind would starve others.
+ */
+export function backupsToBegin(state: ClusterState, wallMs: number) {
+  const named = backupsDue(state, wallMs).map((run) => {
+    const { begunMs, everyMs } = state.backupSchedules.find(
+      ({ repository, uuids }) => repository === run.repository && uuids.includes(run.uuids[0]!),
+    )!;
+    return { run, dueMs: begunMs + everyMs };
+  });
+  const queued = queuedBackups(state).map((run) => {
+    const { queue } = selectorScheduleById(state, run.schedule, run.repository)!;
+    return { run, dueMs: queue[run.uuids[0]!]! };
+  });
+  return [...named, ...queued].sort((a, b) => a.dueMs - b.dueMs).map(({ run }) => run);
+}
+
+/**
+ * The next runs of the queues. Volumes share a run, because each run reads the repository's whole
  * list. A run has those of one project, and each project has one at a time, so they take turns.
  */
 export function queuedBackups(state: ClusterState) {

@@ -40,6 +40,13 @@ export const selectorMutants: readonly Mutant[] = [
       scenario: "a project expires no snapshots of a volume that has moved to another",
     },
     {
+      name: "a selector waits for ever behind a slow schedule",
+      file: "control/planning/selector-planner.ts",
+      text: "a.dueMs - b.dueMs",
+      instead: "0",
+      scenario: "schedules whose backups outlast their period take turns at a volume",
+    },
+    {
       name: "one volume stops the backups of a selector",
       file: "control/planning/selector-planner.ts",
       text: "queueObstacle(state, volume, repository) === null",
