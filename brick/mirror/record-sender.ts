@@ -25,6 +25,7 @@ export class RecordSender {
   resyncEndBytes = Number.POSITIVE_INFINITY;
   /** The number of records that change data. */
   changeCount = 0;
+  hasSentLoss = false;
   readonly #deps: RecordSenderDeps;
   readonly #begunMs: number;
 
@@ -78,6 +79,7 @@ export class RecordSender {
   /** Says that the primary cannot read this range. The secondary keeps what it has there. */
   appendLost(member: number, offset: number, lengthBytes: number): void {
     this.changeCount += 1;
+    this.hasSentLoss = true;
     this.#append({ kind: "lost", member, offset, lengthBytes, after: 0 }, []);
   }
 

@@ -10,6 +10,7 @@ import { pauseFor } from "../../brick/platform/pause.ts";
 import type { CommandFault, CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
 import { setFault } from "../state/mirrors/mirror-commands.ts";
+import { staleObstacle } from "../state/mirrors/mirror-copies.ts";
 import { type Answer, askSite, describe } from "./greeting.ts";
 import type { MirrorDeps } from "./served-mirror.ts";
 
@@ -188,14 +189,8 @@ export class MirrorAdmin {
     if (role === "fenced" || !other.mayTakeOver) {
       return { why: "the other site must give it up first; run `endisk mirror demote` there" };
     }
-    const stale = uuidsOf(mirror)
-      .map((uuid) => volumeByUuid(this.#deps.state(), uuid))
-      .find((it) => it?.stale);
-    if (stale !== undefined) {
-      return {
-        why: `volume ${stale.name} has stale bytes here, which \`endisk status\` names; mend them at the other site, or accept them by running \`endisk mirror demote\` there first`,
-      };
-    }
+    const stale = staleObstacle(this.#deps.state(), mirror);
+    if (stale !== null) return { why: stale };
     if (other.fault) {
       const why = `it is failing, so the last writes could not come here: ${other.fault}; mend that first, or give them up with --force`;
       return { why, waitMs: retryMsMax };

@@ -13,6 +13,7 @@ import { backoffMs, pauseFor } from "../../brick/platform/pause.ts";
 import type { SiteConnection } from "../../brick/platform/site-network.ts";
 import type { MirrorGate } from "../../brick/volume/gateway/mirror-gate.ts";
 import { holderOf } from "../state/mirrors/mirror-commands.ts";
+import { staleObstacle } from "../state/mirrors/mirror-copies.ts";
 import { Follower } from "./follower.ts";
 import { askSite, encodeVersioned } from "./greeting.ts";
 import { MirrorAdmin } from "./mirror-admin.ts";
@@ -171,14 +172,15 @@ export class Mirrors extends MirrorAdmin {
       await commit(deps, { type: "deleteMirror", id });
     } else if (task === "failover" || task === "forcedFailover") {
       if (task === "failover") {
-        const isLate = this.#hasTaken(served, askingMsMax);
-        const ask = role === "secondary" && !isLate ? "handOver" : "role";
+        const stale = staleObstacle(deps.state(), mirror);
+        const isGivingUp = stale !== null || this.#hasTaken(served, askingMsMax);
+        const ask = role === "secondary" && !isGivingUp ? "handOver" : "role";
         const other = await askSite(deps, site, { ask, id, term });
         if (other.role === "fenced" && other.isFailingOver && role === "secondary")
           return againMsMaxProtected;
         if (other.role !== "secondary") {
-          if (isLate) await this.#abandon(served, mirror);
-          throw new MirrorFault("the other site does not hand the mirror over");
+          if (isGivingUp) await this.#abandon(served, mirror);
+          throw new MirrorFault(stale ?? "the other site does not hand the mirror over");
         }
       }
       await this.#follower.exclusively(id, () => this.#promote(served, task));

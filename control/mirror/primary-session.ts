@@ -112,6 +112,8 @@ export class PrimarySession {
     served.hasFallenBehind = false;
     served.trace("mirror.synced");
     const { task } = served.current();
+    // A planned failover must not turn read errors into old data. A demotion accepts that.
+    if (task === "handOver" && stream.hasSentLoss) return this.#serveAgain();
     if (task === "handOver" || task === "demote") return this.#demote(snapshot, true);
     await this.#advanceBookmark(
       snapshot,

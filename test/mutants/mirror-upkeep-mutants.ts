@@ -55,6 +55,20 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/mirrors/losses.test.ts", [
     {
+      name: "mirror upkeep: a stale secondary asks for further handovers",
+      file: "control/mirror/mirrors.ts",
+      text: "stale !== null || ",
+      instead: "",
+      scenario: "a planned failover is given up if its own resync finds lost data",
+    },
+    {
+      name: "mirror upkeep: a handover goes on after a loss",
+      file: "control/mirror/primary-session.ts",
+      text: "stream.hasSentLoss",
+      instead: "false",
+      scenario: "a planned failover is given up if its own resync finds lost data",
+    },
+    {
       name: "mirror upkeep: lost bytes of the secondary count as zeros",
       file: "brick/mirror/resync-messages.ts",
       text: "(grain) => lost.add(grain)",

@@ -104,6 +104,13 @@ export function withStale(
   return withVolume(state, stale.length === 0 ? volume : { ...volume, stale });
 }
 
+/** Returns why a planned failover would give hosts stale bytes here, or null if it would not. */
+export function staleObstacle(state: ClusterState, { members }: MirrorRecord): string | null {
+  const volume = members.map(({ uuid }) => volumeByUuid(state, uuid)).find((it) => it?.stale);
+  if (volume === undefined) return null;
+  return `volume ${volume.name} has stale bytes here, which \`endisk status\` names; mend them at the other site, or accept them by running \`endisk mirror demote\` there first`;
+}
+
 /** The members of which this site has only a copy that was never complete. */
 export function unfinishedCopies({ role, members }: MirrorRecord): MirrorMember[] {
   return role === "secondary" ? members.filter(({ isCopied }) => !isCopied) : [];

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { presentLosses } from "../../../brick/cluster/losses.ts";
 import type { MirrorMode } from "../../../brick/cluster/records/mirrors.ts";
+import { sessionMessage } from "../../../brick/mirror/mirror-session.ts";
 import { grainBytes, MiB, sectorBytes } from "../../../brick/sizes.ts";
 import { sized } from "../../tiers/run-size.ts";
 import { rot } from "../testing/bit-flips.ts";
@@ -139,4 +140,23 @@ test("a mirror goes on, and goes idle, when both sites have lost the same data",
   await sites.run(20_000);
   assert.deepEqual(scene.record(oslo)!.session, session);
   await scene.checkEqual();
+});
+
+test("a planned failover is given up if its own resync finds lost data", async () => {
+  const scene = await begin("async");
+  const { bern, oslo } = scene;
+  await scene.set({ everySeconds: 3600 });
+  await scene.untilInSync();
+  await bern.write("data", 0, grainOf("never sent"));
+  await rot(bern.cluster, "never sent", [1]);
+  // No resync may read the write before a restart has emptied the caches.
+  const greetings = scene.holdBack(bern, ({ type }) => type === sessionMessage.greeting);
+  await oslo.call("POST /v1/mirrors/{name}/failover", { name });
+  await scene.until(() => scene.record(bern)!.role === "fenced");
+  bern.crash();
+  greetings.drop();
+  await bern.restart();
+  await scene.until(() => staleAt(oslo) !== undefined);
+  await scene.until(() => [bern, oslo].every((site) => scene.record(site)!.task === null), 10_000);
+  assert.deepEqual([scene.record(bern)!.role, scene.record(oslo)!.role], ["primary", "secondary"]);
 });
