@@ -55,6 +55,13 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/mirrors/losses.test.ts", [
     {
+      name: "mirror upkeep: trusted bytes are never compared",
+      file: "control/state/mirrors/mirror-session-commands.ts",
+      text: "volumeByUuid(state, member.uuid)!.stale",
+      instead: "false",
+      scenario: "stale bytes that are trusted before the old primary returns become equal there",
+    },
+    {
       name: "mirror upkeep: a stale secondary asks for further handovers",
       file: "control/mirror/mirrors.ts",
       text: "stale !== null || ",

@@ -4,6 +4,7 @@ import {
   type ClusterState,
   type SnapshotRecord,
   snapshotById,
+  volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
 import type { ByteRange } from "../../../brick/cluster/records/loss-records.ts";
 import {
@@ -193,6 +194,8 @@ function promoteMirror(state: ClusterState, mirror: MirrorRecord): ClusterState 
   const staying = mirror.members.filter((member) => !unfinished.includes(member));
   if (staying.length === 0) return withMirror(state, { ...mirror, task: null });
   const members = staying.map((member) => {
+    // Stale bytes may differ between the sites without a change, also once they are trusted.
+    if (volumeByUuid(state, member.uuid)!.stale) return { ...member, bookmark: voidBookmark };
     const own = member.isCopied ? bookmarkOf(state, mirror, member) : voidBookmark;
     // An older bookmark stays: it covers what this site wrote when it was the primary before.
     return { ...member, bookmark: member.bookmark ?? own };

@@ -160,3 +160,22 @@ test("a planned failover is given up if its own resync finds lost data", async (
   await scene.until(() => [bern, oslo].every((site) => scene.record(site)!.task === null), 10_000);
   assert.deepEqual([scene.record(bern)!.role, scene.record(oslo)!.role], ["primary", "secondary"]);
 });
+
+test("stale bytes that are trusted before the old primary returns become equal there", async () => {
+  const scene = await begin("async");
+  const { bern, oslo } = scene;
+  scene.dials.isCut = true;
+  await bern.write("data", 0, grainOf("never sent"));
+  await lose(scene, bern, "never sent");
+  await reconnect(scene);
+  scene.dials.isCut = true;
+  // Equal data at another address bring the lost chunk back.
+  await bern.write("data", MiB, grainOf("never sent"));
+  await scene.until(() => !isLost(bern));
+  await scene.failOver(oslo, true);
+  await oslo.call("POST /v1/volumes/{name}/trust", { name: "data" });
+  scene.dials.isCut = false;
+  await scene.demote(bern);
+  await scene.untilInSync(oslo);
+  for (const site of [oslo, bern]) await assertHas(scene, site, grainOf("precious"));
+});
