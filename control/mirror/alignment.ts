@@ -3,7 +3,7 @@ import type { Command } from "../state/commands.ts";
 import { previewCommand } from "../state/committed-entry.ts";
 import { memberVolume } from "../state/mirrors/mirror-commands.ts";
 import { isOpenTo } from "../state/mirrors/mirror-copies.ts";
-import { type Follow, labelsOf } from "./greeting.ts";
+import { type Description, type Follow, labelsOf } from "./greeting.ts";
 import { refresh, type ServingDeps } from "./served-mirror.ts";
 
 /**
@@ -19,21 +19,30 @@ export async function alignVolumes(deps: ServingDeps, site: string, asked: Follo
     await deps.submit(command, `paired site ${state.sites[site]?.name}`);
     await refresh(deps);
   };
-  const renamed: string[] = [];
   for (const described of asked.volumes) {
     const volume = memberVolume(deps.state(), mirror, described.id);
     if (volume === undefined || !isOpenTo(deps.state(), site, volume.project)) continue;
-    const [{ uuid }, { name, project }] = [volume, described];
+    const [{ uuid }, { project }] = [volume, described];
     const set = inheritedLabels(labelsOf(described));
     const remove = Object.keys(inheritedLabels(volume.labels));
     await attempt({ type: "labelVolume", name: uuid, set, remove });
     // The primary may have no project merely because it has not opened one to this site.
     if (project !== undefined && isOpenTo(deps.state(), site, project))
       await attempt({ type: "moveVolume", name: uuid, project });
-    if (name !== volume.name) renamed.push(uuid);
   }
-  // A host that is logged in would find another disk under its target's name.
-  const uses = await Promise.all(renamed.map((uuid) => deps.useOf([uuid])));
-  const uuids = renamed.filter((_, at) => uses[at] === undefined);
+  const uuids = (await renamable(deps, asked)).map(({ uuid }) => uuid);
   if (uuids.length > 0) await attempt({ type: "renameMirrorVolumes", mirror, session, uuids });
+}
+
+/**
+ * The copies that have another name at the primary, and that no host uses. A host that is logged
+ * in would find another disk under its target's name.
+ */
+export async function renamable(deps: ServingDeps, mirror: Description) {
+  const renamed = mirror.volumes.flatMap(({ id, name }) => {
+    const copy = memberVolume(deps.state(), mirror.id, id);
+    return copy === undefined || copy.name === name ? [] : { uuid: copy.uuid, nameThere: name };
+  });
+  const uses = await Promise.all(renamed.map(({ uuid }) => deps.useOf([uuid])));
+  return renamed.filter((_, at) => uses[at] === undefined);
 }

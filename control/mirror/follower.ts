@@ -16,7 +16,7 @@ import { isOpenTo, offeredVolume, withPrimaryNames } from "../state/mirrors/mirr
 import { adoptionObstacle } from "../state/mirrors/mirror-volume-commands.ts";
 import { pendingKeyLifeMs } from "../state/volumes/pending-keys.ts";
 import { takenName } from "../state/volumes/volume-commands.ts";
-import { alignVolumes } from "./alignment.ts";
+import { alignVolumes, renamable } from "./alignment.ts";
 import {
   type Answer,
   type Description,
@@ -219,15 +219,17 @@ export class Follower {
     const [mirror, members] = [{ ...wanted, site }, wanted.volumes.map(sizedMemberFor)];
     const fault = identityFault(state, mirror) ?? quotaFault(state, mirror, members);
     if (fault !== null) throw new MirrorFault(fault.message);
-    const known = members.flatMap(({ id, nameThere }) => {
-      const uuid = memberVolume(state, wanted.id, id)?.uuid;
-      return uuid === undefined ? [] : { uuid, nameThere };
-    });
-    const renamed = withPrimaryNames(state, site, known);
     const added = wanted.volumes.filter(({ id }) => !memberVolume(state, wanted.id, id));
+    const freeing = added.length > 0 ? await renamable(deps, wanted) : [];
+    const renamed = withPrimaryNames(state, site, freeing);
     const adopted = added
       .filter(({ name }) => takenName(renamed, name) !== null)
       .map((volume) => {
+        if (members.some(({ id }) => memberVolume(state, wanted.id, id)?.name === volume.name)) {
+          throw new MirrorFault(
+            `its volume ${volume.name} cannot take its new name yet; do what \`endisk status\` says there`,
+          );
+        }
         const offered = offeredVolume(state, site, volume.name);
         const why = offered
           ? adoptionObstacle(state, offered, volume)

@@ -159,6 +159,13 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/mirrors/copies.test.ts", [
     {
+      name: "mirror upkeep: a copy in use counts as renamed",
+      file: "control/mirror/alignment.ts",
+      text: "uses[at] === undefined",
+      instead: "at >= 0",
+      scenario: "a volume cannot join while a host keeps its name taken at the secondary",
+    },
+    {
       name: "mirror upkeep: a rename waits for the next session",
       file: "control/mirror/primary-session.ts",
       text: "this.#isResynced && this.#served.hasNewTraits()",

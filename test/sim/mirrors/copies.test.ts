@@ -73,6 +73,18 @@ test("both sites report a name that cannot follow, until it can", async () => {
   await untilNamed(scene, "taken data");
 });
 
+test("a volume cannot join while a host keeps its name taken at the secondary", async () => {
+  const scene = await MirrorScene.begin("async", {}, small);
+  const { bern, oslo } = scene;
+  oslo.logIn("log");
+  await bern.call(rename, { name: "log", to: "old" });
+  await bern.createVolume("log");
+  const why = await bern.refusal("POST /v1/mirrors/{name}/set", { name, add: ["log"] });
+  assert.match(why, /its volume log cannot take its new name yet/);
+  await scene.good("write", 0);
+  await scene.untilInSync();
+});
+
 test("labels follow, and a project only while it is open to the site", async () => {
   const scene = await MirrorScene.prepare(small);
   const { bern, oslo, sites } = scene;
