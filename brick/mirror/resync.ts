@@ -34,7 +34,7 @@ export interface ResyncedVolume {
   readonly snapshot: SnapshotReader;
   /** Whether the secondary has a bookmark, and so may have changes of its own. */
   readonly hasOwnChanges: boolean;
-  /** What the secondary has lost or holds for stale. It is compared even if it is unchanged. */
+  /** What the secondary has lost or marked as stale. It is compared even if it is unchanged. */
   readonly wanted: readonly ByteRange[];
   /** The volume's gateway if the hosts' writes are streamed, and otherwise null. */
   readonly streamed: Gateway | null;

@@ -48,7 +48,7 @@ export const mirrorVolumeCommands = {
     session: sessionId,
     uuids,
   }),
-  /** Takes the volume's stale bytes for good. */
+  /** Accepts the volume's stale bytes as correct, and clears their marks. */
   trustVolume: plainCommand(trustVolume, { name: volumeName }),
 };
 type CommandOf<Type> = CommandIn<typeof mirrorVolumeCommands, Type>;
