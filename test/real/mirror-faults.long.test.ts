@@ -82,8 +82,8 @@ test("remote-sync+fec: with packet loss, a strict primary that is taken over by 
 });
 
 test("a full secondary stops no host, says why, and catches up once it has space", async (context) => {
-  const sizeBytes = 80 * MiB;
-  const small = { capacity: "128MiB", volumes: [`ballast:${sizeBytes}`] };
+  const sizeBytes = 140 * MiB;
+  const small = { capacity: "256MiB", volumes: [`ballast:${sizeBytes}`] };
   const { bern, oslo, load } = await begin(context, sizeBytes, "remote-sync --timeout 2s", {
     delayMs: 0,
     oslo: small,
