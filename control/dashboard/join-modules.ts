@@ -4,6 +4,7 @@ import { posix } from "node:path";
 export const sharedModules = [
   "../../api/client/api-call.ts",
   "../../api/hosts/multipath-config.ts",
+  "../../state/limits/default-share.ts",
 ];
 
 /**

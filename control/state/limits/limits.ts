@@ -1,5 +1,9 @@
 import { assert } from "../../../brick/assert.ts";
-import { type ClusterState, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
+import {
+  type ClusterState,
+  volumeByUuid,
+  volumesIn,
+} from "../../../brick/cluster/cluster-state.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { backedUpBytesMax } from "../../../brick/sizes.ts";
 import { raftLimits } from "../../raft/raft-limits.ts";
@@ -102,12 +106,12 @@ export const limitsOfEach = {
 
 function snapshotsByVolume(state: ClusterState): Usage {
   const { records } = tallyOf(state, "snapshots");
-  const volumes = Object.values(state.volumes);
+  const volumes = volumesIn(state.volumes);
   return new Map(volumes.map(({ name, uuid }) => [`volume ${name}`, records.get(uuid) ?? 0]));
 }
 
 function grantsByVolume(state: ClusterState): Usage {
-  const volumes = Object.values(state.volumes);
+  const volumes = volumesIn(state.volumes);
   return new Map(volumes.map(({ name, access }) => [`volume ${name}`, Object.keys(access).length]));
 }
 

@@ -1,6 +1,6 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
-import { sharePercentDefault } from "../../../brick/cluster/records/projects.ts";
+import { sharePercentDefault } from "./default-share.ts";
 import { type Limit, limits } from "./limits.ts";
 import { looseHosts, tenantOf } from "./usage.ts";
 

@@ -146,7 +146,8 @@ function Dialogs({ asked, names, known, planned, recoveryFiles, onAdded, onClose
     case "cancel":
       return html`<${CancelBackup} volume=${volume} repository=${backupStatus!.repository} onClose=${onClose} />`;
     case "schedule": {
-      const schedule = planned.find(({ volumes }) => volumes.includes(volume)) ?? null;
+      const schedule =
+        planned.find(({ volumes, selector }) => !selector && volumes.includes(volume)) ?? null;
       return html`<${ScheduleBackups} ...${choice} first=${[volume]} schedule=${schedule} />`;
     }
     case "restore":

@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
-import { sharePercentDefault } from "../../../../brick/cluster/records/projects.ts";
 import type { Project } from "../../../api/resources/project-resources.ts";
+import { sharePercentDefault } from "../../../state/limits/default-share.ts";
 import { api } from "../cluster/api.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";

@@ -1,0 +1,2 @@
+/** A tenant's share of each limit, unless an admin sets one. The dashboard bundles this file. */
+export const sharePercentDefault = 25;
