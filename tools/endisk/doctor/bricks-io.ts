@@ -73,11 +73,13 @@ export async function examineBricks(folders: readonly string[]): Promise<Finding
 function capacityFacts(folder: string, identity: BrickIdentity): CapacityFacts {
   const log = join(folder, storeFolderName, logFolder);
   const { bavail, bsize } = statfsSync(folder);
+  // A running brick may delete a file meanwhile.
+  const sizeOf = (name: string) => lstatSync(join(log, name), { throwIfNoEntry: false })?.size ?? 0;
   return {
     folder,
     capacityBytes: identity.capacityBytes,
     nextBytes: withGrownDisk(folder, identity).capacityBytes,
-    logBytes: namesAt(log).reduce((sum, name) => sum + lstatSync(join(log, name)).size, 0),
+    logBytes: namesAt(log).reduce((sum, name) => sum + sizeOf(name), 0),
     device: statSync(folder).dev,
     freeBytes: bavail * bsize,
   };
