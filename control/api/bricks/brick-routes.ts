@@ -42,7 +42,7 @@ export const brickRoutes = {
     act: (admin, { number }) => showBrick(admin, number),
   }),
   "GET /v1/bricks/{number}/can-stop": route({
-    summary: "Say whether all volumes stay served if a brick stops now",
+    summary: "Say whether redundant volumes stay served if a brick stops now",
     role: "viewer",
     commands: ["brick can-stop"],
     input: z.object({ number, machine: flag("together with all other bricks of its machine") }),
