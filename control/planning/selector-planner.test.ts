@@ -50,6 +50,7 @@ class Scene extends BackupScene {
 
   /** The code and the message of the command's refusal. */
   override refused(command: Command): string {
+    super.refused(command);
     const result = this.run(command);
     assert.ok(!result.ok);
     return `${result.fault.code}: ${result.fault.message}`;

@@ -253,7 +253,7 @@ test("every route's reply or refusal matches its schema", async () => {
     const answer = await call(name, given, session);
     assert.equal(answer.status, status, `${name}: ${JSON.stringify(answer.body)}`);
     const schema = status === 200 ? routes[name].reply : fault;
-    delete answer.body.warnings;
+    if (status === 200 && name.startsWith("POST")) delete answer.body.warnings;
     assert.deepEqual(schema.parse(answer.body), answer.body, name);
     made.set(name, answer);
     if ("cookie" in answer.session) session = answer.session;

@@ -66,7 +66,7 @@ async function temporaries(): Promise<string[]> {
   );
 }
 
-test("an image goes in and out in every format, and stays identical and sparse", async () => {
+test("an image goes in and out, and stays identical and sparse", async () => {
   let file = "source.raw";
   // The tests of sources and destinations try every format without a cluster.
   for (const format of isRelease ? imageFormats : (["qcow2", "vmdk"] as const)) {

@@ -68,12 +68,17 @@ const longUnitTests = [
   "brick/chunk/chunk-cache.test.ts",
   "brick/cluster/placement/placement.test.ts",
   "brick/log/segments.test.ts",
-  "brick/map/{catch-up,map-cluster-faults}.test.ts",
+  "brick/map/{catch-up,map-cluster-faults,snapshot-lookup,snapshots}.test.ts",
   "brick/store/space/space-gauge.test.ts",
-  "brick/volume/gateway/split.test.ts",
+  "brick/store/store-model.test.ts",
+  "brick/upkeep/walk/map-walk.test.ts",
+  "brick/volume/forward/forward.test.ts",
+  "brick/volume/gateway/{atomic,coded-reads,split}.test.ts",
   "brick/volume/portal/{throttled-volumes,volumes}.test.ts",
   "control/api/api.test.ts",
+  "control/planning/journal-planner.test.ts",
   "control/state/shards/shard-choice.test.ts",
+  "control/state/volumes/deletion-commands.test.ts",
 ];
 
 /** Scenarios of the simulator that take only seconds. */

@@ -26,7 +26,7 @@ test("a command that loses its leader reports that it may have been applied", as
   for (const brick of [operator.absent, gateway]) cluster.crash(brick);
   const message = async () => {
     const reply = await cluster.world.complete(
-      operator.ask("POST /v1/volumes/{name}/set", { name, code: "off", copies: 3 }),
+      operator.ask("POST /v1/volumes/{name}/limit", { name, iops: 1000 }),
     );
     return reply.ok ? "" : reply.fault.message;
   };

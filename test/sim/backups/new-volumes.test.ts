@@ -83,7 +83,7 @@ test("for a project's user, all volumes are those of the project", async () => {
   const { uuid } = await api("POST /v1/volumes", claim);
   const asked = operatorOf({ project: "shop" })("POST /v1/schedules", { selector: {}, keep });
   assert.ok((await cluster.world.complete(asked)).ok);
-  await pause10s(cluster);
+  await cluster.run(10_000);
   assert.deepEqual(
     cluster.state.snapshots.flatMap(({ volumes }) => Object.keys(volumes)),
     [uuid],
@@ -101,14 +101,10 @@ test("cancelling all backups also cancels those that are queued", async () => {
     await api("POST /v1/volumes", { ...claim, name, project: name });
   }
   await api("POST /v1/backup-schedules", { selector: {}, repository, keep });
-  await pause10s(cluster);
+  await cluster.run(10_000);
   const { items } = await api("GET /v1/backup-status");
   assert.equal(items.filter(({ queued }) => queued).length, 1);
   await api("POST /v1/backups/cancel", { repository });
-  await pause10s(cluster);
+  await cluster.run(10_000);
   assert.deepEqual([cluster.state.backupRuns, cluster.state.snapshots], [{}, []]);
 });
-
-function pause10s(cluster: SimCluster): Promise<void> {
-  return cluster.world.complete(pause({ cluster }, 10_000));
-}

@@ -2,8 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { FeatureLevels } from "../../../brick/rpc/feature-level.ts";
 import { grainBytes, KiB } from "../../../brick/sizes.ts";
+import { serveRestart } from "../../../control/node/installed-build.ts";
 import { sized } from "../../tiers/run-size.ts";
 import { SimCluster } from "../sim-cluster.ts";
+import { isReady } from "../testing/busy-host.ts";
 import { nextBuild, previousBuild } from "./next-build.ts";
 
 const pieceBytes = 4 * KiB;
@@ -102,4 +104,23 @@ test("a brick with a build older than the cluster's level stops and says what to
   builds.set(3, nextBuild);
   await cluster.bringBack(3);
   await cluster.disk.verify();
+});
+
+test("an upgrade that would pause hosts restarts nothing, unless that is allowed", async () => {
+  const cluster = await SimCluster.start({ bricks: 2 });
+  const node = cluster.node(1);
+  let restarts = 0;
+  const installation = {
+    build: () => ({ build: "next", levels: nextBuild }),
+    restart: () => (restarts += 1),
+  };
+  Object.assign(node, { installation });
+  serveRestart(node.calls, node.platform.clock, installation);
+  await cluster.poll(() => isReady(cluster));
+  const route = "POST /v1/bricks/{number}/upgrade";
+  assert.match(await cluster.refusal(route, { number: 1 }), /cannot stop: .*--allow-pause/);
+  await cluster.run(2000);
+  assert.equal(restarts, 0);
+  await cluster.api(route, { number: 1, allowPause: true });
+  await cluster.until(() => restarts === 1);
 });

@@ -127,7 +127,7 @@ class TogetherRun {
     }
     faults.end();
     await cluster.until(() => cluster.bricks.every((brick) => cluster.nodes.has(brick)));
-    await bern.order((api) => api("GET /v1/status"));
+    await bern.call("GET /v1/status");
   }
 
   /** Snapshots and clones grow as hosts write, until the data really need another brick. */
@@ -183,16 +183,14 @@ class TogetherRun {
     for (const { disk } of operator.hosts) assertNone(await this.#sites.complete(disk.check()));
     for (const { name, host, content } of operator.snapshots) {
       const wanted = { name: host.disk.name, snapshot: name, as: name, readOnly: true };
-      await bern.order((api) => api("POST /v1/volumes/{name}/clone", wanted));
+      await bern.call("POST /v1/volumes/{name}/clone", wanted);
       assertNone(await this.#sites.complete(host.disk.check(name, content)));
     }
     const [mirrored] = Object.values(bern.state.mirrors);
     if (mirrored === undefined) return;
     // The first site is lost, so the failover cannot make up for what the idle mirror has missed.
     bern.cluster.bricks.forEach((brick) => void bern.cluster.dismiss(brick));
-    await oslo.order((api) =>
-      api("POST /v1/mirrors/{name}/failover", { name: mirror, force: true }),
-    );
+    await oslo.call("POST /v1/mirrors/{name}/failover", { name: mirror, force: true });
     await oslo.cluster.until(() => Object.values(oslo.state.mirrors)[0]!.role === "primary");
     const disks = [...operator.hosts].flatMap(({ disk }) =>
       disk.name in oslo.state.volumes ? disk.expectIn(oslo.cluster, disk.name) : [],

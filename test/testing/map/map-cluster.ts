@@ -328,6 +328,7 @@ export function volumesOf(branches: readonly number[]): ClusterState["volumes"] 
     const uuid = `volume${branch}`;
     const facts = {
       uuid,
+      name: uuid,
       branch,
       family: branch,
       shards: [0],
