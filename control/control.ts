@@ -333,7 +333,7 @@ export class Control {
     platform.network.setPeers(addressesOf(this.#peers));
     this.#raft = await openRaft(bootstrap !== undefined, {
       apply: (payloads) => this.#apply(payloads),
-      snapshot: () => this.#snapshot(),
+      snapshot: () => encodeSnapshot(this.#machine),
       restore: (snapshot) => this.#restore(snapshot),
       onRoleChange: (leads, term) => this.#changeRole(leads, term),
     });
@@ -407,10 +407,6 @@ export class Control {
       if (id !== null) this.#proposals.applied(id, result);
     }
     if (this.#machine.cluster !== before) this.#stateChanged();
-  }
-
-  #snapshot(): Buffer {
-    return encodeSnapshot(this.#machine);
   }
 
   #restore(snapshot: Buffer): void {

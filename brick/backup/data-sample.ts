@@ -1,5 +1,7 @@
 import { chunkKey } from "../chunk/key.ts";
+import { isZero } from "../is-zero.ts";
 import { grainBytes } from "../sizes.ts";
+import { inParallel } from "./pack-reader.ts";
 
 const sampleCountMax = 128;
 const readsInFlightMax = 8;
@@ -17,15 +19,12 @@ export async function sampledDataBytes(
   const grainCount = Math.floor(sizeBytes / grainBytes);
   const sampleCount = Math.min(sampleCountMax, grainCount);
   const stretchGrains = grainCount / Math.max(1, sampleCount);
-  const numbers = new Array(sampleCount).keys();
   const found = new Set<string>();
-  const readSome = async () => {
-    for (const at of numbers) {
-      const data = await read(Math.floor((at + ((at * goldenRatio) % 1)) * stretchGrains));
-      if (data?.some((byte) => byte !== 0)) found.add(chunkKey(data).toString("hex"));
-    }
+  const readSample = async (at: number) => {
+    const data = await read(Math.floor((at + ((at * goldenRatio) % 1)) * stretchGrains));
+    if (data !== null && !isZero(data)) found.add(chunkKey(data).toString("hex"));
   };
-  await Promise.all(Array.from({ length: readsInFlightMax }, readSome));
+  await inParallel([...new Array(sampleCount).keys()], readSample, readsInFlightMax);
   // Three standard deviations of the count are left out, so that chance hardly ever refuses data.
   const deviation = Math.sqrt(found.size * (1 - found.size / sampleCountMax));
   return Math.floor(Math.max(0, found.size - 3 * deviation) * stretchGrains) * grainBytes;

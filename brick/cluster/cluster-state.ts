@@ -491,7 +491,7 @@ export function keptVolumes(
 /** Cached for each immutable table: with 1,000 volumes, listing them was a fifth of a create. */
 const lists = new WeakMap<ClusterState["volumes"], readonly VolumeRecord[]>();
 
-function volumesIn(table: ClusterState["volumes"]): readonly VolumeRecord[] {
+export function volumesIn(table: ClusterState["volumes"]): readonly VolumeRecord[] {
   if (!lists.has(table)) lists.set(table, Object.values(table));
   return lists.get(table)!;
 }

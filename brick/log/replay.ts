@@ -1,3 +1,4 @@
+import { isZero } from "../is-zero.ts";
 import type { Platform } from "../platform/platform.ts";
 import { decodeBatch, type FoundRecord, salvageRecords } from "./batch.ts";
 import {
@@ -11,7 +12,7 @@ import {
   recordType,
 } from "./batch-format.ts";
 import type { LogBoundary, LogIdentity, RecordLocation } from "./log.ts";
-import { isZero, type SegmentReader } from "./segment-reader.ts";
+import type { SegmentReader } from "./segment-reader.ts";
 
 /**
  * Reads the log from a checkpoint on. It has to tell three cases apart:

@@ -71,14 +71,3 @@ export class SegmentReader {
 function isReadFailure(error: unknown): boolean {
   return error instanceof DiskError && error.code === "EIO";
 }
-
-export function isZero(bytes: Buffer): boolean {
-  const words = bytes.length - (bytes.length % 4096);
-  for (let at = 0; at < words; at += 4096) {
-    if (!zeroPage.equals(bytes.subarray(at, at + 4096))) return false;
-  }
-  for (let at = words; at < bytes.length; at += 1) if (bytes[at] !== 0) return false;
-  return true;
-}
-
-const zeroPage = Buffer.alloc(4096);

@@ -2,10 +2,11 @@ import { hashSliceBytes, outboardBytes, outboardOf } from "../chunk/outboard.ts"
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
 import { type ByteRange, withoutRange } from "../cluster/records/loss-records.ts";
 import { grainState } from "../cluster/snapshot-source.ts";
+import { isZero } from "../is-zero.ts";
 import { zeros } from "../memory/zero-block.ts";
 import { grainBytes } from "../sizes.ts";
 import type { Gateway } from "../volume/gateway/gateway.ts";
-import { groupStored, isZero, splitWrite } from "../volume/gateway/split.ts";
+import { groupStored, splitWrite } from "../volume/gateway/split.ts";
 import type { SnapshotReader } from "../volume/snapshot/snapshot-reader.ts";
 import { MirrorFault, requestsMax, sessionMessage } from "./mirror-session.ts";
 import type { RecordSender } from "./record-sender.ts";

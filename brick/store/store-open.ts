@@ -1,4 +1,5 @@
 import { assert } from "../assert.ts";
+import { isZero } from "../is-zero.ts";
 import {
   type BatchHeader,
   batchAlignBytes,
@@ -15,7 +16,7 @@ import {
 } from "../log/replay.ts";
 import { newSegment, type Segment } from "../log/segment.ts";
 import { logFolder, type SegmentFiles, segmentOfName, segmentPath } from "../log/segment-files.ts";
-import { isZero, SegmentReader } from "../log/segment-reader.ts";
+import { SegmentReader } from "../log/segment-reader.ts";
 import type { SegmentTable } from "../log/segment-table.ts";
 import { keyAfter } from "../platform/kv-key.ts";
 import type { Disk, DiskFile, Kv, Platform } from "../platform/platform.ts";

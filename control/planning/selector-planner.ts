@@ -16,7 +16,7 @@ import {
   selectorScheduleById,
   selectorSchedulesOf,
 } from "../state/schedules/coverage.ts";
-import { lockText } from "../state/snapshots/snapshot-commands.ts";
+import { lockText, sanitizeObstacle } from "../state/snapshots/snapshot-commands.ts";
 import { snapshotVolumesMax } from "../state/snapshots/snapshot-schema.ts";
 import { scheduledPrefix } from "../state/values.ts";
 import { backupsDue, isBackupDue } from "./backup-planner.ts";
@@ -105,9 +105,9 @@ function incomingMirrorOf(state: ClusterState, uuid: string) {
 
 /** Why a volume must wait for a snapshot, or for a backup to `repository`. Null if it is ready. */
 export function queueObstacle(state: ClusterState, volume: VolumeRecord, repository?: string) {
-  const { name, uuid } = volume;
-  if (state.units[uuid]?.sanitize) return `volume ${name} is being sanitized, or that has failed`;
-  const uncopied = firstCopyObstacle(state, uuid);
+  const sanitizing = sanitizeObstacle(state, volume);
+  if (sanitizing !== null) return sanitizing;
+  const uncopied = firstCopyObstacle(state, volume.uuid);
   if (repository === undefined) return uncopied;
   return exposureObstacle(state, volume, repository) ?? restoreObstacle(volume) ?? uncopied;
 }

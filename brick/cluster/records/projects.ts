@@ -33,8 +33,6 @@ export interface ProjectRecord {
   readonly averagedMs?: number;
 }
 
-export const sharePercentDefault = 25;
-
 /** A record that may belong to a project. */
 export interface Owned {
   /** The project's name. A project that still owns a record cannot be deleted. */

@@ -2,9 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
+import { isZero } from "../../is-zero.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import type { Piece } from "../piece.ts";
-import { groupStored, isZero, splitUnmap, splitWrite } from "./split.ts";
+import { groupStored, splitUnmap, splitWrite } from "./split.ts";
 
 const grainsStart = (run: number) => run * grainsPerShardRun;
 

@@ -46,8 +46,9 @@ export function changedMembers(
   given: Given<Record<"add" | "remove" | "remoteSync", readonly string[]>>,
 ): MirrorWanted["volumes"] {
   const uuidsOf = (names: readonly string[] = []) => names.map((name) => admin.volume(name).uuid);
-  const uuids = new Set([...before.map(({ uuid }) => uuid), ...uuidsOf(given.add)]);
-  const both = given.remove?.find((name) => uuidsOf(given.add).includes(admin.volume(name).uuid));
+  const added = uuidsOf(given.add);
+  const uuids = new Set([...before.map(({ uuid }) => uuid), ...added]);
+  const both = given.remove?.find((name) => added.includes(admin.volume(name).uuid));
   if (both !== undefined) {
     throw new Refusal("invalid", `volume ${both} cannot be both added and removed; choose one`);
   }

@@ -55,7 +55,7 @@ export function pinNeed(facts: Facts, volume: VolumeRecord, number: BrickNumber)
 /** New data of `dataBytes` in one copy. Deleted volumes make way for them, as for a host's. */
 export function newDataNeed(facts: Facts, code: Code, dataBytes: number): SpaceNeed {
   const spaces = spacesOf(facts);
-  const deletedBytes = storedBy(facts, Object.values(facts.state.deleted));
+  const deletedBytes = storedBy(sizesIn(facts), Object.values(facts.state.deleted));
   return {
     neededBytes: dataBytes * Math.min(spaces.length, costOf(code)),
     spaceBytes: sumOf(spaces, ({ freeBytes }) => freeBytes) + deletedBytes - movingBytes(facts),
@@ -144,19 +144,22 @@ function leftBytesOf({ moves }: BrickStats, brick: BrickNumber): number {
  */
 function heldBy(facts: Facts, volume: VolumeRecord, withPast = true) {
   const { state } = facts;
-  const { mapped, sizeOf } = sizesIn(facts);
+  const sizes = sizesIn(facts);
+  const { mapped, sizeOf } = sizes;
   const { storedBytes, cost } = sizeOf(volume, withPast);
   const others = keptVolumes(state).filter(({ family }) => family !== volume.family);
   const usedBytes = sumOf(spacesOf(facts), (space) => space.usedBytes) + movingBytes(facts);
-  const ownBytes = Math.max(0, Math.min(storedBytes, usedBytes - storedBy(facts, others)));
+  const ownBytes = Math.max(0, Math.min(storedBytes, usedBytes - storedBy(sizes, others)));
   const originBytes = sumOf(volume.origins, ({ branch }) => mapped.get(branch) ?? 0);
   const inheritedShare = Math.min(1, originBytes / Math.max(1, mapped.get(volume.branch) ?? 0));
   return { copyBytes: ownBytes / cost, cost, inheritedShare };
 }
 
 /** What these volumes take without deduplication. A family of clones counts as its largest. */
-function storedBy(facts: Facts, volumes: readonly VolumeRecord[]): number {
-  const { sizeOf } = sizesIn(facts);
+function storedBy(
+  { sizeOf }: ReturnType<typeof sizesIn>,
+  volumes: readonly VolumeRecord[],
+): number {
   const families = [...Map.groupBy(volumes, ({ family }) => family).values()];
   return sumOf(families, (clones) => Math.max(...clones.map((it) => sizeOf(it, true).storedBytes)));
 }

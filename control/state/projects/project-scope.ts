@@ -3,6 +3,7 @@ import {
   keptVolumes,
   replicasWanted,
   volumeByUuid,
+  volumesIn,
 } from "../../../brick/cluster/cluster-state.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import { noAccounts, own } from "../../../brick/cluster/records/accounts.ts";
@@ -163,7 +164,7 @@ function upkeepObstacle(before: ClusterState, after: ClusterState): string | nul
   const isDraining = bricks.some(({ status }) => status === "draining");
   if (!isDraining && !bricks.some(({ moving }) => moving)) return null;
   const lastingCount = bricks.filter(isLasting).length;
-  for (const { uuid, copies, copiesMade } of Object.values(after.volumes)) {
+  for (const { uuid, copies, copiesMade } of volumesIn(after.volumes)) {
     if (copies <= (volumeByUuid(before, uuid)?.copies ?? 0)) continue;
     if (copiesMade !== undefined) {
       return "raise copies while a brick is drained or rebuilt; try again after that";

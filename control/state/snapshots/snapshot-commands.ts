@@ -288,11 +288,16 @@ export function snapshotsOf({ snapshots }: ClusterState, uuid: string): Snapshot
 }
 
 /** Returns why no snapshot of the volume can start now, or null if one can. */
-export function snapshotObstacle(state: ClusterState, { uuid, name }: VolumeRecord): string | null {
+export function snapshotObstacle(state: ClusterState, volume: VolumeRecord): string | null {
+  const { uuid, name } = volume;
   const isBeingCut = Object.values(state.pendingSnapshots).some(
     ({ volumes }) => volumes[uuid] !== undefined,
   );
   if (isBeingCut) return `another snapshot of volume ${name} is being taken`;
+  return sanitizeObstacle(state, volume);
+}
+
+export function sanitizeObstacle(state: ClusterState, { uuid, name }: VolumeRecord): string | null {
   const sanitize = state.units[uuid]?.sanitize ?? null;
   return sanitize === null ? null : `volume ${name} is being sanitized, or that has failed`;
 }

@@ -4,6 +4,7 @@ import {
   type VolumeRecord,
   volumeByUuid,
   volumeNamed,
+  volumesIn,
 } from "../../../brick/cluster/cluster-state.ts";
 import { repositoryById } from "../../../brick/cluster/records/backups.ts";
 import { isSynchronous, mirrorOf, uuidsOf } from "../../../brick/cluster/records/mirrors.ts";
@@ -33,13 +34,22 @@ export function safeguardsOf(state: ClusterState, volume: VolumeRecord): string[
     isMirrored && "a mirror",
     isMirrored && isSynchronous(mirror.settings.mode) && "synchronous mirroring",
     ...new Set(backups.map((one) => `scheduled backups ${place(one)}`)),
-    ...state.backedUp.filter((one) => one.uuid === uuid).map((one) => `a backup ${place(one)}`),
+    ...backupsOf(state, uuid).map((one) => `a backup ${place(one)}`),
     snapshots.length > 0 && "scheduled snapshots",
     state.journals[uuid] !== undefined && "a journal",
     ...losses.map((bricks) => `redundancy for the loss of ${bricks}`),
     volume.pin !== undefined && "a pinned copy",
     volume.keyDomain !== undefined && "encryption",
   ].filter((text) => text !== false);
+}
+
+/** Cached for each immutable table, because one command can touch every volume. */
+const backupsByUuid = new WeakMap<object, Map<string, ClusterState["backedUp"]>>();
+
+function backupsOf({ backedUp }: ClusterState, uuid: string) {
+  const byUuid = backupsByUuid.get(backedUp) ?? Map.groupBy(backedUp, (backup) => backup.uuid);
+  backupsByUuid.set(backedUp, byUuid);
+  return byUuid.get(uuid) ?? [];
 }
 
 /** The safeguards of `earlier` that `volume`, which has taken its name, lacks. */
@@ -97,7 +107,7 @@ function touchedVolumes(before: ClusterState, after: ClusterState): VolumeRecord
     const [old, now] = [tableOf(before), tableOf(after)];
     return old === now ? [] : missing(Object.values(old), Object.values(now));
   };
-  const volumes = before.volumes === after.volumes ? [] : Object.values(after.volumes);
+  const volumes = before.volumes === after.volumes ? [] : volumesIn(after.volumes);
   const journals = before.journals === after.journals ? [] : Object.keys(before.journals);
   const selectors = changed((state) => selectorSchedulesOf(state).map(({ selector }) => selector));
   const uuids = new Set([

@@ -13,6 +13,7 @@ type Rule = `--${string} ${"need" | "exclude"} --${string}`;
 
 export const optionRules: Readonly<Record<string, readonly Rule[]>> = {
   "backup list": ["--recovery-file exclude --repository --data --api"],
+  "backup status": ["--schedules exclude --missing"],
   "backup restore": [
     "--recovery-file --format --overwrite need --to",
     "--to exclude --project --no-project --no-labels --data --api",

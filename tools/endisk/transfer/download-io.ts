@@ -1,5 +1,6 @@
 import type { FileHandle } from "node:fs/promises";
 import { addAbortSignal } from "node:stream";
+import { isZero } from "../../../brick/is-zero.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { excerptOf, reasonOf } from "../../../brick/printable.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
@@ -29,7 +30,7 @@ export async function download(source: string, file: FileHandle, signal: AbortSi
       source === "-" ? addAbortSignal(signal, process.stdin) : await bodyOf(source, signal);
     for await (const part of parts) {
       const bytes = Buffer.from(part);
-      if (!bytes.equals(Buffer.alloc(bytes.length))) await writeAll(file, bytes, sizeBytes);
+      if (!isZero(bytes)) await writeAll(file, bytes, sizeBytes);
       sizeBytes += bytes.length;
     }
     await file.truncate(sizeBytes);

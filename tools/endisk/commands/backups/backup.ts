@@ -72,9 +72,6 @@ export function addBackup(endisk: Command): void {
       .option("--schedules", "only the schedules")
       .option("--missing", "only the volumes that have no backup"),
   ).action(async (options: AdminOptions & { schedules?: true; missing?: true }) => {
-    if (options.schedules && options.missing) {
-      throw new UsageError("--schedules and --missing exclude each other");
-    }
     const missing = await ask(options, "GET /v1/backup-status/missing");
     if (options.missing) return print(options, missing, () => missingBackupsText(missing.items));
     const schedules = await ask(options, "GET /v1/backup-schedules");

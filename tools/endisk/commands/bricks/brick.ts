@@ -268,7 +268,9 @@ export function addBrick(endisk: Command): void {
   withClusterOptions(
     brick
       .command("can-stop <NUMBER>")
-      .description("Say whether all volumes stay served if a brick stops now; exit code 8 if not"),
+      .description(
+        "Say whether redundant volumes stay served if a brick stops now; exit code 8 if not",
+      ),
   )
     .option("--whole-machine", "together with all other bricks of its machine, as for a reboot")
     .action(canStop);
