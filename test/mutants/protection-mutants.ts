@@ -140,7 +140,7 @@ export const protectionMutants: readonly Mutant[] = [
     {
       name: "fit: deduplicated data count in full",
       file: "control/api/space/space-needs.ts",
-      text: "Math.min(storedBytes, usedBytes - storedBy(facts, others))",
+      text: "Math.min(storedBytes, usedBytes - storedBy(sizes, others))",
       instead: "storedBytes",
       scenario: "what adds little or nothing is accepted, and so are a repeat and the way back",
     },
