@@ -124,6 +124,20 @@ test("shards move off overfull bricks, even the gateway, and return once usage i
   cluster.assertWhole();
 });
 
+test("a move off an overfull brick ends, although its usage wavers about the limit", () => {
+  for (const isGateway of [true, false]) {
+    const cluster = servedModel(4, 1);
+    makeStable(cluster);
+    const source = replicasOf(cluster, "disk").members[0]![isGateway ? 0 : 1]!;
+    cluster.fill(source, 0.63);
+    assert.ok(cluster.plan() > 0);
+    cluster.fill(source, 0.62);
+    cluster.settle();
+    assert.ok(!replicasOf(cluster, "disk").members.flat().includes(source));
+    cluster.assertWhole();
+  }
+});
+
 test("the gateway and the backup replica are in different failure domains", () => {
   for (let gateway = 1; gateway <= 4; gateway += 1) {
     const cluster = emptyModel(4, 16, 4);

@@ -1,6 +1,7 @@
 import {
   brickOf,
   type ClusterState,
+  type ShardRecord,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import {
@@ -17,6 +18,8 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 
 /** Replicas leave a brick that is over 5/8 full and also 1/8 above the cluster's average. */
 const crowdedHolder: Crowd = { least: 5 / 8, above: 1 / 8 };
+/** A move that has begun goes on above these limits. Usage is an estimate, and it wavers. */
+const crowdedSource: Crowd = { least: 9 / 16, above: 3 / 32 };
 /** Stricter limits for adding a replica to a brick, so that it does not soon move away again. */
 const crowdedOther: Crowd = { least: 1 / 2, above: 1 / 16 };
 
@@ -66,13 +69,15 @@ export class ShardGateways {
   /**
    * Ranks the bricks of `order` for a shard: its gateway, then those with a replica (`holders`), so
    * that nothing moves needlessly, then the others. Each failure domain gets one brick before any
-   * gets a second, and overfull bricks come last. An unused shard keeps `order`.
+   * gets a second, and overfull bricks come last. An unused shard keeps `order`. While a replica
+   * moves, `sources` are the bricks that it may be leaving.
    */
   orderFor(
     shard: number,
     holders: readonly BrickNumber[],
     isEmpty: boolean,
     order: readonly BrickNumber[],
+    sources: readonly BrickNumber[],
   ): readonly BrickNumber[] {
     const gateway = this.of(shard, holders);
     if (gateway === null) return spreadOverDomains(this.#state, [], order);
@@ -84,6 +89,10 @@ export class ShardGateways {
     for (const brick of known) {
       (this.#isCrowded(brick, holders.includes(brick)) ? crowded : spacious).push(brick);
     }
+    const isLeft = (brick: BrickNumber) =>
+      sources.includes(brick) &&
+      isCrowded(brickOf(this.#state, brick)!, this.#usedShare, crowdedSource);
+    spacious.sort((a, b) => Number(isLeft(a)) - Number(isLeft(b)));
     return spreadOverDomains(this.#state, [], [...spacious, ...crowded]);
   }
 
@@ -113,4 +122,10 @@ export class ShardGateways {
     const brick = brickOf(this.#state, number)!;
     return isCrowded(brick, this.#usedShare, isHolder ? crowdedHolder : crowdedOther);
   }
+}
+
+/** The bricks that a moving replica may be leaving. A primary stays until it has handed over. */
+export function sourcesOf({ primary, members, candidates }: ShardRecord, wanted: number) {
+  if (members.length > wanted) return [primary];
+  return members.length === wanted && candidates.length > 0 ? members : [];
 }

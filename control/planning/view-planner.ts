@@ -29,7 +29,7 @@ import {
 import { shardOrders } from "./balanced-orders.ts";
 import { LeadCounts } from "./lead-counts.ts";
 import { ReplicaBalancer } from "./replica-balancer.ts";
-import { ShardGateways } from "./shard-gateways.ts";
+import { ShardGateways, sourcesOf } from "./shard-gateways.ts";
 
 /**
  * As bricks fail, fill up, drain and join, every shard of the address map must keep a primary and
@@ -308,7 +308,8 @@ function idealReplicas(
 function orderFor(planning: Planning, number: number, shard: ShardRecord): readonly BrickNumber[] {
   const order = planning.orderOf(number);
   const holders = holdersOf(planning, number, shard, order);
-  return rankBricks(planning, number, holders, reportOf(planning.input, number, shard).empty);
+  const { empty } = reportOf(planning.input, number, shard);
+  return rankBricks(planning, number, holders, empty, sourcesOf(shard, planning.wantedOf(number)));
 }
 
 /** Ranks the pinned bricks of the shard's volumes first, then the others by `ShardGateways`. */
@@ -317,8 +318,9 @@ function rankBricks(
   number: number,
   holders: readonly BrickNumber[],
   isEmpty: boolean,
+  sources: readonly BrickNumber[],
 ): readonly BrickNumber[] {
-  const order = gateways.orderFor(number, holders, isEmpty, orderOf(number));
+  const order = gateways.orderFor(number, holders, isEmpty, orderOf(number), sources);
   const pins = pinsWithSpace(state, number);
   if (pins.length === 0) return order;
   const others = order.filter((brick) => !pins.includes(brick));
@@ -520,7 +522,7 @@ function planSpread(planning: Planning): PlannedChange[] {
     if (!mayJoin(planning, to) || brickOf(state, to)!.full) return false;
     const { members } = state.shards[number]!;
     const holders = spread.ranked(number, [...members, to]);
-    const ideal = rankBricks(planning, number, holders, false).slice(0, wantedOf(number));
+    const ideal = rankBricks(planning, number, holders, false, members).slice(0, wantedOf(number));
     return ideal.includes(to) && members.every((brick) => brick === from || ideal.includes(brick));
   });
   if (move === null) return [];
@@ -588,11 +590,8 @@ function reportOf(input: PlanInput, number: number, shard: ShardRecord): ShardRe
 }
 
 function sameReplicas(shard: ShardRecord, desired: DesiredReplicas): boolean {
+  const equal = (a: readonly BrickNumber[], b: readonly BrickNumber[]) => a.join() === b.join();
   return equal(shard.members, desired.members) && equal(shard.candidates, desired.candidates);
-}
-
-function equal(a: readonly BrickNumber[], b: readonly BrickNumber[]): boolean {
-  return a.length === b.length && a.every((brick, at) => brick === b[at]);
 }
 
 function sorted(numbers: readonly BrickNumber[]): BrickNumber[] {

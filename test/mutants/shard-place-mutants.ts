@@ -86,6 +86,13 @@ export const shardPlaceMutants: readonly Mutant[] = [
       scenario: "shards move off overfull bricks, even the gateway, and return once usage is even",
     },
     {
+      name: "a replica moves to and fro while its brick's usage wavers",
+      file: "control/planning/shard-gateways.ts",
+      text: "if (members.length > wanted) return [primary];",
+      instead: "",
+      scenario: "a move off an overfull brick ends, although its usage wavers about the limit",
+    },
+    {
       name: "a replica that is being added to a whole shard is dropped again",
       file: "control/planning/view-planner.ts",
       text: "const more = shard.members.length >= wantedOf(number) ? shard.candidates : [];",
