@@ -76,6 +76,13 @@ export const codedReadMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/volumes/compression.test.ts", [
     {
+      name: "rewrites wait for a brick that nobody has added",
+      file: "brick/upkeep/rewrite/grain-rewriter.ts",
+      text: "Math.max(possible, pins.length)",
+      instead: "Math.max(copies, pins.length)",
+      scenario: "a volume with more copies than there are bricks is compressed all the same",
+    },
+    {
       name: "compression: the cache confuses a compressed chunk with its stored bytes",
       file: "brick/volume/gateway/chunk-sources.ts",
       text: "chunks.put(plainKeyOf(extent), bytes)",

@@ -156,6 +156,14 @@ export function missingPin(
   return pin === null || holders.includes(pin) ? null : pin;
 }
 
+/**
+ * The most copies that the cluster could hold if all its bricks came back. Background work waits
+ * for a brick that is away, but not for one that nobody has added, as at a small second site.
+ */
+export function copiesPossible({ bricks }: ClusterState): number {
+  return Object.values(bricks).filter(({ status, spare }) => status !== "removed" && !spare).length;
+}
+
 /** Caches `writingCount` for each version of the brick list, because every write needs it. */
 const writingCounts = new WeakMap<ClusterState["bricks"], number>();
 

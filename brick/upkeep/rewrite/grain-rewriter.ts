@@ -3,6 +3,7 @@ import { Branches, type ColdForm } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { replacingOrder } from "../../cluster/placement/placement.ts";
 import {
+  copiesPossible,
   type Redundancy,
   redundancyOf,
   stays,
@@ -126,7 +127,8 @@ export class GrainRewriter {
       (entry) => redundancyOf(this.#branches, this.#deps.state(), entry) ?? [],
     );
     const { copies, pins } = strictestOf(all);
-    return { copies: Math.max(copies, pins.length), pins };
+    const possible = Math.min(copies, copiesPossible(this.#deps.state()));
+    return { copies: Math.max(possible, pins.length), pins };
   }
 
   /** Resolves to true if the map now references the new chunks. */

@@ -6,6 +6,7 @@ import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { reportedCounts } from "../engine/code-watch.ts";
 import { type SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import {
+  askToProtect,
   dataBytes,
   grainCount,
   liveExtents,
@@ -46,6 +47,15 @@ for (const [dataFragments, timesMax] of [
     for (const atBytes of [0, 20 * KiB, 62 * KiB]) await cluster.disk.verifyRange(atBytes, 4 * KiB);
   });
 }
+
+test("a volume with more copies than there are bricks is compressed all the same", async () => {
+  const cluster = await withText({ bricks: 2 });
+  await askToProtect(cluster, { copies: 3, compress: true });
+  await cluster.poll(() => namedBytes(cluster) < dataBytes);
+  await cluster.join();
+  await untilWhole(cluster);
+  await verifyAll(cluster);
+});
 
 test("compressed data read right under snapshots, overwrites, repair and other codes", async () => {
   const cluster = await withText({ bricks: 6 });
