@@ -69,6 +69,13 @@ export const pinMutants: readonly Mutant[] = [
   ]),
   ...inFile("control/state/volumes/pin-commands.test.ts", [
     {
+      name: "a drain empties a pinned copy without a word",
+      file: "control/state/bricks/brick-commands.ts",
+      text: "withBrick(withoutPinsOn(state, number), draining)",
+      instead: "withBrick(state, draining)",
+      scenario: "draining a brick unpins its volumes, and warns that their pinned copy ends",
+    },
+    {
       name: "a volume keeps a removed brick as its pinned brick",
       file: "control/state/bricks/brick-commands.ts",
       text: "const unpinned = withoutPinsOn(state, number);",

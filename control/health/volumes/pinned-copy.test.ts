@@ -40,7 +40,6 @@ test("an incomplete pinned copy is a job that reports its progress and what stal
   const cases = [
     [{ full: true }, /^brick 3 is full: free some space there, or choose another brick/],
     [{ status: "down", reachable: false }, /^brick 3 must be up/],
-    [{ status: "draining" }, /^brick 3 is being drained/],
     [{ status: "failed", reachable: false }, /^brick 3 counts as lost/],
   ] as const;
   for (const [change, text] of cases) {

@@ -70,7 +70,6 @@ function waitsFor(state: ClusterState, pin: BrickNumber): string {
   if (brick === undefined || brick.status === "failed") {
     return `brick ${pin} counts as lost: start it, ${another}`;
   }
-  if (brick.status === "draining") return `brick ${pin} is being drained: cancel that, ${another}`;
   if (!brick.reachable) return `brick ${pin} must be up; its pinned copy then catches up`;
   if (brick.full) return `brick ${pin} is full: free some space there, ${another}`;
   return mayGrowOn(state, pin)

@@ -439,7 +439,8 @@ function drainBrick(state: ClusterState, { number, drain }: CommandOf<"drainBric
     const message = `cannot drain brick ${number}: no other brick is up to take its data; add one first`;
     return refuse(state, "not_now", message);
   }
-  const after = withBrick(state, { ...brick, status: "draining", moving: !brick.spare });
+  const draining = { ...brick, status: "draining", moving: !brick.spare } as const;
+  const after = withBrick(withoutPinsOn(state, number), draining);
   const [uncarried] = brick.spare ? [] : uncarriedVolumes(after);
   if (uncarried === undefined) return done(after);
   const message = `cannot drain brick ${number}: volume ${uncarried.name} could not keep its fragments, as ${codeObstacle(after, uncarried)}; add a brick first, or change the code`;

@@ -5,6 +5,7 @@ import { pinsOfShard } from "../../../brick/cluster/placement/pins.ts";
 import { red, SnapshotScene } from "../testing/snapshot-scene.ts";
 import { deletion, TestCluster, uuid } from "../testing/test-cluster.ts";
 import { pinsPerShardMax } from "./pin-commands.ts";
+import { safeguardEvents } from "./safeguards.ts";
 
 const pin = (brick: number | null, name = "red") => ({ type: "pinVolume", name, brick }) as const;
 
@@ -28,6 +29,15 @@ test("a volume is pinned to at most one brick, which must exist and not be drain
   cluster.ok(pin(null));
   assert.equal(cluster.state.volumes.red!.pin, undefined);
   assert.equal(cluster.refused(pin(null)), "no_change");
+});
+
+test("draining a brick unpins its volumes, and warns that their pinned copy ends", () => {
+  const cluster = new SnapshotScene();
+  cluster.ok(pin(3));
+  const before = cluster.state;
+  cluster.ok({ type: "drainBrick", number: 3, drain: true });
+  const warnings = safeguardEvents(before, cluster.state).map(({ text }) => text);
+  assert.deepEqual(warnings, ["volume red no longer has a pinned copy"]);
 });
 
 test("removing a brick unpins its volumes, including deleted ones", () => {

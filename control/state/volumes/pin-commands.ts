@@ -72,7 +72,7 @@ function wrongPin(
   return null;
 }
 
-/** Unpins all volumes from a brick that is being removed. */
+/** Unpins all volumes from a brick that is being drained or removed. */
 export function withoutPinsOn(state: ClusterState, number: BrickNumber): ClusterState {
   const there = keptVolumes(state).filter(({ pin }) => pin === number);
   return there.reduce((after, volume) => withNewPlacement(after, withoutPin(volume)), state);
