@@ -144,6 +144,11 @@ export class Worker {
     this.#failures = 0;
   }
 
+  /** Resolves the errors of a subject without counting that as progress. */
+  resolveErrors(subject: string): void {
+    this.#unresolved.delete(subject);
+  }
+
   /** Viewers see `text`, so it must hold no secret. Throws `cause` if it is a failed assertion. */
   noteError(text: string, cause?: unknown, subject = ""): void {
     if (cause instanceof AssertionFailure) throw cause;

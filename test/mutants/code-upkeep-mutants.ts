@@ -17,6 +17,13 @@ export const codeUpkeepMutants: readonly Mutant[] = [
       scenario: atRest,
     },
     {
+      name: "coding: a rewrite that fails shows as progress",
+      file: "brick/upkeep/rewrite/coder.ts",
+      text: "!isDone && after?.lastOp === lastOp",
+      instead: "false",
+      scenario: "data stay in copies until every fragment is stored, parity too",
+    },
+    {
       name: "coding: a new volume restarts every scan",
       file: "brick/upkeep/rewrite/code-goal.ts",
       text: "isNew ? next.coldAtMs.has(branch)",

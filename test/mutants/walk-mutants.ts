@@ -27,6 +27,13 @@ export const walkMutants: Mutant[] = [
       scenario: "a walk outlasts a new view, unless this brick has not led the view before",
     },
     {
+      name: "walk: a good page hides the error of the page before",
+      file: "brick/upkeep/walk/map-walk.ts",
+      text: "noteError(text, null, String(replica.shard))",
+      instead: "noteError(text)",
+      scenario: "a job stays failing after its good pages, until the failed work is done or obsolete",
+    },
+    {
       name: "walk: a page that a job has not finished is skipped",
       file: "brick/upkeep/walk/map-walk.ts",
       text: "!(await lane.job.visit(page))",

@@ -151,7 +151,9 @@ export class Coder {
     const after = page.mayGoOn() ? this.#plan(task.at, walk) : null;
     // A grain that has changed meanwhile is warm, and hosts must not keep a pass from ending.
     if (!isDone) found.hasFailed ||= (after?.lastOp ?? lastOp) === lastOp;
-    else if (after !== null && walk.counted !== null) {
+    if (!isDone && after?.lastOp === lastOp) {
+      page.noteError("a chunk could not be read, or stored in its new form");
+    } else if (isDone && after !== null && walk.counted !== null) {
       this.#rate.add(platform.clock.nowMs(), Math.max(0, counts.dueBytes - after.counts.dueBytes));
       const sum = addCounts(walk.counted, task.at.branch, after.counts, counts);
       // The last scan has not counted what hosts wrote since. Only the next one can say "done".

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { begin } from "../../../test/testing/map/map-cluster-writes.ts";
 import { walkOn } from "../../../test/testing/map/walk-on.ts";
+import { Workers } from "../../platform/workers.ts";
 import { pageRecordsDefault, type WalkJob } from "./map-walk.ts";
 import { ShardWalk } from "./shard-walk.ts";
 
@@ -10,7 +11,10 @@ const recordCount = 20;
 
 async function scene() {
   const { cluster } = await begin(1);
-  const walk = walkOn(cluster.nodes.get(1)!);
+  const node = cluster.nodes.get(1)!;
+  const workers = new Workers(node.platform);
+  const walk = walkOn(node, workers);
+  const isFailing = () => workers.reports()[0]!.state === "failing";
   /** Adds a job, and returns the grains that it has seen. */
   const add = ({ visit = () => true, ...job }: Partial<WalkJob<ShardWalk>> = {}) => {
     const seen: number[] = [];
@@ -26,7 +30,7 @@ async function scene() {
     });
     return seen;
   };
-  return { cluster, walk, add, run: () => cluster.world.runFor(2000) };
+  return { cluster, walk, add, isFailing, run: () => cluster.world.runFor(2000) };
 }
 
 test("jobs that want the same records share one reading", async () => {
@@ -70,6 +74,28 @@ test("a page that a job has not finished is read again", async () => {
   const seen: number[] = add({ visit: () => seen.length !== 6 });
   await run();
   assert.deepEqual([seen.slice(6, 9), seen.length], [seen.slice(3, 6), recordCount + 3]);
+});
+
+test("a job stays failing after its good pages, until the failed work is done or obsolete", async () => {
+  const { cluster, add, isFailing, run } = await scene();
+  const failing = { goal: "" as string | null, fails: true, repeats: true };
+  let job = failing;
+  add({
+    goalOf: () => job.goal,
+    visit: ({ walk, noteError }) => {
+      if (job.fails && walk.after === null) noteError("no");
+      if (job.repeats) walk.repeatBy(cluster.nodes.get(1)!.platform.clock.nowMs() + 1000);
+      return true;
+    },
+  });
+  for (const change of [{ fails: false }, { goal: null }, { repeats: false }]) {
+    job = failing;
+    await run();
+    assert.ok(isFailing());
+    job = { ...failing, ...change };
+    await run();
+    assert.ok(!isFailing(), JSON.stringify(change));
+  }
 });
 
 test("a walk outlasts a new view, unless this brick has not led the view before", async () => {

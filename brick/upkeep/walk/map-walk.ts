@@ -48,7 +48,7 @@ export interface Page<Walk extends ShardWalk = ShardWalk> {
   readonly entries: readonly TableEntry[];
   /** False once the walk is obsolete, or the job must wait. */
   mayGoOn(): boolean;
-  /** Shows an error in the status. The page then does not count as progress. */
+  /** Shows the job as failing, until a pass of this shard has no error or needs no repeat. */
   noteError(text: string): void;
 }
 
@@ -140,7 +140,7 @@ export class MapWalk {
     if (next?.walk.isRunning === false) next.walk.begin(nowMs);
     if (next !== null) return next;
     for (const replica of lane.walks.keys()) {
-      if (replica.role.is !== "primary") lane.walks.delete(replica);
+      if (replica.role.is !== "primary") dropWalk(lane, replica);
     }
     this.#idle.push(lane);
     return null;
@@ -185,7 +185,9 @@ export class MapWalk {
     let hasFailed = false;
     const noteError = (text: string) => {
       hasFailed = true;
-      lane.worker.noteError(text);
+      if (!isCurrent()) return;
+      walk.hasError = true;
+      lane.worker.noteError(text, null, String(replica.shard));
     };
     const page = { replica, walk, entries, mayGoOn, noteError };
     if (!mayGoOn() || !(await lane.job.visit(page))) return;
@@ -193,6 +195,8 @@ export class MapWalk {
     if (!isCurrent()) return;
     if (next === null) walk.finish(this.#deps.clock.nowMs());
     else walk.after = next;
+    const isResolved = next === null && !(walk.hasError && walk.isDue(Number.MAX_VALUE));
+    if (isResolved) lane.worker.resolveErrors(String(replica.shard));
   }
 }
 
@@ -201,10 +205,11 @@ function pageRecordsOf({ job }: Lane): number {
 }
 
 /** The job's walk of the shard, brought up to date with the primary and the goal. */
-function walkIn({ job, walks }: Lane, replica: Replica): ShardWalk | undefined {
+function walkIn(lane: Lane, replica: Replica): ShardWalk | undefined {
+  const { job, walks } = lane;
   const { role } = replica;
   const goal = role.is === "primary" ? job.goalOf(replica) : null;
-  if (role.is !== "primary" || goal === null) return void walks.delete(replica);
+  if (role.is !== "primary" || goal === null) return void dropWalk(lane, replica);
   const { sinceView } = role;
   if (walks.get(replica)?.sinceView !== sinceView) {
     walks.set(replica, { sinceView, walk: job.newWalk(replica) });
@@ -212,6 +217,10 @@ function walkIn({ job, walks }: Lane, replica: Replica): ShardWalk | undefined {
   const { walk } = walks.get(replica)!;
   walk.setGoal(goal);
   return walk;
+}
+
+function dropWalk({ walks, worker }: Lane, replica: Replica): void {
+  if (walks.delete(replica)) worker.resolveErrors(String(replica.shard));
 }
 
 /** Runs a page's tasks, some at a time. False if the page has ended before all of them. */

@@ -12,6 +12,8 @@ export class ShardWalk {
   after: GrainKey | null = null;
   last: GrainKey | null = null;
   isRunning = false;
+  /** Whether the job has noted an error in this pass. */
+  hasError = false;
   /** The job takes the due shard with the lowest rank first. */
   rank = 0;
   #dueMs = Number.NEGATIVE_INFINITY;
@@ -47,6 +49,7 @@ export class ShardWalk {
   /** Called before the first record of a pass is read. */
   begin(_nowMs: number): void {
     this.isRunning = true;
+    this.hasError = false;
     this.#dueMs = Number.POSITIVE_INFINITY;
   }
 

@@ -219,8 +219,12 @@ test("data stay in copies until every fragment is stored, parity too", async () 
   await cluster.run(12_000);
   assert.equal(misplacedFragment(cluster), null);
   assert.ok(countsOf(cluster).dueBytes > dataBytes / 2);
+  const { workers } = cluster.node(cluster.shard().primary);
+  const coder = () => workers.reports().find(({ name }) => name === "erasure coding")!;
+  assert.match(coder().lastError?.message ?? "", /could not be read, or stored/);
   network.filter = null;
   await cluster.poll(() => isCodingDone(cluster));
+  assert.notEqual(coder().state, "failing");
   assert.deepEqual(formsOf(cluster), ["2 of 3"]);
 });
 
