@@ -27,11 +27,19 @@ export const walkMutants: Mutant[] = [
       scenario: "a walk outlasts a new view, unless this brick has not led the view before",
     },
     {
+      name: "walk: a job in a long page looks as if it hung",
+      file: "brick/upkeep/walk/map-walk.ts",
+      text: "page.noteProgress();",
+      instead: "",
+      scenario: "each task of a long page counts as progress",
+    },
+    {
       name: "walk: a good page hides the error of the page before",
       file: "brick/upkeep/walk/map-walk.ts",
       text: "noteError(text, null, String(replica.shard))",
       instead: "noteError(text)",
-      scenario: "a job stays failing after its good pages, until the failed work is done or obsolete",
+      scenario:
+        "a job stays failing after its good pages, until the failed work is done or obsolete",
     },
     {
       name: "walk: a page that a job has not finished is skipped",

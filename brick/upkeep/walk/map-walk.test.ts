@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { begin } from "../../../test/testing/map/map-cluster-writes.ts";
 import { walkOn } from "../../../test/testing/map/walk-on.ts";
+import { pauseFor } from "../../platform/pause.ts";
 import { Workers } from "../../platform/workers.ts";
-import { pageRecordsDefault, type WalkJob } from "./map-walk.ts";
+import { pageRecordsDefault, runTasks, type WalkJob } from "./map-walk.ts";
 import { ShardWalk } from "./shard-walk.ts";
 
 /** The records that `begin` writes. */
@@ -14,7 +15,7 @@ async function scene() {
   const node = cluster.nodes.get(1)!;
   const workers = new Workers(node.platform);
   const walk = walkOn(node, workers);
-  const isFailing = () => workers.reports()[0]!.state === "failing";
+  const report = () => workers.reports().find(({ name }) => name === "job")!;
   /** Adds a job, and returns the grains that it has seen. */
   const add = ({ visit = () => true, ...job }: Partial<WalkJob<ShardWalk>> = {}) => {
     const seen: number[] = [];
@@ -30,7 +31,7 @@ async function scene() {
     });
     return seen;
   };
-  return { cluster, walk, add, isFailing, run: () => cluster.world.runFor(2000) };
+  return { cluster, walk, add, report, run: () => cluster.world.runFor(2000) };
 }
 
 test("jobs that want the same records share one reading", async () => {
@@ -77,7 +78,7 @@ test("a page that a job has not finished is read again", async () => {
 });
 
 test("a job stays failing after its good pages, until the failed work is done or obsolete", async () => {
-  const { cluster, add, isFailing, run } = await scene();
+  const { cluster, add, report, run } = await scene();
   const failing = { goal: "" as string | null, fails: true, repeats: true };
   let job = failing;
   add({
@@ -91,11 +92,19 @@ test("a job stays failing after its good pages, until the failed work is done or
   for (const change of [{ fails: false }, { goal: null }, { repeats: false }]) {
     job = failing;
     await run();
-    assert.ok(isFailing());
+    assert.equal(report().state, "failing");
     job = { ...failing, ...change };
     await run();
-    assert.ok(!isFailing(), JSON.stringify(change));
+    assert.notEqual(report().state, "failing", JSON.stringify(change));
   }
+});
+
+test("each task of a long page counts as progress", async () => {
+  const { cluster, add, report, run } = await scene();
+  const work = (ms: number) => pauseFor(cluster.nodes.get(1)!.platform.clock, ms);
+  add({ visit: (page) => runTasks(page, [1400, 60_000], 1, work) });
+  await run();
+  assert.equal(report().progressAgeSeconds, 0);
 });
 
 test("a walk outlasts a new view, unless this brick has not led the view before", async () => {

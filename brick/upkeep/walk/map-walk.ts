@@ -50,6 +50,8 @@ export interface Page<Walk extends ShardWalk = ShardWalk> {
   mayGoOn(): boolean;
   /** Shows the job as failing, until a pass of this shard has no error or needs no repeat. */
   noteError(text: string): void;
+  /** Notes that a part of the page is done. Ignored after an error in the page. */
+  noteProgress(): void;
 }
 
 /** A job's walk of a shard, unless it has none for the present goal and primary. */
@@ -189,9 +191,12 @@ export class MapWalk {
       walk.hasError = true;
       lane.worker.noteError(text, null, String(replica.shard));
     };
-    const page = { replica, walk, entries, mayGoOn, noteError };
+    const noteProgress = () => {
+      if (!hasFailed) lane.worker.noteProgress();
+    };
+    const page = { replica, walk, entries, mayGoOn, noteError, noteProgress };
     if (!mayGoOn() || !(await lane.job.visit(page))) return;
-    if (!hasFailed) lane.worker.noteProgress();
+    noteProgress();
     if (!isCurrent()) return;
     if (next === null) walk.finish(this.#deps.clock.nowMs());
     else walk.after = next;
@@ -232,7 +237,11 @@ export async function runTasks<Task>(
 ): Promise<boolean> {
   let startedCount = 0;
   const runSome = async () => {
-    while (startedCount < tasks.length && page.mayGoOn()) await run(tasks[startedCount++]!);
+    while (startedCount < tasks.length && page.mayGoOn()) {
+      await run(tasks[startedCount++]!);
+      // A page can take minutes on a busy brick, and the job would look as if it hung.
+      page.noteProgress();
+    }
   };
   await Promise.all(Array.from({ length: inFlightMax }, runSome));
   return startedCount === tasks.length;
