@@ -13,6 +13,7 @@ import {
   moving,
   noted,
   withBrick,
+  withShards,
   withState,
   withStats,
 } from "./testing/healthy-input.ts";
@@ -38,6 +39,14 @@ test("a drain reports progress only after every primary has counted the data to 
     const [unknown] = jobsOf(withStats(draining, 2, counting));
     assert.equal(unknown!.totalBytes, undefined);
   }
+});
+
+test("a job whose copies are made names the brick that the address map waits for", () => {
+  const facts = healthyInput();
+  const disk0 = { ...facts.state.volumes.disk0!, copiesMade: 1 };
+  const short = withShards(withState(facts, { volumes: { disk0 } }), { members: [1] });
+  assert.equal(jobsOf(short)[0]!.waitsFor, undefined);
+  assert.match(jobsOf(downFor(short, 1000))[0]!.waitsFor ?? "", /map .*: start brick 3$/);
 });
 
 test("a backup of several volumes reports the current volume and its progress", () => {

@@ -17,6 +17,7 @@ import { type Job, job as jobSchema } from "../api/resources/cluster-resources.t
 import { progressView } from "../api/resources/fields.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import { bricksText } from "../state/counted-text.ts";
+import { replicasNow } from "../state/shards/shard-commands.ts";
 import { longestOrigins } from "../state/snapshots/flatten-commands.ts";
 import { backupJobs } from "./backups/backup-status.ts";
 import { type HealthInput, notedAt } from "./health-input.ts";
@@ -100,8 +101,17 @@ function protectJob(
   return running(
     { kind: "replicate", what },
     progressOf(doneBytes, leftBytes, bytesPerSecond),
-    waitsFor,
+    waitsFor || (leftBytes === 0 ? mapWaitsFor(facts.state) : ""),
   );
+}
+
+/** Further copies count only once the whole address map has its replicas. */
+function mapWaitsFor(state: ClusterState): string {
+  const wanted = replicasNow(state);
+  const isShort = state.shards.some(({ members }, shard) => members.length < wanted(shard));
+  const down = Object.values(state.bricks).filter(({ status }) => status === "down");
+  if (!isShort || down.length === 0) return "";
+  return `the address map is short of replicas: start ${bricksText(down.map(({ number }) => number))}`;
 }
 
 /** The lack of space that keeps volumes from getting more copies, or null. */

@@ -49,6 +49,15 @@ export const walkMutants: Mutant[] = [
       scenario: "a page that a job has not finished is read again",
     },
   ]),
+  ...inFile("control/health/jobs.test.ts", [
+    {
+      name: "walk: a raise that waits for a brick seems to be counting",
+      file: "control/health/jobs.ts",
+      text: "mapWaitsFor(facts.state)",
+      instead: '""',
+      scenario: "a job whose copies are made names the brick that the address map waits for",
+    },
+  ]),
   ...inFile("brick/map/snapshots.test.ts", [
     {
       name: "walk: only the first of an entry's hints for a record is applied",
