@@ -8,6 +8,7 @@ import {
   lastMsOf,
   readFileName,
   type Share,
+  seriesOf,
 } from "./audit-format.ts";
 
 /**
@@ -133,13 +134,20 @@ export class AuditFiles {
     }
   }
 
-  /** The expired files, and the oldest ones of a share that has outgrown its bound. */
+  /** The expired files, and in a share that has outgrown its bound the oldest of the busiest. */
   #surplus(): AuditFile[] {
     const newestFirst = [...this.#files.values()].sort(
       (a, b) => b.clusterMs - a.clusterMs || b.firstMs - a.firstMs || b.number - a.number,
     );
+    const seriesBytes = new Map<string, number>();
+    const ranked = newestFirst.map((file) => {
+      const newerBytes = seriesBytes.get(seriesOf(file)) ?? 0;
+      seriesBytes.set(seriesOf(file), newerBytes + file.sizeBytes);
+      return { file, newerBytes };
+    });
+    const inTurns = ranked.sort((a, b) => a.newerBytes - b.newerBytes).map(({ file }) => file);
     const keptBytes = new Map<Share, number>();
-    return newestFirst.filter((file) => {
+    return inTurns.filter((file) => {
       const bytes = (keptBytes.get(file.share) ?? 0) + file.sizeBytes;
       keptBytes.set(file.share, bytes);
       return this.#hasExpired(file) || (mayEvict(file.share) && bytes > shareBytesMax);

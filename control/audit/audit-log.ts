@@ -4,7 +4,14 @@ import type { AuditEntry } from "../api/resources/audit-resources.ts";
 import { timeOf } from "../api/resources/fields.ts";
 import { AuditCopies, type AuditCopiesDeps, copyMsMax } from "./audit-copies.ts";
 import { type AuditFile, AuditFiles, fileBytesMax } from "./audit-files.ts";
-import { encodeAuditFile, fileNameText, headerBytes, linesOf, type Share } from "./audit-format.ts";
+import {
+  encodeAuditFile,
+  fileNameText,
+  headerBytes,
+  linesOf,
+  type Share,
+  seriesOf,
+} from "./audit-format.ts";
 import { type AuditDraft, AuditRepeats, gatherMs } from "./audit-repeats.ts";
 
 /**
@@ -17,6 +24,8 @@ import { type AuditDraft, AuditRepeats, gatherMs } from "./audit-repeats.ts";
 const dayMs = 24 * 3_600_000;
 /** A request waits no longer for its entry: for the round in progress, and then for its own. */
 const storeMsMax = 2 * copyMsMax;
+/** Open files are in memory. Beyond this, the one that has been idle longest is closed. */
+const openFilesMax = 128;
 
 interface AuditLogDeps extends AuditCopiesDeps {
   readonly boot: number;
@@ -31,7 +40,7 @@ export interface AuditQuery {
   readonly limit: number;
 }
 
-/** The file to which this brick adds the entries of one share. */
+/** The file to which this brick adds the entries of one series. */
 interface OpenFile {
   readonly name: string;
   readonly firstMs: number;
@@ -45,7 +54,7 @@ export class AuditLog {
   readonly #files: AuditFiles;
   readonly #copies: AuditCopies;
   readonly #repeats = new AuditRepeats();
-  readonly #open = new Map<Share, OpenFile>();
+  readonly #open = new Map<string, OpenFile>();
   readonly #changed = new Set<OpenFile>();
   /** The shares that were full at their last entry. */
   readonly #closed = new Set<Share>();
@@ -134,8 +143,9 @@ export class AuditLog {
 
   #append(draft: AuditDraft): void {
     const { platform, self: brick, boot } = this.#deps;
-    const { role = "stranger", project } = draft;
-    const share = role === "operator" && project !== undefined ? "project" : role;
+    const { role = "stranger" } = draft;
+    const project = role === "operator" ? draft.project : undefined;
+    const share = project === undefined ? role : "project";
     if (this.#files.isClosed(share)) {
       if (!this.#closed.has(share))
         platform.log(`audit log: the share of ${share}s is full`, "warn");
@@ -149,13 +159,16 @@ export class AuditLog {
     const id = [String(atMs).padStart(14, "0"), brick, boot, String(number).padStart(9, "0")];
     const line = `${JSON.stringify({ id: id.join("-"), at: timeOf(atMs), brick, ...draft })}\n`;
     const lineBytes = Buffer.byteLength(line);
-    let file = this.#open.get(share);
+    const series = seriesOf({ share, project });
+    let file = this.#open.get(series);
     if (file === undefined || !hasSpace(file, atMs, lineBytes)) {
       const clusterMs = this.#deps.state().clusterTimeMs;
-      const name = fileNameText({ firstMs: atMs, share, brick, boot, number, clusterMs });
+      const name = fileNameText({ firstMs: atMs, share, project, brick, boot, number, clusterMs });
       file = { name, firstMs: atMs, lastMs: atMs, lines: "", sizeBytes: headerBytes };
-      this.#open.set(share, file);
     }
+    this.#open.delete(series);
+    this.#open.set(series, file);
+    if (this.#open.size > openFilesMax) this.#open.delete(this.#open.keys().next().value!);
     file.lastMs = Math.max(file.lastMs, atMs);
     file.lines += line;
     file.sizeBytes += lineBytes;

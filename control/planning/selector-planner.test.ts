@@ -148,7 +148,8 @@ test("a project with more volumes than fit a run takes turns with the others", (
   scene.queue();
   assert.equal(queuedBackups(scene.state)[0]!.uuids[0], scene.state.volumes.a64!.uuid);
   assert.equal(scene.work().length, 131);
-  assert.match(scene.refused(schedule({}, { hourly: 500 })), /133 volumes with 500 .* are 66500/);
+  const tooMany = schedule({ project: "a" }, { hourly: 500, daily: 10 });
+  assert.match(scene.refused(tooMany), /130 volumes with 510 .* are 66300/);
 });
 
 test("a volume that cannot be backed up waits alone, and status names it", () => {

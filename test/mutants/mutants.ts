@@ -1,4 +1,5 @@
 import { accessMutants } from "./access-mutants.ts";
+import { attackMutants } from "./attack-mutants.ts";
 import { backupMutants } from "./backup-mutants.ts";
 import { backupStateMutants } from "./backup-state-mutants.ts";
 import { changeMutants } from "./change-mutants.ts";
@@ -104,6 +105,7 @@ export const mutants: readonly Mutant[] = [
   ...operatorMutants,
   ...transferMutants,
   ...accessMutants,
+  ...attackMutants,
   ...nodePluginMutants,
   ...grantMutants,
   ...projectMutants,

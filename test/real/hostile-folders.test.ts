@@ -3,12 +3,15 @@ import { execFileSync } from "node:child_process";
 import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { after, type TestContext, test } from "node:test";
+import { refusePlantedLinks } from "../../brick/platform/linux/foreign-names-io.ts";
+import { readPlainFile } from "../../brick/platform/linux/plain-file-io.ts";
 import { readSecret } from "../../control/api/api-secret-io.ts";
 import { establishServer } from "../../tools/endisk/backup-server/server-identity-io.ts";
 import { clusterOptionsHeading, commandsUnder } from "../../tools/endisk/command-line/help.ts";
 import { endiskCommands } from "../../tools/endisk/command-tree.ts";
 import { readIdentity } from "../../tools/endisk/data-folder/brick-identity-io.ts";
+import { requireOwnFolder } from "../../tools/endisk/data-folder/folder-owner-io.ts";
 import { readIndexLink } from "../../tools/endisk/data-folder/index-link-io.ts";
 import { beginJoining } from "../../tools/endisk/data-folder/joining-io.ts";
 import { markNewCluster } from "../../tools/endisk/data-folder/new-cluster-io.ts";
@@ -20,6 +23,10 @@ import {
   readPid,
   takePidFile,
 } from "../../tools/endisk/server/pid-file-io.ts";
+import { checkedFolders } from "../../tools/endisk/setup/folders-io.ts";
+import { checkDestination } from "../../tools/endisk/transfer/destination-io.ts";
+import { openDrive } from "../../tools/endisk/transfer/drive-reader-io.ts";
+import { openSource } from "../../tools/endisk/transfer/source-io.ts";
 import { writeDurably } from "../../tools/linux/durable-files-io.ts";
 import { runClient, runEndisk } from "../harness/endisk-io.ts";
 
@@ -31,6 +38,7 @@ const victim = join(root, "victim");
 const content = "ab".repeat(32);
 fs.writeFileSync(victim, content, { mode: 0o600 });
 
+const uid = process.getuid!() || 4321;
 const newFolder = () => fs.mkdtempSync(join(root, "folder-"));
 const plantLink = (path: string) => fs.symlinkSync(victim, path);
 const plantFifo = (path: string) => execFileSync("mkfifo", ["-m", "600", path]);
@@ -97,7 +105,6 @@ test("every command that takes a folder is examined", () => {
 });
 
 test("root writes nothing into a folder of another user", async () => {
-  const uid = process.getuid!() || 4321;
   // Without root, the command only believes that it is root.
   const env = { NODE_OPTIONS: "--import=data:text/javascript,process.geteuid=()=>0" };
   for (const line of Object.values(writers)) {
@@ -118,4 +125,77 @@ test("commands that read a folder end, though its files are FIFOs", async () => 
     const run = line.startsWith("rescue") ? runEndisk : runClient;
     assert.match((await run([...line.split(" "), folder])).output, outcome, line);
   }
+});
+
+/** Gives the names to another user. Without root, this process only believes that it is root. */
+function giveAway(t: TestContext, ...paths: string[]): void {
+  t.mock.method(process as { geteuid(): number }, "geteuid", () => 0);
+  for (const path of paths) fs.lchownSync(path, uid, -1);
+}
+
+test("root writes below no folder or link of another user", async (t) => {
+  const [theirs, ours, links] = [newFolder(), newFolder(), newFolder()];
+  fs.symlinkSync(ours, join(links, "theirs"));
+  fs.symlinkSync("theirs", join(links, "indirect"));
+  giveAway(t, theirs, join(links, "theirs"));
+  const lock = (folder: string) => takePidFile(join(folder, "brick.pid"));
+  for (const parent of [theirs, join(links, "theirs"), join(links, "indirect")]) {
+    for (const use of [lock, requireOwnFolder, (folder: string) => checkedFolders([folder], [])]) {
+      await assert.rejects(async () => use(join(parent, "a/b")), /who could make .* lead anywhere/);
+    }
+    assert.deepEqual(fs.readdirSync(parent), []);
+  }
+  t.mock.property(process, "env", { ...process.env, SUDO_UID: `${uid}` });
+  requireOwnFolder(join(theirs, "a/b"));
+});
+
+const quiet = { signal: new AbortController().signal, note: () => {} };
+
+test("root follows another user's link only to that user's files", async (t) => {
+  const folder = newFolder();
+  const at = (name: string) => join(folder, name);
+  fs.symlinkSync("/etc", at("store"));
+  fs.symlinkSync(".", at("here"));
+  fs.writeFileSync(at("own"), content);
+  giveAway(t, at("store"), at("here"), at("own"));
+  assert.equal(String(readPlainFile(at("here/own"))), content);
+  await using held = new AsyncDisposableStack();
+  const file = at("store/passwd");
+  for (const use of [
+    () => readPlainFile(file),
+    () => openQuietly(file),
+    () => openSource(quiet, { file, format: "raw", acceptLoss: true }, held),
+    () => checkDestination({ file: at("store/new.raw"), format: "raw", overwrite: false }),
+  ]) {
+    await assert.rejects(async () => use(), { code: "EFOREIGN" }, String(use));
+  }
+  await using opened = await fs.promises.open(file);
+  fs.unlinkSync(at("store"));
+  assert.throws(() => refusePlantedLinks(file, opened.fd), { code: "EFOREIGN" });
+});
+
+test("another user cannot turn a checked image into one that names a file of root", async (t) => {
+  const folder = newFolder();
+  const at = (name: string) => join(folder, name);
+  const create = (name: string, ...options: string[]) =>
+    execFileSync("qemu-img", ["create", "-f", name.split(".")[1]!, ...options, at(name), "1M"]);
+  create("crafted.qcow2", "-b", victim, "-F", "raw");
+  create("a.qcow2");
+  create("a.raw");
+  create("a.vmdk", "-o", "subformat=monolithicFlat");
+  plantLink(at("link"));
+  giveAway(t, at("a.qcow2"), at("a.raw"), at("a-flat.vmdk"));
+  const swaps = {
+    "a.qcow2": (file: string) => fs.writeFileSync(file, fs.readFileSync(at("crafted.qcow2"))),
+    "a.raw": (file: string) => fs.renameSync(at("link"), file),
+  };
+  await using held = new AsyncDisposableStack();
+  const open = (name: string) => openSource(quiet, { file: at(name), format: null }, held);
+  for (const [name, swap] of Object.entries(swaps)) {
+    const { drive } = await open(name);
+    swap(at(name));
+    await using reader = await openDrive(quiet, drive);
+    assert.deepEqual(await reader.read(0, 512), Buffer.alloc(512), name);
+  }
+  await assert.rejects(open("a.vmdk"), /a-flat.vmdk/);
 });

@@ -1,5 +1,6 @@
 import fs from "node:fs";
 import { MiB } from "../../sizes.ts";
+import { refusePlantedLinks } from "./foreign-names-io.ts";
 
 /**
  * Root runs commands on folders of the user endisk, or of anybody. Their owner could plant a link
@@ -12,7 +13,7 @@ const smallFileBytesMax = 1 * MiB;
 
 /**
  * Opens a regular file, and returns its descriptor. A new one gets the mode 0600.
- * @throws The errors of node:fs, and one with the code EFTYPE for a link or a special file.
+ * @throws As `refusePlantedLinks`, and with the code EFTYPE for a link or a special file.
  */
 export function openPlainFile(path: string, flags = O_RDONLY): number {
   let file: number;
@@ -22,9 +23,14 @@ export function openPlainFile(path: string, flags = O_RDONLY): number {
     const { code } = error as NodeJS.ErrnoException;
     throw code === "ELOOP" || code === "ENXIO" ? notPlain(path) : error;
   }
-  if (fs.fstatSync(file).isFile()) return file;
-  fs.closeSync(file);
-  throw notPlain(path);
+  try {
+    if (!fs.fstatSync(file).isFile()) throw notPlain(path);
+    refusePlantedLinks(path, file);
+    return file;
+  } catch (error) {
+    fs.closeSync(file);
+    throw error;
+  }
 }
 
 /** The content, or null if there is no such file. Throws as `openPlainFile`, also above 1 MiB. */

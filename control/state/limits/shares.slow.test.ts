@@ -141,27 +141,72 @@ test("many greedy projects leave something, and a quota raises the share", (t) =
   scene.ok(create(uuid(1)));
 });
 
-test("a paired site gets a share of the volumes", (t) => {
-  lower(t, limits.volumes, 10);
-  const scene = new Tenants();
-  const [mirror, site] = [uuid(70), uuid(71)];
+const inSession = { mirror: uuid(70), session: [1, 1] } as const;
+
+/** Pairs the site "oslo", which creates three volumes. Returns true or the refusal for each. */
+function mirrorFromOslo(scene: Tenants, nameThere?: string) {
+  const site = uuid(71);
   const paired = { name: "oslo", clusterId: uuid(73), addresses: ["10.1.0.1:1"], sealed: "ab" };
   scene.ok({ type: "addSite", id: site, side: 2, ...paired });
   const settings = { name: "db", site, settings: mirrorSettingsDefault, term: 1, members: [] };
-  scene.ok({ type: "followMirror", id: mirror, ...settings, session: [1, 1] });
-  const made = [1, 2, 3].map((at) => {
+  scene.ok({ type: "followMirror", id: inSession.mirror, ...settings, session: [1, 1] });
+  return [1, 2, 3].map((at) => {
     const volume = { name: `v${at}`, uuid: uuid(at), ...sizes };
-    const member = { id: uuid(at), isRemoteSync: false };
-    const result = scene.run({
-      type: "createMirrorVolume",
-      mirror,
-      session: [1, 1],
-      member,
-      volume,
-    });
+    const member = { id: uuid(at), isRemoteSync: false, nameThere };
+    const result = scene.run({ type: "createMirrorVolume", ...inSession, member, volume });
     return result.ok || result.fault.message;
   });
+}
+
+test("a paired site gets a share of the volumes", (t) => {
+  lower(t, limits.volumes, 10);
+  const made = mirrorFromOslo(new Tenants());
   assert.match(made.join(), /^true,true,.*share of volumes for site oslo, with 3 of 2/);
+});
+
+test("a paired site pays for the snapshots that schedules take of its volumes", (t) => {
+  lower(t, limits.snapshots, 40);
+  const scene = new Tenants();
+  mirrorFromOslo(scene);
+  const snapshot = scene.take("mirror-1", [1, 2, 3].map(uuid), "mirror");
+  const { id, epoch, revision, session } = scene.state.mirrors[inSession.mirror]!;
+  scene.ok({ type: "beginResync", id, epoch, revision, session, snapshot });
+  scene.ok({ type: "endResync", id, epoch, session, syncedMs: 1 });
+  assert.throws(() => {
+    for (let at = 0; at <= 40; at += 1) scene.take(`auto-${at}`, [uuid(1)], "scheduled");
+  }, /share of snapshots for site oslo, with 11 of 10; .* into a project/);
+  scene.take("auto-1", [red], "scheduled");
+});
+
+test("no tenant's volumes keep an admin from setting a schedule for all", (t) => {
+  lower(t, limits.snapshots, 40);
+  const scene = new Tenants();
+  mirrorFromOslo(scene);
+  for (const at of [4, 5]) scene.ok({ ...create(uuid(at)), scope: "lab" });
+  const schedule = { type: "setSelectorSchedule", keep: { daily: 14 } } as const;
+  scene.ok({ ...schedule, selector: {} });
+  assert.equal(scene.refused({ ...schedule, selector: { project: "lab" } }), "limit");
+});
+
+test("no tenant hides a volume from schedules under the name of an import", () => {
+  const scene = new Tenants();
+  const [id, name] = [uuid(9), "db.import-00000000"];
+  scene.take("monday", [red]);
+  const { branch, generation } = scene.state.snapshots[0]!.volumes[red]!;
+  const from = { uuid: red, branch, generation };
+  const tryAsLab = (command: Command) =>
+    assert.equal(scene.refused({ ...command, scope: "lab" }), "bad_value", command.type);
+  tryAsLab({ ...create(id), name });
+  tryAsLab({ type: "cloneVolume", uuid: id, name, from, readOnly: false });
+  scene.ok({ ...create(id), scope: "lab" });
+  tryAsLab({ type: "renameVolume", uuid: id, name, sessions: [] });
+  scene.ok(deletion(id, dayMs));
+  tryAsLab({ type: "restoreVolume", uuid: id, name });
+  mirrorFromOslo(scene, name);
+  scene.refused({ type: "renameMirrorVolumes", ...inSession, uuids: [uuid(1)] });
+  // An admin's import into the project does not stop the project's commands.
+  scene.ok({ ...create(uuid(8)), name, project: "lab" });
+  assert.equal(scene.attack(creating, "lab"), null);
 });
 
 test("backups, mirrors and the ways out go on when every limit is reached", (t) => {

@@ -71,12 +71,15 @@ export function fillTexts(state: ClusterState, limit: Limit, { tenant, used, all
   const { what, advice, text = String } = limit;
   const [kind, id] = tenant.split(" ");
   const name = kind === "site" ? `site ${state.sites[id!]!.name}` : tenant;
-  const raise = `, or have an admin run \`endisk project set ${id} --share PERCENT\``;
+  const raises: Record<string, string> = {
+    project: `, or have an admin run \`endisk project set ${id} --share PERCENT\``,
+    site: ", or move some of that site's volumes into a project",
+  };
   return {
     subject: tenant === "" || tenant === looseHosts ? "cluster" : name,
     bound: tenant === "" ? `the limit on ${what}` : `the share of ${what} for ${name}`,
     figures: `${text(used)} of ${text(allowed)}`,
-    advice: kind === "project" ? advice + raise : advice,
+    advice: advice + (raises[kind!] ?? ""),
   };
 }
 

@@ -22,6 +22,11 @@ export function tenantOf({ project }: Owned = {}): string {
   return project === undefined ? "" : `project ${project}`;
 }
 
+/** The tenant that pays for a volume and its snapshots. Schedules also cover those of a site. */
+export function creatorOf(volume?: VolumeRecord): string {
+  return tenantOf(volume) || (volume?.createdBySite ? `site ${volume.createdBySite}` : "");
+}
+
 export type TableName = {
   [Name in keyof ClusterState]-?: NonNullable<ClusterState[Name]> extends object ? Name : never;
 }[keyof ClusterState];
@@ -31,9 +36,7 @@ type PayersOf<Item> = (record: Item, key: string) => readonly string[];
 
 const byOwner = (record: Owned) => [tenantOf(record)];
 const byKey = (_record: object, uuid: string) => [uuid];
-const byCreator = (volume: VolumeRecord) => [
-  tenantOf(volume) || (volume.createdBySite ? `site ${volume.createdBySite}` : ""),
-];
+const byCreator = (volume: VolumeRecord) => [creatorOf(volume)];
 const byVolumes = (snapshot: Pick<SnapshotRecord, "name" | "volumes">) =>
   isInternal(snapshot) ? [] : Object.keys(snapshot.volumes);
 
@@ -143,9 +146,10 @@ export function usageOf(
   const usage = new Map<string, number>();
   for (const name of tables) {
     const unowned = name === "units" ? looseHosts : "";
+    const ownerOf = payers[name] === byVolumes ? creatorOf : tenantOf;
     for (const [payer, amount] of tallyOf(state, name)[unit]) {
       const isTenant = payer === "" || payer.includes(" ");
-      add(usage, isTenant ? payer : tenantOf(keptVolume(state, payer)) || unowned, amount);
+      add(usage, isTenant ? payer : ownerOf(keptVolume(state, payer)) || unowned, amount);
     }
   }
   return usage;

@@ -14,6 +14,7 @@ import {
   mirrorOf,
 } from "../../../brick/cluster/records/mirrors.ts";
 import { withRollback } from "../snapshots/clone-commands.ts";
+import { isTransferName } from "../values.ts";
 import { deletionCommands } from "../volumes/deletion-commands.ts";
 import { takenName, withVolume } from "../volumes/volume-commands.ts";
 import { withMirror } from "./mirror-rules.ts";
@@ -66,6 +67,8 @@ export function withPrimaryNames(
   const moves = new Map<string, VolumeRecord>();
   for (const { uuid, nameThere } of members) {
     const volume = volumeByUuid(state, uuid)!;
+    // No schedule would cover it, and `endisk volume prune` would destroy it after the mirror.
+    if (isTransferName(nameThere ?? "", uuid)) continue;
     if (nameThere && nameThere !== volume.name && isOpenTo(state, site, volume.project))
       moves.set(nameThere, volume);
   }

@@ -13,6 +13,7 @@ import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { type Applied, type CommandFault, refuse } from "../command-result.ts";
 import { selectorSchedulesOf, selects } from "../schedules/coverage.ts";
 import { kept } from "../tables.ts";
+import { isTransferName } from "../values.ts";
 
 /**
  * A project's users must neither see nor change what belongs to others. Checks in every route and
@@ -120,8 +121,16 @@ export function applyScoped<Command extends Scoped>(
     return refuse(state, "forbidden", `project ${scope} may not ${forbidden}; an admin can`);
   }
   const owned = { ...command, project: scope };
-  const { result } = applyRow(seenBy(state, scope), owned);
+  const { state: seen, result } = applyRow(seenBy(state, scope), owned);
   if (!result.ok) return { state, result };
+  // Such a name would hide the volume from the schedules that an admin has set.
+  const disguised = volumesIn(seen.volumes).find(
+    ({ name, uuid }) => own(state.volumes, name)?.uuid !== uuid && isTransferName(name, uuid),
+  );
+  if (disguised !== undefined) {
+    const message = `the name ${disguised.name} is reserved for imports and exports; choose another`;
+    return refuse(state, "bad_value", message);
+  }
   const applied = applyRow(state, owned);
   const delay = upkeepObstacle(state, applied.state);
   if (delay !== null) return refuse(state, "not_now", `project ${scope} may not ${delay}`);

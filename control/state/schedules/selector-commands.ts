@@ -22,6 +22,7 @@ import {
 } from "../command-row.ts";
 import { counted } from "../counted-text.ts";
 import { limits, limitsOfEach } from "../limits/limits.ts";
+import { creatorOf, tenantOf } from "../limits/usage.ts";
 import { unknownProject } from "../projects/project-commands.ts";
 import { keepRule } from "../snapshots/snapshot-schema.ts";
 import { projectName, volumeSelector } from "../values.ts";
@@ -107,10 +108,12 @@ function limitReached(
   if (others.filter((other) => ownerOf(other) === ownerOf(schedule)).length >= most) {
     return `the limit is ${most} schedules by project or label; remove one`;
   }
-  const [count, kept] = [
-    selectedVolumes(state, schedule.selector).length,
-    keptCount(schedule.keep),
-  ];
+  const { selector, keep } = schedule;
+  // A tenant's volumes must not block a schedule for all. Its share bounds their snapshots.
+  const paid = selectedVolumes(state, selector).filter(
+    (it) => creatorOf(it) === tenantOf(selector),
+  );
+  const [count, kept] = [paid.length, keptCount(keep)];
   if (schedule.backup !== undefined || count * kept <= limits.snapshots.max) return null;
   return `${counted(count, "volume")} with ${kept} snapshots each are ${count * kept}, and the cluster's limit is ${limits.snapshots.max}; keep fewer`;
 }

@@ -126,9 +126,16 @@ test("viewers push no entry out, and operators only those of operators", async (
   assert.ok(files.length * 60_000 < 2 * shareBytesMax + MiB, `${files.length} files`);
 });
 
-test("the operators of projects have a share of their own", async () => {
-  const { world, record } = await begin(1);
-  await record(1, "tenant", { role: "operator", project: "lab" });
+test("a project pushes only its own entries out, also after a restart", async () => {
+  const { world, record, names, restart } = await begin(1);
+  const lab = { role: "operator", project: "lab" } as const;
+  await record(1, "operator", { role: "operator" });
+  await record(1, "first of lab", lab);
+  await record(1, "shop", { ...lab, project: "shop-1.eu" });
+  await restart(1);
+  const fields = { padding: "x".repeat(60_000) };
+  for (let at = 0; at < 570; at += 1) await record(1, "flood", { ...lab, fields });
+  assert.deepEqual(await names(1, { limit: 3 }), ["operator", "shop", "flood"]);
   assert.match(world.machine(1).disk.paths().join(), /audit\/\d+-project-/);
 });
 

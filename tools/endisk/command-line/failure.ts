@@ -76,6 +76,10 @@ const systemFaults: Readonly<Record<string, readonly [string, number]>> = {
     "is a link, a special file or too large, so END did not make it: put the real file there",
     exitCode.usage,
   ],
+  EFOREIGN: [
+    "leads through another user's link to what that user does not own: check it, and give the real path",
+    exitCode.usage,
+  ],
   ELOOP: ["has a loop of symbolic links", exitCode.usage],
   ENOSPC: ["is on a full file system: free some space and try again", exitCode.conflict],
   EDQUOT: ["has used up its disk quota: free some space and try again", exitCode.conflict],

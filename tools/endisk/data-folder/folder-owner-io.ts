@@ -1,5 +1,6 @@
-import { lstatSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { resolve } from "node:path";
+import { tracePath } from "../../../brick/platform/linux/foreign-names-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 
 /**
@@ -7,16 +8,25 @@ import { BrickStartError } from "../command-line/brick-options.ts";
  * root writes into no folder of another user: it refuses, or becomes that user.
  */
 
-/** @throws BrickStartError if this is root, and the folder or the link to it is another user's. */
+/** @throws BrickStartError if this is root, and any part of the path is another user's. */
 export function requireOwnFolder(given: string): void {
   if (process.geteuid?.() !== 0) return;
   const folder = resolve(given);
-  const missing = { throwIfNoEntry: false };
-  const uid = lstatSync(folder, missing)?.uid || statSync(folder, missing)?.uid;
+  requireTrustedParents(folder);
+  const uid = statSync(folder, { throwIfNoEntry: false })?.uid;
   if (!uid) return;
   const why = `${folder} belongs to user ${uid}, and root writes into no folder of another user`;
-  const how = "run this command as that user, or give the folder to root with `chown -R`";
+  const how = "run this command as that user, or choose a folder of root";
   throw new BrickStartError("invalid", `${why}: ${how}`);
+}
+
+/** @throws BrickStartError if this is root, and another user can change where the path leads. */
+export function requireTrustedParents(folder: string): void {
+  const { foreign, real } = tracePath(folder);
+  const outer = foreign.find(({ path }) => path !== real);
+  if (outer === undefined) return;
+  const why = `${outer.path} belongs to user ${outer.uid}, who could make ${folder} lead anywhere`;
+  throw new BrickStartError("invalid", `${why}: choose a path whose folders and links are root's`);
 }
 
 /** Root has only the rights of the folder's owner during `action`. Nothing else may run then. */

@@ -5,7 +5,7 @@ import { lockFile } from "../../../brick/platform/linux/c-library-io.ts";
 import { openPlainFile, readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { DiskError } from "../../../brick/platform/platform.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
-import { requireOwnFolder } from "../data-folder/folder-owner-io.ts";
+import { requireOwnFolder, requireTrustedParents } from "../data-folder/folder-owner-io.ts";
 
 /** How long to retry the lock. A dying process or a `pidFileHolder` check may hold it briefly. */
 const lockWaitMsMax = 500;
@@ -29,6 +29,7 @@ export interface PidFile {
  * @throws BrickStartError if the folder is in use, or if root would write into another user's.
  */
 export async function takePidFile(path: string): Promise<PidFile> {
+  requireTrustedParents(dirname(path));
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   requireOwnFolder(dirname(path));
   // Open for writing, because NFS refuses the lock otherwise.

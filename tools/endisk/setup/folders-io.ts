@@ -6,6 +6,7 @@ import { CommandError, exitCode } from "../../exit-codes.ts";
 import { missingBrickText } from "../../linux/installed-bricks-io.ts";
 import { UsageError } from "../command-line/options.ts";
 import { identityFileName, readIdentity } from "../data-folder/brick-identity-io.ts";
+import { requireTrustedParents } from "../data-folder/folder-owner-io.ts";
 import { joiningFileName } from "../data-folder/joining-io.ts";
 import { shellWord } from "../runtime/program-path-io.ts";
 
@@ -23,7 +24,7 @@ const namesShownMax = 3;
 /**
  * The real paths of the folders. Each is empty or holds a brick.
  * @param installed The folders of the bricks that this machine has already.
- * @throws UsageError or CommandError, with what is wrong with which folder.
+ * @throws UsageError, CommandError or BrickStartError, with what is wrong with which folder.
  */
 export function checkedFolders(given: readonly string[], installed: readonly string[]): string[] {
   const folders = given.map(realFolder);
@@ -90,6 +91,7 @@ export function requireTrustedOwner(folder: string, serviceUid: number): void {
 }
 
 function realFolder(given: string): string {
+  requireTrustedParents(given);
   const found = statSync(given, { throwIfNoEntry: false });
   if (found?.isDirectory()) return realpathSync(given);
   const why = found === undefined ? "does not exist" : "is not a folder";

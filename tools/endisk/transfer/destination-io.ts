@@ -3,6 +3,7 @@ import type { FileHandle } from "node:fs/promises";
 import { basename, dirname, resolve } from "node:path";
 import { layoutBytes, layoutFaults, layoutOf } from "../../../brick/logical-unit/disk-layout.ts";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
+import { refusePlantedLinks } from "../../../brick/platform/linux/foreign-names-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { syncFolder } from "../../linux/durable-files-io.ts";
 import { failureOf } from "../command-line/failure.ts";
@@ -94,6 +95,7 @@ export function requireFreeSpace(folder: string, neededBytes: number, advice: st
 
 function kindOf(path: string): Kind {
   if (path === "-") return "stream";
+  refusePlantedLinks(dirname(path));
   const name = fs.lstatSync(path, { throwIfNoEntry: false });
   if (name === undefined) return "new";
   // By such a name, the owner of a folder could read the disk, or make root overwrite any file.

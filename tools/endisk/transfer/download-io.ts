@@ -19,15 +19,23 @@ export function shownUrl(source: string): string | null {
   return url && `${url.origin}${url.pathname}`;
 }
 
-/** Copies a URL or ("-") standard input into an empty file. Rejects with a CommandError. */
-export async function download(source: string, file: FileHandle, signal: AbortSignal) {
+/**
+ * Copies a URL, ("-") standard input, or a file that is `opened` already into an empty file.
+ * Rejects with a CommandError.
+ */
+export async function download(
+  source: string,
+  file: FileHandle,
+  signal: AbortSignal,
+  opened?: FileHandle,
+) {
   if (source === "-" && process.stdin.isTTY) {
     throw new UsageError("- reads the image from standard input: pipe it into this command");
   }
   let sizeBytes = 0;
   try {
-    const parts =
-      source === "-" ? addAbortSignal(signal, process.stdin) : await bodyOf(source, signal);
+    const local = source === "-" ? process.stdin : opened?.createReadStream();
+    const parts = local ? addAbortSignal(signal, local) : await bodyOf(source, signal);
     for await (const part of parts) {
       const bytes = Buffer.from(part);
       if (!isZero(bytes)) await writeAll(file, bytes, sizeBytes);
@@ -36,7 +44,8 @@ export async function download(source: string, file: FileHandle, signal: AbortSi
     await file.truncate(sizeBytes);
   } catch (error) {
     if (error instanceof CommandError) throw error;
-    const what = `copying ${shownUrl(source) ?? "standard input"} to ${downloadFolder()} (TMPDIR)`;
+    const name = source === "-" ? "standard input" : (shownUrl(source) ?? source);
+    const what = `copying ${name} to ${downloadFolder()} (TMPDIR)`;
     const message = `${what} failed after ${sizeText(sizeBytes)}: ${excerptOf(reasonOf(error))}`;
     throw new CommandError(exitCode.failed, message);
   }

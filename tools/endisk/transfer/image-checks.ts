@@ -87,7 +87,7 @@ export type ImageInfo = z.infer<typeof imageInfo>;
 
 /**
  * Why the image at the absolute `path` cannot be imported, or null. `isPlainFile` says whether a
- * path is a regular file, and not a link or a device.
+ * path is a regular file, and not a link, a device or another user's.
  */
 export function imageFault(
   path: string,
@@ -106,7 +106,7 @@ export function imageFault(
     dirname(extent) === dirname(path) && formatOfName(extent) === "vmdk" && isPlainFile(extent);
   const foreign = extents.find(({ filename }) => filename !== path && !isBeside(filename));
   if (foreign !== undefined) {
-    return `its extent ${JSON.stringify(foreign.filename)} is not a .vmdk file beside it; ${flatten}`;
+    return `its extent ${JSON.stringify(foreign.filename)} is not a .vmdk file beside it, or is another user's; ${flatten}`;
   }
   if (info.encrypted) return "it is encrypted; decrypt it with `qemu-img convert`, and import that";
   return info["virtual-size"] === 0 ? "it is empty" : null;

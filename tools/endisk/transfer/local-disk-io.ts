@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import fs, { type Stats } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { join } from "node:path";
+import { refusePlantedLinks } from "../../../brick/platform/linux/foreign-names-io.ts";
 import { printable } from "../../../brick/printable.ts";
 import { sectorBytes } from "../../../brick/sizes.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
@@ -29,6 +30,7 @@ interface Use {
 /**
  * Opens a file or block device, with further `flags` of open(2). Others may read what is only read.
  * @throws CommandError that names the mounts, devices and processes that use it.
+ * @throws As `refusePlantedLinks`.
  */
 export async function openUnused(
   path: string,
@@ -54,6 +56,12 @@ export async function openUnused(
       if (error.code !== "EBUSY") throw error;
       throw refusal("the kernel holds it, as for swap, a pool or a container's mount (EBUSY)");
     });
+  try {
+    refusePlantedLinks(path, file.fd);
+  } catch (error) {
+    await file.close();
+    throw error;
+  }
   const sizes = entry === null ? { sizeBytes: stats.size, sectorBytes } : sizesOf(entry);
   return { file, ...sizes, [Symbol.asyncDispose]: () => file.close() };
 }

@@ -6,6 +6,11 @@ import {
   layoutBytes,
   layoutOf,
 } from "../../../brick/logical-unit/disk-layout.ts";
+import {
+  isForeign,
+  pathOfOpen,
+  tracePath,
+} from "../../../brick/platform/linux/foreign-names-io.ts";
 import { sectorBytes } from "../../../brick/sizes.ts";
 import { runProgram } from "../../linux/run-program-io.ts";
 import { UsageError } from "../command-line/options.ts";
@@ -109,11 +114,26 @@ async function openFile(deps: Deps, request: SourceRequest, held: AsyncDisposabl
     const advice = "unpack it if it is packed, or give --format";
     throw refusal(request, `its name does not tell its format; ${advice}`);
   }
-  if (stats !== null) {
-    return { ...held.use(await openUnused(name, "read")), path: fs.realpathSync(name), named };
+  const local = stats && held.use(await openUnused(name, "read"));
+  // QEMU opens the image again for each step. After the checks, another user could replace it, or
+  // give it a backing file. A raw disk names no file, so it only has to be held open.
+  if (local !== null) {
+    const real = pathOfOpen(local.file.fd);
+    const { uid } = await local.file.stat();
+    const outer = tracePath(real).foreign[0];
+    if (!isForeign(uid) && outer === undefined) return { ...local, path: real, named };
+    if (named === "vmdk") {
+      deps.note(
+        `${outer?.path ?? real} is another user's, so root reads no extent beside the image`,
+      );
+    }
+    if (named === "raw" || !isForeign(uid)) return { ...local, path: heldPath(local.file), named };
+    deps.note(
+      `user ${uid} could change ${name}, so it is copied to ${downloadFolder()} first; \`chown root\` avoids that`,
+    );
   }
   const file = held.use(await namelessFile(downloadFolder()));
-  await download(request.file, file, deps.signal);
+  await download(request.file, file, deps.signal, local?.file);
   return { file, sizeBytes: (await file.stat()).size, sectorBytes, path: heldPath(file), named };
 }
 
@@ -136,8 +156,10 @@ async function identify(request: SourceRequest, main: Opened, named: ImageFormat
   if (format === "vhd" && isDifferencingVhd(first)) {
     throw refusal(request, "it has only the differences from a parent; merge it into that first");
   }
-  const isPlainFile = (at: string) =>
-    fs.lstatSync(at, { throwIfNoEntry: false })?.isFile() === true;
+  const isPlainFile = (at: string) => {
+    const stats = fs.lstatSync(at, { throwIfNoEntry: false });
+    return stats?.isFile() === true && !isForeign(stats.uid);
+  };
   const isGuessedRaw = request.format === null && format === "raw";
   const fault =
     imageFault(path, info, isPlainFile) ?? (isGuessedRaw ? disguiseFault(first, last) : null);
