@@ -13,16 +13,12 @@ import {
   journalsShortenedForQuotas,
   recoveryPointsDue,
 } from "./planning/journal-planner.ts";
-import { snapshotsDue, snapshotsExpired } from "./planning/schedule-planner.ts";
-import {
-  backupsToBegin,
-  periodsDue,
-  queuedSnapshots,
-  selectedSnapshotsExpired,
-} from "./planning/selector-planner.ts";
+import { snapshotsDue } from "./planning/schedule-planner.ts";
+import { backupsToBegin, periodsDue, queuedSnapshots } from "./planning/selector-planner.ts";
 import { backupFaultMax } from "./state/backups/backup-schema.ts";
 import { isGarbageUncounted } from "./state/bricks/free-space.ts";
 import type { Command } from "./state/commands.ts";
+import { snapshotsExpired } from "./state/schedules/expiry.ts";
 import { abandonedSnapshots } from "./state/snapshots/snapshot-commands.ts";
 import { snapshotIdsMax, snapshotVolumesMax } from "./state/snapshots/snapshot-schema.ts";
 
@@ -110,7 +106,7 @@ export class SnapshotKeeper {
     }
     if (nowMs - this.#tidiedMs < tidyEveryMs) return;
     this.#tidiedMs = nowMs;
-    const expired = [...snapshotsExpired(state), ...selectedSnapshotsExpired(state)];
+    const expired = snapshotsExpired(state);
     const ids = expired.slice(0, snapshotIdsMax);
     if (ids.length > 0) decide({ type: "deleteSnapshots", ids, why: "expired" });
   }

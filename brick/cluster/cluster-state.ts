@@ -371,6 +371,8 @@ export interface SnapshotRecord {
 
 /** One volume's entry in a snapshot. All other properties come from the volume's own record. */
 export interface SnapshotVolume extends Point {
+  /** Present if its data are older than the snapshot, as at a secondary during a resync. */
+  readonly takenMs?: number;
   readonly origins: readonly Point[];
   readonly sizeBytes: number;
 }

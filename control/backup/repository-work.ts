@@ -1,4 +1,3 @@
-import { sampledDataBytes } from "../../brick/backup/data-sample.ts";
 import type { FoundBackup } from "../../brick/backup/found-backup.ts";
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
@@ -212,10 +211,8 @@ export class RepositoryWork {
         return worker.test(access);
       case "list":
         return this.#list(repository.id, access);
-      case "measure": {
-        const backup = await worker.open(access, work.backup);
-        return sampledDataBytes(backup.sizeBytes, async (at) => (await backup.read(at, 1))[0]!);
-      }
+      case "measure":
+        return worker.measure(access, work.backup);
       case "remove":
         await worker.remove(access, work.backup);
         return null;

@@ -249,7 +249,8 @@ export class BackupRunner {
           if (code === "lost" || (isHoldingUp && isRetry)) active.unfit.set(uuid, message);
         });
         const { name = uuid, project, labels } = keptVolume(state, uuid) ?? {};
-        return { uuid, name, project, labels, base: isThere ? last.digest : "", source };
+        const { takenMs } = volumes[uuid]!;
+        return { uuid, name, project, labels, takenMs, base: isThere ? last.digest : "", source };
       });
   }
 

@@ -2,6 +2,7 @@ import { posix } from "node:path";
 
 /** The only bundled modules from outside page/, relative to it. They must import only types. */
 export const sharedModules = [
+  "../../../brick/cluster/records/request-labels.ts",
   "../../api/client/api-call.ts",
   "../../api/hosts/multipath-config.ts",
   "../../state/limits/default-share.ts",

@@ -69,7 +69,7 @@ export const problemTable = {
   backup_failed: ["warning", "The last backup of a volume to a repository failed."],
   backup_old: ["warning", "A volume's last good backup is older than twice its interval."],
   backup_skipped: ["warning", "A schedule cannot back up encrypted volumes to its repository."],
-  backup_missing: ["info", "Some volumes have neither a backup nor a backup schedule."],
+  backup_missing: ["info", "Some volumes have neither a recent backup nor a backup schedule."],
   backups_damaged: ["warning", "A check of a repository found damaged backups."],
   recovery_key_unconfirmed: ["warning", "A repository's recovery key may not have been saved."],
   mirror_split_brain: ["critical", "Both sites have been a mirror's primary; demote one of them."],

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { KeepRule } from "../../brick/cluster/records/keep-rule.ts";
+import { snapshotsExpired } from "../state/schedules/expiry.ts";
 import { green, red, SnapshotScene } from "../state/testing/snapshot-scene.ts";
 import { deletion, firstWallMs, uuid } from "../state/testing/test-cluster.ts";
-import { snapshotsDue, snapshotsExpired } from "./schedule-planner.ts";
+import { snapshotsDue } from "./schedule-planner.ts";
 
 const minute = 60_000;
 const hour = 60 * minute;

@@ -1,19 +1,12 @@
 import {
   type ClusterState,
   type ScheduleRecord,
-  type SnapshotRecord,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
-import {
-  type KeepRule,
-  keptBy,
-  schedulePeriods,
-  slotOf,
-} from "../../brick/cluster/records/keep-rule.ts";
-import { lockText } from "../state/snapshots/snapshot-commands.ts";
+import { schedulePeriods, slotOf } from "../../brick/cluster/records/keep-rule.ts";
 import { scheduledPrefix } from "../state/values.ts";
 
-/** Decides which snapshots the schedules take and delete. Days are in UTC. */
+/** Decides which snapshots the schedules take. Days are in UTC. */
 
 const hour = 3_600_000;
 
@@ -54,33 +47,4 @@ function offsetOf([first]: readonly string[]): number {
 /** Builds a snapshot name from a prefix and the UTC time, such as "auto-2026-12-24T13:05:07Z". */
 export function nameAt(prefix: string, wallMs: number): string {
   return `${prefix}${new Date(wallMs).toISOString().slice(0, 19)}Z`;
-}
-
-/**
- * Scheduled snapshots that no volume's retention rule needs any more. A volume whose schedule was
- * removed keeps all its snapshots.
- */
-export function snapshotsExpired(state: ClusterState): string[] {
-  const rules = new Map<string, KeepRule>();
-  for (const { uuids, keep } of state.schedules) for (const uuid of uuids) rules.set(uuid, keep);
-  const unselected = state.snapshots.filter(({ schedule }) => schedule === undefined);
-  // Ordered by creation, not by timestamp, because the clock may have been ahead.
-  const scheduled = unselected.filter((snapshot) => snapshot.scheduled).reverse();
-  const byVolume = new Map<string, SnapshotRecord[]>();
-  for (const snapshot of scheduled) {
-    for (const uuid of Object.keys(snapshot.volumes)) {
-      const known = byVolume.get(uuid);
-      if (known === undefined) byVolume.set(uuid, [snapshot]);
-      else known.push(snapshot);
-    }
-  }
-  const kept = new Set<SnapshotRecord>();
-  for (const [uuid, newestFirst] of byVolume) {
-    const rule = rules.get(uuid);
-    const needed = rule === undefined ? newestFirst : keptBy(rule, newestFirst);
-    for (const snapshot of needed) kept.add(snapshot);
-  }
-  return scheduled
-    .filter((snapshot) => !kept.has(snapshot) && lockText(state, snapshot) === null)
-    .map(({ id }) => id);
 }

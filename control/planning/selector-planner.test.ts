@@ -9,17 +9,13 @@ import { snapshotProblems } from "../health/volumes/snapshot-problems.ts";
 import type { Command, CommandOf } from "../state/commands.ts";
 import { seenBy } from "../state/projects/project-scope.ts";
 import { schedulesCovering } from "../state/schedules/coverage.ts";
+import { retentionEvents } from "../state/schedules/event-rules-retention.ts";
+import { snapshotsExpired } from "../state/schedules/expiry.ts";
+import { pointInTimeAt } from "../state/snapshots/points-in-time.ts";
 import { BackupScene, digest, offsite } from "../state/testing/backup-scene.ts";
 import { by, green, red } from "../state/testing/snapshot-scene.ts";
 import { deletion, uuid } from "../state/testing/test-cluster.ts";
-import { snapshotsExpired } from "./schedule-planner.ts";
-import {
-  backupsToBegin,
-  periodsDue,
-  queuedBackups,
-  queuedSnapshots,
-  selectedSnapshotsExpired,
-} from "./selector-planner.ts";
+import { backupsToBegin, periodsDue, queuedBackups, queuedSnapshots } from "./selector-planner.ts";
 
 const hour = 3_600_000;
 const hourly = { backup: { repository: offsite, everyMs: hour } };
@@ -74,7 +70,7 @@ class Scene extends BackupScene {
       this.backup(due.uuids, { ...due, scheduled: true });
       served.push(...due.uuids);
     }
-    const ids = [...snapshotsExpired(this.state), ...selectedSnapshotsExpired(this.state)];
+    const ids = snapshotsExpired(this.state);
     if (ids.length > 0) this.ok({ type: "deleteSnapshots", ids, why: "expired" });
     return served.map((volume) => keptVolume(this.state, volume)!.name).sort();
   }
@@ -218,16 +214,19 @@ test("a volume that leaves a schedule loses none of its snapshots to another sch
   assert.equal(scene.snapshotCount(red), 3, "the schedule finds its snapshots again");
 });
 
-test("a selector's snapshots outlive their volume for their retention only", () => {
+test("a selector's snapshots outlive their volume, for their retention only if that is asked", () => {
   const scene = new Scene();
   scene.ok(schedule({}, { hourly: 3 }));
   scene.pass(3);
-  scene.ok({ type: "deleteVolume", uuid: red, keepMs: 0, sessions: [], keepSnapshots: true });
+  const keeping = { type: "deleteVolume", keepMs: 0, keepSnapshots: true } as const;
+  scene.ok({ ...keeping, uuid: red, sessions: [], expireScheduled: true });
+  scene.ok({ ...keeping, uuid: green, sessions: [] });
   scene.state = { ...scene.state, wallTimeMs: scene.state.wallTimeMs + 1000 * hour };
   scene.pass(1);
   assert.equal(scene.snapshotCount(red), 3, "a wrong date expires none");
   scene.pass(3);
   assert.equal(keptVolume(scene.state, red), undefined);
+  assert.equal(scene.snapshotCount(green), 3);
 });
 
 test("a volume that is no longer backed up keeps no old data of the others in its run", () => {
@@ -250,6 +249,9 @@ test("a secondary's stalled resync does not backdate the backups of other volume
   scene.pass(2);
   const times = Object.fromEntries(scene.state.backedUp.map((it) => [it.uuid, it.takenMs]));
   assert.deepEqual(times, { [red]: stalledMs, [green]: stalledMs + 2 * hour });
+  assert.equal(new Set(scene.state.backedUp.map(({ snapshot }) => snapshot)).size, 1);
+  assert.equal(pointInTimeAt(scene.state, green, stalledMs + hour), null);
+  assert.equal(pointInTimeAt(scene.state, red, stalledMs + 2 * hour)?.takenMs, stalledMs);
 });
 
 test("a project expires no snapshots of a volume that has moved to another", () => {
@@ -326,4 +328,57 @@ test("a project's own selector counts towards its quota, and that of an admin do
     scene.refused({ type: "labelVolume", name: "two", set: gold.labels, remove: [] }),
     full,
   );
+});
+
+test("status reports a volume whose only backup is old, until it has a schedule", () => {
+  const scene = new Scene();
+  const missing = () => scene.problems().filter((text) => text.startsWith("backup_missing"));
+  scene.backup([green]);
+  scene.wait(6 * 24 * hour);
+  assert.deepEqual(missing(), []);
+  scene.wait(2 * 24 * hour);
+  assert.match(missing().join(), /last 7 days, for 1 volume: green$/);
+  const rule = { everyMs: 30 * 24 * hour, keep: { monthly: 2 } };
+  scene.ok({ type: "setBackupSchedule", uuids: [green], repository: offsite, rule });
+  assert.match(missing().join(), /for 1 volume: red$/);
+});
+
+test("each kind of retention warns when it gets shorter, and only then", () => {
+  const uuids = [red];
+  const backups = /the next backup expires those that only hourly=4 keeps/;
+  const kinds: [(hours: number) => Command, RegExp][] = [
+    [(hours) => ({ type: "setSchedule", uuids, keep: { hourly: hours } }), /deletes 2 snapshots/],
+    [(hours) => schedule({}, { hourly: hours }), /of all volumes .* deletes 4 snapshots/],
+    [(hours) => schedule({}, { hourly: hours }, hourly), backups],
+    [
+      (hours) => {
+        const rule = { everyMs: hour, keep: { hourly: hours } };
+        return { type: "setBackupSchedule", uuids, repository: offsite, rule };
+      },
+      backups,
+    ],
+    [
+      (hours) => ({
+        type: "setJournal",
+        uuid: red,
+        journal: { windowMs: hours * hour, everyMs: 10_000 },
+      }),
+      /points older than 1 h/,
+    ],
+  ];
+  for (const [keeping, expected] of kinds) {
+    const scene = new Scene();
+    const warningOf = (command: Command) => {
+      const before = scene.state;
+      scene.ok(command);
+      return retentionEvents(before, scene.state, command)[0]?.text ?? "";
+    };
+    assert.equal(warningOf(keeping(3)), "");
+    for (const name of ["auto-1", "auto-2", "auto-3"]) {
+      scene.pass(1);
+      scene.take(name, uuids, "scheduled");
+    }
+    assert.equal(warningOf(keeping(4)), "");
+    assert.match(warningOf(keeping(1)), expected);
+  }
 });

@@ -4,8 +4,6 @@ import {
   keptVolume,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import { keptBy, retentionMs } from "../../brick/cluster/records/keep-rule.ts";
-import { mirrorOf } from "../../brick/cluster/records/mirrors.ts";
 import { restoreObstacle } from "../state/backups/restore-commands.ts";
 import type { CommandOf } from "../state/commands.ts";
 import { limits } from "../state/limits/limits.ts";
@@ -16,7 +14,7 @@ import {
   selectorScheduleById,
   selectorSchedulesOf,
 } from "../state/schedules/coverage.ts";
-import { lockText, sanitizeObstacle } from "../state/snapshots/snapshot-commands.ts";
+import { sanitizeObstacle } from "../state/snapshots/snapshot-commands.ts";
 import { snapshotVolumesMax } from "../state/snapshots/snapshot-schema.ts";
 import { scheduledPrefix } from "../state/values.ts";
 import { backupsDue, isBackupDue } from "./backup-planner.ts";
@@ -87,20 +85,10 @@ export function queuedBackups(state: ClusterState) {
       .filter((volume) => queueObstacle(state, volume, repository) === null);
     const groups = [...Map.groupBy(ready, ({ project }) => project).values()];
     return groups.slice(0, runsPerScheduleMax - ours.length).map((volumes) => {
-      const [alike] = Map.groupBy(volumes, ({ uuid }) => incomingMirrorOf(state, uuid)).values();
-      const uuids = alike!.slice(0, snapshotVolumesMax).map(({ uuid }) => uuid);
+      const uuids = volumes.slice(0, snapshotVolumesMax).map(({ uuid }) => uuid);
       return { repository, uuids, schedule: schedule.id };
     });
   });
-}
-
-/**
- * A secondary's volumes share a run only with each other. During a resync their snapshot gets the
- * time of the mirror's recovery point, and retention would judge all backups of the run by that.
- */
-function incomingMirrorOf(state: ClusterState, uuid: string) {
-  const mirror = mirrorOf(state, uuid);
-  return mirror?.role === "primary" ? undefined : mirror;
 }
 
 /** Why a volume must wait for a snapshot, or for a backup to `repository`. Null if it is ready. */
@@ -110,31 +98,4 @@ export function queueObstacle(state: ClusterState, volume: VolumeRecord, reposit
   const uncopied = firstCopyObstacle(state, volume.uuid);
   if (repository === undefined) return uncopied;
   return exposureObstacle(state, volume, repository) ?? restoreObstacle(volume) ?? uncopied;
-}
-
-/**
- * The snapshots that their schedule no longer keeps. No newer ones displace those of a destroyed
- * volume, so they expire by age: otherwise every deleted Kubernetes claim would keep its space.
- */
-export function selectedSnapshotsExpired(state: ClusterState): string[] {
-  const schedules = selectorSchedulesOf(state).filter(({ backup }) => backup === undefined);
-  const byId = new Map(schedules.map((schedule) => [schedule.id, schedule]));
-  const made = state.snapshots.filter(({ schedule }) => schedule && byId.has(schedule.id));
-  const series = Map.groupBy(
-    made.reverse(),
-    (it) => `${it.schedule!.id} ${Object.keys(it.volumes)}`,
-  );
-  return [...series.values()].flatMap((newestFirst) => {
-    const { schedule, volumes } = newestFirst[0]!;
-    const { keep: rule, selector, isProjectOwned } = byId.get(schedule!.id)!;
-    const uuid = Object.keys(volumes)[0]!;
-    // A project must not delete the snapshots of a volume that it has lost, by keeping fewer.
-    if (isProjectOwned && keptVolume(state, uuid)?.project !== selector.project) return [];
-    const isDestroyed = state.destroyed?.[uuid] !== undefined;
-    const fromMs = isDestroyed ? state.clusterTimeMs - retentionMs(rule) : 0;
-    const kept = new Set(keptBy(rule, newestFirst).filter((it) => it.schedule!.atMs >= fromMs));
-    return newestFirst
-      .filter((snapshot) => !kept.has(snapshot) && lockText(state, snapshot) === null)
-      .map(({ id }) => id);
-  });
 }

@@ -75,6 +75,7 @@ export const eventKinds = {
     "snapshot_locked",
     "volume_rolled_back",
     "schedule_changed",
+    "retention_shortened",
     "journal_changed",
     "journals_shortened",
   ],

@@ -22,6 +22,7 @@ import { mirrorEvents } from "./mirrors/event-rules-mirrors.ts";
 import { siteEvents } from "./mirrors/event-rules-sites.ts";
 import { projectEvents, quotaEvents } from "./projects/event-rules-projects.ts";
 import { receiverEvents } from "./receivers/event-rules-receivers.ts";
+import { retentionEvents } from "./schedules/event-rules-retention.ts";
 import { lossEvents } from "./shards/event-rules-losses.ts";
 import { shardEvents } from "./shards/event-rules-shards.ts";
 import { snapshotEvents } from "./snapshots/event-rules-snapshots.ts";
@@ -56,6 +57,7 @@ export function eventsOf(
     ...volumeEvents(before, after, command),
     ...snapshotEvents(before, after, command),
     ...backupEvents(before, after, command),
+    ...retentionEvents(before, after, command),
     ...mirrorEvents(before, after),
     ...deletionEvents(before, after, command),
     ...safeguardEvents(before, after),

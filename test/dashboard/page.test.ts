@@ -268,10 +268,14 @@ test("a backup is restored from a list, as a new volume", async () => {
   await page.getByRole("button", { name: "More for postgres-main" }).click();
   await page.getByRole("button", { name: "Restore", exact: true }).click();
   await page.getByRole("combobox", { name: "Backup" }).selectOption({ index: 3 });
+  await page.getByText("Its labels: csi/note=kept").waitFor();
+  await page.getByRole("checkbox", { name: "Choose its protection" }).check();
+  await page.getByRole("checkbox", { name: "Compress cold data" }).check();
   await page.getByRole("dialog").getByRole("button", { name: "Restore" }).click();
   await page.getByRole("heading", { name: "postgres-main-restored" }).waitFor();
   const path = `/v1/backups/${"0e".repeat(16)}/restore`;
-  assert.deepEqual(asked, [path, { repository: "offsite", as: "postgres-main-restored" }]);
+  const form = { copies: 2, code: "off", compress: true };
+  assert.deepEqual(asked, [path, { repository: "offsite", as: "postgres-main-restored", ...form }]);
   await context.close();
 });
 

@@ -208,7 +208,7 @@ export const mirrorMutants: readonly Mutant[] = [
     {
       name: "mirror: an operator's snapshot captures an inconsistent secondary",
       file: "control/state/mirrors/mirror-rules.ts",
-      text: "volumes[uuid] = recovery.volumes[uuid];",
+      text: "volumes[uuid] = { ...recovery.volumes[uuid], takenMs: recovery.takenMs };",
       instead: "",
       scenario: "an operator's snapshot during a resync has the last consistent state",
     },

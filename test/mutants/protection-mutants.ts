@@ -147,7 +147,7 @@ export const protectionMutants: readonly Mutant[] = [
     {
       name: "fit: a drain ignores other drains",
       file: "control/api/space/space-needs.ts",
-      text: "sumOf(running, ({ freeBytes }) => freeBytes) - movingBytes(facts)",
+      text: "sumOf(running, ({ freeBytes }) => freeBytes) - comingBytes(facts)",
       instead: "sumOf(running, ({ freeBytes }) => freeBytes)",
       scenario: "a second drain counts what the first has yet to move",
     },

@@ -3,7 +3,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 const ownData =
   "hosts can write and unmap while the backup is down, and the restore preserves that";
 
-/** Each mutant shows zeros or old data in a volume that is being restored from a backup. */
+/** Bugs around restores. Most show zeros or old data in the new volume. */
 export const restoreMutants: readonly Mutant[] = [
   ...inFile("test/sim/backups/restore.test.ts", [
     {
@@ -47,6 +47,40 @@ export const restoreMutants: readonly Mutant[] = [
       text: "      this.#attached.map.outdate(grain);\n",
       instead: "",
       scenario: ownData,
+    },
+  ]),
+  ...inFile("test/sim/api/fit.test.ts", [
+    {
+      name: "policy: a restore ignores other restores",
+      file: "control/api/space/space-needs.ts",
+      text: " + restoringBytes",
+      instead: "",
+      scenario: "a restore counts what other restores have yet to fetch, unless it is forced",
+    },
+    {
+      name: "policy: a coded restore fills the bricks with copies",
+      file: "brick/volume/restore/volume-restore.ts",
+      text: " || this.#awaitsConversion()",
+      instead: "",
+      scenario: "a restore that fits only coded waits for its conversion, and fills no brick",
+    },
+  ]),
+  ...inFile("brick/backup/worker/local-worker.test.ts", [
+    {
+      name: "policy: a refused restore locks its backup",
+      file: "brick/backup/worker/local-worker.ts",
+      text: "read } = await this.#openUnlocked(",
+      instead: "read } = await this.open(",
+      scenario: "a backup has its own volume's time, and measuring it does not lock it",
+    },
+  ]),
+  ...inFile("test/sim/verbs/verb-crash.test.ts", [
+    {
+      name: "policy: a backup that skipped a volume cannot be repeated",
+      file: "control/api/backups/backups.ts",
+      text: " || isSkipped(uuid)",
+      instead: "",
+      scenario: "a backup skips one volume and completes the other, despite a power cut",
     },
   ]),
   ...inFile("brick/volume/restore/grains-here.test.ts", [

@@ -26,15 +26,15 @@ export const selectorMutants: readonly Mutant[] = [
       scenario: "a project with more volumes than fit a run takes turns with the others",
     },
     {
-      name: "a selector backs up a secondary together with other volumes",
-      file: "control/planning/selector-planner.ts",
-      text: "alike!.slice",
-      instead: "volumes.slice",
+      name: "policy: a secondary backdates the other volumes of a snapshot",
+      file: "control/state/mirrors/mirror-rules.ts",
+      text: "Math.max(0, ...times)",
+      instead: "Math.min(...times)",
       scenario: "a secondary's stalled resync does not backdate the backups of other volumes",
     },
     {
       name: "a selector expires the snapshots of another project",
-      file: "control/planning/selector-planner.ts",
+      file: "control/state/schedules/expiry.ts",
       text: "isProjectOwned && keptVolume",
       instead: "false && keptVolume",
       scenario: "a project expires no snapshots of a volume that has moved to another",
@@ -55,17 +55,18 @@ export const selectorMutants: readonly Mutant[] = [
     },
     {
       name: "another schedule expires the snapshots of a selector",
-      file: "control/planning/schedule-planner.ts",
+      file: "control/state/schedules/expiry.ts",
       text: "= unselected.filter",
       instead: "= state.snapshots.filter",
       scenario: "a volume that leaves a schedule loses none of its snapshots to another schedule",
     },
     {
       name: "a selector's snapshots keep a destroyed volume for ever",
-      file: "control/planning/selector-planner.ts",
+      file: "control/state/schedules/expiry.ts",
       text: "isDestroyed ? state",
       instead: "false ? state",
-      scenario: "a selector's snapshots outlive their volume for their retention only",
+      scenario:
+        "a selector's snapshots outlive their volume, for their retention only if that is asked",
     },
     {
       name: "a volume that leaves a selector keeps the others' old data",
@@ -94,6 +95,28 @@ export const selectorMutants: readonly Mutant[] = [
       text: '  "labelVolume",\n',
       instead: "",
       scenario: "a project's own selector counts towards its quota, and that of an admin does not",
+    },
+    {
+      name: "policy: kept snapshots expire",
+      file: "control/state/snapshots/snapshot-commands.ts",
+      text: "expireScheduled ? {",
+      instead: "true ? {",
+      scenario:
+        "a selector's snapshots outlive their volume, for their retention only if that is asked",
+    },
+    {
+      name: "policy: any old backup counts",
+      file: "control/health/backups/backup-status.ts",
+      text: " || takenMs < recentFromMs",
+      instead: "",
+      scenario: "status reports a volume whose only backup is old, until it has a schedule",
+    },
+    {
+      name: "policy: snapshots expire without a warning",
+      file: "control/state/schedules/event-rules-retention.ts",
+      text: "snapshotsExpired(after)",
+      instead: "snapshotsExpired(before)",
+      scenario: "each kind of retention warns when it gets shorter, and only then",
     },
   ]),
   ...inFile("brick/backup/worker/worker-process.slow.test.ts", [

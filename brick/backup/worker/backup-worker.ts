@@ -52,7 +52,9 @@ export interface BackupWorker {
   run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone>;
   /** The digest that backups of the snapshot have, as 64 hex digits. Reads all its data. */
   digest(source: SnapshotSource): Promise<string>;
-  /** Opens a backup for reading, to restore a volume from it. */
+  /** The `sampledDataBytes` of a backup. It takes no lock. */
+  measure(access: RepositoryAccess, backup: string): Promise<number>;
+  /** Opens a backup to restore a volume from it, and locks it for a few days. */
   open(access: RepositoryAccess, backup: string): Promise<VolumeBackup>;
   /** Stops the child process. Calls in flight are rejected. */
   close(): Promise<void>;
@@ -75,6 +77,7 @@ export const noBackupWorker: BackupWorker = {
   verify: refuse,
   run: refuse,
   digest: refuse,
+  measure: refuse,
   open: refuse,
   close: () => Promise.resolve(),
 };
@@ -132,6 +135,8 @@ export interface VolumeToBackUp {
   readonly name: string;
   readonly project?: string | undefined;
   readonly labels?: Labels | undefined;
+  /** The time of its data, if that is not the snapshot's. */
+  readonly takenMs?: number | undefined;
   /** The digest of the earlier backup that `source` compares with, or "" for a full backup. */
   readonly base: string;
   readonly source: SnapshotSource;

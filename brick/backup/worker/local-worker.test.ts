@@ -9,6 +9,13 @@ import { BackupScene, MemoryVolume } from "../testing/backup-scene.ts";
 import { memoryKv } from "../testing/memory-kv.ts";
 import { LocalWorker } from "./local-worker.ts";
 
+const unwatched = {
+  rateBytes: 0,
+  report: () => {},
+  confirm: async () => true,
+  signal: new AbortController().signal,
+};
+
 function workerOn(store: BackupStore, clock: Clock, { seal, random }: BackupScene) {
   const cache = memoryKv();
   const worker = new LocalWorker({
@@ -60,14 +67,11 @@ test("a run of many volumes reads each earlier backup's record only a few times"
   const run = () =>
     worker.run(access, {
       ...scene.about(volumes[0]!),
-      rateBytes: 0,
+      ...unwatched,
       volumes: volumes.map((volume) => {
         const { name, uuid } = volume;
         return { name, uuid, base: "", source: volume.snapshot().since(null) };
       }),
-      report: () => {},
-      confirm: async () => true,
-      signal: new AbortController().signal,
     });
   await run();
   const earlier = [...scene.store.objects.keys()].filter((name) => name.startsWith(backupsFolder));
@@ -75,4 +79,24 @@ test("a run of many volumes reads each earlier backup's record only a few times"
   await run();
   const reads = get.mock.calls.filter((call) => earlier.includes(call.arguments[0])).length;
   assert.ok(reads >= volumes.length && reads <= 2 * volumes.length, `${reads} reads`);
+});
+
+test("a backup has its own volume's time, and measuring it does not lock it", async () => {
+  const scene = new BackupScene();
+  await scene.create(true);
+  const { worker, access } = workerOn(scene.store, scene.clock, scene);
+  const volume = new MemoryVolume(1, MiB);
+  const { name, uuid } = volume;
+  await worker.run(access, {
+    ...scene.about(volume),
+    ...unwatched,
+    volumes: [{ name, uuid, base: "", takenMs: 77, source: volume.snapshot().since(null) }],
+  });
+  const listed = async () => (await worker.list(access))[0]!;
+  const { backup, takenMs } = await listed();
+  assert.equal(takenMs, 77);
+  await worker.measure(access, backup);
+  assert.equal((await listed()).lockedUntilMs, 0);
+  await worker.open(access, backup);
+  assert.ok((await listed()).lockedUntilMs > 0);
 });

@@ -5,6 +5,7 @@ import type { Clock, Kv, TimerHandle } from "../../platform/platform.ts";
 import { BackupReader } from "../backup-reader.ts";
 import { backupIdOf, backupsFolder, type NamedBackup } from "../backup-record.ts";
 import { backUpVolume, SnapshotGoneError } from "../backup-run.ts";
+import { sampledDataBytes } from "../data-sample.ts";
 import { describeBackups, type FoundBackup, foundBackups } from "../found-backup.ts";
 import { KnownBlocks } from "../known-blocks.ts";
 import { prune, pruneNow } from "../prune.ts";
@@ -228,11 +229,12 @@ export class LocalWorker implements BackupWorker {
     access: RepositoryAccess,
     { repository, known, listed }: RunRepository,
     run: BackupRun,
-    { uuid, name, project, labels, base, source }: VolumeToBackUp,
+    { uuid, name, project, labels, base, source, takenMs = run.snapshot.takenMs }: VolumeToBackUp,
     sent: (bytes: number) => number,
   ): Promise<NamedBackup> {
     const { clock, random } = this.#deps;
-    const { clusterId, snapshot, isScheduled, schedule, signal } = run;
+    const { clusterId, isScheduled, schedule, signal } = run;
+    const snapshot = { ...run.snapshot, takenMs };
     const earlier = listed.filter(({ record }) => record.volume.uuid === uuid);
     const found = earlier.find(({ record }) => record.digest === base) ?? null;
     // Read again, since it may have been deleted and pruned while other volumes were backed up.
@@ -263,7 +265,18 @@ export class LocalWorker implements BackupWorker {
     return (await digestOfSource(source)).toString("hex");
   }
 
+  async measure(access: RepositoryAccess, backup: string): Promise<number> {
+    const { sizeBytes, read } = await this.#openUnlocked(access, backup);
+    return sampledDataBytes(sizeBytes, async (grain) => (await read(grain, 1))[0]!);
+  }
+
   async open(access: RepositoryAccess, backup: string): Promise<VolumeBackup> {
+    const opened = await this.#openUnlocked(access, backup);
+    await this.#reserve(access, backup);
+    return opened;
+  }
+
+  async #openUnlocked(access: RepositoryAccess, backup: string): Promise<VolumeBackup> {
     const name = `${placeKey(access)} ${backup}`;
     let reader = this.#readers.get(name);
     if (reader === undefined) {
@@ -280,7 +293,6 @@ export class LocalWorker implements BackupWorker {
       if (this.#readers.size > readersMax) this.#readers.delete(oldest);
     }
     const opened = await reader;
-    await this.#reserve(access, backup);
     const read = (first: number, count: number) =>
       this.#using(access, () => opened.read(first, count));
     return { sizeBytes: opened.sizeBytes, read, nextData: (grain) => opened.nextData(grain) };

@@ -62,6 +62,7 @@ export class WorkerProcess implements BackupWorker {
   readonly lock = this.#forward("lock");
   readonly expire = this.#forward("expire");
   readonly prune = this.#forward("prune");
+  readonly measure = this.#forward("measure");
   readonly verify = this.#forward("verify");
   readonly #cacheFolder: string;
   readonly #log: Log;

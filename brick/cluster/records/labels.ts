@@ -1,4 +1,5 @@
 import { printable } from "../../printable.ts";
+import { requestKeys } from "./request-labels.ts";
 
 /**
  * What users and programs note on a volume or snapshot. Users choose the keys, so a look-up must
@@ -12,9 +13,6 @@ export function labelled(labels: Labels = {}): { labels?: Labels } {
   const pairs = Object.entries(labels).sort(([a], [b]) => (a < b ? -1 : 1));
   return pairs.length === 0 ? {} : { labels: Object.fromEntries(pairs) };
 }
-
-/** The CSI driver knows the request that made a volume by these, so no copy may have them. */
-const requestKeys = ["csi/name", "csi/request", "csi/source"];
 
 /** The labels that a copy of a volume takes over, as when it is restored from a backup. */
 export function inheritedLabels(labels: Labels = {}): Labels {

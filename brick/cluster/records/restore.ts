@@ -18,6 +18,8 @@ export interface RestoreRecord {
   readonly branch: number;
   /** The size of the backed up volume. */
   readonly sizeBytes: number;
+  /** A low estimate of the bytes that the whole restore adds, in one copy. Absent counts as 0. */
+  readonly dataBytes?: number | undefined;
   /** Everything below this offset has been restored. */
   readonly doneBytes: number;
   /** A message that says why the restore is blocked and how to fix that. Empty if it is not. */

@@ -1,6 +1,9 @@
 import { grainsPerShardRun, type VolumeRecord } from "../../cluster/cluster-state.ts";
+import { isLasting } from "../../cluster/placement/failure-domain.ts";
+import { mayGrowOn } from "../../cluster/placement/slack.ts";
 import { restoreFaultMax, unrestoredGrains } from "../../cluster/records/restore.ts";
 import type { VolumeBackup } from "../../cluster/snapshot-source.ts";
+import { changesForm, widthOf } from "../../cluster/volume-codes.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { Clock, TimerHandle } from "../../platform/platform.ts";
 import { grainBytes } from "../../sizes.ts";
@@ -43,6 +46,8 @@ const streamsMax = 8;
 const answerMsMax = 60_000;
 const retryMs = 1000;
 const noteEveryMs = 10_000;
+const conversionWaitText =
+  "the bricks are nearly full, so it waits until its data are coded or compressed; if that takes hours, add a brick, delete data, or turn both off with `endisk volume set`";
 
 interface Run {
   readonly firstGrain: number;
@@ -172,8 +177,18 @@ export class VolumeRestore implements Restoring {
     const isBusy = this.#attached.operationCount > 0;
     if (this.#asked.size > 0 || this.#fetches >= (isBusy ? 1 : otherFetchesMax)) return null;
     while (this.#next < this.#here.endGrain && !this.#isMissing(this.#next)) this.#next += 1;
-    if (this.#next >= this.#here.endGrain) return null;
+    if (this.#next >= this.#here.endGrain || this.#awaitsConversion()) return null;
     return this.#missingFrom(this.#next, fetchGrainsMax);
+  }
+
+  /** Data arrive as copies. If those filled the bricks, hosts and the conversion would stop. */
+  #awaitsConversion(): boolean {
+    const { record } = this.#attached;
+    if (!changesForm(record)) return false;
+    const state = this.#attached.state();
+    const bricks = Object.values(state.bricks).filter(isLasting);
+    const open = bricks.filter(({ number }) => mayGrowOn(state, number));
+    return open.length < Math.min(bricks.length, widthOf(record));
   }
 
   #missingFrom(firstGrain: number, countMax: number): Run {
@@ -306,6 +321,7 @@ export class VolumeRestore implements Restoring {
     this.#noteTimer = this.#clock.after(noteEveryMs, () => {
       this.#note();
       this.#noteLater();
+      this.#startFetches();
     });
   }
 
@@ -315,7 +331,9 @@ export class VolumeRestore implements Restoring {
     const { restore, uuid } = record;
     if (restore === undefined) return;
     const doneBytes = Math.min(this.#here.upTo * grainBytes, restore.sizeBytes);
-    const fault = this.#fault.slice(0, restoreFaultMax);
+    const fault = this.#awaitsConversion()
+      ? conversionWaitText
+      : this.#fault.slice(0, restoreFaultMax);
     if (doneBytes === restore.doneBytes && fault === restore.fault) return;
     this.#deps.submit({ type: "noteRestore", uuid, epoch, doneBytes, fault });
   }

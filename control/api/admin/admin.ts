@@ -139,14 +139,15 @@ export class Admin {
     return {};
   }
 
-  /** Runs a change. Its reply gets `warnings` if the caller has ended a protection meanwhile. */
+  /** Runs a change. Its reply gets `warnings` if the caller has ended or cut a protection. */
   async withWarnings(act: () => Promise<unknown>): Promise<unknown> {
     const { control } = this.node;
     const { next } = control.events();
     const reply = await act();
     if (this.#isBehind) await control.refresh();
     const warnings = eventsSince(control.events(), next - 1)
-      .filter(({ kind, by }) => kind === "protection_ended" && by === this.requester.caller?.by)
+      .filter(({ kind }) => kind === "protection_ended" || kind === "retention_shortened")
+      .filter(({ by }) => by === this.requester.caller?.by)
       .filter(({ project }) => project === (this.project ?? project))
       .map(({ text }) => (this.project === undefined ? text : withoutRepositories(text)));
     return warnings.length === 0 ? reply : { ...(reply as object), warnings };

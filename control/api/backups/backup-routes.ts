@@ -24,11 +24,12 @@ import { about, listOf } from "../resources/fields.ts";
 import { selectorField, selectorIn } from "../snapshots/selectors.ts";
 import { idField, volumesField } from "../snapshots/snapshot-routes.ts";
 import { labelFilter, labelsField } from "../volumes/label-fields.ts";
-import { uuidField } from "../volumes/volume-routes.ts";
+import { protectionInput, uuidField } from "../volumes/volume-routes.ts";
 import {
   backupScheduleViews,
   cancelBackups,
   deleteBackup,
+  isOfDestroyed,
   listBackups,
   lockBackup,
   restoreBackup,
@@ -169,7 +170,7 @@ export const backupRoutes = {
     act: async (admin) => ({ items: backupStatusesOf(await admin.fresh(), await admin.stats()) }),
   }),
   "GET /v1/backup-status/missing": route({
-    summary: "List the volumes that have no backup in any repository",
+    summary: "List the volumes that have no backup, or only an old one and no schedule",
     role: "viewer",
     commands: ["backup status"],
     input: z.object({}),
@@ -186,11 +187,17 @@ export const backupRoutes = {
       volume: volumeName.optional(),
       project: about(projectName.optional(), "only those of volumes that were in this project"),
       label: labelFilter,
+      destroyed: about(
+        z.boolean().default(false),
+        "only those of volumes that this cluster has destroyed",
+      ),
     }),
     reply: listOf(backup),
     act: async (admin, input) => {
       const all = await listBackups(admin, input.repository, input.volume);
-      const found = all.filter((backup) => matchesSelector(backup, input));
+      const found = all
+        .filter((backup) => matchesSelector(backup, input))
+        .filter((backup) => !input.destroyed || isOfDestroyed(admin.state, backup));
       const page = pageOf(found, ({ takenMs, backup }) => newestFirst(takenMs, backup), input);
       return { ...page, items: page.items.map((backup) => backupView(input.repository, backup)) };
     },
@@ -224,6 +231,10 @@ export const backupRoutes = {
       as: about(volumeName, "the name of the new volume"),
       project: about(projectName.nullish(), "absent: that of the backup; null: none"),
       labels: about(labelsField, "absent: those of the backup"),
+      ...protectionInput,
+      copies: about(protectionInput.copies, "absent: as its original, or 2 if that is gone"),
+      encrypt: about(z.boolean().optional(), "absent: as its original, or else as the repository"),
+      force: about(z.boolean().default(false), "even if the data do not seem to fit"),
       uuid: uuidField,
     }),
     reply: volume,

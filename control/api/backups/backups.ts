@@ -6,11 +6,12 @@ import {
   type ClusterState,
   keptVolume,
   snapshotById,
+  type VolumeRecord,
   volumeByUuid,
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
-import { repositoryById } from "../../../brick/cluster/records/backups.ts";
+import { type RepositoryRecord, repositoryById } from "../../../brick/cluster/records/backups.ts";
 import { inheritedLabels, type Labels } from "../../../brick/cluster/records/labels.ts";
 import type { Owned } from "../../../brick/cluster/records/projects.ts";
 import { inheritedForm } from "../../../brick/cluster/volume-codes.ts";
@@ -31,9 +32,15 @@ import {
 } from "../resources/backup-resources.ts";
 import { timeOf } from "../resources/fields.ts";
 import { selectionView } from "../snapshots/selectors.ts";
-import { checkFit, fits } from "../space/fit.ts";
-import { newDataNeed } from "../space/space-needs.ts";
-import { createVolume, madeBefore, uuidTaken } from "../volumes/volume-changes.ts";
+import { checkFit } from "../space/fit.ts";
+import { restoreNeed } from "../space/space-needs.ts";
+import {
+  createVolume,
+  madeBefore,
+  type ProtectionRequest,
+  protectionAskedFor,
+  uuidTaken,
+} from "../volumes/volume-changes.ts";
 import { freshRepository, work } from "./repositories.ts";
 
 /** Starts, finds, locks, deletes and restores backups for the routes. */
@@ -58,13 +65,16 @@ export async function startBackup(
   const { volumes, repository: name, id = admin.newId() } = request;
   const { id: repository } = await freshRepository(admin, name);
   const uuids = volumes.map((volume) => admin.volume(volume).uuid);
-  const { backupRuns, backedUp } = admin.state;
+  const { backupRuns, backedUp, backupsGivenUp = [] } = admin.state;
   const isInRun = (uuid: string) =>
     (backupRuns[id]?.repository === repository && backupRuns[id].uuids.includes(uuid)) ||
     backedUp.some(
       (done) => done.snapshot === id && done.repository === repository && done.uuid === uuid,
     );
-  if (!uuids.every(isInRun)) {
+  const isSkipped = (uuid: string) =>
+    backupsGivenUp.some((failed) => failed.repository === repository && failed.uuid === uuid);
+  const isRepeat = uuids.some(isInRun) && uuids.every((uuid) => isInRun(uuid) || isSkipped(uuid));
+  if (!isRepeat) {
     if (id in backupRuns || snapshotById(admin.state, id) !== undefined) {
       throw new Refusal("exists", `id ${id} is that of another backup or snapshot: choose another`);
     }
@@ -121,6 +131,11 @@ export async function listBackups(admin: Admin, name: string, volume?: string) {
   );
 }
 
+/** Whether this cluster made the backup, and has destroyed its volume since. */
+export function isOfDestroyed(state: ClusterState, { clusterId, uuid }: FoundBackup): boolean {
+  return clusterId === state.clusterId && !volumeByUuid(state, uuid) && !state.deleted[uuid];
+}
+
 export async function deleteBackup(admin: Admin, choice: BackupChoice): Promise<Backup> {
   const { repository, chosen, all } = await chosenBackup(admin, choice, "change");
   const restored = backupsInUse(admin.state, repository.id).get(chosen.backup);
@@ -154,7 +169,10 @@ export async function lockBackup(admin: Admin, choice: BackupChoice, untilMs: nu
   return backupView(repository.name, { ...chosen, lockedUntilMs: untilMs });
 }
 
-interface RestoreRequest extends BackupChoice {
+interface RestoreRequest extends BackupChoice, ProtectionRequest {
+  /** Begins even if the data do not seem to fit. */
+  readonly force: boolean;
+  readonly encrypt?: boolean | undefined;
   readonly as: string;
   readonly uuid?: string | undefined;
   /** Both are those of the backup if absent. A null project is none. */
@@ -163,11 +181,18 @@ interface RestoreRequest extends BackupChoice {
 }
 
 export async function restoreBackup(admin: Admin, request: RestoreRequest) {
-  const { as: name, uuid = admin.newId() } = request;
+  const { as: name, uuid = admin.newId(), copies, code, compress } = request;
+  const asked = protectionAskedFor(request);
   const made = await madeBefore(
     admin,
     { name, uuid, labels: request.labels },
-    request.project === undefined ? {} : { project: request.project ?? undefined },
+    {
+      ...(request.project !== undefined && { project: request.project ?? undefined }),
+      ...(request.encrypt !== undefined && { encrypted: request.encrypt }),
+      ...(copies !== undefined && { copies }),
+      ...(code !== undefined && { code: code === "off" ? undefined : code }),
+      ...(compress !== undefined && { compress: compress || undefined }),
+    },
   );
   // Refuse a retry whose source differs. The backup can be compared only until the restore ends.
   if (made !== null) {
@@ -185,22 +210,23 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
   }
   const original = originalOf(admin.state, chosen);
   // The new volume is encrypted like its original, or like the repository if there is none.
-  const encrypt = original ? original.keyDomain !== undefined : repository.isEncrypted;
-  const copies = original?.copies ?? copiesUsual;
-  const restore = { repository: repository.id, digest, backup };
+  const isEncrypted = original ? original.keyDomain !== undefined : repository.isEncrypted;
+  const { encrypt = isEncrypted } = request;
+  const form = formOf(admin.state, original, asked);
+  if (encrypt && form.compress) {
+    const message = `cannot restore volume ${name} both encrypted and compressed; give --no-encrypt or --no-compress`;
+    throw new Refusal("invalid", message);
+  }
   const { labels = inheritedLabels(chosen.labels) } = request;
-  const form = original && inheritedForm(admin.state, original);
-  await checkFit(admin, `restore volume ${name}`, async (facts) => {
-    // Unencrypted data may share all their chunks with the original.
-    const sharedBytes =
-      (original && !encrypt && mappedBytes(facts.stats).get(original.branch)) || 0;
-    const needOf = (bytes: number) => newDataNeed(facts, { copies, ...form }, bytes - sharedBytes);
-    if (form?.compress || fits(needOf(sizeBytes))) return [];
-    // A damaged block in the sample must not keep the others from being restored.
-    const measured = await admin.node.backups.work.ask(repository, { name: "measure", backup });
-    return measured.ok ? [{ ...needOf(measured.value), advice: "restore it to a file" }] : [];
-  });
-  const wanted = { name, uuid, sizeBytes, copies, ...form, labels, restore };
+  // Nobody knows beforehand what compression saves.
+  const dataBytes = form.compress ? 0 : await addedBytes(admin, repository, chosen, encrypt);
+  if (!request.force) {
+    await checkFit(admin, `restore volume ${name}`, (facts) => [
+      restoreNeed(facts, form, dataBytes),
+    ]);
+  }
+  const restore = { repository: repository.id, digest, backup, dataBytes };
+  const wanted = { name, uuid, sizeBytes, ...form, labels, restore };
   if (request.project !== undefined || chosen.project === undefined) {
     return createVolume(admin, { ...wanted, project: request.project ?? undefined }, encrypt);
   }
@@ -218,6 +244,35 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
     await admin.change({ type: "createProject", name: project });
   }
   return createVolume(admin, { ...wanted, project }, encrypt);
+}
+
+/** What was not asked for is as in the original. Other copies leave out the original's code. */
+function formOf(
+  state: ClusterState,
+  original: VolumeRecord | undefined,
+  asked: ReturnType<typeof protectionAskedFor>,
+) {
+  const old = original ? inheritedForm(state, original) : {};
+  const { copies = original?.copies ?? copiesUsual, compress = old.compress } = asked;
+  const { dataFragments = (copies === original?.copies && old.dataFragments) || 1 } = asked;
+  return { copies, ...(dataFragments > 1 && { dataFragments }), ...(compress && { compress }) };
+}
+
+/** A low estimate of the bytes that a restore adds to the cluster, in one copy. */
+async function addedBytes(
+  admin: Admin,
+  repository: RepositoryRecord,
+  found: FoundBackup,
+  isEncrypted: boolean,
+): Promise<number> {
+  const { backup } = found;
+  const measured = await admin.node.backups.work.ask(repository, { name: "measure", backup });
+  // A damaged block in the sample must not keep the others from being restored.
+  if (!measured.ok) return 0;
+  // Unencrypted data may share all their chunks with the original.
+  const original = originalOf(admin.state, found);
+  if (isEncrypted || !original || original.keyDomain !== undefined) return measured.value;
+  return Math.max(0, measured.value - (mappedBytes(await admin.stats()).get(original.branch) ?? 0));
 }
 
 /** A project can read what is restored into it. Returns why that needs a decision, or null. */

@@ -91,6 +91,7 @@ export const missingBackup = z
     volume: z.string(),
     project: z.string().optional(),
     labels,
+    lastGoodAt: about(time.optional(), "the time of its newest backup, if it has an old one"),
     scheduledTo: about(z.array(z.string()), "the repositories of the schedules that cover it"),
     waitsFor: about(z.string().optional(), "why such a schedule cannot back it up at present"),
   })

@@ -231,7 +231,7 @@ function pointIn(
     throw new Refusal("not_found", `volume ${source.name} has no snapshot ${name}`);
   }
   const { volumes, takenMs } = onlySnapshot(state, { name, volume }, found);
-  return { ...volumes[source.uuid]!, takenMs };
+  return { takenMs, ...volumes[source.uuid]! };
 }
 
 function pointAt(admin: Admin, { uuid, name }: VolumeRecord, atMs: number): PointInTime {

@@ -36,7 +36,7 @@ export function drainNeed(facts: Facts, { number, usedBytes, spare }: BrickRecor
   const running = others.filter(({ brick }) => isReachable(brick));
   return {
     neededBytes: spare ? 0 : usedBytes,
-    spaceBytes: sumOf(running, ({ freeBytes }) => freeBytes) - movingBytes(facts),
+    spaceBytes: sumOf(running, ({ freeBytes }) => freeBytes) - comingBytes(facts),
     where: "on the other running bricks",
     ...(running.length < others.length && { advice: "start the bricks that are down" }),
   };
@@ -52,14 +52,18 @@ export function pinNeed(facts: Facts, volume: VolumeRecord, number: BrickNumber)
   };
 }
 
-/** New data of `dataBytes` in one copy. Deleted volumes make way for them, as for a host's. */
-export function newDataNeed(facts: Facts, code: Code, dataBytes: number): SpaceNeed {
+/** A restore of `dataBytes` in one copy. Deleted volumes make way for it, as for a host's data. */
+export function restoreNeed(facts: Facts, code: Code, dataBytes: number): SpaceNeed {
   const spaces = spacesOf(facts);
   const deletedBytes = storedBy(sizesIn(facts), Object.values(facts.state.deleted));
+  const isCoded = code.dataFragments !== undefined;
+  const openBytes = sumOf(spaces, (space) => (isCoded ? space.growBytes : space.freeBytes));
   return {
     neededBytes: dataBytes * Math.min(spaces.length, costOf(code)),
-    spaceBytes: sumOf(spaces, ({ freeBytes }) => freeBytes) + deletedBytes - movingBytes(facts),
-    where: "on the bricks",
+    spaceBytes: openBytes + deletedBytes - comingBytes(facts),
+    where: `on the bricks after running restores and rebuilds${isCoded ? `, as ${hostsSpaceText}` : ""}`,
+    advice:
+      "choose other --copies, --code or --compress, give --force if the cluster has much of the data already, restore to a file",
   };
 }
 
@@ -94,7 +98,7 @@ export function formNeeds(
   // No brick takes more than one copy, or one fragment, of a chunk.
   const partBytes = copyBytes / (next.dataFragments ?? 1);
   const raisingBytes = sumOf([...facts.stats.values()], (report) => leftBytesOf(report, 0));
-  const growBytes = sumOf(spaces, (space) => space.growBytes) - movingBytes(facts) - raisingBytes;
+  const growBytes = sumOf(spaces, (space) => space.growBytes) - comingBytes(facts) - raisingBytes;
   const further = {
     neededBytes: growth * copyBytes,
     spaceBytes: growBytes,
@@ -120,6 +124,19 @@ function spacesOf({ state, stats }: Facts) {
       const growBytes = Math.max(0, freeBytes - growSlackMin * brick.capacityBytes);
       return { brick, usedBytes, freeBytes, growBytes };
     });
+}
+
+/** What drains, rebuilds and restores have yet to add to the bricks. */
+function comingBytes(facts: Facts): number {
+  const mapped = mappedBytes(facts.stats);
+  const brickCount = spacesOf(facts).length;
+  const restoringBytes = sumOf(Object.values(facts.state.volumes), (volume) => {
+    if (volume.restore === undefined) return 0;
+    const { dataBytes = 0, branch } = volume.restore;
+    const leftBytes = Math.max(0, dataBytes - (mapped.get(branch) ?? 0));
+    return leftBytes * Math.min(brickCount, costOf(volume));
+  });
+  return movingBytes(facts) + restoringBytes;
 }
 
 /** What drains and rebuilds have yet to copy. Until that is counted, it is all of their bricks. */

@@ -21,12 +21,16 @@ const stepBytesMax = 64 * GiB;
 
 type NewVolume = Omit<CommandOf<"createVolume">, "type" | "degradedWrites" | "keyDomain">;
 
-/** Turns the copies, code and compression of a request into the fields of a command. */
-export function protectionAskedFor(asked: {
+export interface ProtectionRequest {
   copies?: number | undefined;
   code?: Volume["code"] | "off";
   compress?: boolean | undefined;
-}): Pick<CommandOf<"protectVolume">, "copies" | "dataFragments" | "compress"> {
+}
+
+/** Turns the copies, code and compression of a request into the fields of a command. */
+export function protectionAskedFor(
+  asked: ProtectionRequest,
+): Pick<CommandOf<"protectVolume">, "copies" | "dataFragments" | "compress"> {
   const { copies, code, compress } = asked;
   const wrong = copies === undefined ? null : wrongCopies(copies);
   if (wrong !== null) throw new Refusal("invalid", wrong);

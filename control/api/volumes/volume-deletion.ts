@@ -22,9 +22,12 @@ const keyGoneMsMax = 10_000;
  */
 export async function deleteVolume(
   admin: Admin,
-  request: { name: string; force: boolean; now: boolean; keepSnapshots: boolean },
+  request: { name: string } & Record<
+    "force" | "now" | "keepSnapshots" | "expireScheduled",
+    boolean
+  >,
 ): Promise<string> {
-  const { name, force, now, keepSnapshots } = request;
+  const { name, force, now, keepSnapshots, expireScheduled } = request;
   const state = await admin.fresh();
   const deleted = deletedCalled(state, name);
   if (volumeCalled(state, name) === undefined && deleted.length > 0) {
@@ -39,7 +42,14 @@ export async function deleteVolume(
   // A host that logs in after this check loses the volume when the command is applied. Its
   // writes are kept, unless the operator wants the data destroyed.
   const keepMs = now ? 0 : keepDeletedMs;
-  await admin.submit({ type: "deleteVolume", uuid, keepMs, sessions, keepSnapshots });
+  await admin.submit({
+    type: "deleteVolume",
+    uuid,
+    keepMs,
+    sessions,
+    keepSnapshots,
+    expireScheduled,
+  });
   await untilKeysAreGone(admin, [volume]);
   return uuid;
 }

@@ -249,6 +249,10 @@ export const volumeRoutes = {
       force: forceField,
       now: about(z.boolean().default(false), "destroy the data at once"),
       keepSnapshots,
+      expireScheduled: about(
+        z.boolean().default(false),
+        "with now and keepSnapshots: those of schedules with a selector expire by age",
+      ),
     }),
     reply: z.object({
       uuid: z.string(),

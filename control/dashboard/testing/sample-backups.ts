@@ -74,6 +74,7 @@ export const sampleBackups: readonly Backup[] = [52, 112, 172, 1500, 2940].map(
     sizeBytes: 2048 * gib,
     takenAt: timeBefore(minutes),
     clusterId: "5f0c9a527a3e4c1e9b1d000000000000",
+    ...(at === 3 && { labels: { "csi/name": "pvc-1", "csi/note": "kept" } }),
     ...(at === 4 && { lockedUntil: timeBefore(-90_000) }),
   }),
 );

@@ -10,7 +10,13 @@ import {
 } from "../../state/schedules/coverage.ts";
 import { volumesText } from "../../state/snapshots/event-rules-snapshots.ts";
 import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
-import { type OldBackup, obstacleOf, oldBackups, volumesWithoutBackup } from "./backup-status.ts";
+import {
+  type OldBackup,
+  obstacleOf,
+  oldBackups,
+  recentBackupDays,
+  unsavedVolumes,
+} from "./backup-status.ts";
 
 /** A repository is checked daily, and a check that fails is repeated every hour. */
 const uncheckedMsMax = 48 * 3_600_000;
@@ -116,22 +122,27 @@ function skippedVolumes({ state }: HealthInput): Finding[] {
   });
 }
 
-/** A cluster without backup schedules gets no note, nor does a volume that a schedule excepts. */
+/** A volume that a schedule excepts gets no note. Without any schedule, only old backups do. */
 function forgottenVolumes({ state }: HealthInput): Finding[] {
   const selectors = selectorSchedulesOf(state)
     .filter(({ backup }) => backup !== undefined)
     .map(({ selector: { project, label } }) => ({ project, label }));
-  if (selectors.length + state.backupSchedules.length === 0) return [];
-  const names = volumesWithoutBackup(state)
-    .filter(({ scheduledTo }) => scheduledTo.length === 0)
-    .map(({ volume }) => volume)
-    .filter((name) => !selectors.some((it) => matchesSelector(state.volumes[name]!, it)));
+  const isAnyScheduled = selectors.length + state.backupSchedules.length > 0;
+  if (!isAnyScheduled && state.backedUp.length === 0) return [];
+  const names = unsavedVolumes(state)
+    .filter(
+      ({ schedules, takenMs }) =>
+        takenMs !== undefined || (isAnyScheduled && schedules.length === 0),
+    )
+    .filter(({ volume }) => !selectors.some((selector) => matchesSelector(volume, selector)))
+    .map(({ volume }) => volume.name)
+    .sort();
   if (names.length === 0) return [];
   return [
     {
       code: "backup_missing",
       subject: "cluster",
-      what: `there is no backup and no backup schedule for ${counted(names.length, "volume")}: ${listText(names)}`,
+      what: `there is no backup schedule, and no backup of the last ${recentBackupDays} days, for ${counted(names.length, "volume")}: ${listText(names)}`,
       sinceMs: 0,
       doing: "only the scheduled volumes are backed up",
       advice: "`endisk backup status --missing` lists them; a schedule with --all covers them",

@@ -58,19 +58,37 @@ function scheduledPairs(state: ClusterState): Map<string, Scheduled> {
   return byPair<Scheduled>([...selected, ...named].sort((a, b) => b.everyMs - a.everyMs));
 }
 
-/** The volumes of which this cluster knows no backup in any repository, by name. */
-export function volumesWithoutBackup(state: ClusterState): MissingBackup[] {
-  const saved = new Set(state.backedUp.map(({ uuid }) => uuid));
+/** Without a schedule, a backup counts as recent for this long. */
+export const recentBackupDays = 7;
+
+/** The volumes that have no backup in any repository, or only an old one and no schedule. */
+export function unsavedVolumes(state: ClusterState) {
+  const newestMs = new Map<string, number>();
+  for (const { uuid, takenMs } of state.backedUp) {
+    newestMs.set(uuid, Math.max(takenMs, newestMs.get(uuid) ?? 0));
+  }
+  const recentFromMs = state.wallTimeMs - recentBackupDays * 24 * 3_600_000;
+  const lacking = selectedVolumes(state, {})
+    .map((volume) => ({ volume, takenMs: newestMs.get(volume.uuid) }))
+    .filter(({ takenMs }) => takenMs === undefined || takenMs < recentFromMs);
+  if (lacking.length === 0) return [];
   const scheduled = Map.groupBy(scheduledPairs(state).values(), ({ uuid }) => uuid);
-  const missing = selectedVolumes(state, {}).filter(({ uuid }) => !saved.has(uuid));
-  return missing
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .map((volume) => {
-      const { name, uuid, project, labels } = volume;
-      const ids = (scheduled.get(uuid) ?? []).map(({ repository }) => repository);
+  return lacking
+    .map((found) => ({ ...found, schedules: scheduled.get(found.volume.uuid) ?? [] }))
+    .filter(({ takenMs, schedules }) => takenMs === undefined || schedules.length === 0);
+}
+
+/** Describes the `unsavedVolumes`, sorted by name. */
+export function volumesWithoutBackup(state: ClusterState): MissingBackup[] {
+  return unsavedVolumes(state)
+    .sort((a, b) => (a.volume.name < b.volume.name ? -1 : 1))
+    .map(({ volume, takenMs, schedules }) => {
+      const { name, project, labels } = volume;
+      const ids = schedules.map(({ repository }) => repository);
       const scheduledTo = ids.map((id) => repositoryById(state, id)!.name).sort();
       const [waitsFor] = ids.flatMap((id) => queueObstacle(state, volume, id) ?? []);
-      return { volume: name, project, ...labelled(labels), scheduledTo, waitsFor };
+      const lastGoodAt = knownTime(takenMs ?? 0);
+      return { volume: name, project, ...labelled(labels), lastGoodAt, scheduledTo, waitsFor };
     });
 }
 

@@ -343,8 +343,10 @@ function limitReached(state: ClusterState, run: CommandOf<"beginBackup">): strin
   }
   const pairsOf = ({ uuids, repository }: Pick<BackupRunRecord, "uuids" | "repository">) =>
     uuids.map((uuid) => uuid + repository);
+  const running = [...runs, run].flatMap(pairsOf);
+  if (state.backedUp.length + running.length <= limits.backedUp.max) return null;
   const made = state.backedUp.map(({ uuid, repository }) => uuid + repository);
-  const pairs = new Set([...made, ...[...runs, run].flatMap(pairsOf)]);
+  const pairs = new Set([...made, ...running]);
   if (pairs.size <= limits.backedUp.max) return null;
   return `the limit is ${limits.backedUp.max} pairs of a volume and a repository; forget a repository`;
 }
@@ -376,10 +378,10 @@ function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applie
   const { [id]: run, ...backupRuns } = state.backupRuns;
   if (run === undefined) return noRun(state, id);
   const { repository, snapshot, uuids } = run;
-  const takenMs = snapshotById(state, snapshot)?.takenMs;
+  const taken = snapshotById(state, snapshot);
   // A volume that was destroyed during the run keeps its backup, but the state does not record it.
   const backups = command.backups.filter(({ uuid }) => uuids.includes(uuid));
-  if (backups.length > 0 && takenMs === undefined) {
+  if (backups.length > 0 && taken === undefined) {
     return refuse(state, "not_now", `the snapshot of backup run ${id} was not taken`);
   }
   const isReplaced = new Set(backups.map(({ uuid }) => uuid));
@@ -387,7 +389,10 @@ function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applie
     (backup) => backup.repository !== repository || !isReplaced.has(backup.uuid),
   );
   const newest = [...new Map(backups.map((backup) => [backup.uuid, backup])).values()].map(
-    ({ uuid, digest }) => ({ uuid, repository, snapshot, digest, takenMs: takenMs! }),
+    ({ uuid, digest }) => {
+      const takenMs = taken!.volumes[uuid]?.takenMs ?? taken!.takenMs;
+      return { uuid, repository, snapshot, digest, takenMs };
+    },
   );
   const fault = command.isCancelled === true ? "" : run.fault;
   const backupsGivenUp = givenUpAfter(state, { ...run, fault }, backups.length > 0);

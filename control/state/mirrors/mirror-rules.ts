@@ -116,19 +116,19 @@ export function firstCopyObstacle(state: ClusterState, uuid: string): string | n
 
 /**
  * What a snapshot holds, and its time. During a resync, a secondary's volumes are a mix of old and
- * new data, so the snapshot gets their state from the recovery snapshot instead.
+ * new data, so the snapshot gets their state from the recovery snapshot instead. Its time is that of
+ * its newest part.
  */
 export function consistentParts(
   state: ClusterState,
   cut: PendingSnapshot,
 ): Pick<SnapshotRecord, "volumes" | "takenMs"> {
   const volumes = { ...cut.volumes };
-  let takenMs = state.wallTimeMs;
   for (const uuid of Object.keys(volumes)) {
     const recovery = snapshotById(state, mirrorOf(state, uuid)?.recovery ?? "");
     if (cut.kind === "mirror" || recovery?.volumes[uuid] === undefined) continue;
-    volumes[uuid] = recovery.volumes[uuid];
-    takenMs = Math.min(takenMs, recovery.takenMs);
+    volumes[uuid] = { ...recovery.volumes[uuid], takenMs: recovery.takenMs };
   }
-  return { volumes, takenMs };
+  const times = Object.values(volumes).map(({ takenMs = state.wallTimeMs }) => takenMs);
+  return { volumes, takenMs: Math.max(0, ...times) };
 }

@@ -22,7 +22,7 @@ export function pointInTimeAt(
     if (point.takenMs <= wallMs && isBetter) best = point;
   };
   for (const { takenMs, volumes } of snapshotsOf(state, uuid))
-    consider({ ...volumes[uuid]!, takenMs });
+    consider({ takenMs, ...volumes[uuid]! });
   for (const { branch, recoveryPoints } of state.journals[uuid]?.lines ?? []) {
     for (const { generation, wallS } of decodeRecoveryPoints(recoveryPoints)) {
       consider({ branch, generation, takenMs: wallS * 1000 });

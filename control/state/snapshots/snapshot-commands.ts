@@ -340,6 +340,7 @@ export function withoutHistoryOf(
   before: ClusterState,
   uuid: string,
   kept: readonly SnapshotRecord[],
+  expireScheduled: boolean,
 ): ClusterState {
   const state = withoutBackupsOf(before, uuid);
   const { [uuid]: journal, ...journals } = state.journals;
@@ -351,8 +352,9 @@ export function withoutHistoryOf(
   if (snapshotsOf(state, uuid).length === 0) return after;
   const snapshots = state.snapshots.flatMap((snapshot) => {
     if (snapshot.volumes[uuid] === undefined) return [snapshot];
+    const { schedule: _schedule, ...lasting } = snapshot;
     // A new record invalidates the placement that branches.ts has cached, which may have a pin.
-    if (kept.includes(snapshot)) return [{ ...snapshot }];
+    if (kept.includes(snapshot)) return [expireScheduled ? { ...snapshot } : lasting];
     const { [uuid]: _part, ...volumes } = snapshot.volumes;
     return Object.keys(volumes).length === 0 ? [] : [{ ...snapshot, volumes }];
   });

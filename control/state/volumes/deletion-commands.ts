@@ -69,6 +69,8 @@ export const deletionCommands = {
     /** The initiator ports that use the volume, and will try to reconnect. */
     sessions,
     keepSnapshots,
+    /** Lets selector schedules expire their kept snapshots by age. */
+    expireScheduled: z.boolean().optional(),
   }),
   /** Renames the volume and its iSCSI target. `sessions` lists the initiator ports that use it. */
   renameVolume: plainCommand(renameVolume, { uuid: id128, name: volumeName, sessions }),
@@ -89,6 +91,13 @@ function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): 
   if (volume === undefined) {
     return refuse(state, "unknown", `cannot delete volume ${uuid}: it does not exist`);
   }
+  if (command.expireScheduled && (keepMs > 0 || !keepSnapshots)) {
+    return refuse(
+      state,
+      "bad_value",
+      "expireScheduled means nothing without now and keepSnapshots",
+    );
+  }
   const kept =
     mirrorObstacle(state, uuid) ??
     (keepSnapshots ? keepObstacle(state, volume) : snapshotsInTheWay(state, uuid, keepMs));
@@ -99,7 +108,7 @@ function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): 
   const { [uuid]: attachment = null, ...attachments } = state.attachments;
   const uncut = withoutPendingSnapshots({ ...state, volumes, attachments }, uuid);
   const after = withOrphans(uncut, volume, command.sessions);
-  if (keepMs === 0) return done(withoutData(after, volume, keepSnapshots));
+  if (keepMs === 0) return done(withoutData(after, volume, keepSnapshots, command.expireScheduled));
   const deletedMs = state.clusterTimeMs;
   const record: DeletedVolume = {
     ...volume,
@@ -243,12 +252,17 @@ export function withoutDeletion(record: VolumeRecord & Partial<DeletedVolume>): 
 }
 
 /** Destroys a volume that is in no table any more. */
-function withoutData(state: ClusterState, volume: VolumeRecord, keepSnapshots: boolean) {
+function withoutData(
+  state: ClusterState,
+  volume: VolumeRecord,
+  keepSnapshots: boolean,
+  expireScheduled = false,
+) {
   const { uuid } = volume;
   assert(state.attachments[uuid] === undefined, "no brick serves a volume that is destroyed");
   assert(mirrorObstacle(state, uuid) === null, "no mirror has a volume that is destroyed");
   const kept = keepSnapshots ? lastingSnapshots(state, uuid) : [];
-  const after = withoutUnit(withoutHistoryOf(state, uuid, kept), uuid);
+  const after = withoutUnit(withoutHistoryOf(state, uuid, kept, expireScheduled), uuid);
   if (kept.length === 0) return after;
   const { pin: _pin, ...rest } = volume;
   const branch = state.branchNext;

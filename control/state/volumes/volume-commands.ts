@@ -87,7 +87,12 @@ export const volumeCommands = {
     keyDomain: keyDomain.optional(),
     /** The backup to restore into the volume. Absent for an empty volume. */
     restore: z
-      .object({ repository: id128, digest: backupDigest, backup: z.string().min(1).max(1024) })
+      .object({
+        repository: id128,
+        digest: backupDigest,
+        backup: z.string().min(1).max(1024),
+        dataBytes: counter.optional(),
+      })
       .optional(),
   }),
   resizeVolume: plainCommand(resizeVolume, {

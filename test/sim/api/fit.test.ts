@@ -4,11 +4,13 @@ import {
   MemoryRepositories,
   MemoryWorker,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
+import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import type { RouteName } from "../../../control/api/client/api-call.ts";
 import { routes } from "../../../control/api/http/routes.ts";
-import { volumeName as name, SimCluster } from "../sim-cluster.ts";
+import { pause } from "../engine/scene.ts";
+import { volumeName as name, SimCluster, type SimClusterOptions } from "../sim-cluster.ts";
 
 /** A request whose result cannot fit is refused with the figures, and changes nothing. */
 
@@ -37,22 +39,42 @@ const table: Partial<Record<RouteName, object[] | string>> = {
   "POST /v1/bricks/{number}/upgrade": "a restart copies nothing",
 };
 
+/** An empty cluster whose repository answers one read after the other, each in `readMs`. */
+async function withRepository(readMs = 0, options: SimClusterOptions = {}) {
+  const repositories = new MemoryRepositories();
+  let lastRead = Promise.resolve();
+  const read = () => {
+    lastRead = lastRead.then(() => pause({ cluster }, readMs));
+    return lastRead;
+  };
+  const backupWorker = () => new MemoryWorker(repositories, read);
+  const cluster: SimCluster = await SimCluster.start({ ...small, ...options, backupWorker });
+  await cluster.api("POST /v1/repositories", { name: "usb", address: "/srv/backup" });
+  const addBackup = (backup: string, grains: Buffer[], sizeBytes: number, stride = 1) => {
+    const about = { digest: backup + backup, uuid: backup, volume: "old", sizeBytes };
+    const rest = { clusterId: "", snapshot: "", lockedUntilMs: 0, takenMs: 1 };
+    const content = new Map(grains.map((grain, at) => [at * stride, grain]));
+    repositories.backups.get("/srv/backup")!.push({ backup, content, ...about, ...rest });
+    return { repository: "usb", backup };
+  };
+  return { cluster, addBackup };
+}
+
+function randomGrains(bytes: number): Buffer[] {
+  const prng = new Prng(bytes);
+  return Array.from({ length: bytes / grainBytes }, () => prng.fill(Buffer.alloc(grainBytes)));
+}
+
 let cluster: SimCluster;
 
 before(async () => {
-  const repositories = new MemoryRepositories();
-  const backupWorker = () => new MemoryWorker(repositories, async () => {});
-  cluster = await SimCluster.start({ ...small, backupWorker });
+  const started = await withRepository();
+  cluster = started.cluster;
   await cluster.disk.fill((26 * MiB) / grainBytes);
   await cluster.snapshot("noon");
-  await cluster.api("POST /v1/repositories", { name: "usb", address: "/srv/backup" });
-  const contents = { [large]: cluster.disk.grains.size, [thin]: 4 };
-  for (const [backup, count] of Object.entries(contents)) {
-    const content = new Map([...cluster.disk.grains.values()].slice(0, count).entries());
-    const about = { digest: backup + backup, uuid: backup, volume: "old", sizeBytes: 32 * MiB };
-    const rest = { clusterId: "", snapshot: "", lockedUntilMs: 0, takenMs: 1 };
-    repositories.backups.get("/srv/backup")!.push({ backup, content, ...about, ...rest });
-  }
+  const grains = [...cluster.disk.grains.values()];
+  started.addBackup(large, grains, 32 * MiB);
+  started.addBackup(thin, grains.slice(0, 4), 32 * MiB);
   await cluster.run(2000);
 });
 
@@ -121,4 +143,37 @@ test("a code is refused if a small brick cannot take its fragment of every chunk
     await cluster.refusal(set, { name, code: "2+1" }),
     /each chunk is to be on 3 bricks/,
   );
+});
+
+test("a restore counts what other restores have yet to fetch, unless it is forced", async () => {
+  const { cluster, addBackup } = await withRepository(10_000);
+  const from = addBackup(large, randomGrains(18 * MiB), 18 * MiB);
+  await cluster.api(restore, { ...from, as: "first" });
+  assert.match(
+    await cluster.refusal(restore, { ...from, as: "second", copies: 3 }),
+    /^no_space.*--force/,
+  );
+  assert.equal((await cluster.api(restore, { ...from, as: "second", copies: 1 })).copies, 1);
+  await cluster.api(restore, { ...from, as: "third", force: true });
+  const packed = { ...from, as: "packed", compress: true };
+  assert.match(await cluster.refusal(restore, packed), /^invalid.*--no-encrypt/);
+  assert.ok((await cluster.api(restore, { ...packed, encrypt: false })).compress);
+});
+
+test("a restore that fits only coded waits for its conversion, and fills no brick", async () => {
+  const { cluster, addBackup } = await withRepository(200, {
+    defragOptions: { coldAfterMs: 60_000 },
+  });
+  await cluster.run(2000);
+  const bricks = () => Object.values(cluster.state.bricks);
+  const dataBytes = Math.ceil((3 * freeBytesOf(bricks()[0]!)) / 2 / MiB + 1) * MiB;
+  // The grains lie apart, so that the fetches in flight are small for these bricks.
+  const from = addBackup(large, randomGrains(dataBytes), 16 * dataBytes, 16);
+  await cluster.api(restore, { ...from, as: "coded", code: "2+1" });
+  const faults = new Set<string | undefined>();
+  await cluster.poll(() => {
+    assert.ok(bricks().every(({ full }) => !full));
+    return faults.add(cluster.state.volumes.coded!.restore?.fault).has(undefined);
+  }, 600_000);
+  assert.match([...faults].join(), /waits until its data are coded/);
 });

@@ -129,7 +129,7 @@ function sampleOf({ route, field, schema, place }: (typeof allFields)[number]): 
 
 /** Fields that only matter when something is in the way, or when there is something to remove. */
 const conditional =
-  /(?:^POST .v1.volumes\S+ force|resize acceptLoss|disconnect|upgrade allowPause|cancel volumes|mirrors\S+ remove)$/;
+  /(?:^POST .v1.volumes\S+ force|restore force|resize acceptLoss|disconnect|upgrade allowPause|cancel volumes|mirrors\S+ remove)$/;
 
 const knownOrders = new Map<string, string>();
 
@@ -179,11 +179,17 @@ test("a field that the other fields would overrule is refused", async () => {
   }
 });
 
-test("a repeated restore is refused if its project or labels would be ignored", async () => {
+test("a repeated restore is refused if its project, labels or protection would be ignored", async () => {
   const route = "POST /v1/backups/{backup}/restore";
   const fields = { ...(await world.complete(operator.backup())), as: "again", uuid: operator.id() };
   await world.complete(operator.order(route, fields));
-  for (const more of [{ project: "other" }, { labels: { tier: "gold" } }]) {
+  for (const more of [
+    { project: "other" },
+    { labels: { tier: "gold" } },
+    { copies: 1 },
+    { code: "2+1" },
+    { compress: true },
+  ]) {
     assert.match((await dryRun(route, { ...fields, ...more })).refusal, /exists with/);
   }
 });

@@ -35,6 +35,8 @@ test("the answer and the status name each protection that ends, until it is back
   await order("POST /v1/mirrors/{name}/set", { name, mode: "remote-sync" });
   await order("POST /v1/volumes/{name}/pin", { name, brick: 1 });
   assert.equal(await status(), "");
+  const shorter = { volumes, repository, keep: { daily: 1 } };
+  assert.match(await warnings("POST /v1/backup-schedules", shorter), /is shorter: .* daily=7/);
   const there = `in repository ${repository}`;
   const steps: [RouteName, object, string][] = [
     ["POST /v1/mirrors/{name}/set", { name, mode: "async" }, "synchronous mirroring"],

@@ -65,9 +65,14 @@ test("a restore creates a missing project, and gives no data to one that may be 
   const from = { repository, backup: stored!.backup, as: "back" };
   await api("POST /v1/volumes/{name}/move", { name: claim.name });
   await assert.rejects(api(restore, from), /pvc-1 has left that project since; choose with/);
-  await api("POST /v1/volumes/{name}/delete", { name: claim.name, now: true });
+  const orphans = async () => (await api("GET /v1/backups", { repository, destroyed: true })).items;
+  await api("POST /v1/volumes/{name}/delete", { name: claim.name });
+  assert.deepEqual(await orphans(), []);
+  await api("POST /v1/deleted-volumes/{volume}/destroy", { volume: claim.name });
+  assert.equal((await orphans()).length, 1);
   await api("POST /v1/projects/{name}/delete", { name: "shop" });
   stored!.clusterId = "e".repeat(32);
+  assert.deepEqual(await orphans(), []);
   const refused = await cluster.world.complete(operatorOf({})(restore, from));
   assert.match(JSON.stringify(refused), /only an admin can create it/);
   await assert.rejects(api(restore, { ...from, as: "disk0" }), /disk0/);

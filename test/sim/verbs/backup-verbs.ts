@@ -3,6 +3,7 @@ import {
   MemoryWorker,
   memoryIdentity,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
+import { TiB } from "../../../brick/sizes.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
 import { pause } from "../engine/scene.ts";
 import { volumeName } from "../sim-cluster.ts";
@@ -66,6 +67,28 @@ export function backupVerbs(): readonly Verb[] {
         if (count > 1) return { half: `it has made ${count} backups` };
         return state.backedUp.length === 1 ? "whole" : "absent";
       },
+    },
+    {
+      name: "backup create, with a volume that is skipped",
+      prepare: async (scene) => {
+        await withRepository(scene);
+        await scene.order((api) => api("POST /v1/volumes", { name: "huge", sizeBytes: 65 * TiB }));
+      },
+      ask: (_scene, api) =>
+        api("POST /v1/backups", {
+          volumes: [volumeName, "huge"],
+          repository: name,
+          id: "b2".repeat(16),
+        }),
+      effect: ({ state: { backedUp, backupsGivenUp = [], snapshots } }) => {
+        const stored = repositories.backups.get(repository.address)!;
+        const parts = snapshots.flatMap(({ volumes }) => Object.keys(volumes));
+        const counts = [stored, backedUp, backupsGivenUp, parts].map(({ length }) => length);
+        if (counts.every((count) => count === 0)) return "absent";
+        if (counts.every((count) => count === 1)) return "whole";
+        return { half: `its backups, records, failures and snapshot parts number ${counts}` };
+      },
+      problemLeft: "backup_failed",
     },
     {
       name: "backup cancel",

@@ -54,6 +54,7 @@ const delicate = [
   "brick --join",
   "brick --join --spare",
   "secret rotate",
+  "backup create, with a volume that is skipped",
 ];
 /** All other commands. */
 const others = verbNames.filter((name) => !changes.includes(name) && !delicate.includes(name));
@@ -112,6 +113,10 @@ test("a joining brick gets only one brick number, even if the reply is lost", as
 
 test("a rotation of the secret finishes after a power cut", async () => {
   await cut("secret rotate", some(12));
+});
+
+test("a backup skips one volume and completes the other, despite a power cut", async () => {
+  await cut("backup create, with a volume that is skipped", some(6));
 });
 
 test("all remaining commands complete or have no effect after a power cut", async () => {

@@ -163,7 +163,7 @@ async function cutAndCheck(scene: VerbScene, verb: Verb, steps: Steps): Promise<
   const after = verb.effect(scene);
   if (after !== "whole") return `asked again it is ${effectText(after)}`;
   await scene.load.end();
-  return (await checkData(scene, verb)) ?? (await scene.problems());
+  return (await checkData(scene, verb)) ?? (await scene.problems(verb.problemLeft));
 }
 
 /** Checks that the command's effect matches its reply. Returns a violation or null. */

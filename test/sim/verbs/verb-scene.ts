@@ -98,13 +98,14 @@ export class VerbScene {
   }
 
   /** Waits until the status is healthy. Describes the remaining problems, or returns null. */
-  async problems(): Promise<string | null> {
+  async problems(expectedCode?: string): Promise<string | null> {
     const { clock } = this.cluster.world;
     const endMs = clock.nowMs + settleMsMax;
     for (;;) {
       const told = await this.#answerTo(this.asking((api) => api("GET /v1/status")));
       const wrong = told?.ok === true ? told.value.health.problems : null;
-      if (wrong !== null && isHealthy(wrong)) return null;
+      if (wrong !== null && isHealthy(wrong.filter(({ code }) => code !== expectedCode)))
+        return null;
       if (clock.nowMs >= endMs) return `status says ${JSON.stringify(wrong)}`;
       await this.cluster.run(askAgainMs);
     }

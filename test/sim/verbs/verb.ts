@@ -22,6 +22,8 @@ export interface Verb {
   effect(scene: VerbScene): Effect;
   /** The error code that is acceptable when the command is repeated after it has completed. */
   readonly refusedWhenDone?: AdminFaultCode;
+  /** The code of a problem that the status rightly shows afterwards. */
+  readonly problemLeft?: string;
   /** Whether the command is still running in the background after its reply. */
   isInFlight?(scene: VerbScene): boolean;
   /** What the command does to the data of the second volume, `spareName`. The default is "kept". */

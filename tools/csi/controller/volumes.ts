@@ -162,7 +162,7 @@ export async function deleteVolume(
     const message = `cannot delete volume ${volume.name}: ${holderText(volume, holder)}`;
     throw new CsiError("FAILED_PRECONDITION", message);
   }
-  const fields = { name: volumeId, now: true, keepSnapshots: true };
+  const fields = { name: volumeId, now: true, keepSnapshots: true, expireScheduled: true };
   unwrapFound(await cluster.api("POST /v1/volumes/{name}/delete", fields));
   return {};
 }

@@ -12,11 +12,12 @@ import { UsageError } from "./options.ts";
 type Rule = `--${string} ${"need" | "exclude"} --${string}`;
 
 export const optionRules: Readonly<Record<string, readonly Rule[]>> = {
-  "backup list": ["--recovery-file exclude --repository --data --api"],
+  "backup list": ["--recovery-file exclude --repository --destroyed --data --api"],
   "backup status": ["--schedules exclude --missing"],
   "backup restore": [
     "--recovery-file --format --overwrite need --to",
     "--to exclude --project --no-project --no-labels --data --api",
+    "--to exclude --copies --code --compress --no-compress --encrypt --no-encrypt --force",
   ],
   "brick drain": ["--cancel exclude --wait"],
   "certificate show": ["--pem exclude --json"],

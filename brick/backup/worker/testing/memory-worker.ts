@@ -5,6 +5,7 @@ import { grainState, type SnapshotSource } from "../../../cluster/snapshot-sourc
 import { progressOf } from "../../../metrics/progress.ts";
 import { grainBytes } from "../../../sizes.ts";
 import { backupIdStart } from "../../backup-record.ts";
+import { sampledDataBytes } from "../../data-sample.ts";
 import type { FoundBackup } from "../../found-backup.ts";
 import { digestOfSource } from "../../source-digest.ts";
 import { StoreError, type StoreFault } from "../../store/backup-store.ts";
@@ -139,7 +140,7 @@ export class MemoryWorker implements BackupWorker {
         project,
         labels,
         sizeBytes: source.sizeBytes,
-        takenMs,
+        takenMs: volume.takenMs ?? takenMs,
         uuid,
         snapshot: id,
       };
@@ -182,6 +183,11 @@ export class MemoryWorker implements BackupWorker {
 
   async digest(source: SnapshotSource): Promise<string> {
     return (await digestOfSource(source)).toString("hex");
+  }
+
+  async measure(access: RepositoryAccess, backup: string): Promise<number> {
+    const found = this.#repositories.of(access).find((stored) => stored.backup === backup)!;
+    return sampledDataBytes(found.sizeBytes, async (grain) => found.content.get(grain) ?? null);
   }
 
   async open(access: RepositoryAccess, backup: string) {

@@ -1,7 +1,9 @@
 import { useId, useState } from "preact/hooks";
+import { requestKeys } from "../../../../brick/cluster/records/request-labels.ts";
 import type { Backup } from "../../../api/resources/backup-resources.ts";
 import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
+import { portalsOf } from "../cluster/portals.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { Confirm, Dialog } from "../parts/dialog.ts";
@@ -9,6 +11,8 @@ import { whenLoaded } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
 import { exactText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
+import { type ColdData, ColdDataChoice } from "../volumes/cold-data.ts";
+import { protectionChoice } from "../volumes/protection-choice.ts";
 
 interface RestoreBackupProps {
   readonly repository: string;
@@ -37,16 +41,22 @@ interface ChooseProps {
 
 /** A restore creates a new volume, so existing volumes are not affected. */
 function Choose({ repository, backups, onClose }: ChooseProps) {
-  const { now, go, say } = usePage();
+  const { live, now, go, say } = usePage();
   const [chosen, choose] = useState(backups[0]!);
   const [name, setName] = useState<string | null>(null);
   const [isOwned, setOwned] = useState(true);
+  const [form, setForm] = useState<ColdData | null>(null);
   const id = useId();
+  const bricks = portalsOf(live).filter(({ status }) => status === "up").length;
   const names = [...new Set(backups.map(({ volume }) => volume))].sort();
   const as = name ?? `${chosen.volume}-restored`;
   const fields = { backup: chosen.id, repository, as, project: isOwned ? undefined : null };
-  const act = () => api("POST /v1/backups/{backup}/restore", fields);
-  const labels = Object.entries(chosen.labels ?? {}).filter(([key]) => !key.startsWith("csi/"));
+  const act = () =>
+    api("POST /v1/backups/{backup}/restore", {
+      ...fields,
+      ...(form && { ...form, code: form.code ?? "off" }),
+    });
+  const labels = Object.entries(chosen.labels ?? {}).filter(([key]) => !requestKeys.includes(key));
   const onDone = () => {
     say(`${as} can be used while it is being restored`);
     go(volumePath(as));
@@ -79,5 +89,10 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
       html`<label class="check"><input type="checkbox" checked=${isOwned} onChange=${() => setOwned(!isOwned)} />
         <span>Give it to project ${chosen.project} again</span></label>`
     }
+    <label class="check"><input type="checkbox" checked=${form !== null}
+      onChange=${() => setForm(form ? null : { copies: Math.min(2, bricks), compress: false })} />
+      <span>Choose its protection<small>Otherwise it is that of the original, or 2 copies.</small></span></label>
+    ${form && protectionChoice(form.copies, bricks, (copies) => setForm({ copies, compress: form.compress }))}
+    ${form && html`<${ColdDataChoice} chosen=${form} isEncrypted=${false} choose=${setForm} />`}
   <//>`;
 }

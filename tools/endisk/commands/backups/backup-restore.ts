@@ -19,6 +19,11 @@ import {
 import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
 import { givenProject } from "../project.ts";
 import { volumesText } from "../status.ts";
+import {
+  type ProtectionOptions,
+  protectionFields,
+  withProtectionOptions,
+} from "../volumes/volume-codes.ts";
 import { waitForRestore } from "../wait-for-job.ts";
 import { chosenRepository } from "./chosen-repository.ts";
 import { openingStore } from "./store-failure.ts";
@@ -26,7 +31,9 @@ import { openingStore } from "./store-failure.ts";
 /** At most this many damaged ranges are printed. */
 const rangesShown = 10;
 
-interface RestoreOptions extends AdminOptions, DestinationOptions {
+interface RestoreOptions extends AdminOptions, DestinationOptions, ProtectionOptions {
+  force?: boolean;
+  encrypt?: boolean;
   volume?: string;
   project?: string | false;
   labels?: boolean;
@@ -49,12 +56,15 @@ only what the file lacks.`;
 
 export function addBackupRestore(backup: Command): void {
   withClusterOptions(
-    withDestinationOptions(backup.command("restore <BACKUP>"))
+    withProtectionOptions(withDestinationOptions(backup.command("restore <BACKUP>")))
       .description("Get a backup back, as a new volume or as a file")
       .option("--volume <NAME>", "make a new volume of this name")
       .option("--project <PROJECT>", "for --volume: its project (default: that of the backup)")
       .option("--no-project", "for --volume: put it in no project")
       .option("--no-labels", "for --volume: leave out the backup's labels")
+      .option("--encrypt", "for --volume: encrypt it (default: as its original or repository)")
+      .option("--no-encrypt", "for --volume: do not encrypt it")
+      .option("--force", "for --volume: begin even if the data do not seem to fit")
       .option("--from <REPOSITORY>", "repository, if there are several; for --to, its address")
       .option("--to <FILE>", "write a file, a disk or - (standard output), without any cluster")
       .option("--recovery-file <FILE>", "for --to: the repository's recovery file"),
@@ -72,11 +82,15 @@ export function addBackupRestore(backup: Command): void {
 
 async function restoreVolume(backup: string, options: RestoreOptions): Promise<void> {
   const name = parseOption("--volume", options.volume, volumeName);
+  const protection = protectionFields(options);
   const repository = await chosenRepository("--from", options.from, options);
   const made = await ask(options, "POST /v1/backups/{backup}/restore", {
     repository,
     backup,
     as: name,
+    ...protection,
+    encrypt: options.encrypt,
+    force: options.force,
     project: options.project === false ? null : givenProject(options),
     labels: options.labels === false ? {} : undefined,
   });

@@ -36,8 +36,12 @@ export function backupsText(backups: readonly Backup[]): string {
 
 export function missingBackupsText(missing: readonly MissingBackup[]): string {
   if (missing.length === 0) return "every volume has a backup";
-  const rows = missing.map(({ volume, scheduledTo }) => [volume, scheduledTo.join(", ") || "NONE"]);
-  const listed = ownedTable(["volume without a backup", "scheduled to"], rows, missing);
+  const rows = missing.map(({ volume, lastGoodAt, scheduledTo }) => [
+    volume,
+    lastGoodAt ? timeText(lastGoodAt) : "NONE",
+    scheduledTo.join(", ") || "NONE",
+  ]);
+  const listed = ownedTable(["volume", "newest backup", "scheduled to"], rows, missing);
   return [listed, ...missing.flatMap(({ waitsFor }) => waitsFor ?? [])].join("\n");
 }
 

@@ -70,7 +70,7 @@ export function addBackup(endisk: Command): void {
       .command("status")
       .description("Show how old the newest backup of each volume is, and which are running")
       .option("--schedules", "only the schedules")
-      .option("--missing", "only the volumes that have no backup"),
+      .option("--missing", "only the volumes that have no backup, or an old one and no schedule"),
   ).action(async (options: AdminOptions & { schedules?: true; missing?: true }) => {
     const missing = await ask(options, "GET /v1/backup-status/missing");
     if (options.missing) return print(options, missing, () => missingBackupsText(missing.items));
@@ -81,7 +81,9 @@ export function addBackup(endisk: Command): void {
       const parts = [backupStatusText(items, Date.now())];
       if (schedules.items.length > 0) parts.push(text);
       if (items.length > 0 && missing.items.length > 0) {
-        parts.push(`${counted(missing.items.length, "volume")} without a backup: see --missing`);
+        parts.push(
+          `${counted(missing.items.length, "volume")} without a recent backup: see --missing`,
+        );
       }
       return parts.join("\n\n");
     });
@@ -149,6 +151,7 @@ function addStored(backup: Command): void {
       .option("--repository <REPOSITORY>", toHelp)
       .option("--volume <VOLUME>", "only those of this volume")
       .option("--project <PROJECT>", "only those of volumes that were in this project")
+      .option("--destroyed", "only those of destroyed volumes, which never expire")
       .option("--recovery-file <FILE>", "the repository of this recovery file, without any cluster")
       .option("--from <ADDRESS>", "where that repository is now, if it was moved"),
   ).action(list);
@@ -194,6 +197,7 @@ type ListOptions = ChoiceOptions & {
   volume?: string;
   project?: string;
   label?: string;
+  destroyed?: boolean;
   recoveryFile?: string;
   from?: string;
 };
@@ -214,9 +218,8 @@ async function list(options: ListOptions): Promise<void> {
     return;
   }
   const repository = await chosenRepository("--repository", options.repository, options);
-  await askAndPrint(options, "GET /v1/backups", { repository, volume, ...selector }, ({ items }) =>
-    backupsText(items),
-  );
+  const fields = { repository, volume, ...selector, destroyed: options.destroyed };
+  await askAndPrint(options, "GET /v1/backups", fields, ({ items }) => backupsText(items));
 }
 
 function volumesOf(given: readonly string[]): string[] {

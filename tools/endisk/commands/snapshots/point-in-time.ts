@@ -17,7 +17,11 @@ import { durationSchema, pastTimeSchema } from "../../command-line/time-options.
 import { type AdminOptions, askAndPrint, withClusterOptions } from "../admin.ts";
 import { givenProject, type ProjectOptions } from "../project.ts";
 import { volumesText } from "../status.ts";
-import { type ProtectionOptions, protectionFields } from "../volumes/volume-codes.ts";
+import {
+  type ProtectionOptions,
+  protectionFields,
+  withProtectionOptions,
+} from "../volumes/volume-codes.ts";
 import { type LabelOptions, labelsIn, withLabelOption } from "../volumes/volume-label.ts";
 import { type LimitOptions, newLimits, withLimitOptions } from "../volumes/volume-limit.ts";
 import { journalsText } from "./snapshot.ts";
@@ -109,15 +113,11 @@ function addClone(volume: Command): void {
     .option("--from <SNAPSHOT>", "as in this snapshot")
     .option("--at <TIME>", atHelp)
     .option("--size <SIZE>", "a larger size; the rest reads as zeros")
-    .option("--copies <N>", "number of bricks that keep a copy of the data")
-    .option("--code <K+M>", "erasure code for cold data, such as 4+2, or off")
-    .option("--compress", "compress cold data")
-    .option("--no-compress", "compress no data")
     .option("--project <PROJECT>", "its project (default: that of NAME)")
     .option("--no-project", "in no project, so that no quota counts it")
     .option("--read-only", "let nobody write to it")
     .addHelpText("after", cloneHelp);
-  withClusterOptions(withLabelOption(withLimitOptions(clone)));
+  withClusterOptions(withLabelOption(withLimitOptions(withProtectionOptions(clone))));
   clone.action(async (given: string, asked: string, options: CloneOptions) => {
     const { from, at, size } = options;
     const name = parseOption("NAME", given, volumeName);

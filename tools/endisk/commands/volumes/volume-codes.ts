@@ -15,6 +15,15 @@ import { type AdminOptions, askAndPrint, withClusterOptions } from "../admin.ts"
 
 export type ProtectionOptions = { copies?: string; code?: string; compress?: boolean };
 
+/** The options of a command whose new volume is protected like its source by default. */
+export function withProtectionOptions(command: Command): Command {
+  return command
+    .option("--copies <N>", "number of bricks that keep a copy of the data")
+    .option("--code <K+M>", "erasure code for cold data, such as 4+2, or off")
+    .option("--compress", "compress cold data")
+    .option("--no-compress", "compress no data");
+}
+
 /** The fields of a request for the options that `volume create` and `volume set` share. */
 export function protectionFields({ copies, code, compress }: ProtectionOptions) {
   return {

@@ -8,7 +8,7 @@ import { projectViews } from "../../../../control/api/projects/project-routes.ts
 import {
   backupStatusesOf,
   oldBackups,
-  volumesWithoutBackup,
+  unsavedVolumes,
 } from "../../../../control/health/backups/backup-status.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
 import type { TrafficMeter } from "../../../../control/node/traffic.ts";
@@ -161,7 +161,7 @@ export function brickMetrics(parts: {
         ...mirrorGauges(mirrorFigures(node)),
         endisk_sessions: commands.sessionCount,
         endisk_backups_old: oldBackups(control.state(), node.platform.clock.wallMs()).length,
-        endisk_volumes_without_backup: volumesWithoutBackup(control.state()).length,
+        endisk_volumes_without_backup: unsavedVolumes(control.state()).length,
         endisk_shards_led: shards.filter((shard) => shard.primary === node.number).length,
         endisk_raft_leader: control.leader() === node.number ? 1 : 0,
         endisk_boot: store.superblock.boot,

@@ -109,7 +109,7 @@ export const metricTable = {
   endisk_shards_degraded: ["gauge", "Map shards that are under-replicated"],
   endisk_replicas_damaged: ["gauge", "Damaged replicas of map shards"],
   endisk_backups_old: ["gauge", "Scheduled backups with no success for two intervals"],
-  endisk_volumes_without_backup: ["gauge", "Volumes that have no backup in any repository"],
+  endisk_volumes_without_backup: ["gauge", "Volumes with no backup, or an old one and no schedule"],
   endisk_projects_near_quota: ["gauge", "Projects that use 80 % of their quota of space or more"],
   endisk_projects_at_quota: ["gauge", "Projects whose writes are refused because of their quota"],
   endisk_mirrors_split_brain: ["gauge", "Mirrors with a split brain"],

@@ -1,0 +1,74 @@
+import { type ClusterState, keptVolume } from "../../../brick/cluster/cluster-state.ts";
+import {
+  type KeepRule,
+  keepText,
+  schedulePeriods,
+} from "../../../brick/cluster/records/keep-rule.ts";
+import { selectorText } from "../../../brick/cluster/records/selectors.ts";
+import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
+import type { Command } from "../commands.ts";
+import { counted } from "../counted-text.ts";
+import type { EventDraft } from "../events.ts";
+import { volumesText } from "../snapshots/event-rules-snapshots.ts";
+import { selectorScheduleById } from "./coverage.ts";
+import { snapshotsExpired } from "./expiry.ts";
+import { selectorId } from "./selector-commands.ts";
+
+/** Warns if a new retention costs snapshots, backups or recovery points. The caller gets it too. */
+export function retentionEvents(
+  before: ClusterState,
+  after: ClusterState,
+  command: Command,
+): EventDraft[] {
+  switch (command.type) {
+    case "setSchedule":
+      return onVolumes(after, command.uuids, snapshotLoss(before, after));
+    case "setBackupSchedule": {
+      const { uuids, repository, rule } = command;
+      const replaced = before.backupSchedules.filter(
+        (old) => old.repository === repository && old.uuids.some((uuid) => uuids.includes(uuid)),
+      );
+      const [loss] = replaced.flatMap(({ keep }) => backupLoss(keep, rule?.keep) ?? []);
+      return onVolumes(after, uuids, loss);
+    }
+    case "setSelectorSchedule": {
+      const { selector, keep, backup } = command;
+      const old = selectorScheduleById(before, selectorId(selector), backup?.repository);
+      const loss = backup ? backupLoss(old?.keep, keep) : snapshotLoss(before, after);
+      return warning(selectorText(selector), selector.project, loss);
+    }
+    case "setJournal": {
+      const { uuid, journal } = command;
+      if (journal === null || journal.windowMs >= (before.journals[uuid]?.windowMs ?? 0)) return [];
+      const loss = `recovery points older than ${exactDurationText(journal.windowMs)} expire now`;
+      return onVolumes(after, [uuid], loss);
+    }
+    default:
+      return [];
+  }
+}
+
+function snapshotLoss(before: ClusterState, after: ClusterState): string | undefined {
+  const anyway = new Set(snapshotsExpired(before));
+  const count = snapshotsExpired(after).filter((id) => !anyway.has(id)).length;
+  return count === 0 ? undefined : `END deletes ${counted(count, "snapshot")} now`;
+}
+
+/** Only the repository knows which backups there are, so this compares the rules. */
+function backupLoss(old?: KeepRule, next?: KeepRule | null): string | undefined {
+  if (!old || !next) return undefined;
+  if (schedulePeriods.every((period) => (next[period] ?? 0) >= (old[period] ?? 0)))
+    return undefined;
+  return `the next backup expires those that only ${keepText(old)} keeps; to keep them, set that again at once`;
+}
+
+function onVolumes(state: ClusterState, uuids: readonly string[], loss?: string): EventDraft[] {
+  const [project, ...others] = new Set(uuids.map((uuid) => keptVolume(state, uuid)?.project));
+  return warning(volumesText(state, uuids), others.length === 0 ? project : undefined, loss);
+}
+
+function warning(volumes: string, project?: string, loss?: string): EventDraft[] {
+  if (loss === undefined) return [];
+  const text = `the retention of ${volumes} is shorter: ${loss}`;
+  return [{ severity: "warning", kind: "retention_shortened", subject: "cluster", text, project }];
+}
